@@ -16,7 +16,7 @@ use std::pin::Pin;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// Where records of finished cases go.
+/// Environment variable that names the directory for records of finished cases.
 const DIRECTORY_VARIABLE: &str = "LEASEHOLD_CONFORMANCE_DIR";
 
 /// A case that has not ended by then waits for something that never comes.
@@ -29,7 +29,7 @@ pub struct Name {
     pub case: &'static str,
 }
 
-/// What a case is given.
+/// The context passed to each case.
 pub struct Case {
     harness: Harness,
     codes: Mutex<BTreeSet<&'static str>>,

@@ -1,5 +1,4 @@
-//! What every operation under a lease has in common: the validation sequence
-//! and what a holder sees whose lease is gone.
+//! Checks shared by all operations under a lease: the validation sequence, and the errors after the lease is lost.
 //!
 //! [`under_lease`] makes its cases for one operation, which stands in the
 //! module of the caller as `call`.
@@ -36,7 +35,7 @@ pub fn forgeries(held: &ClaimedExecution) -> [ClaimedExecution; 3] {
     ]
 }
 
-/// What a caller learns of an execution that is not active.
+/// Returns the details of an `ExecutionNotActive` error. Panics on any other error.
 pub fn not_active(error: &EngineError) -> &NotActive {
     match error {
         EngineError::Contention { kind: ContentionKind::ExecutionNotActive(at) } => at,

@@ -1,4 +1,4 @@
-//! What every operation that takes a handle has in common.
+//! Checks shared by all operations that take a handle.
 //!
 //! [`handle_form`] makes its cases for one operation, which stands in the
 //! module of the caller as `with_handle`.

@@ -1,4 +1,4 @@
-//! Waiting for what happens by itself, on the signals the engine gives.
+//! Waits for automatic transitions, using the engine's notifications.
 
 use crate::case::Case;
 use leasehold_actors::events::{Received, Subscription};

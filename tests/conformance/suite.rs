@@ -1,4 +1,4 @@
-//! From cases to tests.
+//! Generates tests from the conformance cases.
 //!
 //! A concern lists the cases of its operations, and every target makes a test
 //! of each. A case that is not listed is dead code, which the compiler

@@ -1,4 +1,4 @@
-//! What the tests of Leasehold share.
+//! Code shared by the tests of Leasehold.
 
 pub mod bench;
 pub mod checker;

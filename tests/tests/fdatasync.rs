@@ -1,5 +1,5 @@
-//! An acknowledgement is on the disk, not only in the kernel: a kill does not
-//! show the difference, the number of `fdatasync` calls does.
+//! Counts `fdatasync` calls to check that acknowledged writes reach the disk. A kill cannot distinguish the disk from
+//! the kernel's cache.
 
 use serde_json::Value;
 use std::process::Command;
@@ -7,14 +7,14 @@ use std::process::Command;
 /// Creates per run.
 const CREATES: u64 = 200;
 
-/// What one run of the engine did.
+/// The counts from one run of the engine.
 struct Run {
     creates: u64,
     commits: u64,
     syncs: u64,
 }
 
-/// Whether `strace` is there, if need be after installing it.
+/// Installs `strace` if it is missing. Panics if that fails.
 fn strace() {
     let is_there = || Command::new("strace").arg("-V").output().is_ok_and(|output| output.status.success());
     if is_there() {

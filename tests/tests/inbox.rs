@@ -90,7 +90,7 @@ impl Running {
         self.backend.inbox(None, 1000).await.unwrap().len()
     }
 
-    /// How often each item is in the store, by the state its execution is in.
+    /// Counts the stored executions by state.
     async fn stored(&self) -> BTreeMap<PublicState, usize> {
         let mut states = BTreeMap::new();
         for partition in 0..self.node.engine().env().options.partitions.num_flow_partitions {

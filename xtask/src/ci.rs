@@ -1,4 +1,4 @@
-//! `cargo xtask ci fast`: what must hold before anything else is worth looking at.
+//! `cargo xtask ci fast`: the quick checks that must pass before all others.
 
 use crate::failure::{Failure, Outcome};
 use crate::steps::{self, OnFailure, Step};

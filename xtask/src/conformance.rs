@@ -41,9 +41,9 @@ const WORKSPACE_SELECTION: [&str; 3] = ["--workspace", "--filterset", "binary_id
 pub struct Case {
     /// The operation it is about.
     pub operation: String,
-    /// What it ran against: a store, or a store behind a public face.
+    /// The target of the case: a store, directly or behind a public interface.
     pub target: String,
-    /// What it shows.
+    /// The name of the case, which states the tested behaviour.
     pub name: String,
 }
 

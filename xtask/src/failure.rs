@@ -1,8 +1,8 @@
-//! Why a command did not succeed: a sentence for the person at the terminal.
+//! The error of a failed command: one sentence for the terminal.
 
 use std::fmt;
 
-/// What every command returns.
+/// The result of every command.
 pub type Outcome<T = ()> = Result<T, Failure>;
 
 /// A failed command, told in one message.

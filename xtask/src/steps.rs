@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use crate::failure::{Failure, Outcome};
 use crate::table;
 
-/// What to do with the steps behind one that failed.
+/// The treatment of the steps after a failed one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OnFailure {
     /// Leave them out.

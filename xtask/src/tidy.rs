@@ -114,8 +114,8 @@ fn numbered(text: &str) -> impl Iterator<Item = (usize, &str)> {
     text.split('\n').enumerate().map(|(index, line)| (index + 1, line))
 }
 
-/// Whether the line holds the text as a word of its own: at an end that is a letter, digit or
-/// underscore, the text must not go on with another.
+/// Returns true if the line contains the text as a whole word. An end that is a letter, digit or underscore must not
+/// touch another such character.
 fn holds_word(line: &str, word: &str) -> bool {
     let is_part = |character: char| character.is_alphanumeric() || character == '_';
     line.match_indices(word).any(|(start, _)| {
@@ -127,7 +127,7 @@ fn holds_word(line: &str, word: &str) -> bool {
     })
 }
 
-/// Whether a line waives a rule and gives a reason.
+/// Returns true if a line waives a rule and gives a reason.
 fn waives(line: &str, rule: &str) -> bool {
     let opening = format!("// tidy: {rule} because ");
     line.split_once(&opening).is_some_and(|(_, reason)| !reason.trim().is_empty())

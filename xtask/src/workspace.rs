@@ -1,4 +1,4 @@
-//! Where the workspace is, and how programs are started in it.
+//! Locates the workspace and starts programs in it.
 
 use std::env;
 use std::ffi::OsString;
@@ -55,7 +55,7 @@ impl Workspace {
         &self.services
     }
 
-    /// Where tools that are not on the machine are installed.
+    /// Returns the install directory for tools that the machine lacks.
     pub fn tools(&self) -> PathBuf {
         self.target.join("tools")
     }

@@ -1,4 +1,4 @@
-//! Members of cancelled flows that nobody else has ended in time.
+//! The engine cancels the members of a cancelled flow if the caller does not end them in time.
 
 use crate::case::Case;
 use crate::flows::graph::{contents, flow, heading, lease, link, members, outcome};

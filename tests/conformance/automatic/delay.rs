@@ -1,4 +1,4 @@
-//! Attempts that go on at the time their worker gave.
+//! Delayed attempts continue at the time that their worker set.
 
 use crate::case::Case;
 use crate::signals::soon;

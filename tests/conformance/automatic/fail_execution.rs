@@ -1,4 +1,4 @@
-//! Retries that come behind their backoff.
+//! Retries start after their backoff.
 
 use crate::case::Case;
 use crate::signals::soon;

@@ -1,4 +1,4 @@
-//! Promises that nobody uses.
+//! Unused grants expire.
 
 use crate::case::Case;
 use crate::signals::soon;

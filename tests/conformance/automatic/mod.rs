@@ -1,4 +1,4 @@
-//! What happens by itself as time goes by.
+//! Tests the transitions that the engine makes by itself as time passes.
 
 pub mod cancel_flow_header;
 pub mod create_execution;

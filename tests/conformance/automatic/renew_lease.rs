@@ -1,4 +1,4 @@
-//! Leases that live by their renewals, also over the end of an engine.
+//! Renewals keep a lease valid, also across a restart of the engine.
 
 use crate::case::Case;
 use crate::signals::{listen, soon, told};

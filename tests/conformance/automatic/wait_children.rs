@@ -1,4 +1,4 @@
-//! Attempts that wait for nobody.
+//! Attempts that wait for children but have no dependencies.
 
 use crate::case::Case;
 use leasehold_core::handle::HandleKind;

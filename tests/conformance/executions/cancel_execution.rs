@@ -1,5 +1,4 @@
-//! `cancel_execution`: an execution that has not ended ends, whatever it
-//! does.
+//! `cancel_execution`: cancels an execution in any non-terminal state.
 
 use crate::case::Case;
 use crate::fencing::{forgeries, not_active};

@@ -1,5 +1,5 @@
-//! `expire_execution`: an execution whose time is out ends, and no retry
-//! follows. Nothing is an error here; what does not apply is an answer.
+//! `expire_execution`: ends a timed-out execution without a retry. A call that does not apply returns an outcome, not
+//! an error.
 
 use crate::case::Case;
 use crate::states::{ended, ended_without};

@@ -1,4 +1,4 @@
-//! `progress`: a worker says how far it is.
+//! `progress`: a worker reports its progress.
 
 use crate::case::Case;
 use crate::fencing::{Answer, told, under_lease};

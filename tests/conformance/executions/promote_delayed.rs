@@ -1,5 +1,5 @@
-//! `promote_delayed`: a delayed execution whose time has come becomes
-//! eligible. Nothing is an error here; what does not apply is an answer.
+//! `promote_delayed`: makes a delayed execution eligible once it is due. A call that does not apply returns an outcome,
+//! not an error.
 
 use crate::case::Case;
 use crate::states::{WAITING, eligible};

@@ -1,5 +1,4 @@
-//! `ack_cancel_member`: a member of a cancelled flow needs no ending any
-//! more.
+//! `ack_cancel_member`: removes a member from the pending cancellations of its flow.
 
 use super::graph::{contents, flow, flow_id, heading, home, kept, member, members, outcome, unheard};
 use crate::case::Case;

@@ -1,5 +1,5 @@
-//! `cascade_completion`: what the end of a member does to the others. The
-//! commit that ends it does all of it; the operation finds what is left.
+//! `cascade_completion`: propagates the end of a member to the others. The commit that ends the member does all of
+//! this; the operation finds any remaining work.
 
 mod data;
 mod joins;

@@ -1,4 +1,4 @@
-//! Flows, step by step or in one go, and what is stored of them.
+//! Builds flows, step by step or in one call, and reads their stored records.
 
 use crate::case::Case;
 use bytes::Bytes;
@@ -329,7 +329,7 @@ pub fn shown(counts: &StateCounts) -> Vec<(PublicState, u32)> {
     PublicState::ALL.iter().map(|state| (*state, counts.of(*state))).filter(|(_, count)| *count > 0).collect()
 }
 
-/// How a member ended.
+/// Returns the terminal outcome of a member.
 pub async fn outcome(case: &Case, id: ExecutionId) -> TerminalOutcome {
     case.record(id).await.vector().terminal_outcome()
 }

@@ -1,5 +1,5 @@
-//! `project_flow_summary`: whether there is anything to sum up. The sums are
-//! kept by the commits that move members.
+//! `project_flow_summary`: reports if a flow has anything to summarize. The commits that change members maintain the
+//! counts.
 
 use super::graph::{
     cancel, expire, fail, flow, flow_id, lease, link, member, members, mortal, shown, succeed, unheard,

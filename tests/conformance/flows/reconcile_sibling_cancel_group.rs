@@ -1,5 +1,5 @@
-//! `reconcile_sibling_cancel_group`: the list of upstreams that a fired join
-//! cancels is dropped once nobody on it is left, and cancels nothing.
+//! `reconcile_sibling_cancel_group`: drops a fired join's list of upstreams to cancel once none of them remains. It
+//! cancels nothing.
 
 use super::cascade_completion::{go_on, smallest_step};
 use super::graph::{any_of, cancel, contents, flow, flow_id, join, outcome, succeed, unheard};

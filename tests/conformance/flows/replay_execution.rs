@@ -1,5 +1,4 @@
-//! `replay_execution` of a member: one that was skipped waits anew, and what
-//! comes after it stays as it was.
+//! `replay_execution` of a member: a skipped member waits again, and its dependents are unchanged.
 
 use super::cascade_completion::{go_on, one_step};
 use super::graph::{

@@ -1,5 +1,4 @@
-//! `resolve_dependency`: what the end of one upstream does to one join, told
-//! by hand.
+//! `resolve_dependency`: a caller applies the outcome of one upstream to one join.
 
 use super::graph::{
     Join, all_of, any_of, fail, flow, join, lease, member, member_record, members, outcome, quorum, refused,

@@ -1,4 +1,4 @@
-//! `complete_execution`: a holder ends the execution well.
+//! `complete_execution`: the lease holder ends the execution successfully.
 
 use crate::case::Case;
 use crate::fencing::{Answer, forgeries, not_active, told, under_lease};

@@ -1,5 +1,4 @@
-//! `mark_lease_expired_if_due`: a lease that has run out is marked. Nothing
-//! is an error here; what does not apply is an answer.
+//! `mark_lease_expired_if_due`: marks an expired lease. A call that does not apply returns an outcome, not an error.
 
 use crate::case::Case;
 use crate::states::LAPSED;

@@ -1,4 +1,4 @@
-//! `renew`: as `renew_lease`, for the time the handle says.
+//! `renew`: as `renew_lease`, for the duration stored in the handle.
 
 use crate::case::Case;
 use crate::fencing::{Answer, told, under_lease};

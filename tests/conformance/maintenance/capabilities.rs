@@ -25,7 +25,7 @@ use leasehold_tests::harness::{INSTANCE, LANE, TTL_MS, WORKER};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Whether each operation was available, by its name.
+/// Availability of each operation, by name.
 type Called = BTreeMap<&'static str, bool>;
 
 fn available<T>(result: &EngineResult<T>) -> bool {

@@ -1,4 +1,4 @@
-//! `reschedule_execution`: another time for what waits.
+//! `reschedule_execution`: changes the due time of a waiting execution.
 
 use crate::case::Case;
 use crate::states::{WAITING, eligible};

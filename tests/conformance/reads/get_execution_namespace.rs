@@ -1,4 +1,4 @@
-//! `get_execution_namespace`: whose execution it is.
+//! `get_execution_namespace`: the namespace of an execution.
 
 use crate::case::Case;
 use leasehold_core::ids::Namespace;

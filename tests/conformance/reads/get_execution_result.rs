@@ -1,4 +1,4 @@
-//! `get_execution_result`: what the last completion left.
+//! `get_execution_result`: the result of the last completion.
 
 use crate::case::Case;
 use bytes::Bytes;

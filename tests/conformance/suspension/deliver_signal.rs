@@ -1,4 +1,4 @@
-//! `deliver_signal`: something reaches a waitpoint.
+//! `deliver_signal`: delivers a signal to a waitpoint.
 
 mod buffered;
 mod conditions;

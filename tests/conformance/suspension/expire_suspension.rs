@@ -1,5 +1,5 @@
-//! `expire_suspension`: the deadline of a suspension acts. What does not
-//! apply is an answer.
+//! `expire_suspension`: applies the deadline of a suspension. A call that does not apply returns an outcome, not an
+//! error.
 
 use crate::case::Case;
 use crate::states::{eligible, ended, suspended};

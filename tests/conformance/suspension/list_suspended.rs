@@ -1,4 +1,4 @@
-//! `list_suspended`: who is suspended in a partition, the longest first.
+//! `list_suspended`: the suspended executions of a partition, longest suspended first.
 
 use crate::case::Case;
 use leasehold_core::ids::ExecutionId;

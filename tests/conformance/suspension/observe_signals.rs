@@ -1,4 +1,4 @@
-//! `observe_signals`: what a resumed worker was waiting for.
+//! `observe_signals`: the signals that resumed an execution.
 
 use crate::case::Case;
 use crate::fencing::{Answer, told};

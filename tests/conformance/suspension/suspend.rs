@@ -1,4 +1,4 @@
-//! `suspend`: a worker gives its lease back until something comes.
+//! `suspend`: a worker releases its lease, and the execution waits until it is resumed.
 
 mod doors;
 mod keys;

@@ -142,7 +142,7 @@ impl Apt {
     }
 }
 
-/// Whether apt would read it: others lie there to be ignored.
+/// Returns true if apt reads this file as a source list. It ignores other extensions.
 fn is_source(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "list" || extension == "sources")
 }

@@ -1,4 +1,4 @@
-//! A Valkey Cluster of one's own: three primaries with a replica each.
+//! A private Valkey Cluster: three primaries with a replica each.
 
 use crate::error::{ServiceError, ServiceResult};
 use crate::redis::{Flavour, Redis, RedisConfig, field_of};
@@ -13,7 +13,7 @@ const PRIMARIES: usize = 3;
 const NODES: usize = 2 * PRIMARIES;
 const SLOTS: usize = 16_384;
 
-/// How long the nodes may take to agree.
+/// Time limit for the nodes to agree.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Six nodes; in the beginning the first three are primaries, and each of the others is the
@@ -112,8 +112,8 @@ impl ValkeyCluster {
         settled.ok_or_else(|| failed("its nodes do not agree on shards"))
     }
 
-    /// Whether every node has written down each replica under the shard of its primary. One
-    /// that is killed before, and started again, calls what it has written corrupt.
+    /// Returns true if every node has saved each replica under the shard of its primary. A node killed before that
+    /// rejects its own file as corrupt on restart.
     fn can_be_restarted(&self) -> ServiceResult<bool> {
         for node in &self.nodes {
             node.command(&["CLUSTER", "SAVECONFIG"])?;
@@ -126,7 +126,7 @@ impl ValkeyCluster {
         Ok(true)
     }
 
-    /// Whether every node tells clients of a replica for each primary.
+    /// Returns true if every node lists a replica for each primary to clients.
     fn shows_all_replicas(&self) -> ServiceResult<bool> {
         for node in &self.nodes {
             let Reply::List(ranges) = node.command(&["CLUSTER", "SLOTS"])? else {
@@ -176,9 +176,8 @@ fn is_whole(node: &Redis) -> bool {
         && field_of(&info, "cluster_known_nodes") == Some("6")
 }
 
-/// Whether each replica in a node's file has the shard of its primary. A line is a node's id,
-/// its address with `shard-id=...` among other things, its flags, the id of its primary, and
-/// at least four fields more.
+/// Returns true if each replica in a node's file has the shard of its primary. A line holds a node's id, its address
+/// with `shard-id=...` among other things, its flags, the id of its primary, and at least four more fields.
 fn replicas_share_shards(written: &str) -> bool {
     let fields = written.lines().map(|line| line.split(' ').collect::<Vec<_>>());
     let nodes: Vec<_> = fields.filter(|fields| fields.len() >= 8).collect();

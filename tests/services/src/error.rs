@@ -1,4 +1,4 @@
-//! What can go wrong with a service.
+//! Errors of the test services.
 
 use std::io;
 use std::path::Path;
@@ -11,7 +11,7 @@ pub enum ServiceError {
     Install {
         /// The service.
         what: &'static str,
-        /// What a person needs to know to mend it.
+        /// The cause, with the details needed to fix it.
         reason: String,
     },
     /// A server did not come to serve, or not in time.
@@ -19,7 +19,7 @@ pub enum ServiceError {
     Start {
         /// The server.
         what: &'static str,
-        /// What it said.
+        /// The server's output.
         reason: String,
     },
     /// A server that was told to end goes on.
@@ -27,21 +27,21 @@ pub enum ServiceError {
     StillAlive {
         /// Its process.
         pid: u32,
-        /// How long it was given.
+        /// The time limit that was exceeded.
         seconds: u64,
     },
     /// A server answered a command with a refusal, or not as the protocol says.
     #[error("`{command}`: {reason}")]
     Command {
-        /// What it was asked.
+        /// The command that was sent.
         command: String,
-        /// What it said.
+        /// The server's error or unexpected reply.
         reason: String,
     },
     /// The operating system refused something.
     #[error("{what}")]
     Io {
-        /// What was being done.
+        /// The action that failed.
         what: String,
         /// The refusal.
         #[source]
@@ -49,7 +49,7 @@ pub enum ServiceError {
     },
 }
 
-/// What operations on services return.
+/// The result of an operation on a service.
 pub type ServiceResult<T = ()> = Result<T, ServiceError>;
 
 /// Tells what was being done when the operating system refused.

@@ -19,11 +19,11 @@ use std::time::Duration;
 
 const SCRIPT: &str = include_str!("guard.sh");
 
-/// What a guard runs.
+/// The program that a guard runs.
 pub(crate) struct Guarded {
     /// Program and arguments.
     pub command: Vec<OsString>,
-    /// Where the program finds libraries that were installed with it.
+    /// Search path for the libraries installed with the program.
     pub libraries: Option<OsString>,
     /// The signal that ends it when nobody needs it any more.
     pub ending: &'static str,
@@ -75,12 +75,12 @@ impl Guard {
         self.pid.unwrap_or(0)
     }
 
-    /// Where the server's files are.
+    /// Returns the directory of the server's files.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 
-    /// Whether the server runs.
+    /// Returns true if the server is running.
     pub fn is_alive(&self) -> bool {
         self.pid.is_some_and(is_alive)
     }
@@ -133,7 +133,7 @@ pub(crate) fn wait_until_gone(pid: u32, limit: Duration) -> ServiceResult {
     gone.ok_or(ServiceError::StillAlive { pid, seconds: limit.as_secs() })
 }
 
-/// Whether a process runs; one that has ended and was not waited for does not.
+/// Returns true if a process is running. A zombie counts as ended.
 pub fn is_alive(pid: u32) -> bool {
     let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else {
         return false;

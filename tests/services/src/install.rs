@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 /// Names the folder that holds what was fetched.
 pub const DIRECTORY_VARIABLE: &str = "LEASEHOLD_SERVICES_DIR";
 
-/// Where root keeps what others must be able to run, when the build folder is closed to them.
+/// Install directory that root uses when other users cannot run programs from the build folder.
 const OPEN_DIRECTORY: &str = "/var/cache/leasehold-services";
 
 /// A program that tests need.
@@ -43,8 +43,7 @@ pub enum Kind {
 pub struct Programs {
     /// The folder they are in.
     pub folder: PathBuf,
-    /// Where they find their libraries, when these were fetched with them: what they want as
-    /// `LD_LIBRARY_PATH`.
+    /// The `LD_LIBRARY_PATH` of the programs, if their libraries were fetched with them.
     pub libraries: Option<OsString>,
     /// The version of the server.
     pub version: Version,
@@ -69,7 +68,7 @@ impl Kind {
     /// All of them.
     pub const ALL: [Self; 6] = [Self::Postgres, Self::Redis, Self::Valkey, Self::PgBouncer, Self::Python, Self::Curl];
 
-    /// What people call it.
+    /// Returns the product name.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Postgres => "PostgreSQL",

@@ -1,4 +1,4 @@
-//! Where the files of an instance lie, and as whom a server runs that refuses root.
+//! Chooses the directory of an instance, and the user for a server that refuses to run as root.
 
 use crate::error::{During, ServiceResult};
 use std::ffi::OsString;
@@ -14,8 +14,8 @@ pub(crate) struct User {
 }
 
 impl User {
-    /// Whom to become for a server that refuses root: nobody else when this is not root,
-    /// otherwise `postgres`, or `nobody` where there is no such user.
+    /// Returns the user for a server that refuses root: `postgres`, or `nobody` if that user does not exist. Returns
+    /// `None` if this process is not root.
     pub fn for_postgres() -> ServiceResult<Option<Self>> {
         if !is_root() {
             return Ok(None);
@@ -44,7 +44,7 @@ impl User {
     }
 }
 
-/// Whether this process may do everything.
+/// Returns true if this process runs as root.
 pub(crate) fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }
@@ -55,7 +55,7 @@ fn account(accounts: &str, name: &str) -> Option<User> {
     Some(User { uid: fields.next()?.ok()?, gid: fields.next()?.ok()? })
 }
 
-/// Whether every user may go through all folders down to this one.
+/// Returns true if every user may traverse this folder and all its ancestors.
 pub(crate) fn is_open_to_all(path: &Path) -> bool {
     path.ancestors().all(|folder| fs::metadata(folder).is_ok_and(|found| found.permissions().mode() & 0o001 != 0))
 }

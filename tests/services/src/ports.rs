@@ -9,10 +9,10 @@ use std::net::{Ipv4Addr, TcpListener};
 const FIRST: u16 = 12_000;
 const PAST: u16 = 32_000;
 
-/// How far the port of a cluster's bus lies above the one for clients.
+/// Offset from the client port to the port of the cluster bus.
 pub(crate) const BUS: u16 = 10_000;
 
-/// How often to try another port when somebody was faster.
+/// Number of ports to try when other processes bind them first.
 pub(crate) const TRIES: usize = 20;
 
 /// A port on which nobody listens, nor on the one `beside` above it. Somebody may take it

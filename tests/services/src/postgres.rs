@@ -1,4 +1,4 @@
-//! A PostgreSQL server of one's own.
+//! A private PostgreSQL server.
 
 use crate::authority::Authority;
 use crate::error::{During, ServiceError, ServiceResult};
@@ -18,7 +18,7 @@ use std::time::Duration;
 /// The superuser, who is trusted unless a password is set.
 pub const SUPERUSER: &str = "postgres";
 
-/// How long a server may take to start, recovery included, and to end in order.
+/// Time limit for startup, including recovery, and for a clean shutdown.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Whatever the use: reachable on one port and nowhere else, with room for many tests at once.
@@ -41,7 +41,7 @@ const FLEETING: &[(&str, &str)] = &[
     ("shared_buffers", "64MB"),
 ];
 
-/// What a server is started with.
+/// Startup settings of a PostgreSQL server.
 #[derive(Debug, Clone, Default)]
 pub struct PostgresConfig {
     /// The product's durability; otherwise nothing is synced.
@@ -168,7 +168,7 @@ impl Postgres {
         pids
     }
 
-    /// Whether its postmaster runs.
+    /// Returns true if the postmaster is running.
     pub fn is_alive(&self) -> bool {
         self.guard.is_alive()
     }
@@ -178,7 +178,7 @@ impl Postgres {
         self.guard.directory().join("data")
     }
 
-    /// What the server has logged.
+    /// Returns the server's log.
     pub fn log(&self) -> String {
         self.guard.said()
     }
@@ -354,8 +354,8 @@ fn output(name: &str, command: &mut Command) -> ServiceResult<String> {
     Err(ServiceError::Command { command: name.to_owned(), reason: text(&output.stderr) })
 }
 
-/// What the postmaster's note says: its process in the first line, its state in the eighth. A
-/// note of an earlier life names another process.
+/// Returns true if the postmaster's pid file shows this process as ready. The first line holds the process id, the
+/// eighth the state. A file from an earlier run names another process.
 fn is_ready(note: &str, pid: u32) -> bool {
     let mut lines = note.lines();
     lines.next().is_some_and(|line| line.trim() == pid.to_string())

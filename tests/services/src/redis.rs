@@ -1,4 +1,4 @@
-//! A Redis or Valkey server of one's own.
+//! A private Redis or Valkey server.
 
 use crate::authority::Authority;
 use crate::error::{During, ServiceError, ServiceResult};
@@ -14,7 +14,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// How long a server may take to start, loading its data included, and to end in order.
+/// Time limit for startup, including loading the data, and for a clean shutdown.
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// The name under which a Sentinel monitors its primary.
@@ -49,7 +49,7 @@ impl Flavour {
     }
 }
 
-/// What a server is started with.
+/// Startup settings of a Redis or Valkey server.
 #[derive(Debug, Clone, Default)]
 pub struct RedisConfig {
     /// Redis or Valkey.
@@ -114,7 +114,7 @@ impl Redis {
         Err(redis.failed("no port stays free"))
     }
 
-    /// Where clients find it.
+    /// Returns the URL that clients connect to.
     pub fn url(&self) -> String {
         let Some(tls) = &self.tls else { return format!("redis://127.0.0.1:{}", self.port) };
         format!(
@@ -150,7 +150,7 @@ impl Redis {
         self.guard.pid()
     }
 
-    /// Whether it runs.
+    /// Returns true if the server is running.
     pub fn is_alive(&self) -> bool {
         self.guard.is_alive()
     }
@@ -160,7 +160,7 @@ impl Redis {
         self.guard.directory().to_owned()
     }
 
-    /// What the server has logged.
+    /// Returns the server's log.
     pub fn log(&self) -> String {
         self.guard.said()
     }
@@ -289,7 +289,7 @@ fn free_port(config: &RedisConfig) -> u16 {
     ports::free(config.cluster.then_some(ports::BUS))
 }
 
-/// Whether a server that ended said that its port, or that of the bus, is not to be had.
+/// Returns true if the log of an ended server shows that its client port or bus port was taken.
 fn is_clash(said: &str) -> bool {
     said.contains("Address already in use") || said.contains("Failed listening on port")
 }

@@ -1,4 +1,4 @@
-//! As much of the Redis protocol as it takes to look after a server.
+//! A minimal client of the Redis protocol, for managing test servers.
 
 use crate::error::{ServiceError, ServiceResult};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -7,10 +7,10 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::Duration;
 
-/// How long a server may take to accept, to read or to answer.
+/// Time limit for a server to accept, read or reply.
 const LIMIT: Duration = Duration::from_secs(10);
 
-/// What a server answers.
+/// A reply from a server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
     /// A status or a string; bytes that are no text are replaced.

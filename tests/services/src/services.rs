@@ -67,7 +67,7 @@ impl Services {
         })
     }
 
-    /// What tests find in their environment.
+    /// Returns the environment variables that point tests to the servers.
     pub fn variables(&self) -> Vec<(&'static str, String)> {
         vec![
             (POSTGRES_VARIABLE, self.postgres.url()),

@@ -1,4 +1,4 @@
-//! Versions of programs, as the programs tell them.
+//! Reads the versions of installed programs.
 
 use std::ffi::OsStr;
 use std::fmt;
@@ -20,8 +20,8 @@ impl fmt::Display for Version {
     }
 }
 
-/// What a program says its version is; none when it does not run, or is another product under
-/// the same name.
+/// Returns the version that a program prints. Returns `None` if it does not run, or is another product under the same
+/// name.
 pub(crate) fn version_of(program: &Path, product: &str, libraries: Option<&OsStr>) -> Option<Version> {
     if !program.is_file() {
         return None;

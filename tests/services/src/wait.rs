@@ -1,9 +1,9 @@
-//! Waiting for what another process does and tells nobody about.
+//! Polls for changes in another process that sends no notification.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// How often to look.
+/// The polling interval.
 const EVERY: Duration = Duration::from_millis(5);
 
 /// Looks until there is something to see, or the time is over.

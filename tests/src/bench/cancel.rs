@@ -33,8 +33,8 @@ const MOST: Duration = Duration::from_mins(1);
 ///
 /// # Errors
 ///
-/// What the engine or the store refuses, a member that does not start, and a
-/// member without exactly one completion event.
+/// Fails on an engine or store error, or if a member does not start
+/// or does not have exactly one completion event.
 pub(super) async fn run(args: &Cancel) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
     let mut report = Report::new("cancel", &args.common);

@@ -1,4 +1,4 @@
-//! Filling a store with what an engine would have left there.
+//! Fills a store directly with the records that an engine would have written.
 //!
 //! Executions are created, claimed and completed by the rules, with the
 //! arguments a client and a worker would send, and written through the
@@ -25,10 +25,10 @@ use std::time::Duration;
 /// Executions per commit.
 const BATCH: usize = 2048;
 
-/// How long the delays are.
+/// The delay of each delayed execution.
 const DELAY: Duration = Duration::from_hours(24);
 
-/// How long the filler may own the partitions.
+/// Duration of the filler's ownership of the partitions.
 const OWNS_FOR_MS: u64 = 6 * 3_600_000;
 
 /// One partition in the filler's hands.
@@ -40,7 +40,7 @@ struct Partition {
     merged: Merged,
 }
 
-/// What writes.
+/// The writer that fills the store.
 struct Filler {
     backend: Arc<dyn Backend>,
     clock: Arc<dyn Clock>,
@@ -57,7 +57,7 @@ struct Filler {
 ///
 /// # Errors
 ///
-/// What the store or the rules refuse.
+/// Fails on a store error, or if the rules refuse a command.
 pub(super) async fn fill(
     backend: Arc<dyn Backend>,
     clock: Arc<dyn Clock>,

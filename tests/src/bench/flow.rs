@@ -33,7 +33,7 @@ const MOST: Duration = Duration::from_mins(2);
 /// Flows before the clock counts.
 const WARM_UP: usize = 5;
 
-/// What flows that ran alone gave.
+/// Measurements of flows that ran one at a time.
 struct Alone {
     took: Vec<f64>,
     raw_commits: Vec<f64>,
@@ -45,7 +45,7 @@ struct Alone {
 ///
 /// # Errors
 ///
-/// What the engine or the store refuses, and a flow that does not end.
+/// Fails on an engine or store error, or if a flow does not end.
 pub(super) async fn run(args: &Flow) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
     let mut report = Report::new("flow", &args.common);

@@ -10,15 +10,14 @@ use leasehold::PayloadBytes;
 use serde_json::json;
 use std::time::Duration;
 
-/// What the start leaves to do has ended by then, and a server has been told
-/// of it.
+/// Time for startup work to finish and to appear in the server's statistics.
 const SETTLE: Duration = Duration::from_secs(12);
 
 /// Runs the bench.
 ///
 /// # Errors
 ///
-/// What the store refuses.
+/// Fails on a store error.
 pub(super) async fn run(args: &Idle) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
     let mut report = Report::new("idle", &args.common);

@@ -24,7 +24,7 @@ const MOST: Duration = Duration::from_secs(30);
 ///
 /// # Errors
 ///
-/// What the store refuses, and an execution that does not end well.
+/// Fails on a store error, or if an execution does not succeed.
 pub(super) async fn run(args: &Latency) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
     let mut report = Report::new("latency", &args.common);

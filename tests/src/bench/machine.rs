@@ -1,4 +1,4 @@
-//! The machine: what a folder lies on, and what processes have used.
+//! Inspects the machine: the file system of a folder, and the resource usage of processes.
 
 use super::BenchResult;
 use super::options::{BackendName, Common, Sync};
@@ -47,7 +47,7 @@ fn file_system<'a>(mounts: &'a str, dir: &Path) -> Option<&'a str> {
     best.map(|(_, kind)| kind)
 }
 
-/// What else runs on the machine: the three averages of `/proc/loadavg`.
+/// Returns the three load averages of `/proc/loadavg`.
 pub(super) fn load() -> String {
     let text = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
     text.split(' ').take(3).collect::<Vec<_>>().join(" ")

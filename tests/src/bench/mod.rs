@@ -31,7 +31,7 @@ pub use options::Options;
 
 use options::Command;
 
-/// What keeps a bench from giving figures.
+/// An error that prevents a bench from producing figures.
 pub type BenchError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A bench's part, or why there is none.

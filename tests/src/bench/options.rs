@@ -66,7 +66,7 @@ impl BackendName {
     }
 }
 
-/// How durable a commit is.
+/// The durability of a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Sync {
     /// On the disk before it is acknowledged.
@@ -75,7 +75,7 @@ pub(super) enum Sync {
     Normal,
 }
 
-/// What every bench takes.
+/// Options shared by all benches.
 #[derive(Clone, Debug, Args)]
 pub(super) struct Common {
     /// The store.
@@ -84,8 +84,7 @@ pub(super) struct Common {
     /// `synchronous` of a SQLite store; below full the bench aborts.
     #[arg(long, value_enum, default_value = "full")]
     pub(super) synchronous: Sync,
-    /// Where the files lie; a folder on a disk. `target/bench` unless said,
-    /// for a server `/var/tmp`.
+    /// Folder for the files, on a disk. Defaults to `target/bench`, or `/var/tmp` for a server.
     #[arg(long)]
     pub(super) dir: Option<PathBuf>,
     /// Microseconds by which each sync of PostgreSQL's log is put off
@@ -120,7 +119,7 @@ pub(super) struct Throughput {
 pub(super) struct Latency {
     #[command(flatten)]
     pub(super) common: Common,
-    /// How many executions, one after the other.
+    /// Number of executions, run one at a time.
     #[arg(long, default_value_t = 500)]
     pub(super) executions: usize,
 }
@@ -129,7 +128,7 @@ pub(super) struct Latency {
 pub(super) struct Idle {
     #[command(flatten)]
     pub(super) common: Common,
-    /// How long to watch.
+    /// Duration of the measurement, in seconds.
     #[arg(long, default_value_t = 30)]
     pub(super) seconds: u64,
 }
@@ -241,10 +240,10 @@ pub(super) struct Flow {
 pub(super) struct Cancel {
     #[command(flatten)]
     pub(super) common: Common,
-    /// How many members.
+    /// Number of members in the flow.
     #[arg(long, default_value_t = 1000)]
     pub(super) members: usize,
-    /// How many such flows, one after the other.
+    /// Number of flows, run one at a time.
     #[arg(long, default_value_t = 5)]
     pub(super) rounds: usize,
 }
@@ -253,7 +252,7 @@ pub(super) struct Cancel {
 pub(super) struct Suspend {
     #[command(flatten)]
     pub(super) common: Common,
-    /// How many, one after the other; then at least as many at once.
+    /// Number of executions run one at a time; at least as many then run concurrently.
     #[arg(long, default_value_t = 300)]
     pub(super) executions: usize,
     /// Slots.
@@ -265,10 +264,10 @@ pub(super) struct Suspend {
 pub(super) struct Suspended {
     #[command(flatten)]
     pub(super) common: Common,
-    /// How many suspended executions, processes of its own each.
+    /// Numbers of suspended executions; each is measured in separate processes.
     #[arg(long, value_delimiter = ',', default_values_t = [0, 1_000_000])]
     pub(super) counts: Vec<usize>,
-    /// How many of them one deadline wakes.
+    /// Number of suspended executions that one deadline wakes.
     #[arg(long, default_value_t = 100_000)]
     pub(super) woken: usize,
 }
@@ -277,11 +276,10 @@ pub(super) struct Suspended {
 pub(super) struct SuspendedNode {
     #[command(flatten)]
     pub(super) common: Common,
-    /// How many are suspended before the look at the memory; none where those
-    /// of the file are to be woken.
+    /// Number of executions to suspend before measuring memory; 0 to wake those already in the file.
     #[arg(long)]
     pub(super) submit: usize,
-    /// How many the deadline wakes.
+    /// Number of executions that the deadline wakes.
     #[arg(long)]
     pub(super) woken: usize,
     /// The database.
@@ -293,7 +291,7 @@ pub(super) struct SuspendedNode {
 pub(super) struct Waiting {
     #[command(flatten)]
     pub(super) common: Common,
-    /// How many delayed executions, a process each.
+    /// Numbers of delayed executions; each is measured in a separate process.
     #[arg(long, value_delimiter = ',', default_values_t = [0, 100_000, 1_000_000])]
     pub(super) counts: Vec<usize>,
 }
@@ -302,7 +300,7 @@ pub(super) struct Waiting {
 pub(super) struct WaitingNode {
     #[command(flatten)]
     pub(super) common: Common,
-    /// How many are submitted before the look at the memory.
+    /// Number of executions to submit before measuring memory.
     #[arg(long)]
     pub(super) submit: usize,
     /// The database.

@@ -3,7 +3,7 @@
 use super::options::Common;
 use serde_json::{Map, Value, json};
 
-/// What a bench has measured.
+/// The measurements of a bench.
 #[derive(Debug)]
 pub(super) struct Report {
     bench: &'static str,

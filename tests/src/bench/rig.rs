@@ -32,7 +32,7 @@ const BULK_CALLERS: usize = 4;
 /// Executions per call of a bulk submission.
 const BULK: usize = 500;
 
-/// How long handlers have to end; none takes longer than a moment.
+/// Grace period for handlers at shutdown. All of them finish much sooner.
 const GRACE: Duration = Duration::from_mins(1);
 
 /// A running node with its store at hand.
@@ -49,7 +49,7 @@ impl Rig {
     ///
     /// # Errors
     ///
-    /// What the store refuses.
+    /// Fails on a store error.
     pub(super) async fn fresh(place: &dyn Place) -> BenchResult<Self> {
         Self::open(place.fresh().await?).await
     }
@@ -58,7 +58,7 @@ impl Rig {
     ///
     /// # Errors
     ///
-    /// What the store refuses.
+    /// Fails on a store error.
     pub(super) async fn open(mut store: Box<dyn Store>) -> BenchResult<Self> {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy::default());
@@ -78,12 +78,12 @@ impl Rig {
     ///
     /// # Errors
     ///
-    /// What the store refuses.
+    /// Fails on a store error.
     pub(super) async fn remove(self) -> BenchResult<()> {
         self.close().await.remove().await
     }
 
-    /// How many partitions the node has.
+    /// Returns the number of partitions of the node.
     pub(super) fn partitions(&self) -> u16 {
         self.node.engine().env().options.partitions.num_flow_partitions
     }
@@ -148,7 +148,7 @@ impl Rig {
     ///
     /// # Errors
     ///
-    /// What the engine refuses, and a drain that leaves a handler behind.
+    /// Fails on an engine error, or if a handler still runs after the drain.
     pub(super) async fn drain(&self, count: usize, workers: u32) -> BenchResult<f64> {
         let started = Arc::new(Started { left: AtomicUsize::new(count), all: Notify::new() });
         let counted = started.clone();
@@ -199,8 +199,7 @@ impl Started {
     }
 }
 
-/// What every handler does: checks the checksum and returns sixteen bytes,
-/// the checksum twice.
+/// Verifies the payload's checksum and returns it twice, as sixteen bytes. Every handler does this.
 pub(super) fn check(payload: &Bytes) -> Result<Vec<u8>, HandlerError> {
     let Some((content, checksum)) = payload.split_last_chunk::<CHECKSUM_BYTES>() else {
         return Err(HandlerError::permanent("a payload without a checksum"));

@@ -1,4 +1,4 @@
-//! Flows to be measured, declared.
+//! Declares the flows that the benches measure.
 
 use super::options::Shape;
 use super::rig::{self, KIND, Rig};
@@ -28,7 +28,7 @@ impl<'a> Declarer<'a> {
 }
 
 impl Shape {
-    /// How many nodes.
+    /// Returns the number of members.
     pub(super) const fn nodes(self) -> usize {
         match self {
             Self::Linear10 => 10,
@@ -38,7 +38,7 @@ impl Shape {
         }
     }
 
-    /// How many nodes nothing waits for.
+    /// Returns the number of members without dependents.
     pub(super) const fn sinks(self) -> usize {
         match self {
             Self::Layered10x10 => 10,

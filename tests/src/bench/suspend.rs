@@ -49,7 +49,7 @@ type Told = (Begun, Issued);
 ///
 /// # Errors
 ///
-/// What the engine or the store refuses, and an execution that does not end.
+/// Fails on an engine or store error, or if an execution does not end.
 pub(super) async fn run(args: &Suspend) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
     let mut report = Report::new("suspend", &args.common);

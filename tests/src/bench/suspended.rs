@@ -33,10 +33,10 @@ const BULK: usize = 500;
 /// Handlers at the same time.
 const SLOTS: u32 = 256;
 
-/// What suspending or opening leaves to do has ended by then.
+/// Time for background work to finish after suspending or opening.
 const SETTLE: Duration = Duration::from_secs(5);
 
-/// How long most of them are suspended.
+/// Suspension time of most executions.
 const DAY_MS: u64 = 24 * 3_600_000;
 
 /// From the first of those that wake to their deadline: so long, and a
@@ -101,8 +101,7 @@ fn child(dir: &Path, file: &Path, submit: usize, woken: usize) -> BenchResult<BT
 ///
 /// # Errors
 ///
-/// What the store refuses, and handlers that run at another time than they
-/// should.
+/// Fails on a store error, or if handlers run at the wrong time.
 pub(super) async fn node(args: &SuspendedNode) -> BenchResult<()> {
     machine::durable_folder(&args.common)?;
     let clock = SystemClock::default();

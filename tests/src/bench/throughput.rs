@@ -20,7 +20,7 @@ use super::summary::{median, percentile};
 use super::{BenchResult, machine, verify};
 use serde_json::json;
 
-/// What one round gave.
+/// The measurements of one round.
 #[derive(Debug)]
 struct Round {
     raw: RawRates,
@@ -123,7 +123,7 @@ async fn drain_only(place: &dyn Place, executions: usize, workers: u32) -> Bench
 ///
 /// # Errors
 ///
-/// What the store refuses.
+/// Fails on a store error.
 pub(super) async fn drain_rate(place: &dyn Place, executions: usize, workers: u32) -> BenchResult<f64> {
     Ok(drain_only(place, executions, workers).await?.1)
 }

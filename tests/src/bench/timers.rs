@@ -30,14 +30,14 @@ const SUBMIT_PER_S_MIN: f64 = 2000.0;
 /// Raw rows for the time of a commit, before the delays and again after them.
 const RAW_SINGLES: usize = 1000;
 
-/// How long after the last due time a start may still come.
+/// Time limit for a start after the last due time.
 const MOST: Duration = Duration::from_mins(1);
 
 /// Runs the bench.
 ///
 /// # Errors
 ///
-/// What the store refuses, and a delay that never ends.
+/// Fails on a store error, or if a delay never ends.
 pub(super) async fn run(args: &Timers) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
     let mut report = Report::new("timers", &args.common);

@@ -1,4 +1,4 @@
-//! What the store shows after a drain, read through the [`Backend`].
+//! Verifies the store after a drain, reading through the [`Backend`].
 
 use super::BenchResult;
 use leasehold_backend::{Backend, PAGE_MAX};
@@ -8,7 +8,7 @@ use leasehold_core::time::TimestampMs;
 use std::collections::HashMap;
 use uuid::Uuid;
 
-/// What the events tell of one execution.
+/// Summary of the events of one execution.
 #[derive(Default)]
 struct Told {
     claimed_at: Option<TimestampMs>,

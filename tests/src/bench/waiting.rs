@@ -20,10 +20,10 @@ use std::time::Duration;
 /// Executions per call.
 const BULK: usize = 500;
 
-/// What submitting or opening leaves to do has ended by then.
+/// Time for background work to finish after submitting or opening.
 const SETTLE: Duration = Duration::from_secs(5);
 
-/// How long the delays are.
+/// The delay of each execution.
 const DELAY: Duration = Duration::from_hours(24);
 
 /// Runs the bench.
@@ -66,7 +66,7 @@ fn child(dir: &Path, file: &Path, submit: usize) -> BenchResult<f64> {
 ///
 /// # Errors
 ///
-/// What the store refuses.
+/// Fails on a store error.
 pub(super) async fn node(args: &WaitingNode) -> BenchResult<()> {
     machine::durable_folder(&args.common)?;
     let (clock, entropy) = (SystemClock::default(), SystemEntropy::default());

@@ -32,7 +32,7 @@ const DIFFERENCES_MAX: usize = 5;
 #[derive(Parser)]
 #[command(about = "The same programs on every store and on the memory model")]
 struct Args {
-    /// How many programs.
+    /// Number of programs to run.
     #[arg(long)]
     programs: u64,
     /// The seed of the first.

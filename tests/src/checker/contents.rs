@@ -16,7 +16,7 @@ use uuid::Uuid;
 /// Short enough that reading a store of some size turns pages.
 const PAGE: usize = 100;
 
-/// What a store shows of all partitions together.
+/// Stored data that spans all partitions.
 pub struct Global {
     /// Every lease that lapses some day, by partition.
     pub lapsing: BTreeMap<u16, Vec<ExpiredLease>>,
@@ -38,7 +38,7 @@ pub struct Stored {
     pub result: Option<Blob>,
 }
 
-/// What a store shows of one partition.
+/// The stored contents of one partition.
 pub struct Contents {
     /// Which one.
     pub partition: u16,
@@ -56,7 +56,7 @@ pub struct Contents {
     pub active: Vec<Arc<Execution>>,
 }
 
-/// What the store answers, or nothing, which is noted.
+/// Returns the store's result. On an error, reports a violation and returns the default value.
 pub fn answer<T: Default>(answer: StoreResult<T>, what: &str, report: &mut Report) -> T {
     answer.unwrap_or_else(|error| {
         report.add(None, Rule::Readable, format!("{what}: {error}"));
@@ -81,12 +81,12 @@ impl<T, P: Ord + Clone + Debug> Pages<T, P> {
         Self { rule, what, place, after: None, more: true, all: Vec::new() }
     }
 
-    /// Whether another page may follow.
+    /// Returns true if another page may follow.
     pub const fn more(&self) -> bool {
         self.more
     }
 
-    /// Where the next page begins.
+    /// Returns the cursor for the next page.
     pub fn after(&self) -> Option<P> {
         self.after.clone()
     }

@@ -38,13 +38,13 @@ pub struct FlowContents {
     pub in_edges: Vec<(ExecutionId, u32, InEdge)>,
     /// The dependencies that either side lists.
     pub edges: BTreeMap<EdgeId, Option<Arc<Edge>>>,
-    /// What is left to do.
+    /// The remaining work of the flow.
     pub continuation: Option<Arc<Continuation>>,
-    /// What the cancellation has to end.
+    /// Members that the cancellation still has to end.
     pub pending: Option<Arc<PendingCancels>>,
-    /// What fired joins have to cancel.
+    /// Upstreams that fired joins still have to cancel.
     pub siblings: Vec<Arc<SiblingCancels>>,
-    /// How far the building has come.
+    /// Progress of building the flow.
     pub build: Option<Arc<FlowBuild>>,
 }
 
@@ -159,7 +159,7 @@ impl FlowContents {
         self.continuation.as_ref().map_or(&[], |left| &left.work)
     }
 
-    /// Whether members wait that wait for nothing but the flow.
+    /// Returns true if members may still be waiting only for the flow to release them.
     fn is_unreleased(&self) -> bool {
         !self.flow.sealed || self.work().iter().any(|work| matches!(work, Work::Release { .. }))
     }

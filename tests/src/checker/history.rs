@@ -1,5 +1,4 @@
-//! The log: what the events of each execution tell, folded into a history and
-//! compared with its record.
+//! Folds the events of each execution into a history and compares it with the record.
 
 use super::contents::{Contents, Stored};
 use super::{Assumptions, Report, Rule};
@@ -30,7 +29,7 @@ struct Lease {
     released: bool,
 }
 
-/// What the events of one execution tell.
+/// The history of one execution, derived from its events.
 #[derive(Default)]
 struct History {
     leases: Vec<Lease>,

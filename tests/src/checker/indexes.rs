@@ -1,6 +1,6 @@
-//! Indexes against what the records say.
+//! Compares the indexes with the records.
 //!
-//! What should be found is computed from the records alone; what is found
+//! The expected content is computed from the records alone; the actual content
 //! comes from the scans. Whatever is missing, left behind or out of order
 //! shows as a difference.
 
@@ -16,7 +16,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// What the scans should show.
+/// The expected results of the scans.
 #[derive(Default)]
 struct Expected {
     ready: BTreeMap<ReadyGroup, BTreeSet<(i64, Uuid)>>,

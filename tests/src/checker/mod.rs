@@ -1,5 +1,4 @@
-//! The checker: reads a store through its [`Backend`] trait and says which
-//! invariants of the specification do not hold there.
+//! Reads a store through its [`Backend`] trait and reports each [`Rule`] that its records, indexes or log violate.
 //!
 //! It knows nothing of how the store was written. Records are checked by the
 //! rules of the core, indexes against what the core derives from the records,
@@ -7,9 +6,8 @@
 //! and comparing that with the record. A store is checked at rest: while
 //! somebody writes, pages of different moments contradict each other.
 //!
-//! Not found here, since no store shows it: who was refused and left nothing
-//! behind (invariants 15, 16, 20, 23), what a record was before (13, 24 beyond
-//! what the log tells), keys of creates (22), and what never happens (27).
+//! Some rules leave no trace in a store and are not checked here. They concern refused commands, earlier
+//! versions of a record beyond those in the log, idempotency keys of creates, and events that never happen.
 
 pub(crate) mod contents;
 pub mod flows;
@@ -36,7 +34,7 @@ pub struct Violation {
     pub execution: Option<ExecutionId>,
     /// The rule.
     pub rule: Rule,
-    /// What was found.
+    /// Description of the violation.
     pub detail: String,
 }
 
@@ -49,14 +47,14 @@ impl fmt::Display for Violation {
     }
 }
 
-/// What was checked and what was found.
+/// The result of a check: counts and violations.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// How many executions the store holds.
+    /// Number of executions in the store.
     pub executions: usize,
-    /// How many events it holds.
+    /// Number of events in the store.
     pub events: usize,
-    /// What does not hold.
+    /// The violations found.
     pub violations: Vec<Violation>,
 }
 
@@ -88,7 +86,7 @@ impl Report {
     }
 }
 
-/// What the checker takes for granted of those who wrote the store.
+/// The checker's assumptions about the writers of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Assumptions {
     /// No failure was reported with a retry policy of its own, so that the

@@ -1,4 +1,4 @@
-//! What the checker looks for.
+//! The rules that the checker verifies.
 
 use std::fmt;
 

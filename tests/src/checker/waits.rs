@@ -1,5 +1,4 @@
-//! What executions wait for: suspensions, waitpoints, signals and the key
-//! ring, at rest, against each other and against what the log tells.
+//! Checks suspensions, waitpoints, signals and the key ring at rest, against each other and against the log.
 //!
 //! Waitpoints have no index, so those are looked at that something names: the
 //! execution they belong to, its last suspension, or the log.
@@ -23,7 +22,7 @@ use uuid::Uuid;
 
 const PAGE: usize = 100;
 
-/// What the log tells of the signals of one execution.
+/// The signal history of one execution, derived from the log.
 #[derive(Default)]
 struct Told {
     suspended: bool,
@@ -177,7 +176,7 @@ fn of_waitpoint(
     hides(&format!("{waitpoint:?}"), token.reveal(), id, report);
 }
 
-/// What is shown of a record must not show its token.
+/// Checks that the printed form of a record does not contain its token.
 pub(super) fn hides(shown: &str, token: &str, id: ExecutionId, report: &mut Report) {
     let digest = token.rsplit(':').next().unwrap_or(token);
     report.ensure(digest.is_empty() || !shown.contains(digest), id, Rule::Secrecy, || "a token is shown".to_owned());

@@ -1,4 +1,4 @@
-//! Running a call and putting its answer into words.
+//! Runs a call and formats its result as text.
 
 use super::call::Call;
 use super::seen::Learned;
@@ -12,14 +12,14 @@ use leasehold_core::error::ValidationKind;
 use leasehold_core::handle::BackendTag;
 use std::fmt::Debug;
 
-/// What a call came to.
+/// The result of a call.
 #[derive(Clone, Debug)]
 pub struct Answer {
     /// All of it in words.
     pub text: String,
     /// The code, if it was refused.
     pub error: Option<&'static str>,
-    /// What it tells.
+    /// Facts from the result, used to choose later calls.
     pub learned: Vec<Learned>,
 }
 

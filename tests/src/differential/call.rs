@@ -152,8 +152,8 @@ impl Call {
         }
     }
 
-    /// Whether it takes whatever work comes first. While it waits, work that
-    /// becomes ready in several partitions at once races for it.
+    /// Returns true if the call takes the first available work. While it waits, work that becomes ready in several
+    /// partitions at once races for it.
     pub const fn takes_what_comes(&self) -> bool {
         matches!(self, Self::Claim(..) | Self::PollTasks(_))
     }

@@ -1,4 +1,4 @@
-//! What a store keeps of suspensions and flows, in words.
+//! Formats the stored records of suspensions and flows as text.
 
 use super::seen::Seen;
 use crate::sim::kept;

@@ -1,9 +1,9 @@
-//! Other names for what legitimately differs between stores.
+//! Substitutes stable names for values that legitimately differ between stores.
 
 use std::collections::HashMap;
 use std::fmt::Write as _;
 
-/// How many characters a uuid has in text.
+/// Length of a uuid as text.
 const UUID_CHARS: usize = 36;
 
 /// Names for identifiers, in the order in which they are first met.
@@ -33,7 +33,7 @@ impl Names {
     }
 }
 
-/// Where the next uuid begins.
+/// Returns the offset of the next uuid.
 fn next_uuid(text: &str) -> Option<usize> {
     let bytes = text.as_bytes();
     let mut from = 0;

@@ -17,7 +17,7 @@ use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
-/// How long an engine may take to end what is under way, in its own time.
+/// Grace period for an engine's shutdown, on the engine's clock.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// Commands that are given while the engine takes nothing new.

@@ -1,4 +1,4 @@
-//! What a seed decides beforehand: how the engine is set up, and the steps.
+//! Derives a program from a seed: the engine's configuration and the steps.
 //!
 //! A step that gives commands carries a seed of its own. Its commands are
 //! chosen when their turn has come, from what the answers so far have told;
@@ -75,28 +75,27 @@ pub enum Step {
     Kill(u64),
 }
 
-/// How the engine is set up.
+/// The engine's configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Setup {
     /// Partitions of executions.
     pub partitions: u16,
-    /// Whether due timers fire by themselves.
+    /// True if due timers fire automatically.
     pub automatic: bool,
-    /// Whether windows and caches are so small that the store is asked again
-    /// and again.
+    /// True if windows and caches are small enough to force frequent reads of the store.
     pub small: bool,
-    /// Where the engine's randomness begins.
+    /// The seed of the engine's randomness.
     pub seed: u64,
 }
 
 /// A setup and what happens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Program {
-    /// What it was made from.
+    /// The seed that generated the program.
     pub seed: u64,
-    /// How the engine is set up.
+    /// The engine's configuration.
     pub setup: Setup,
-    /// What happens.
+    /// The steps, in order.
     pub steps: Vec<Step>,
 }
 

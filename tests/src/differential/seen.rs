@@ -1,4 +1,4 @@
-//! What the answers so far have told, from which later commands are chosen.
+//! Collects facts from earlier results, from which later commands are chosen.
 
 use super::program::Dice;
 use super::ticket::Ticket;
@@ -9,10 +9,10 @@ use leasehold_core::token::WaitpointToken;
 use leasehold_core::wait_lists::SuspendedCursor;
 use std::collections::BTreeMap;
 
-/// How many leases that have ended are remembered, to be used once more.
+/// Number of ended leases remembered for reuse.
 const STALE_MAX: usize = 8;
 
-/// What an answer tells.
+/// A fact taken from a result.
 #[derive(Clone, Debug)]
 pub enum Learned {
     /// A lease was handed out.
@@ -31,7 +31,7 @@ pub enum Learned {
     Blocked(ExecutionId),
     /// These waitpoints exist.
     Waitpoints(Vec<SeenWaitpoint>),
-    /// Where a list of suspended executions goes on.
+    /// The cursor of a list of suspended executions.
     Suspended(Option<SuspendedCursor>),
     /// A flow exists, with these members at least.
     Flow(FlowId, Vec<ExecutionId>),
@@ -44,15 +44,15 @@ pub enum Learned {
 /// A waitpoint whose token was handed out.
 #[derive(Clone, Debug)]
 pub struct SeenWaitpoint {
-    /// Whose it is.
+    /// The execution that owns the waitpoint.
     pub execution_id: ExecutionId,
     /// Which one.
     pub waitpoint_id: WaitpointId,
-    /// What conditions call it.
+    /// The key that conditions refer to.
     pub key: String,
-    /// What its senders prove themselves with.
+    /// The token that authenticates senders.
     pub token: WaitpointToken,
-    /// Whether it was made before any suspension.
+    /// True if the waitpoint was created before any suspension.
     pub pending: bool,
 }
 
@@ -69,7 +69,7 @@ pub struct SeenFlow {
     pub staged: Vec<StageDependencyEdge>,
 }
 
-/// What is known.
+/// The facts collected so far.
 #[derive(Debug, Default)]
 pub struct Seen {
     /// Every execution that was to be created.
@@ -98,7 +98,7 @@ pub struct Seen {
     pub sent: Vec<DeliverSignal>,
     /// Suspends that were asked for.
     pub suspends: Vec<(Ticket, SuspendArgs)>,
-    /// Where the last list of suspended executions goes on.
+    /// The cursor of the last list of suspended executions.
     pub suspended: Option<SuspendedCursor>,
     /// Flows, oldest first.
     pub flows: Vec<SeenFlow>,

@@ -1,4 +1,4 @@
-//! What a worker carries, readable and comparable between stores.
+//! A worker's handle in a form that is readable and comparable between stores.
 
 use leasehold_contract::Handle;
 use leasehold_core::handle::{BackendTag, HandlePayload};
@@ -7,7 +7,7 @@ use std::fmt;
 /// A handle with what it says.
 #[derive(Clone)]
 pub struct Ticket {
-    /// What it says; of a spoilt one, what it said.
+    /// The decoded handle. For a corrupted handle, the original contents.
     pub says: HandlePayload,
     /// The handle as its worker carries it.
     pub handle: Handle,

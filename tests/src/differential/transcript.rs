@@ -1,16 +1,16 @@
-//! What a program came to on one store, and how two of them differ.
+//! Records the results of a program on one store, and compares two such transcripts.
 
 use super::names::Names;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// How much of a line is kept word by word; the rest by its digest.
+/// Bytes of a line kept verbatim. The rest is kept as a digest.
 const KEPT_BYTES: usize = 6000;
 
-/// How much of a line before the difference is shown.
+/// Characters shown of a line that precedes the difference.
 const BEFORE_CHARS: usize = 400;
 
-/// How much is shown on either side of the place where two lines part.
+/// Characters shown on each side of the first difference between two lines.
 const AROUND_CHARS: usize = 300;
 
 /// Lines shown before the one that differs.
@@ -21,11 +21,11 @@ const LINES_BEFORE: usize = 6;
 pub struct Line {
     /// The step it belongs to; none for what is in the store at the end.
     pub step: Option<usize>,
-    /// What happened.
+    /// The text of the line.
     pub text: String,
 }
 
-/// What a program came to on one store.
+/// The results of a program on one store.
 #[derive(Debug, Default)]
 pub struct Transcript {
     /// Everything, in order.
@@ -63,9 +63,9 @@ pub struct Difference {
     pub step: Option<usize>,
     /// The lines before, which are the same.
     pub before: Vec<String>,
-    /// What the reference says.
+    /// The line from the reference store.
     pub reference: String,
-    /// What the other store says.
+    /// The line from the other store.
     pub other: String,
 }
 

@@ -1,4 +1,4 @@
-//! What a round, or all rounds of a fault, came to.
+//! The results of one round, or of all rounds of a fault.
 
 use crate::kills::acks::Ack;
 use serde::Serialize;
@@ -25,9 +25,9 @@ pub struct Account {
     /// The longest from the end of a fault to the next acknowledged create.
     #[serde(rename = "slowest_ms", serialize_with = "as_ms")]
     pub slowest: Duration,
-    /// What else is worth telling.
+    /// Additional counters for the report.
     pub notes: BTreeMap<String, u64>,
-    /// What must not be.
+    /// The violations found.
     pub problems: Vec<String>,
 }
 

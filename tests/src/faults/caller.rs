@@ -14,9 +14,9 @@ pub struct Caller {
     pub process: Process,
     /// Its log.
     pub log: PathBuf,
-    /// How much of the log was read.
+    /// The offset up to which the log was read.
     pub read_up_to: u64,
-    /// What was read there.
+    /// The entries read so far.
     pub noted: Vec<Noted>,
 }
 
@@ -40,17 +40,17 @@ impl Caller {
     }
 }
 
-/// Whether it says that something new is stored.
+/// Returns true if the entry acknowledges a create that was not a duplicate.
 pub fn is_fresh_create(ack: &Ack) -> bool {
     matches!(ack, Ack::Created { duplicate: false, .. })
 }
 
-/// Whether a create was refused for want of room, with the error that says so.
+/// Returns true if a create was refused with `resource_exhausted`.
 pub fn is_create_refused_for_room(ack: &Ack) -> bool {
     matches!(ack, Ack::Retried { op, code } if op.starts_with("create_execution") && code == "resource_exhausted")
 }
 
-/// Whether work that was there already went on.
+/// Returns true if the entry shows progress of an existing execution.
 pub fn is_work_going_on(ack: &Ack) -> bool {
     matches!(ack, Ack::Claimed { .. } | Ack::Completed { .. } | Ack::Failed { .. } | Ack::Replayed { .. })
 }

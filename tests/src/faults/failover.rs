@@ -29,10 +29,10 @@ pub const CASES: &[Case] = &[
     },
 ];
 
-/// How far a replica may lag behind.
+/// Maximum lag of a replica.
 const LAG_MS: i64 = 1_000;
 
-/// How long a promotion may take.
+/// Time limit for a promotion.
 const PROMOTED_MAX: Duration = Duration::from_secs(30);
 
 const PRIMARIES: usize = 3;

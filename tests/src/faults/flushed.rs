@@ -1,4 +1,4 @@
-//! Somebody removes every function from the server, again and again.
+//! Repeatedly removes all functions from the server.
 
 use super::account::Account;
 use super::play::Play;

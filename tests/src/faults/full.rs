@@ -84,7 +84,7 @@ const PROMISE: &str = "creates are refused with resource_exhausted; nothing ackn
 const MEMORY: &str =
     "creates are refused with resource_exhausted, what runs goes on and ends; nothing acknowledged is lost";
 
-/// How long it may take until somebody is told that there is no room.
+/// Time limit until a caller receives the error for a full store.
 const TOLD_MAX: Duration = Duration::from_secs(20);
 
 /// Waits until a create is refused for want of room, and longer for a while.

@@ -1,5 +1,4 @@
-//! Somebody else at the PostgreSQL server: sessions are terminated again and
-//! again, and tables are locked for longer than a statement waits.
+//! Interferes with PostgreSQL: terminates sessions repeatedly, and locks tables for longer than a statement waits.
 
 use super::account::Account;
 use super::play::Play;
@@ -35,7 +34,7 @@ const PROMISE: &str = "the server goes on: nothing acknowledged is lost";
 const TERMINATE: &str = "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity \
     WHERE application_name = 'leasehold' AND pid <> pg_backend_pid()";
 
-/// What is locked, one at a time.
+/// The tables to lock, one at a time.
 const TABLES: [&str; 5] = ["nodes", "partitions", "executions", "events", "meta"];
 
 type Intrude = fn(&mut Play, &StoreSpec) -> Fallible;

@@ -44,14 +44,14 @@ use report::Row;
 use spec::NodeSpec;
 use std::process::ExitCode;
 
-/// How it is called.
+/// The usage message.
 const USAGE: &str = "usage: faults --rounds N [--only NAME] [--seed S] [--json]";
 
 /// A fault on a target.
 pub(crate) struct Case {
     fault: &'static str,
     target: &'static str,
-    /// What is promised of acknowledged writes.
+    /// The guarantee for acknowledged writes.
     promise: &'static str,
     /// Why this machine cannot play it, if it cannot.
     obstacle: fn() -> Option<String>,
@@ -65,7 +65,7 @@ impl Case {
     }
 }
 
-/// What the rounds of a case need.
+/// The environment in which the rounds of a case run.
 pub(crate) trait Scene {
     /// Plays a round, whose plan comes from a seed.
     fn round(&mut self, seed: u64) -> Fallible<Account>;
@@ -97,7 +97,7 @@ fn cases() -> impl Iterator<Item = &'static Case> {
     families.into_iter().flatten()
 }
 
-/// What was asked for.
+/// The parsed command line.
 #[derive(Debug, PartialEq, Eq)]
 struct Asked {
     rounds: u64,

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use tempfile::TempDir;
 
-/// What is written at once to fill it.
+/// Bytes per write when filling the file system.
 const BLOCK: usize = 4096;
 
 /// A file system of a bounded size. It is gone with this value.
@@ -37,7 +37,7 @@ impl Mount {
         Self::new(64).err().map(|error| format!("no tmpfs can be mounted ({error})"))
     }
 
-    /// Where it is.
+    /// Returns the mount point.
     pub fn path(&self) -> &Path {
         self.folder.path()
     }
@@ -50,7 +50,7 @@ impl Mount {
     ///
     /// # Errors
     ///
-    /// What the system says, other than that it is full.
+    /// Fails on any I/O error other than a full file system.
     pub fn fill(&self) -> Fallible {
         let mut file = File::options().create(true).append(true).open(self.ballast())?;
         loop {
@@ -66,7 +66,7 @@ impl Mount {
     ///
     /// # Errors
     ///
-    /// What the system says.
+    /// Fails on an operating system error.
     pub fn free(&self) -> Fallible {
         Ok(fs::remove_file(self.ballast())?)
     }

@@ -29,20 +29,19 @@ use std::time::Duration;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
-/// How long a node may take to print its port: a store that takes a moment to
-/// come up is part of it.
+/// Time limit for a node to print its port, including the wait for a store that is still starting.
 const START_MAX: Duration = Duration::from_secs(30);
 
-/// How long it may take until something is acknowledged again.
+/// Time limit until calls are acknowledged again.
 const SERVED_MAX: Duration = Duration::from_secs(30);
 
-/// How long a node may take to end in order.
+/// Time limit for a node's clean shutdown.
 const END_MAX: Duration = Duration::from_secs(60);
 
-/// How long everything acknowledged may take to end after the last fault.
+/// Time limit for all acknowledged executions to end after the last fault.
 const SETTLE_MAX: Duration = Duration::from_secs(60);
 
-/// How often each submitter submits.
+/// Interval between the submissions of each submitter.
 const PACE: Duration = Duration::from_millis(40);
 
 /// Acknowledgements before the first fault.
@@ -60,7 +59,7 @@ struct Served {
 
 /// A round under way.
 pub struct Play {
-    /// Where the plan's randomness comes from.
+    /// The random generator of the plan.
     pub rng: StdRng,
     /// For what the round itself asks of stores.
     pub runtime: Runtime,
@@ -80,7 +79,7 @@ impl Play {
     ///
     /// # Errors
     ///
-    /// What the system says.
+    /// Fails on an operating system error.
     pub fn new(seed: u64) -> Fallible<Self> {
         Ok(Self {
             rng: StdRng::seed_from_u64(seed),
@@ -130,7 +129,7 @@ impl Play {
         Duration::from_millis(self.rng.random_range(from_ms..=to_ms))
     }
 
-    /// Where the round keeps its files.
+    /// Returns the folder of the round's files.
     ///
     /// # Panics
     ///
@@ -161,7 +160,7 @@ impl Play {
     ///
     /// # Errors
     ///
-    /// What the system says.
+    /// Fails on an operating system error.
     pub fn start_client(&mut self, node: usize) -> Fallible<usize> {
         let number = self.callers.len() + 1;
         let log = self.folder().join(format!("acks-{number}"));
@@ -279,7 +278,7 @@ impl Play {
         Ok(())
     }
 
-    /// What every client has noted so far.
+    /// Returns the entries that all clients have logged so far.
     ///
     /// # Errors
     ///
@@ -319,8 +318,7 @@ impl Play {
         Ok(())
     }
 
-    /// How many calls so far were answered as `wanted` says, between two
-    /// times.
+    /// Counts the results between two times that match `wanted`.
     ///
     /// # Errors
     ///

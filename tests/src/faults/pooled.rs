@@ -1,5 +1,5 @@
-//! PgBouncer in transaction mode stands before the server, and no setting says so.
-//! It loses its server connections under load.
+//! Puts PgBouncer in transaction mode before the server, without configuring the node for it. The pooler loses its
+//! server connections under load.
 
 use super::account::Account;
 use super::play::Play;

@@ -1,5 +1,4 @@
-//! A TCP proxy between a node and its store that tears, swallows and holds
-//! back what goes through it.
+//! A TCP proxy between a node and its store that truncates, drops and delays traffic.
 
 use crate::kills::Fallible;
 use std::io::{Read, Write};
@@ -11,7 +10,7 @@ use std::time::Duration;
 /// The longest anything is held back, in case nobody lets it go.
 const HOLD_MAX: Duration = Duration::from_secs(20);
 
-/// What becomes of what goes through.
+/// The proxy's treatment of traffic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// Nothing happens to it.
@@ -28,7 +27,7 @@ pub enum Mode {
     Hold,
 }
 
-/// What was done so far.
+/// Counts of the faults injected so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Done {
     /// Requests torn.
@@ -102,7 +101,7 @@ impl Proxy {
     ///
     /// # Errors
     ///
-    /// What the system says.
+    /// Fails on an operating system error.
     pub fn to(target: u16) -> Fallible<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         let port = listener.local_addr()?.port();
@@ -125,7 +124,7 @@ impl Proxy {
         Ok(Self { port, shared })
     }
 
-    /// Where it listens.
+    /// Returns the port that the proxy listens on.
     pub fn port(&self) -> u16 {
         self.port
     }
@@ -149,7 +148,7 @@ impl Proxy {
         cut(&mut self.shared.lock());
     }
 
-    /// What was done so far.
+    /// Returns the counts of the faults injected so far.
     pub fn done(&self) -> Done {
         let Shared { torn, swallowed, late, .. } = &*self.shared;
         Done { torn: torn.load(Relaxed), swallowed: swallowed.load(Relaxed), late: late.load(Relaxed) }

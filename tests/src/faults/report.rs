@@ -1,24 +1,24 @@
-//! The table at the end, for people and for programs.
+//! Formats the final report for people and for programs.
 
 use super::account::Account;
 use serde::Serialize;
 use std::time::Duration;
 
-/// What all rounds of a fault on a target came to.
+/// The results of all rounds of a fault on one target.
 #[derive(Debug, Serialize)]
 pub struct Row {
     /// The fault.
     pub fault: &'static str,
-    /// What it befell.
+    /// The target of the fault.
     pub target: &'static str,
-    /// What is promised of acknowledged writes.
+    /// The guarantee for acknowledged writes.
     pub promise: &'static str,
     /// Rounds that were played.
     pub rounds: u64,
     /// Why it was not played, if it was not.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub left_out: Option<String>,
-    /// What they came to.
+    /// The combined results of the rounds.
     #[serde(flatten)]
     pub account: Account,
 }

@@ -1,7 +1,7 @@
 //! The store is put back to an older state while node and workers go on.
 //!
-//! What was acknowledged since the backup is gone, as whoever restores has
-//! decided. What was acknowledged before it has to be there, and so has what
+//! A restore deliberately loses the writes acknowledged since the backup.
+//! Writes acknowledged before it must be present. So must every write that
 //! is acknowledged once the node has noticed, which it does with its next
 //! heartbeat: until then it may answer a repeated create or a renewal from
 //! memory, without asking the store.

@@ -1,11 +1,11 @@
-//! A server of a fault's own, on which each round has a store of its own.
+//! A private server for one fault, with a separate store for each round.
 
 use super::spec::{Class, StoreSpec};
 use crate::kills::Fallible;
 use leasehold_services::{Flavour, Postgres, PostgresConfig, Redis, RedisConfig};
 use std::path::PathBuf;
 
-/// What runs.
+/// The running server.
 #[derive(Debug)]
 pub enum Running {
     /// PostgreSQL.
@@ -56,7 +56,7 @@ impl Server {
         }
     }
 
-    /// Where it listens.
+    /// Returns the port that the server listens on.
     pub fn port(&self) -> u16 {
         match &self.running {
             Running::Postgres(server) => server.port(),
@@ -64,7 +64,7 @@ impl Server {
         }
     }
 
-    /// What runs.
+    /// Returns the running server.
     pub fn running(&mut self) -> &mut Running {
         &mut self.running
     }

@@ -1,5 +1,4 @@
-//! What a node of a fault test is: its store, and times short enough for a
-//! round of seconds.
+//! Configures the node of a fault test: its store, and timeouts short enough for a round of a few seconds.
 //!
 //! The times stand to each other as the product's defaults do: every wait for
 //! a store is shorter than the node's lease.
@@ -17,25 +16,23 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a node's lease runs.
+/// Duration of a node's lease.
 pub const NODE_LEASE: Duration = Duration::from_secs(3);
 
-/// How often it is renewed.
+/// Interval between renewals of a node's lease.
 const HEARTBEAT: Duration = Duration::from_secs(1);
 
-/// How long leases of workers run: those of the fleet and remote ones.
+/// Duration of the leases of fleet workers and remote workers.
 pub const WORK_LEASE: Duration = Duration::from_millis(1500);
 
-/// How long it may take after a store has come back with less than it had
-/// until the node has noticed. Until then it may answer a repeated create or a
-/// renewal from memory, without asking the store.
+/// Time limit for a node to notice that its store came back with data missing. Until then it may answer a repeated
+/// create or a renewal from memory, without reading the store.
 pub const NOTICED_MS: i64 = 2_500;
 
-/// How long a server may work on a call.
+/// Time limit for a server to process a call.
 const WORK: Duration = Duration::from_secs(1);
 
-/// How much longer the answer may take, the wait for the disk or for a replica
-/// included.
+/// Additional time allowed for the reply, including the wait for the disk or a replica.
 const EXTRA: Duration = Duration::from_millis(500);
 
 /// The longest a node waits for one answer of its store.
@@ -45,10 +42,10 @@ pub const ANSWER_MAX: Duration = Duration::from_millis(1500);
 pub const PARTITIONS: PartitionConfig =
     PartitionConfig { num_flow_partitions: 16, num_budget_partitions: 2, num_quota_partitions: 2 };
 
-/// What an acknowledged write survives on Valkey and Redis.
+/// The durability class of an acknowledged write on Valkey and Redis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Class {
-    /// What the server's own persistence lets survive.
+    /// As durable as the server's own persistence settings make it.
     Acknowledged,
     /// The disk has it.
     Fsynced,
@@ -61,7 +58,7 @@ pub enum Class {
 pub enum StoreSpec {
     /// A file.
     Sqlite {
-        /// Where.
+        /// The path of the file.
         path: PathBuf,
     },
     /// A schema.
@@ -70,18 +67,18 @@ pub enum StoreSpec {
         url: String,
         /// Its name.
         schema: String,
-        /// Whether the node takes itself for the only one.
+        /// True if the node assumes that it is the only one.
         exclusive: bool,
     },
     /// Keys with a prefix.
     Redis {
         /// On which servers.
         urls: Vec<String>,
-        /// What they begin with.
+        /// The prefix of the keys.
         prefix: String,
-        /// What an acknowledged write survives.
+        /// The durability class of acknowledged writes.
         class: Class,
-        /// Whether the node takes itself for the only one.
+        /// True if the node assumes that it is the only one.
         exclusive: bool,
     },
 }
@@ -121,7 +118,7 @@ impl StoreSpec {
     ///
     /// # Errors
     ///
-    /// What the store refuses.
+    /// Fails on a store error.
     pub async fn open(&self) -> Fallible<Arc<dyn Backend>> {
         self.open_waiting(1).await
     }
@@ -131,7 +128,7 @@ impl StoreSpec {
     ///
     /// # Errors
     ///
-    /// What the store refuses.
+    /// Fails on a store error.
     pub async fn open_at_leisure(&self) -> Fallible<Arc<dyn Backend>> {
         self.open_waiting(20).await
     }
@@ -140,7 +137,7 @@ impl StoreSpec {
     ///
     /// # Errors
     ///
-    /// What the store refuses.
+    /// Fails on a store error.
     pub async fn set_up(&self) -> Fallible {
         if let Self::Sqlite { .. } = self {
             return Ok(());
@@ -204,7 +201,7 @@ impl NodeSpec {
     ///
     /// # Errors
     ///
-    /// What keeps it from starting or from ending in order.
+    /// Fails if the node cannot start or shut down cleanly.
     pub fn serve(self) -> Fallible {
         let filter = std::env::var("LEASEHOLD_LOG").unwrap_or_else(|_| "info".to_owned());
         let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).with_writer(std::io::stderr);

@@ -23,7 +23,7 @@ pub const LANE: &str = "mail";
 pub const WORKER: &str = "worker";
 /// The process of claims that name no other.
 pub const INSTANCE: &str = "worker-1";
-/// How long leases and grants last that say nothing else.
+/// Default duration of leases and grants.
 pub const TTL_MS: u64 = 30_000;
 
 impl Harness {

@@ -1,4 +1,4 @@
-//! Randomness that can begin anew.
+//! A source of randomness that can be reseeded.
 
 use leasehold_backend::{Entropy, SeededEntropy};
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! What is in the store, read past the engine.
+//! Reads the store directly, bypassing the engine.
 
 use super::Harness;
 use leasehold_backend::{LoggedEvent, StoredIndex};
@@ -10,12 +10,12 @@ use leasehold_core::state::StateVector;
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 
-/// Where a store lists an execution: the queue, its score, the next timer.
+/// The index entry of an execution: its queue, its score and its next timer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// The queue's name.
     pub queue: String,
-    /// What the queue is ordered by.
+    /// The sort key within the queue.
     pub score: i64,
     /// The timer.
     pub due_at: Option<TimestampMs>,
@@ -41,13 +41,12 @@ impl Harness {
         loaded.blobs.into_iter().next().flatten()
     }
 
-    /// Where an execution stands, in the order phase, ownership, eligibility,
-    /// blocking reason, outcome, attempt.
+    /// Returns the state vector of an execution: phase, ownership, eligibility, blocking reason, outcome, attempt.
     pub async fn vector(&self, id: ExecutionId) -> [&'static str; 6] {
         words(self.record(id).await.vector())
     }
 
-    /// Where the store lists an execution.
+    /// Returns the stored index entry of an execution.
     pub async fn entry(&self, id: ExecutionId) -> Entry {
         let stored = self.backend.stored_index(id).await.expect("the store can be read");
         let StoredIndex { queue, score, due_at, .. } = stored.unwrap_or_else(|| panic!("{id} is not listed"));
@@ -78,7 +77,7 @@ impl Harness {
         log.into_iter().map(|logged| logged.event).filter(|event| event.execution_id == id).collect()
     }
 
-    /// What the log tells of one execution, in words.
+    /// Returns the logged facts of one execution as text.
     pub async fn story(&self, id: ExecutionId) -> Vec<String> {
         self.events(id).await.iter().flat_map(|event| &event.facts).map(describe_fact).collect()
     }

@@ -1,4 +1,4 @@
-//! An engine over a store of its own, with time in the caller's hand.
+//! An engine over a private store, with a clock that the caller controls.
 //!
 //! ```
 //! # async fn example() {
@@ -56,7 +56,7 @@ pub struct Harness {
     pub clock: Arc<ManualClock>,
     /// With what the engine was started; takes effect at the next start.
     pub options: Options,
-    /// What the check at the end takes for granted.
+    /// The assumptions of the final check.
     pub assumptions: Assumptions,
     target: Target,
     store: Store,
@@ -111,7 +111,7 @@ async fn serve(
 }
 
 impl Harness {
-    /// What it runs on.
+    /// Returns the target that the harness runs on.
     pub const fn target(&self) -> Target {
         self.target
     }
@@ -122,7 +122,7 @@ impl Harness {
         self.entropy.reseed(seed);
     }
 
-    /// How many partitions hold executions.
+    /// Returns the number of partitions that hold executions.
     pub const fn partitions(&self) -> u16 {
         self.options.engine.partitions.num_flow_partitions
     }

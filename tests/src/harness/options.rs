@@ -1,4 +1,4 @@
-//! What a harness starts with.
+//! Configures a harness.
 
 use leasehold_actors::EngineOptions;
 use leasehold_backend::Backend;
@@ -10,16 +10,16 @@ use std::time::Duration;
 /// Puts something between the engine and its store.
 pub type Wrap = fn(Arc<dyn Backend>) -> Arc<dyn Backend>;
 
-/// What a harness starts with.
+/// The startup options of a harness.
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Sizes, times and switches of the engine.
     pub engine: EngineOptions,
-    /// What the clock shows first.
+    /// The initial time of the clock.
     pub started_at: TimestampMs,
-    /// Where the engine's randomness begins.
+    /// The seed of the engine's randomness.
     pub seed: u64,
-    /// What stands between the engine and its store, if anything.
+    /// An optional wrapper between the engine and its store.
     pub wrap: Option<Wrap>,
 }
 

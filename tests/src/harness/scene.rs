@@ -1,5 +1,4 @@
-//! Executions in every state the rules lead to, by the operations that lead
-//! there.
+//! Brings executions into every reachable state through the engine's operations.
 
 use super::Harness;
 use super::act::{self, TTL_MS};

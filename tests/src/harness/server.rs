@@ -17,10 +17,10 @@ use sqlx::{AssertSqlSafe, Connection, PgConnection};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How many keys a page of a scan looks at.
+/// Number of keys examined per page of a scan.
 const KEYS_PER_PAGE: usize = 1000;
 
-/// How long a server may take to answer while data are removed.
+/// Time limit for a server's reply while data is being removed.
 const ANSWER: Duration = Duration::from_secs(10);
 
 /// Takes a schema unless somebody holds it.
@@ -158,7 +158,7 @@ async fn delete_keys(url: &str, prefix: &str) -> redis::RedisResult<()> {
     }
 }
 
-/// Where a server for tests is.
+/// Reads the address of a test server from an environment variable. Panics if it is unset.
 fn server(variable: &str) -> String {
     std::env::var(variable).unwrap_or_else(|_| {
         panic!("{variable} names no server; `cargo xtask services -- COMMAND` starts some for a command")

@@ -84,8 +84,7 @@ impl Store {
         }
     }
 
-    /// Whether the data lies on a server, where it outlives the connections
-    /// to it.
+    /// Returns true if the data is on a server, where it outlives the connections.
     pub(super) const fn is_shared(&self) -> bool {
         matches!(self, Self::Server(_))
     }

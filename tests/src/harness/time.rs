@@ -1,4 +1,4 @@
-//! Time in the caller's hand.
+//! Lets a test control the clock.
 
 use super::Harness;
 use leasehold_backend::Clock;

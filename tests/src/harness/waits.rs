@@ -194,7 +194,7 @@ impl Harness {
         }
     }
 
-    /// What an execution waits for, as stored.
+    /// Returns the stored waits of an execution, if any.
     pub async fn find_waits(&self, id: ExecutionId) -> Option<Arc<Waits>> {
         match self.kept(id.partition(), WaitKey::Waits(id.uuid())).await {
             Some(WaitRecord::Waits(waits)) => Some(waits),
@@ -202,7 +202,7 @@ impl Harness {
         }
     }
 
-    /// What an execution waits for, or has waited for.
+    /// Returns the current or past waits of an execution. Panics if it never waited.
     pub async fn waits(&self, id: ExecutionId) -> Arc<Waits> {
         self.find_waits(id).await.unwrap_or_else(|| panic!("{id} never waited"))
     }
@@ -220,7 +220,7 @@ impl Harness {
         }
     }
 
-    /// What is stored of an execution's open waitpoints.
+    /// Returns the stored records of an execution's open waitpoints.
     pub async fn open_waitpoints(&self, id: ExecutionId) -> Vec<Option<Record>> {
         let open = self.find_waits(id).await.map(|waits| waits.open_waitpoints.clone()).unwrap_or_default();
         let keys: Vec<RecordKey> = open.into_iter().map(|id| WaitKey::Waitpoint(id).into()).collect();

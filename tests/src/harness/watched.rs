@@ -27,7 +27,7 @@ pub(super) struct Calls {
 }
 
 impl Calls {
-    /// How many have begun and ended.
+    /// Returns the numbers of calls begun and ended.
     pub(super) fn seen(&self) -> (u64, u64) {
         (self.begun.load(Ordering::SeqCst), self.ended.load(Ordering::SeqCst))
     }

@@ -9,7 +9,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-/// What the node has answered, or not.
+/// The outcome of a call to the node, which may be unknown.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "ack", rename_all = "snake_case")]
 pub enum Ack {
@@ -17,11 +17,11 @@ pub enum Ack {
     Created {
         /// As what.
         id: String,
-        /// Whose.
+        /// The client's key for the execution.
         key: String,
-        /// Whether together with others.
+        /// True if the create was part of a bulk call.
         bulk: bool,
-        /// Whether it is said to have existed.
+        /// True if the node reported that the execution already existed.
         duplicate: bool,
     },
     /// A lease was issued.
@@ -89,7 +89,7 @@ pub enum Ack {
     Fault {
         /// Which operation.
         op: String,
-        /// What it said.
+        /// The details of the failure.
         detail: String,
     },
 }
@@ -115,7 +115,7 @@ impl Ack {
         }
     }
 
-    /// Whether something was promised.
+    /// Returns true if the entry acknowledges a change.
     pub const fn is_promise(&self) -> bool {
         !matches!(self, Self::Unknown { .. } | Self::Retried { .. } | Self::Refused { .. } | Self::Fault { .. })
     }
@@ -129,7 +129,7 @@ pub struct Noted {
     pub since: i64,
     /// Wall-clock milliseconds, later than the answer.
     pub at: i64,
-    /// What was answered.
+    /// The outcome of the call.
     #[serde(flatten)]
     pub ack: Ack,
 }
@@ -146,7 +146,7 @@ impl AckLog {
     ///
     /// # Errors
     ///
-    /// What the file system says.
+    /// Fails on an I/O error.
     pub fn open(path: &Path) -> std::io::Result<Self> {
         let file = Mutex::new(OpenOptions::new().create(true).append(true).open(path)?);
         Ok(Self { file, clock: SystemClock::default() })
@@ -175,7 +175,7 @@ impl AckLog {
 ///
 /// # Errors
 ///
-/// What the file system says, or a line that is none of ours.
+/// Fails on an I/O error or a malformed line.
 pub fn read(path: &Path) -> Fallible<Vec<Noted>> {
     let mut acks = Vec::new();
     for line in BufReader::new(File::open(path)?).lines() {

@@ -27,14 +27,14 @@ pub struct Life {
     pub begun_at: TimestampMs,
 }
 
-/// What was found.
+/// The findings of an audit.
 #[derive(Debug, Default)]
 pub struct Found {
     /// Executions in the store.
     pub executions: usize,
     /// Events in the store.
     pub events: usize,
-    /// How executions have ended.
+    /// Numbers of executions by outcome.
     pub outcomes: BTreeMap<String, u64>,
     /// Leases of a node's own fleet given up in a later life.
     pub given_up: u64,
@@ -50,20 +50,20 @@ pub struct Found {
     pub last_reclaimed_ms: i64,
     /// Acknowledgements that might be lost and were.
     pub lost: u64,
-    /// What must not be.
+    /// The violations found.
     pub problems: Vec<String>,
 }
 
-/// What was acknowledged.
+/// The acknowledgements to verify.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Promises<'a> {
-    /// What has to be in the store.
+    /// Acknowledged changes that must be in the store.
     pub firm: &'a [Ack],
-    /// What the declared durability allows to be gone.
+    /// Acknowledged changes that the declared durability allows to be lost.
     pub loose: &'a [Ack],
 }
 
-/// What the log and the record tell of one execution.
+/// The record of one execution and a summary of its events.
 #[derive(Default)]
 struct Told {
     record: Option<Arc<Execution>>,
@@ -268,7 +268,7 @@ fn keys(told: &BTreeMap<String, Told>, acks: &[Ack], found: &mut Found) {
     }
 }
 
-/// What was promised is in the store.
+/// Reports a problem if the entry is a fault, or its acknowledged change is missing from the store.
 fn promise(ack: &Ack, told: &BTreeMap<String, Told>, found: &mut Found) {
     if let Ack::Fault { .. } = ack {
         found.problems.push(ack.name());
@@ -277,7 +277,7 @@ fn promise(ack: &Ack, told: &BTreeMap<String, Told>, found: &mut Found) {
     }
 }
 
-/// Whether the store has what was promised; where nothing was, it has that.
+/// Returns true if the store holds the acknowledged change, or the entry acknowledges none.
 fn is_kept(ack: &Ack, told: &BTreeMap<String, Told>) -> bool {
     let of = |id: &String| told.get(id);
     match ack {
@@ -294,13 +294,13 @@ fn is_kept(ack: &Ack, told: &BTreeMap<String, Told>) -> bool {
 }
 
 impl Told {
-    /// Whether a lease was issued and not lost before its time.
+    /// Returns true if a lease was issued and not lost before its expiry.
     fn has_leased(&self, lease_epoch: u64, expires_at: i64) -> bool {
         self.acquired.contains(&lease_epoch) && self.lost_at.get(&lease_epoch).is_none_or(|lost| *lost >= expires_at)
     }
 
-    /// Whether the completion under a lease is in the log and, where nothing
-    /// came after it, its result in the record.
+    /// Returns true if the completion under a lease is in the log. If nothing followed it, its result must also be in
+    /// the record.
     fn has_completed(&self, lease_epoch: u64) -> bool {
         let result_stands = self.record.as_ref().is_some_and(|record| {
             let last = record.lease_epoch.0 == lease_epoch && self.replays == 0;

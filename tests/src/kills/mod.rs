@@ -26,7 +26,7 @@ mod task;
 
 use std::process::ExitCode;
 
-/// How it is called.
+/// The usage message.
 const USAGE: &str = "usage: kills --rounds N [--seed S]";
 
 fn option(args: &[String], name: &str) -> Option<u64> {

@@ -14,20 +14,20 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
-/// How long handlers and calls may take when the node ends in order.
+/// Grace period for handlers and calls during a clean shutdown.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// How long leases of the fleet run.
+/// Duration of the fleet's leases.
 const LEASE_TTL: Duration = Duration::from_secs(30);
 
-/// How many executions the fleet runs at once.
+/// Number of executions that the fleet runs at once.
 const SLOTS: u32 = 64;
 
 /// Runs one life of the node.
 ///
 /// # Errors
 ///
-/// What keeps the node from starting or from ending.
+/// Fails if the node cannot start or shut down.
 pub fn run(file: &str, life: &str) -> Fallible {
     runtime()?.block_on(serve(file, life))
 }
@@ -38,14 +38,14 @@ async fn serve(file: &str, life: &str) -> Fallible {
     serve_on(node, life).await
 }
 
-/// What a life of a node is.
+/// The settings of one run of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct NodeLife {
     /// Counted from 1.
     pub number: u64,
     /// The store's partitions.
     pub partitions: PartitionConfig,
-    /// How long leases of the fleet run.
+    /// Duration of the fleet's leases.
     pub lease_ttl: Duration,
 }
 
@@ -53,8 +53,7 @@ pub struct NodeLife {
 ///
 /// # Errors
 ///
-/// What keeps its fleet or its listener from starting, or the node from
-/// ending in order.
+/// Fails if the fleet or the listener cannot start, or the node cannot shut down cleanly.
 pub async fn serve_on(node: Node, life: NodeLife) -> Fallible {
     node.worker(instance(life.number))
         .lanes([task::FLEET_LANE])

@@ -11,28 +11,28 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// How long a node may take to print its port.
+/// Time limit for a node to print its port.
 const START_MAX: Duration = Duration::from_secs(60);
 
-/// How long a node may take to end in order.
+/// Time limit for a node's clean shutdown.
 const END_MAX: Duration = Duration::from_mins(1);
 
-/// How long the client may take to end.
+/// Time limit for the client to exit.
 const CLIENT_MAX: Duration = Duration::from_mins(6);
 
-/// How long a node lives at most, once it serves, in ms.
+/// Maximum lifetime of a node once it serves, in ms.
 const LIFE_MAX_MS: u64 = 900;
 
 /// One in so many kills falls into the first moments after a start.
 const EARLY: u32 = 3;
 
-/// What a run has seen.
+/// The state and measurements of a run.
 struct Run {
     clock: SystemClock,
     rng: StdRng,
     store: PathBuf,
     lives: Vec<Life>,
-    /// How long the last start took that was let through.
+    /// Duration of the last uninterrupted start.
     start: Duration,
     longest_start: Duration,
     kills_before_serving: u64,

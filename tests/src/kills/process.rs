@@ -8,7 +8,7 @@ use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
-/// What waiting for a line gives.
+/// The result of waiting for a line.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Line {
     /// It said this.
@@ -32,7 +32,7 @@ impl Process {
     ///
     /// # Errors
     ///
-    /// What the system says.
+    /// Fails on an operating system error.
     pub fn start(args: &[&str]) -> Fallible<Self> {
         Self::start_under(&[], args, None)
     }
@@ -42,7 +42,7 @@ impl Process {
     ///
     /// # Errors
     ///
-    /// What the system says.
+    /// Fails on an operating system error.
     pub fn start_under(wrapper: &[&str], args: &[&str], log: Option<File>) -> Fallible<Self> {
         let program = std::env::current_exe()?;
         let mut command = match wrapper {
@@ -75,11 +75,11 @@ impl Process {
         self.child.id()
     }
 
-    /// How it ended, if it has.
+    /// Returns the exit status, if the process has ended.
     ///
     /// # Errors
     ///
-    /// What the system says.
+    /// Fails on an operating system error.
     pub fn ended(&mut self) -> Fallible<Option<ExitStatus>> {
         Ok(self.child.try_wait()?)
     }

@@ -1,4 +1,4 @@
-//! What the executions of the load are.
+//! Defines the kinds of executions in the load.
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ pub const DOOMED: &str = "doomed";
 /// For a remote worker.
 pub const REMOTE: &str = "remote";
 
-/// How often a [`FLAKY`] one fails.
+/// Number of times that a [`FLAKY`] execution fails.
 pub const FLAKY_FAILURES: u32 = 2;
 
 /// The namespace of all of them.
@@ -35,7 +35,7 @@ pub const NAMESPACE: &str = "kills";
 pub struct Task {
     /// No two submissions share one; a repeat of a submission does.
     pub key: String,
-    /// How long a [`SLOW`] one takes.
+    /// Duration of a [`SLOW`] execution.
     pub sleep_ms: u64,
     /// Weight.
     pub fill: String,

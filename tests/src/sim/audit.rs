@@ -1,6 +1,5 @@
-//! The judge of single decisions: it is shown each before the engine stages it,
-//! with what was asked, so that a broken rule is named by the command that breaks
-//! it and not by what is found at the end.
+//! Checks each decision against its command before the engine stages it. A violation thus names the command that caused
+//! it, not only its effect at the end.
 
 use leasehold_actors::Auditor;
 use leasehold_contract::{CloseWaitpointOutcome, SignalOutcome};
@@ -19,7 +18,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// The most broken rules that are kept of a seed.
 const KEPT_MAX: usize = 20;
 
-/// What the decisions of a seed have broken so far.
+/// The violations by the decisions of a seed so far.
 #[derive(Clone, Debug, Default)]
 pub struct Audit {
     found: Arc<Mutex<BTreeSet<String>>>,
@@ -27,7 +26,7 @@ pub struct Audit {
 }
 
 impl Audit {
-    /// What a node shows its decisions to.
+    /// Returns the callback to which a node passes its decisions.
     pub fn auditor(&self) -> Auditor {
         let audit = self.clone();
         Arc::new(move |command, decision, now| {
@@ -52,7 +51,7 @@ impl Audit {
         self.stepped_back.load(Ordering::Relaxed)
     }
 
-    /// What was broken.
+    /// Returns the violations found.
     pub fn found(&self) -> Vec<String> {
         self.found.lock().unwrap_or_else(PoisonError::into_inner).iter().cloned().collect()
     }
@@ -69,7 +68,7 @@ fn ensure(holds: bool, rule: &str, reply: &Reply, set: &ChangeSet) -> Result<(),
     if holds { Ok(()) } else { Err(format!("{rule}: {reply:?} with {set:?}")) }
 }
 
-/// What was answered is what is done.
+/// Checks that the changes match the reply.
 fn said(command: &Command, reply: &Reply, set: &ChangeSet, now: TimestampMs) -> Result<(), String> {
     let rule = |holds, rule| ensure(holds, rule, reply, set);
     let delayed = |id, delay_ms| {
@@ -99,8 +98,7 @@ const fn is_of_flow(change: &Change) -> bool {
     matches!(change.key, RecordKey::Flow(_))
 }
 
-/// Whether the answer is that there was nothing to do: what a caller is told who
-/// repeats what is done.
+/// Returns true if the reply reports that nothing changed, as for a repeated command.
 const fn did_nothing(reply: &Reply) -> bool {
     match reply {
         Reply::DeliverSignal(SignalOutcome::Duplicate { .. })
@@ -121,7 +119,7 @@ fn delay_until(set: &ChangeSet, id: ExecutionId) -> Option<TimestampMs> {
     })
 }
 
-/// How many signals the execution has accepted, this one included.
+/// Returns the number of signals that the execution has accepted, including this one.
 fn accepted(set: &ChangeSet) -> u64 {
     set.changes
         .iter()
@@ -142,7 +140,7 @@ mod tests {
 
     const NOW: TimestampMs = TimestampMs(1000);
 
-    /// What is said of a decision that answers so and writes this.
+    /// Returns the violations of a decision with this reply and these changes.
     fn found(command: impl Operation, reply: Reply, changes: ChangeSet) -> Vec<String> {
         let audit = Audit::default();
         let decision = Decision { changes, outcome: Ok(reply), touched: Vec::new() };

@@ -1,4 +1,4 @@
-//! What a command came to, and who is told.
+//! The results of commands and their handling.
 
 use super::known::Known;
 use super::op::Held;
@@ -9,7 +9,7 @@ use leasehold_core::ids::{ExecutionId, LeaseId};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 
-/// What a command came to.
+/// The result of a command.
 pub enum Done {
     /// Executions were created.
     Created(Vec<(ExecutionId, Option<Arc<str>>)>),
@@ -56,7 +56,7 @@ impl Done {
         }
     }
 
-    /// What must not be, if that is what it came to.
+    /// Returns the violation, if the result is one.
     pub fn wrong(&self) -> Option<&str> {
         match self {
             Self::Wrong(text) => Some(text),

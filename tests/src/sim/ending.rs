@@ -1,4 +1,4 @@
-//! The last phase: what is left, and what brings it to its end.
+//! The last phase of a seed: finds unfinished work and drives it to its end.
 
 use super::flow_op::FlowOp;
 use super::kept;
@@ -12,9 +12,8 @@ use leasehold_core::record::flow::{FlowKey, FlowRecord};
 use leasehold_core::record::{Record, ResumeTrigger};
 use leasehold_core::state::{EligibilityState, LifecyclePhase};
 
-/// What nothing but a caller brings closer to its end: held back by an
-/// operator, suspended, or behind a dependency that was staged and never
-/// applied. Whoever waits for dependencies is let go by the engine alone.
+/// Returns commands for executions that only a caller can advance: blocked by an operator, suspended, or behind a
+/// dependency that was staged and never applied. The engine alone must release those that wait for dependencies.
 pub async fn help(backend: &dyn Backend) -> Vec<Op> {
     let mut ops = Vec::new();
     for (id, execution) in kept::executions(backend, PARTITIONS).await {
@@ -60,7 +59,7 @@ pub async fn help(backend: &dyn Backend) -> Vec<Op> {
     ops
 }
 
-/// Whether somebody outside the engine holds it back.
+/// Returns true if a caller outside the engine has blocked the execution.
 const fn is_held(eligibility: EligibilityState) -> bool {
     matches!(
         eligibility,
@@ -72,7 +71,7 @@ const fn is_held(eligibility: EligibilityState) -> bool {
     )
 }
 
-/// What has not ended, and why not.
+/// Lists the unfinished work, with reasons.
 pub async fn left(backend: &dyn Backend) -> Vec<String> {
     let executions = kept::executions(backend, PARTITIONS).await;
     let mut left: Vec<String> = executions
@@ -89,7 +88,7 @@ pub async fn left(backend: &dyn Backend) -> Vec<String> {
     left
 }
 
-/// Whether everything has ended.
+/// Returns true if all work has ended.
 pub async fn is_over(backend: &dyn Backend) -> bool {
     left(backend).await.is_empty()
 }

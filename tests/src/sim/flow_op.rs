@@ -29,7 +29,7 @@ pub enum FlowOp {
     Stage(Box<StageDependencyEdge>),
     /// Let it count.
     Apply(Box<ApplyDependencyToChild>),
-    /// How many are needed.
+    /// Sets the number of upstreams that must succeed.
     Policy(SetEdgeGroupPolicy),
     /// Resolve one dependency.
     Resolve(ResolveDependency),
@@ -49,9 +49,9 @@ pub enum FlowOp {
     Replay(ReplayFlow),
     /// Set a tag.
     Tag(SetFlowTag),
-    /// Whether a member may run.
+    /// Checks if a member may run.
     Evaluate(ExecutionId),
-    /// Whether there is anything to sum up.
+    /// Checks if a flow has anything to summarize.
     Project(FlowId),
     /// Look.
     Describe(FlowId),
@@ -78,7 +78,7 @@ pub fn stage(
     }
 }
 
-/// What makes a staged dependency count.
+/// Returns the command that applies a staged dependency.
 pub fn apply(staged: &StageDependencyEdge, graph_revision: u64) -> ApplyDependencyToChild {
     ApplyDependencyToChild {
         flow_id: staged.flow_id,

@@ -104,7 +104,7 @@ fn ids(spec: &FlowSpec) -> BTreeMap<&str, ExecutionId> {
     spec.nodes.iter().map(|node| (node.name.as_str(), node.execution.execution_id)).collect()
 }
 
-/// What a submitted flow promises.
+/// Returns the facts that a successful submission of the flow acknowledges.
 fn built(spec: &FlowSpec) -> Told {
     let ids = ids(spec);
     let policy = |policy: &Option<PolicySpec>| {

@@ -26,22 +26,22 @@ use leasehold_core::state::TerminalOutcome;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// How the reason of whoever is cancelled by a join begins.
+/// Prefix of the reason of a member that a join cancels.
 const SIBLING: &str = "sibling_quorum_";
 
 /// Executions by id.
 pub type Executions = BTreeMap<ExecutionId, Arc<Execution>>;
 
-/// What the judge is told of a seed.
+/// The properties of a seed that the judge needs.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
-    /// Whether each cascade fits into one commit.
+    /// True if each cascade fits into one commit.
     pub cascades_fit: bool,
-    /// Whether somebody took over what the engine does by itself.
+    /// True if a caller did work that the engine does automatically.
     pub interfered: bool,
 }
 
-/// How many flows and joins were judged.
+/// Counts of the flows and joins judged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Judged {
     /// Flows.

@@ -77,7 +77,7 @@ pub async fn executions(backend: &dyn Backend, partitions: u16) -> BTreeMap<Exec
     all
 }
 
-/// What an execution waits for.
+/// Loads the waits of an execution.
 pub async fn waits(backend: &dyn Backend, id: ExecutionId) -> Option<Arc<Waits>> {
     let key = RecordKey::from(WaitKey::Waits(id.uuid()));
     match load(backend, id.partition(), &[key]).await.pop().flatten() {
@@ -120,9 +120,9 @@ pub struct StoredMember {
     pub inbound: Vec<InEdge>,
     /// The dependencies that leave it, in the order of staging.
     pub outbound: Vec<OutEdge>,
-    /// What it was or would be run with.
+    /// The payload that the member ran with, or would run with.
     pub payload: Option<Blob>,
-    /// What it completed with.
+    /// The result that the member completed with.
     pub result: Option<Blob>,
 }
 

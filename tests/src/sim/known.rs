@@ -1,5 +1,4 @@
-//! What clients, workers and operators have been told of waitpoints and
-//! flows, from which later commands are chosen.
+//! Remembers the waitpoints and flows returned to clients, workers and operators. Later commands are chosen from them.
 
 use super::op::Held;
 use super::shapes::Declared;
@@ -8,21 +7,21 @@ use leasehold_core::ids::{ExecutionId, FlowId, WaitpointId};
 use leasehold_core::token::WaitpointToken;
 use std::collections::VecDeque;
 
-/// How many of each are remembered; the oldest are forgotten first.
+/// Number of items remembered of each kind. The oldest are dropped first.
 const REMEMBERED: usize = 40;
 
 /// A waitpoint whose token was handed out.
 #[derive(Clone, Debug)]
 pub struct KnownWaitpoint {
-    /// Whose it is.
+    /// The execution that owns the waitpoint.
     pub execution_id: ExecutionId,
     /// Which one.
     pub waitpoint_id: WaitpointId,
-    /// What conditions call it.
+    /// The key that conditions refer to.
     pub key: String,
-    /// What its senders prove themselves with.
+    /// The token that authenticates senders.
     pub token: WaitpointToken,
-    /// Whether it was made before any suspension.
+    /// True if the waitpoint was created before any suspension.
     pub pending: bool,
 }
 

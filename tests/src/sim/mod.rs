@@ -45,7 +45,7 @@ pub const COMMANDS_MIN: usize = 300;
 /// The fewest lives of the node in a seed.
 pub const LIVES_MIN: usize = 2;
 
-/// What a seed came to.
+/// The result of running a seed.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
     /// The seed.
@@ -64,7 +64,7 @@ pub struct Outcome {
     pub judged: Judged,
     /// Everything that happened, line by line.
     pub trace: String,
-    /// What does not hold.
+    /// The violations found.
     pub violations: Vec<String>,
 }
 

@@ -24,7 +24,7 @@ pub struct Held {
     pub execution_id: ExecutionId,
     /// The lease.
     pub lease_id: LeaseId,
-    /// What the worker carries.
+    /// The worker's handle.
     pub handle: Handle,
 }
 
@@ -89,8 +89,7 @@ pub enum Op {
     Flow(FlowOp),
 }
 
-/// What a seed is about: how many commands of a hundred are of suspension,
-/// and how many of flows.
+/// The command mix of a seed: the percentages of suspension commands and flow commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Focus {
     /// Of suspension.

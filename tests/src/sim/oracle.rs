@@ -1,5 +1,4 @@
-//! What was acknowledged must be in the store, and what was promised must
-//! have been kept.
+//! Checks that every acknowledged change is in the store and that every guarantee was kept.
 
 mod flows;
 mod waits;

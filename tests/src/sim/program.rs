@@ -28,7 +28,7 @@ const UNDER_WAY_MAX: usize = 8;
 /// Rounds the last phase may take; each lets five seconds pass.
 const FINISH_ROUNDS: usize = 600;
 
-/// What seeds are about, in turn.
+/// The command mixes that seeds use in rotation.
 const FOCI: [Focus; 4] = [
     Focus { waits: 10, flows: 10 },
     Focus { waits: 45, flows: 5 },
@@ -273,7 +273,7 @@ impl Program {
     ///
     /// # Errors
     ///
-    /// What did not.
+    /// Returns a description of the work that did not end.
     pub async fn finish(&mut self, world: &mut World, oracle: &mut Oracle) -> Result<(), String> {
         self.held.clear();
         for _ in 0..FINISH_ROUNDS {

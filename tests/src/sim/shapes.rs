@@ -29,7 +29,7 @@ impl fmt::Debug for Declared {
     }
 }
 
-/// How large a flow may become.
+/// The size limit of a generated flow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Size {
     /// A handful of members.

@@ -1,4 +1,4 @@
-//! What was acknowledged of waitpoints, signals and flows.
+//! Acknowledged facts about waitpoints, signals and flows.
 
 use super::known::{Known, KnownWaitpoint, remember};
 use super::op::Held;
@@ -16,9 +16,9 @@ use leasehold_core::suspension::SignalEffect;
 pub struct ToldEdge {
     /// Which one.
     pub edge_id: EdgeId,
-    /// What must succeed.
+    /// The member that must succeed.
     pub upstream: ExecutionId,
-    /// What waits for it.
+    /// The member that waits for the upstream.
     pub downstream: ExecutionId,
 }
 
@@ -27,11 +27,11 @@ pub struct ToldEdge {
 pub struct ToldSignal {
     /// Which one, of which waitpoint.
     pub key: SignalKey,
-    /// Whom it was for.
+    /// The execution that the signal was sent to.
     pub execution_id: ExecutionId,
-    /// What it did.
+    /// The effect of the signal.
     pub effect: SignalEffect,
-    /// How long its idempotency key stands for it; 0 where it has none.
+    /// Retention of the signal's idempotency key; 0 if it has none.
     pub remembered_ms: u64,
 }
 

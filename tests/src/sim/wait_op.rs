@@ -288,9 +288,8 @@ fn heard(execution_id: ExecutionId, waitpoint_id: WaitpointId, remembered_ms: u6
     }
 }
 
-/// Whether a refusal depends on how an execution, its waitpoints or their signals
-/// stand: nothing that a sender without a token may learn, and nothing that a
-/// remembered key asks for.
+/// Returns true if a refusal depends on the state of an execution, its waitpoints or their signals. Neither a sender
+/// without a token nor a repeat under a remembered key may get such a refusal.
 fn is_about_state(error: &EngineError) -> bool {
     match error {
         EngineError::Validation { kind, .. } => *kind == ValidationKind::SignalLimitExceeded,

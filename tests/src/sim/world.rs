@@ -25,7 +25,7 @@ pub const PARTITION_CONFIG: PartitionConfig =
 /// When a simulation begins.
 pub const START: TimestampMs = TimestampMs(1_700_000_000_000);
 
-/// How the store fails while the program runs.
+/// Fault rates of the store while the program runs.
 const RATES: Rates = Rates {
     commit_busy: 0.02,
     commit_lost: 0.02,
@@ -42,8 +42,8 @@ const RATES: Rates = Rates {
     late_calls_max: 6,
 };
 
-/// How far one step of a flow goes. In two seeds of three so short that a
-/// cascade takes many commits, between which the node may die.
+/// Returns the limits of one step of a flow. In two seeds of three, a cascade takes many commits, between which the
+/// node may die.
 fn step_limits(seed: u64) -> Limits {
     match seed % 3 {
         0 => Limits::DEFAULT,
@@ -52,8 +52,8 @@ fn step_limits(seed: u64) -> Limits {
     }
 }
 
-/// Where a cascade takes many commits, some are slow and some are the last of
-/// their node, so that it is met half done.
+/// Returns the fault rates. If cascades take many commits, some commits are slow and some crash the node, which exposes
+/// half-finished cascades.
 fn rates(step_limits: Limits) -> Rates {
     if step_limits == Limits::DEFAULT { RATES } else { Rates { commit_delay: 0.1, commit_crash: 0.012, ..RATES } }
 }
@@ -119,7 +119,7 @@ impl World {
         self.lives
     }
 
-    /// Who is shown every decision, of all lives.
+    /// Returns the audit that checks every decision, across restarts.
     pub const fn audit(&self) -> &Audit {
         &self.audit
     }
@@ -167,13 +167,13 @@ impl World {
         }
     }
 
-    /// Whether each cascade of a small flow fits into one commit.
+    /// Returns true if each cascade of a small flow fits into one commit.
     pub fn cascades_fit(&self) -> bool {
         self.step_limits == Limits::DEFAULT
     }
 
-    /// Where the store holds a flow that is half built, or a cascade or a
-    /// cancellation that is half done, the name of a death in it.
+    /// Returns a crash label for each kind of half-finished work in the store: a flow build, a cascade or a
+    /// cancellation.
     pub async fn halves(&self) -> Vec<&'static str> {
         let inspector = self.inspector();
         let kinds = [

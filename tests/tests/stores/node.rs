@@ -14,7 +14,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long anything may take that is sure to happen.
+/// Time limit for anything that is certain to happen.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Partitions of the stores of these tests.

@@ -1,4 +1,4 @@
-//! Two nodes on one store, each with time of its own in the test's hand.
+//! Two nodes on one store, each with its own clock that the test controls.
 //!
 //! A node whose time stands still is one that was stopped: nothing of it wakes.
 //! When its time goes on it is a node that was continued.
@@ -61,7 +61,7 @@ impl Node {
         self.engine.status().await.unwrap().served
     }
 
-    /// What it says of a new execution in each partition.
+    /// Creates an execution in each partition and returns the outcomes.
     async fn creates(&self) -> Vec<EngineResult<()>> {
         let mut outcomes = Vec::new();
         for partition in 0..PARTITIONS {

@@ -1,4 +1,4 @@
-//! The cases there are: nextest's list of the conformance tests.
+//! Reads nextest's list of the conformance tests.
 
 use std::collections::BTreeSet;
 

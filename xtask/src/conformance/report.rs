@@ -1,4 +1,4 @@
-//! Lays listed cases, records and expected codes side by side, and judges.
+//! Compares the listed cases, their records and the expected error codes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,7 +10,7 @@ use super::records::Records;
 use crate::failure::{Failure, Outcome};
 use crate::table;
 
-/// What stands above the table of the page.
+/// The text above the table of the page.
 const PAGE_HEAD: &str = "# Operations and stores\n\n\
     Written by `cargo xtask conformance --write` from a run of the conformance cases, and checked by\n\
     `cargo xtask test`. A number says how many cases of an operation passed on a target; the last column\n\

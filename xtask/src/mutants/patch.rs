@@ -11,11 +11,11 @@ const DEFAULT_LIMIT_S: u64 = 900;
 /// One mutant.
 #[derive(Debug)]
 pub struct Mutant {
-    /// Where the patch is.
+    /// The path of the patch.
     pub path: PathBuf,
     /// Its file name without the extension.
     pub file: String,
-    /// What it breaks.
+    /// Description of the rule that the patch breaks.
     pub name: String,
     /// The commands that must fail.
     pub trials: Vec<Trial>,

@@ -19,7 +19,7 @@ const KILLED: i32 = 9;
 /// The exit code of nextest when tests failed; its other codes are troubles of its own.
 const NEXTEST_TESTS_FAILED: i32 = 100;
 
-/// How a command ended.
+/// The outcome of a command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Verdict {
     /// It failed in a test; the text names what failed.
@@ -71,7 +71,7 @@ impl Trial {
         }
     }
 
-    /// What failed, in a word: the binary, or else the first argument that is no option.
+    /// Returns a short name for the command: the binary, or else the first argument that is not an option.
     fn subject(&self) -> String {
         let after_bin = self.run.iter().skip_while(|arg| *arg != "--bin").nth(1);
         let fallback = if self.run[0] == "xtask" { &self.run[1] } else { &self.run[0] };

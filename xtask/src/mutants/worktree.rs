@@ -38,7 +38,7 @@ impl<'a> Worktree<'a> {
         Ok(worktree)
     }
 
-    /// Where the output of the commands is kept.
+    /// Returns the directory for the output of the commands.
     pub fn logs(&self) -> PathBuf {
         self.base.join("logs")
     }

@@ -3,7 +3,7 @@
 use super::{Finding, holds_word, numbered, waives};
 
 const MAX_LINES: usize = 500;
-/// How far down the reason for a long file may stand.
+/// Number of leading lines searched for the reason that permits a long file.
 const WAIVER_LINES: usize = 20;
 /// Names that say nothing about what is in a module.
 const EMPTY_NAMES: [&str; 5] = ["common", "helpers", "misc", "util", "utils"];

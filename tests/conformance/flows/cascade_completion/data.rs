@@ -1,4 +1,4 @@
-//! Results that become the payloads of those that wait for them.
+//! Results of upstream members become the payloads of their dependents.
 
 use super::super::graph::{
     any_of, apply, fail, flow, lease, link, member_record, members, pipe, quorum, setting, stage_with, succeed,

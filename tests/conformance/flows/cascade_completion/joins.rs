@@ -1,4 +1,4 @@
-//! Joins under real ends, and what becomes of the upstreams left over.
+//! Joins whose upstreams really end, and the handling of the remaining upstreams.
 
 use super::super::graph::{
     Join, all_of, any_of, apply, cancel, cancelling, contents, counts, expire, fail, flow, join, join_in, lease, link,

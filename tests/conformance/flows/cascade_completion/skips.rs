@@ -1,4 +1,4 @@
-//! Members that are skipped because what they need can no longer come.
+//! Members that are skipped because their dependencies can no longer be satisfied.
 
 use super::super::graph::{
     all_of, any_of, chain, counts, fail, flow, join_in, lease, link, member, member_record, members, outcome, setting,

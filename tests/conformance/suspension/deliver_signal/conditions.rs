@@ -1,4 +1,4 @@
-//! What signals do to the condition of a suspension.
+//! Tests the effect of signals on the condition of a suspension.
 
 use crate::case::Case;
 use leasehold_contract::DeliverSignal;

@@ -1,4 +1,4 @@
-//! Who sends is authenticated before anything is revealed.
+//! The sender is authenticated before anything is revealed.
 
 use crate::case::Case;
 use leasehold_actors::env::WaitpointKey;

@@ -1,4 +1,4 @@
-//! What else can happen to an execution while it is suspended.
+//! Tests other operations on a suspended execution.
 
 use crate::case::Case;
 use crate::states::{ended, suspended};

@@ -1,4 +1,4 @@
-//! Idempotency keys: a repeat is told what the first call was told.
+//! Idempotency keys: a repeated call returns the result of the first.
 
 use super::try_suspend;
 use crate::case::Case;

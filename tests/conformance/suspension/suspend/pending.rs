@@ -1,4 +1,4 @@
-//! Waitpoints that were made before, and the signals they kept.
+//! Waitpoints created before the suspension, and the signals they buffered.
 
 use super::try_suspend;
 use crate::case::Case;

@@ -1,4 +1,4 @@
-//! What is refused, and in which order.
+//! Tests the refusals of `suspend` and their order.
 
 use super::try_suspend;
 use crate::case::Case;

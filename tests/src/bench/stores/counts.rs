@@ -1,4 +1,4 @@
-//! What a drain has written, counted by the store.
+//! The store's counts of the writes during a drain.
 //!
 //! | | SQLite | PostgreSQL | Valkey |
 //! |---|---|---|---|
@@ -29,7 +29,7 @@ pub(in super::super) struct Counts {
 }
 
 impl Counts {
-    /// What has been added since.
+    /// Returns the increase since `before`.
     pub(in super::super) fn since(self, before: Self) -> Self {
         let both = |now: Option<f64>, before: Option<f64>| Some(now? - before?);
         Self {
@@ -53,7 +53,7 @@ pub(in super::super) struct Check {
     pub(in super::super) slack: f64,
 }
 
-/// What the store has counted so far.
+/// The store's own counters so far.
 #[derive(Clone, Debug)]
 pub(in super::super) struct Tally {
     /// Rows or keys written.

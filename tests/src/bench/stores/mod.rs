@@ -20,7 +20,7 @@ use leasehold_core::command::CreateExecution;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How fast a place is without an engine.
+/// Write rates of a disk or server without an engine.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RawRates {
     /// The smallest durable writes per second.
@@ -30,11 +30,10 @@ pub(super) struct RawRates {
     pub(super) batch_rows: Option<f64>,
 }
 
-/// Where the stores of a bench lie.
+/// The folder or server that holds the stores of a bench.
 #[async_trait]
 pub(super) trait Place: Send + Sync {
-    /// What it is and which settings it runs with, for the report. Refuses
-    /// settings under which nothing is durable.
+    /// Describes the store and its settings for the report. Refuses settings under which nothing is durable.
     async fn settings(&self) -> BenchResult<String>;
 
     /// The raw limits, measured now.
@@ -64,7 +63,7 @@ pub(super) trait Store: Send + Sync {
     /// Opens it; what was opened before must be closed.
     async fn open(&mut self, clock: Arc<dyn Clock>) -> BenchResult<Arc<dyn Backend>>;
 
-    /// What was written so far. Cheap, and exact while nothing is written.
+    /// Returns the write counts so far. Cheap, and exact while nothing is being written.
     async fn counts(&self) -> BenchResult<Counts>;
 
     /// Statements or commands of all kinds so far, as the server counts them
@@ -89,7 +88,7 @@ pub(super) trait Store: Send + Sync {
     /// Makes the store count rows, where it does so only on demand.
     async fn count_rows(&mut self) -> BenchResult<()>;
 
-    /// What the store itself has counted, once it has told everything.
+    /// Returns the store's own counters, once they are up to date.
     async fn tally(&self) -> BenchResult<Tally>;
 
     /// Comes to rest after a great many writes, as a store is found that was

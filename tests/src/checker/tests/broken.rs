@@ -1,5 +1,4 @@
-//! For each rule a store that is written so as to break it. What it breaks
-//! besides does not matter.
+//! Tests each rule with a store that violates it. Other violations in that store are ignored.
 
 use super::broken_by;
 use super::workbench::{

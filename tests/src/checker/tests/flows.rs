@@ -1,4 +1,4 @@
-//! Flows, honestly written and not.
+//! Tests the checker on valid and corrupted flows.
 
 use super::broken_by;
 use super::workbench::{Workbench, cancellation, completion, failure};

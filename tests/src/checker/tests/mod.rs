@@ -11,7 +11,7 @@ use leasehold_core::command::{ChangePriority, FailExecution};
 use std::sync::Arc;
 use workbench::{Workbench, alter, cancellation, completion, delay, failure, promotion, renewal, replay, revocation};
 
-/// What the checker says of a store that was written like this.
+/// Returns the checker's report on a store written by `story`.
 async fn told(story: impl AsyncFnOnce(&mut Workbench)) -> Report {
     let mut bench = Workbench::new().await;
     story(&mut bench).await;

@@ -1,4 +1,4 @@
-//! Suspensions and signals, honestly written and not.
+//! Tests the checker on valid and corrupted suspensions and signals.
 
 use super::broken_by;
 use super::workbench::{Workbench, alter, tell_twice};

@@ -1,5 +1,4 @@
-//! A store of one partition that is written command by command, honestly or
-//! not.
+//! A store of one partition, written command by command, with optional corruption.
 
 use crate::checker::{Report, check_store};
 use bytes::Bytes;
@@ -24,7 +23,7 @@ use uuid::Uuid;
 
 const LEASE_TTL_MS: u64 = 10_000;
 
-/// What a decision has looked at.
+/// The records and blobs that a decision has read.
 #[derive(Default)]
 struct Read {
     records: HashMap<RecordKey, Option<Record>>,
@@ -82,7 +81,7 @@ impl Workbench {
         Self { backend, clock, node, head, next_event: 1, minted: 100 }
     }
 
-    /// What the checker says.
+    /// Runs the checker and returns its report.
     pub async fn check(&self) -> Report {
         check_store(&self.backend, 1).await
     }

@@ -81,7 +81,7 @@ impl FlowCall {
         }
     }
 
-    /// What makes a graph.
+    /// Runs the calls that build a graph.
     async fn build(self, engine: &EngineHandle) -> EngineResult<Result<Answer, Self>> {
         Ok(Ok(match self {
             Self::CreateFlow(flow, kind, namespace) => {
@@ -108,7 +108,7 @@ impl FlowCall {
         }))
     }
 
-    /// What ends or resolves.
+    /// Runs the calls that end or resolve parts of a flow.
     async fn settle(self, engine: &EngineHandle) -> EngineResult<Result<Answer, Self>> {
         Ok(Ok(match self {
             Self::ResolveDependency(args) => Answer::plain(&engine.resolve_dependency(args).await?),

@@ -1,4 +1,4 @@
-//! Creates.
+//! Chooses calls that create executions.
 
 use super::{Chooser, NUL, TEXTS};
 use crate::differential::call::Call;

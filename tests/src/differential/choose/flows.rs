@@ -21,7 +21,7 @@ const POLICIES: &[CancellationPolicy] =
 const OUTCOMES: &[TerminalOutcome] =
     &[TerminalOutcome::Success, TerminalOutcome::Failed, TerminalOutcome::Skipped, TerminalOutcome::None];
 
-/// What makes a staged dependency count.
+/// Returns the command that applies a staged dependency.
 fn applied(staged: StageDependencyEdge) -> ApplyDependencyToChild {
     ApplyDependencyToChild {
         flow_id: staged.flow_id,

@@ -1,4 +1,4 @@
-//! What holders of leases do.
+//! Chooses calls of lease holders.
 
 use super::Chooser;
 use crate::differential::call::Call;

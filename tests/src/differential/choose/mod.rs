@@ -36,13 +36,13 @@ const LANES: &[&str] = &["alpha", "beta", "alpha", "beta", "alpha", "Alpha", "a-
 /// Whatever an execution can ask for.
 const EVERYTHING: &[&str] = &["GPU", "cpu.big", "gpu", "zone-a"];
 
-/// What calls are chosen from.
+/// The state from which calls are chosen.
 pub struct Chooser<'a> {
     /// The numbers of the step.
     pub dice: Dice,
-    /// What is known.
+    /// Facts from earlier results.
     pub seen: &'a mut Seen,
-    /// How the engine is set up.
+    /// The engine's configuration.
     pub setup: Setup,
     /// The time it is.
     pub now: TimestampMs,
@@ -85,7 +85,7 @@ impl Chooser<'_> {
         crate::sim::arguments::worker(self.dice.below(3))
     }
 
-    /// What a worker offers: nothing, some of it, or everything.
+    /// Chooses the capabilities of a worker: none, some or all.
     fn offered(&self) -> CapabilitySet {
         let tokens: &[&str] = self.dice.pick(&[&[] as &[&str], &["gpu"], EVERYTHING, EVERYTHING]);
         CapabilitySet::parse_offered(tokens.iter().copied()).expect("well-formed tokens")
@@ -100,7 +100,7 @@ impl Chooser<'_> {
         (!self.dice.one_in(3)).then(|| self.text())
     }
 
-    /// How long a lease or a grant lasts, seldom one that is refused.
+    /// Chooses the duration of a lease or grant, occasionally an invalid one.
     fn ttl_ms(&self) -> u64 {
         match self.dice.below(40) {
             0 => 0,

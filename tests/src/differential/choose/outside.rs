@@ -1,4 +1,4 @@
-//! What operators, timers and readers do.
+//! Chooses calls of operators, timers and readers.
 
 use super::Chooser;
 use crate::differential::call::Call;

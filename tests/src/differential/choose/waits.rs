@@ -13,7 +13,7 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::ResumeTrigger;
 use leasehold_core::token::WaitpointToken;
 
-/// How many of each are remembered.
+/// Number of items remembered of each kind.
 const REMEMBERED: usize = 30;
 
 fn remember<T>(all: &mut Vec<T>, one: T) {

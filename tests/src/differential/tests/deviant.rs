@@ -1,4 +1,4 @@
-//! Stores that are not quite what they should be.
+//! Stores with deliberate defects.
 
 use crate::harness::watched::delegate_backend;
 use async_trait::async_trait;
@@ -22,7 +22,7 @@ use uuid::Uuid;
 /// Of so many commits with events, one loses its last event.
 const LOST_EVERY: u64 = 9;
 
-/// How a store deviates.
+/// The defect of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deviation {
     /// Not at all.
@@ -31,7 +31,7 @@ pub enum Deviation {
     OrderOfEquals,
     /// An event is lost now and then.
     LostEvent,
-    /// What was eligible once is listed for ever.
+    /// An execution that was once eligible stays listed forever.
     StaleEntry,
 }
 

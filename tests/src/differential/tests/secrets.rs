@@ -1,5 +1,4 @@
-//! What is logged and what is shown of calls and answers, searched for tokens
-//! and secrets.
+//! Searches logs and the printed forms of calls and results for tokens and secrets.
 
 use super::{PROGRAMS, on_memory};
 use std::collections::BTreeSet;

@@ -20,7 +20,7 @@ const CALL_MAX: Duration = Duration::from_secs(30);
 /// The pause before a repeat, unless the node has another port sooner.
 const PAUSE: Duration = Duration::from_millis(20);
 
-/// What the node has to say about a call.
+/// The node's final response to a call.
 #[derive(Clone, Debug)]
 pub enum Answer {
     /// It was carried out.
@@ -29,7 +29,7 @@ pub enum Answer {
     Refused,
 }
 
-/// How one try went.
+/// The outcome of one try.
 enum Try {
     Answered(StatusCode, Value),
     /// Nothing was sent.
@@ -129,7 +129,7 @@ impl Api {
         }
     }
 
-    /// What a refusal means; none where the call has to be repeated.
+    /// Interprets a refusal. Returns `None` if the call must be repeated.
     fn refusal(&self, op: &str, status: StatusCode, answer: &Value) -> Option<Answer> {
         if may_come_back(answer) {
             self.note(&come_back(op, answer));
@@ -149,13 +149,12 @@ fn code_of(answer: &Value) -> String {
     answer["code"].as_str().or(answer["error"].as_str()).unwrap_or("?").to_owned()
 }
 
-/// Whether a call that was refused so may be repeated: where the answer says
-/// so, and where the call was dropped because nobody had decided it in time.
+/// Returns true if a refused call may be repeated: it is marked retryable, or timed out before it was decided.
 pub fn may_come_back(answer: &Value) -> bool {
     answer["retryable"] == true || answer["code"] == "timeout"
 }
 
-/// What an answer means that asks to be called again.
+/// Converts a retryable response to its log entry.
 pub fn come_back(op: &str, answer: &Value) -> Ack {
     let (op, code) = (op.to_owned(), code_of(answer));
     if code == "outcome_unknown" { Ack::Unknown { op } } else { Ack::Retried { op, code } }

@@ -1,4 +1,4 @@
-//! The client: submits, cancels, replays and works, and logs what it is told.
+//! The client: submits, cancels, replays and runs executions, and logs the responses.
 
 mod api;
 mod operate;
@@ -20,29 +20,27 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-/// How many submit at the same time.
+/// Number of concurrent submitters.
 const SUBMITTERS: u64 = 3;
 
-/// How many work at the same time.
+/// Number of concurrent workers.
 const WORKERS: u64 = 2;
 
-/// What a client is started with.
+/// The startup options of a client.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Options {
     /// The file of acknowledgements.
     pub log: PathBuf,
-    /// Where its randomness begins; also part of what it calls things, so that
-    /// clients of different seeds do not meet.
+    /// The seed of the client's randomness. It is also part of generated names, so that clients with different seeds do
+    /// not collide.
     pub seed: u64,
     /// Flow partitions of the store.
     pub partitions: u16,
-    /// How long a remote worker's lease runs, in ms: short, so that forgotten
-    /// ones come back within the run.
+    /// Duration of a remote worker's lease, in ms. It is short, so that abandoned executions return within the run.
     pub lease_ttl_ms: u64,
-    /// How often each submitter submits, in ms.
+    /// Interval between the submissions of each submitter, in ms.
     pub pace_ms: u64,
-    /// How long everything acknowledged may take to end once nothing is
-    /// broken any more, in ms.
+    /// Time limit for all acknowledged executions to end after the last fault, in ms.
     pub settle_ms: u64,
 }
 
@@ -62,7 +60,7 @@ impl Options {
 /// States nothing follows but a replay.
 const TERMINAL: [&str; 5] = ["completed", "failed", "cancelled", "expired", "skipped"];
 
-/// What everybody in here shares.
+/// State shared by all tasks of the client.
 #[derive(Debug)]
 struct Load {
     api: Api,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How often each is done.
+/// Interval between the operator's actions.
 const PACE: Duration = Duration::from_millis(50);
 
 /// Cancelled are executions among so many last ones, most of which have not

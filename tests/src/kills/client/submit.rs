@@ -1,5 +1,4 @@
-//! Submitting: one by one and together, with keys and with ids of our own,
-//! now and then once more.
+//! Submits executions singly and in bulk, with keys or client-chosen ids, and repeats some submissions.
 
 use super::Load;
 use super::api::{self, Answer, Api};
@@ -16,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 
-/// How many go together.
+/// Number of executions in a bulk call.
 const BULK: u32 = 10;
 
 /// A submission and its key.

@@ -13,10 +13,10 @@ use serde_json::{Value, json};
 use std::sync::Arc;
 use tokio::sync::watch;
 
-/// How long a poll waits.
+/// Maximum wait of a poll.
 const WAIT_MS: u64 = 500;
 
-/// How many executions are taken at once.
+/// Maximum number of executions claimed at once.
 const CREDITS: u64 = 8;
 
 /// Works until it is over.
@@ -53,7 +53,7 @@ pub async fn run(load: Arc<Load>, number: u64, over: watch::Receiver<bool>) {
     }
 }
 
-/// What the worker holds.
+/// A lease that the worker holds.
 struct Lease {
     id: String,
     epoch: u64,

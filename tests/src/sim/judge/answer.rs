@@ -1,5 +1,4 @@
-//! The known answer: an interpreter is shown the ends of a flow's members in
-//! the order of the log.
+//! Computes the expected result of a flow: an interpreter processes the ends of its members in log order.
 
 use super::Executions;
 use crate::sim::kept::StoredFlow;

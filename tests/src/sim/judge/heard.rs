@@ -1,5 +1,4 @@
-//! The judge of suspensions: a condition holds or does not over all signals
-//! that were heard, whatever the engine counted on the way.
+//! Checks suspensions by evaluating each condition over all received signals, independently of the engine's counts.
 
 use crate::sim;
 use leasehold_backend::{Backend, LoggedEvent};
@@ -19,7 +18,7 @@ fn accepts(matcher: &SignalMatcher, signal: &Signal) -> bool {
     }
 }
 
-/// Whether a condition holds over these signals, by its definition.
+/// Returns true if these signals satisfy the condition, by its definition.
 pub fn holds(condition: &ResumeCondition, heard: &[Heard<'_>]) -> bool {
     match condition {
         ResumeCondition::Single { waitpoint_key, matcher } => {
@@ -82,8 +81,8 @@ pub async fn compare(
     true
 }
 
-/// What does not fit, if anything. Of signals that were kept only those count
-/// that came before the condition held, so that their order says nothing.
+/// Returns the mismatch between a suspension and its signals, if any. Buffered signals count only if they came before
+/// the condition held, so their order is not checked.
 fn wrong(suspension: &Suspension, heard: &[Heard<'_>], some_kept: bool) -> Option<&'static str> {
     let closer = suspension.closed.as_ref().and_then(|closed| closed.closer_signal_id);
     match (closer, holds(&suspension.condition, heard)) {

@@ -16,7 +16,7 @@ use leasehold_core::state::{PublicState, TerminalOutcome};
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// What the judge is shown.
+/// The input of the judge.
 struct Shown {
     flow: StoredFlow,
     executions: Executions,
@@ -73,7 +73,7 @@ fn judged(shown: &Shown) -> (Vec<String>, Judged) {
     (found, judged)
 }
 
-/// What is said of a race that was tampered with.
+/// Returns the judge's findings on a race that was tampered with.
 async fn said(tamper: impl FnOnce(&mut Shown)) -> String {
     let mut shown = raced().await;
     tamper(&mut shown);

@@ -1,4 +1,4 @@
-//! What was acknowledged of flows.
+//! Tracks the acknowledged changes of flows.
 
 use crate::sim::kept::{StoredFlow, StoredMember};
 use crate::sim::told::ToldEdge;
@@ -7,7 +7,7 @@ use leasehold_core::ids::{EdgeId, ExecutionId, FlowId};
 use leasehold_core::record::flow::CancellationPolicy;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What was acknowledged of one flow.
+/// The acknowledged changes of one flow.
 #[derive(Debug, Default)]
 struct ToldFlow {
     built: Option<(usize, usize)>,
@@ -77,7 +77,7 @@ impl FlowsOracle {
         self.interfered.insert(flow);
     }
 
-    /// Whether somebody did.
+    /// Returns true if [`Self::interfered`] was called for the flow.
     pub fn was_interfered_with(&self, flow: FlowId) -> bool {
         self.interfered.contains(&flow)
     }

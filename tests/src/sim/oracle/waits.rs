@@ -1,5 +1,4 @@
-//! What was acknowledged of waitpoints, suspensions and signals, and what
-//! must hold of them in the end.
+//! Tracks the acknowledged waitpoints, suspensions and signals, and checks them at the end.
 
 use crate::sim::judge::{Judged, heard};
 use crate::sim::kept;
@@ -18,7 +17,7 @@ use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// How long a key of suspends is remembered at least.
+/// Minimum retention of the idempotency key of a suspend.
 const SUSPEND_REMEMBERED_MS_MIN: u64 = 60_000;
 
 /// Everything that was acknowledged.
@@ -28,8 +27,7 @@ pub struct WaitsOracle {
     pub(super) stepped_back: bool,
     waitpoints: BTreeMap<WaitpointId, (ExecutionId, String)>,
     suspended: BTreeMap<WaitpointId, SuspensionId>,
-    /// What suspends of an execution under one idempotency key were answered, by
-    /// their primary waitpoints.
+    /// Results of the suspends of an execution under one idempotency key, by primary waitpoint.
     keyed: BTreeMap<(ExecutionId, String), BTreeMap<WaitpointId, SuspendDetails>>,
     /// Answers that differ from an earlier one to the same call.
     changed: Vec<String>,

@@ -19,17 +19,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-/// Where the store lies in its database; the product's default.
+/// The schema of the store; the product's default.
 const SCHEMA: &str = "leasehold";
 
 /// Sessions tell the server's statistics what they have done at most once a
 /// second, and ten seconds after their last statement at the latest.
 const TOLD_AFTER: Duration = Duration::from_secs(11);
 
-/// What heartbeats and the look itself may add to a count.
+/// Tolerance of a count, for heartbeats and the measuring queries.
 const SLACK: f64 = 16.0;
 
-/// What is printed of the settings; the first two must be on.
+/// Settings printed in the report. The first two must be on.
 const SETTINGS: [&str; 10] = [
     "fsync",
     "synchronous_commit",

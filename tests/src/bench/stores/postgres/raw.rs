@@ -1,5 +1,5 @@
-//! What the server gives without an engine: rows of a number and a 1 KiB
-//! string, a transaction each, written through sqlx with its defaults.
+//! Measures the server without an engine. Writes rows of a number and a 1 KiB string, one per transaction, through sqlx
+//! with its defaults.
 
 use crate::bench::BenchResult;
 use crate::bench::rig::{self, ms};
@@ -24,7 +24,7 @@ const INSERT: &str = "INSERT INTO raw (id, bytes) VALUES ($1, $2)";
 ///
 /// # Errors
 ///
-/// What the server refuses.
+/// Fails on a server error.
 pub(super) async fn singles_per_second(url: &str) -> BenchResult<f64> {
     let clock = SystemClock::default();
     prepare(url).await?;
@@ -81,7 +81,7 @@ pub(super) struct Singles {
 impl Singles {
     /// # Errors
     ///
-    /// What the server refuses.
+    /// Fails on a server error.
     pub(super) async fn open(url: &str) -> BenchResult<Self> {
         prepare(url).await?;
         Ok(Self { connection: PgConnection::connect(url).await?, clock: SystemClock::default(), next: 0 })

@@ -1,4 +1,4 @@
-//! The drain once more, without the engine.
+//! Replays the statements of a drain without the engine.
 //!
 //! The store records the statement of every commit of the measured drain as
 //! it is sent: the text and the values bound to it. Before the drain a second
@@ -34,7 +34,7 @@ const EVENTS_PER_TRANSACTION: usize = 2 * 128;
 ///
 /// # Errors
 ///
-/// What the server refuses.
+/// Fails on a server error.
 pub(super) async fn copy(from: &str, to: &str, partitions: &PartitionConfig) -> BenchResult<()> {
     let backend = PostgresBackend::open(PostgresOptions::new(to)).await?;
     backend.prepare(partitions).await?;

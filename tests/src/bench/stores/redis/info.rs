@@ -1,4 +1,4 @@
-//! What a server tells of itself.
+//! Parses the statistics that a server returns for `INFO`.
 
 use crate::bench::BenchResult;
 use redis::aio::MultiplexedConnection;
@@ -37,8 +37,7 @@ impl Info {
         Ok(self.text(name)?.parse()?)
     }
 
-    /// How often commands of some names were called, those called inside
-    /// functions included.
+    /// Returns the number of calls of the selected commands, including calls inside functions.
     ///
     /// # Errors
     ///

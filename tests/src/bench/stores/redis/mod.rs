@@ -22,13 +22,13 @@ use std::time::Duration;
 /// Fields of a head that a commit writes.
 const HEAD_FIELDS: u64 = 3;
 
-/// What heartbeats may add to a count.
+/// Tolerance of a count, for heartbeats.
 const SLACK: f64 = 16.0;
 
-/// How often the end of a rewrite is looked for.
+/// Polling interval while waiting for a rewrite to end.
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 
-/// What is printed of the settings, with what the first two must be.
+/// Settings printed in the report, with the required values of the first two.
 const SETTINGS: [(&str, Option<&str>); 5] = [
     ("appendonly", Some("yes")),
     ("appendfsync", Some("everysec")),
@@ -110,7 +110,7 @@ impl Keyspace {
         Info::read(&mut self.connection.clone()).await
     }
 
-    /// What the partitions' heads count: the commits of their present owner.
+    /// Sums the counters in the partition heads: the commits of their current owner.
     async fn commits(&self) -> BenchResult<f64> {
         let mut pipeline = redis::pipe();
         for partition in 0..PartitionConfig::default().num_flow_partitions {

@@ -1,6 +1,5 @@
-//! What the server gives without an engine: calls of a trivial function, one
-//! hash write and one sorted-set write of a few bytes each, none of them
-//! pipelined.
+//! Measures the server without an engine. Calls a trivial function without pipelining: one hash write and one
+//! sorted-set write of a few bytes each.
 
 use crate::bench::BenchResult;
 use crate::bench::rig::{self, ms};
@@ -25,7 +24,7 @@ redis.register_function('leasehold_bench_touch', function(keys, args)
 end)
 ";
 
-/// What the calls write to.
+/// The hash that the calls write to.
 const HASH: &str = "raw:{raw}:hash";
 const SORTED_SET: &str = "raw:{raw}:set";
 
@@ -50,7 +49,7 @@ async fn touch(connection: &mut MultiplexedConnection, number: usize) -> BenchRe
 ///
 /// # Errors
 ///
-/// What the server refuses.
+/// Fails on a server error.
 pub(super) async fn calls_per_second(client: &redis::Client) -> BenchResult<f64> {
     let clock = SystemClock::default();
     let mut connections = Vec::with_capacity(TASKS);
@@ -83,7 +82,7 @@ pub(super) struct Singles {
 impl Singles {
     /// # Errors
     ///
-    /// What the server refuses.
+    /// Fails on a server error.
     pub(super) async fn open(client: &redis::Client) -> BenchResult<Self> {
         let mut connection = client.get_multiplexed_async_connection().await?;
         prepare(&mut connection).await?;

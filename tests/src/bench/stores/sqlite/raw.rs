@@ -1,6 +1,5 @@
-//! What the disk gives without an engine: rows of an integer key and a 1 KiB
-//! blob, written through sqlx on one connection with the store's own pragmas
-//! (`journal_mode=WAL`, `synchronous=FULL`, the same checkpoints and cache).
+//! Measures the disk without an engine. Writes rows of an integer key and a 1 KiB blob through sqlx on one connection.
+//! Uses the store's own pragmas (`journal_mode=WAL`, `synchronous=FULL`, the same checkpoints and cache).
 
 use crate::bench::BenchResult;
 use crate::bench::rig::{self, PAYLOAD_BYTES, ms};
@@ -27,7 +26,7 @@ pub(super) struct Raw {
 ///
 /// # Errors
 ///
-/// What SQLite refuses.
+/// Fails on a SQLite error.
 pub(super) async fn connect(file: &Path) -> Result<SqliteConnection, sqlx::Error> {
     let store = SqliteOptions::new(file);
     SqliteConnectOptions::new()
@@ -52,7 +51,7 @@ impl Raw {
     ///
     /// # Errors
     ///
-    /// What SQLite refuses.
+    /// Fails on a SQLite error.
     pub(super) async fn open(file: &Path) -> BenchResult<Self> {
         let mut connection = connect(file).await?;
         sqlx::query("CREATE TABLE raw (id INTEGER PRIMARY KEY, bytes BLOB NOT NULL)").execute(&mut connection).await?;
@@ -70,7 +69,7 @@ impl Raw {
     ///
     /// # Errors
     ///
-    /// What SQLite refuses.
+    /// Fails on a SQLite error.
     pub(super) async fn singles(&mut self, count: usize) -> BenchResult<Vec<f64>> {
         let rows: Vec<_> = (0..count).map(|_| self.row()).collect();
         let mut took = Vec::with_capacity(count);
@@ -90,7 +89,7 @@ impl Raw {
     ///
     /// # Errors
     ///
-    /// What SQLite refuses.
+    /// Fails on a SQLite error.
     pub(super) async fn batches(&mut self, count: usize) -> BenchResult<f64> {
         let text: Arc<str> =
             format!("INSERT INTO raw (id, bytes) VALUES {}", vec!["(?,?)"; BATCH_ROWS].join(",")).into();
@@ -110,7 +109,7 @@ impl Raw {
     ///
     /// # Errors
     ///
-    /// What SQLite refuses.
+    /// Fails on a SQLite error.
     pub(super) async fn close(self) -> BenchResult<()> {
         Ok(self.connection.close().await?)
     }

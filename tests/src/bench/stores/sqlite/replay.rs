@@ -1,4 +1,4 @@
-//! The drain once more, without the engine.
+//! Replays the statements of a drain without the engine.
 //!
 //! The store records every write transaction of the measured drain as it is
 //! sent: the text of each trip to SQLite and the values bound to it. Before
@@ -24,21 +24,20 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What opens a transaction.
+/// The statement that opens a transaction.
 const BEGIN: &str = "BEGIN IMMEDIATE";
 
-/// What ends one on its last trip.
+/// The suffix that commits a transaction on its last trip.
 const AND_COMMIT: &str = "; COMMIT";
 
-/// How the statement begins that appends events, and its values per row. A
-/// row without a first value is padding.
+/// Prefix of the statement that appends events, and its values per row. A row without a first value is padding.
 const APPEND: &str = "INSERT OR ROLLBACK INTO events ";
 const APPEND_COLUMNS: usize = 6;
 
 /// Events of 128 executions.
 const EVENTS_PER_TRANSACTION: usize = 2 * 128;
 
-/// How often the log is tried to be emptied, and the pause between two tries.
+/// Number of tries to empty the log, and the pause between two tries.
 const CHECKPOINT_TRIES: u32 = 100;
 const CHECKPOINT_PAUSE: Duration = Duration::from_millis(20);
 
@@ -146,7 +145,7 @@ fn regroup(recorded: Vec<RecordedTransaction>) -> BenchResult<Vec<Trip>> {
     Ok(trips)
 }
 
-/// How many events a trip appends.
+/// Returns the number of events that a trip appends.
 fn appended(sql: &str, values: &[RecordedValue]) -> usize {
     if !sql.starts_with(APPEND) {
         return 0;
