@@ -17,8 +17,8 @@ pub struct ApproveArgs {
     pub id: String,
     /// Which of its waitpoints, by id or by key; the only one unless named.
     pub waitpoint: Option<String>,
-    /// Who answers; the same answer of the same person counts once, and is one
-    /// source for conditions that count those.
+    /// The person who answers. A repeat of their answer counts once, and conditions that count sources count them as
+    /// one.
     #[arg(long, default_value = "cli")]
     pub by: String,
     /// The server.

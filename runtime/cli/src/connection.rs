@@ -1,4 +1,4 @@
-//! Which server is asked, and how its answers are shown.
+//! Options that select the server and the output format.
 
 use crate::error::CliError;
 use crate::http_client::HttpClient;
@@ -9,7 +9,7 @@ use leasehold_core::ids::ExecutionId;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-/// Where a server listens unless it is told otherwise.
+/// The default address of a server.
 pub const DEFAULT_URL: &str = "http://127.0.0.1:7420";
 
 /// The address and token of the configured server, or the fault in the configuration.

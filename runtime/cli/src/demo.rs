@@ -8,7 +8,7 @@ use std::path::PathBuf;
 /// recovered.
 #[derive(Args, Clone, Debug)]
 pub struct DemoArgs {
-    /// How many executions; at least 100, so that every kind of them occurs.
+    /// The number of executions; at least 100, so that every kind occurs.
     #[arg(long, default_value_t = 3000, value_parser = clap::value_parser!(u32).range(100..=1_000_000))]
     pub executions: u32,
     /// The database file, kept afterwards; otherwise a temporary one.
@@ -40,7 +40,7 @@ pub struct DemoWorkerArgs {
     /// A PEM file with the authorities to trust.
     #[arg(long)]
     pub ca_file: Option<PathBuf>,
-    /// What the demo tells its worker beyond that; the demo reads it.
+    /// Further arguments that the demo passes to its worker and parses itself.
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     pub rest: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! `leasehold doctor`: what is wrong, and how to mend it.
+//! `leasehold doctor`: finds problems and suggests fixes.
 //!
 //! The binary looks at the configuration and at the store, which need the
 //! engine, and hands its findings over; this asks the server.
@@ -16,7 +16,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// How far the server's clock may be off without a word, in ms.
+/// The largest offset of the server's clock that causes no warning, in ms.
 const CLOCK_OFF_MS: i64 = 2_000;
 
 /// The time limit for each answer. A server whose store hangs still answers the probes of [`Watch`].
@@ -51,7 +51,7 @@ impl fmt::Debug for DoctorArgs {
     }
 }
 
-/// How one thing stands.
+/// The severity of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// Well.
@@ -72,16 +72,16 @@ impl Verdict {
     }
 }
 
-/// What was found out about one thing.
+/// The result of one check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// The thing.
     pub check: &'static str,
-    /// How it stands.
+    /// The severity of a finding.
     pub verdict: Verdict,
-    /// What was seen.
+    /// A description of the observed state.
     pub detail: String,
-    /// How to mend it; empty when nothing is to be done.
+    /// The suggested fix; empty if none is needed.
     pub remedy: String,
 }
 
@@ -131,7 +131,7 @@ pub async fn run(args: &DoctorArgs, mut findings: Vec<Finding>) -> ExitCode {
     if failed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
-/// What the server says of itself.
+/// Queries the running server and returns the findings about it.
 async fn server(args: &DoctorArgs) -> Vec<Finding> {
     let url = args.url.as_deref().unwrap_or(DEFAULT_URL);
     let client =

@@ -1,4 +1,4 @@
-//! Why a subcommand did not do what it was asked.
+//! The errors of subcommands.
 
 use crate::http_client::ClientError;
 use crate::output;
@@ -29,7 +29,7 @@ pub enum CliError {
     EndedOtherwise {
         /// The execution.
         execution_id: String,
-        /// How it ended.
+        /// The terminal state.
         public_state: String,
     },
     /// The wait for an end was given up. The work itself goes on.

@@ -19,7 +19,7 @@ pub struct HttpClient {
     watch: Option<Watch>,
 }
 
-/// What a request was answered with, other than a refusal.
+/// A response that is not a refusal.
 #[derive(Clone, Debug)]
 pub struct Answer {
     /// The status.
@@ -38,7 +38,7 @@ impl Answer {
         serde_json::from_slice(&self.bytes).map_err(|error| ClientError::Garbled(error.to_string()))
     }
 
-    /// Whether there is nothing to tell.
+    /// Returns true if the status is 204 No Content.
     pub fn is_empty(&self) -> bool {
         self.status == StatusCode::NO_CONTENT
     }
@@ -99,7 +99,7 @@ pub enum ClientError {
     Url {
         /// The address.
         url: String,
-        /// What is wrong with it.
+        /// The reason why it is invalid.
         reason: &'static str,
     },
     /// The token cannot be sent.

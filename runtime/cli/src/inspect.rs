@@ -9,7 +9,7 @@ use clap::Args;
 use leasehold_core::ids::ExecutionId;
 use serde_json::{Value, json};
 
-/// How much of a result is shown to people.
+/// The maximum number of characters of a result in output for people.
 const RESULT_CHARS: usize = 200;
 
 /// Show an execution, its attempts and its result.

@@ -14,13 +14,12 @@ use std::path::PathBuf;
 /// Make another key mint waitpoint tokens.
 #[derive(Args, Debug)]
 pub struct RotateKeyArgs {
-    /// What the key is called.
+    /// The name of the key.
     pub kid: String,
     /// A file with its secret in hexadecimal digits; `-` is the standard input.
     #[arg(long)]
     pub secret_file: PathBuf,
-    /// How long tokens of the key before stay good; as the server is
-    /// configured unless given.
+    /// The time for which tokens of the previous key stay valid; defaults to the server's setting.
     #[arg(long)]
     pub grace_ms: Option<u64>,
     /// The server.
@@ -31,7 +30,7 @@ pub struct RotateKeyArgs {
 /// Install the first key that mints waitpoint tokens.
 #[derive(Args, Debug)]
 pub struct SeedKeyArgs {
-    /// What the key is called.
+    /// The name of the key.
     pub kid: String,
     /// A file with its secret in 64 hexadecimal digits; `-` is the standard
     /// input.

@@ -74,7 +74,7 @@ use std::process::ExitCode;
 #[derive(Debug, Parser)]
 #[command(name = "leasehold", version, arg_required_else_help = true)]
 pub struct Cli {
-    /// What to do.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub command: Command,
 }
@@ -100,7 +100,7 @@ fn with_clean_variables(command: clap::Command) -> clap::Command {
     })
 }
 
-/// What to do.
+/// The subcommands of `leasehold`.
 #[derive(Debug, Subcommand)]
 #[expect(clippy::large_enum_variant, reason = "a process holds one")]
 pub enum Command {
@@ -115,12 +115,12 @@ pub enum Command {
     Doctor(DoctorArgs),
     /// Bring the configured store up to date with this program.
     Migrate(MigrateArgs),
-    /// What a running server is asked.
+    /// A subcommand that calls a running server.
     #[command(flatten)]
     Client(ClientCommand),
 }
 
-/// What a running server is asked.
+/// The subcommands that call a running server.
 #[derive(Debug, Subcommand)]
 #[non_exhaustive]
 pub enum ClientCommand {

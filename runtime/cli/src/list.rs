@@ -18,10 +18,10 @@ use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
 use serde_json::{Value, json};
 
-/// How many executions are asked about at the same time.
+/// The number of executions fetched concurrently.
 const AT_ONCE: usize = 16;
 
-/// How many executions a page of the server holds at most.
+/// The maximum number of entries in a page from the server.
 const PAGE_MAX: usize = 1000;
 
 /// List executions.
@@ -30,7 +30,7 @@ pub struct ListArgs {
     /// Only those of one partition, or `all`.
     #[arg(long, default_value = "all", value_parser = parse_partition)]
     pub partition: Which,
-    /// How many at most.
+    /// The maximum number of executions to list.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub limit: u32,
     /// Go on after this execution, as the page before said.

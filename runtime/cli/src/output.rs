@@ -1,4 +1,4 @@
-//! The two outputs: data, and everything else.
+//! Writes data to standard output and everything else to standard error.
 //!
 //! An output that has been closed, as `| head` does, is no error: whoever
 //! closed it wants no more. Any other failure to write changes the exit code.

@@ -1,11 +1,11 @@
-//! Lists that the server keeps per partition, shown as one.
+//! Merges the server's per-partition lists into one.
 
 use crate::error::CliError;
 use crate::http_client::{HttpClient, encoded};
 use crate::list::{Which, is_refused_argument};
 use serde_json::Value;
 
-/// How many entries a page of the server holds at most.
+/// The maximum number of entries in a page from the server.
 pub(crate) const PAGE_MAX: usize = 1000;
 
 /// Entries, and whether there are more than were asked for.

@@ -1,4 +1,4 @@
-//! Reading what an execution is given.
+//! Reads the payload of an execution.
 
 use crate::error::CliError;
 use bytes::Bytes;

@@ -16,27 +16,27 @@ pub struct SignalArgs {
     pub id: String,
     /// Which of its waitpoints.
     pub waitpoint: String,
-    /// What the signal is called.
+    /// The name of the signal.
     pub name: String,
     /// Proof that the sender was told of the waitpoint.
     #[arg(long, env = "LEASEHOLD_WAITPOINT_TOKEN", hide_env_values = true)]
     pub waitpoint_token: String,
-    /// What it carries, as text.
+    /// The payload of the signal, as text.
     #[arg(long, conflicts_with = "payload_file", allow_hyphen_values = true)]
     pub payload: Option<String>,
     /// A file with what it carries; `-` is the standard input.
     #[arg(long)]
     pub payload_file: Option<PathBuf>,
-    /// What kind of signal it is.
+    /// The category of the signal.
     #[arg(long, default_value = "")]
     pub category: String,
-    /// Who sends it.
+    /// The sender of the signal.
     #[arg(long, default_value = "")]
     pub source: String,
     /// Makes a repeat a duplicate.
     #[arg(long)]
     pub idempotency_key: Option<String>,
-    /// How long the execution rests before it goes on.
+    /// The delay before the execution resumes.
     #[arg(long, default_value_t = 0)]
     pub resume_delay_ms: u64,
     /// The server.

@@ -1,4 +1,4 @@
-//! `leasehold submit`: a new execution, and its end if that is waited for.
+//! `leasehold submit`: creates an execution and optionally waits for its end.
 
 use crate::connection::{Connection, execution_id};
 use crate::error::{CliError, invalid};
@@ -19,7 +19,7 @@ use std::time::Duration;
 pub struct SubmitArgs {
     /// Which handler runs it.
     pub kind: String,
-    /// What the handler is given, as text.
+    /// The payload for the handler, as text.
     #[arg(long, conflicts_with = "payload_file", allow_hyphen_values = true)]
     pub payload: Option<String>,
     /// A file with what the handler is given; `-` is the standard input.
@@ -28,21 +28,21 @@ pub struct SubmitArgs {
     /// The lane it waits in.
     #[arg(long, default_value = "default")]
     pub lane: String,
-    /// Whom it belongs to.
+    /// The namespace of the execution.
     #[arg(long, default_value = "default")]
     pub namespace: String,
-    /// What goes first within a lane: 0 to 9000.
+    /// The priority within the lane: 0 to 9000.
     #[arg(long, default_value_t = 0, allow_hyphen_values = true)]
     pub priority: i32,
     /// A tag, `namespace.name=value`; may be repeated.
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     pub tags: Vec<String>,
-    /// How long it rests before it may start.
+    /// The delay before the execution may start.
     #[arg(long, conflicts_with = "start")]
     pub delay_ms: Option<u64>,
     #[command(flatten)]
     start: Start,
-    /// How it is retried, timed out and routed, as JSON.
+    /// The policy for retries, timeouts and routing, as JSON.
     #[arg(long, value_name = "JSON")]
     pub policy: Option<String>,
     /// Makes repeats safe: a second submission with the same key finds the first.

@@ -1,4 +1,4 @@
-//! Tables for people.
+//! Formats text tables.
 
 use crate::output::printable;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! Moments for people.
+//! Formats timestamps for people.
 
 use crate::http_client::{ClientError, HttpClient};
 use leasehold_core::time::TimestampMs;

@@ -71,7 +71,7 @@ pub struct SuspendedArgs {
     /// Only those of one partition, or `all`.
     #[arg(long, default_value = "all", value_parser = parse_partition)]
     pub partition: Which,
-    /// How many at most.
+    /// The maximum number of executions to list.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub limit: u32,
     /// The server.
@@ -108,7 +108,7 @@ impl SuspendedArgs {
 pub struct ResumeArgs {
     /// The execution.
     pub id: String,
-    /// How long it rests before it goes on.
+    /// The delay before the execution resumes.
     #[arg(long, default_value_t = 0)]
     pub delay_ms: u64,
     /// The server.

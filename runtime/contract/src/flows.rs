@@ -74,7 +74,7 @@ pub trait Flows: Send + Sync {
         flow_id: Option<FlowId>,
     ) -> EngineResult<CascadeOutcome>;
 
-    /// Whether an execution's dependencies let it run. Never refused.
+    /// Checks whether an execution's dependencies allow it to run. Never refused.
     async fn evaluate_flow_eligibility(&self, execution_id: ExecutionId) -> EngineResult<FlowEligibility>;
 
     /// Cancels a flow and ends the members that the policy selects; waits for
@@ -103,8 +103,8 @@ pub trait Flows: Send + Sync {
         downstream: ExecutionId,
     ) -> EngineResult<ReconcileOutcome>;
 
-    /// Whether a flow has anything to sum up. Its counts are kept by the
-    /// commits that move members, so nothing is left to compute.
+    /// Returns true if the flow has anything to summarize. Its counts are kept by the commits that move members, so
+    /// nothing is left to compute.
     async fn project_flow_summary(&self, flow_id: FlowId) -> EngineResult<bool>;
 
     /// A snapshot of the header, the counts and the joins; none when there is

@@ -18,16 +18,16 @@ use leasehold_core::ids::{
 use leasehold_core::partition::{Partition, PartitionKey};
 use leasehold_core::time::TimestampMs;
 
-/// Who polls, and how long its leases last.
+/// The identity of a polling worker and the duration of its leases.
 #[derive(Clone, Debug)]
 pub struct ClaimPolicy {
     /// The logical worker.
     pub worker_id: WorkerId,
     /// Its process.
     pub worker_instance_id: WorkerInstanceId,
-    /// How long the lease lasts, 1 ms to 24 days.
+    /// The duration of the lease, 1 ms to 24 days.
     pub lease_ttl_ms: u32,
-    /// How long to wait for work; none answers at once.
+    /// The longest wait for work; with `None` the call returns at once.
     pub max_wait_ms: Option<u64>,
     /// A repeat with the same id is given the same execution again while its
     /// lease lives. Without one a claim is not repeatable.
@@ -55,9 +55,9 @@ pub struct ClaimForWorker {
     pub worker_id: WorkerId,
     /// Its process.
     pub worker_instance_id: WorkerInstanceId,
-    /// What it offers.
+    /// The capabilities that the worker offers.
     pub worker_capabilities: CapabilitySet,
-    /// How long the grant lasts.
+    /// The lifetime of the grant, in milliseconds.
     pub grant_ttl_ms: u64,
 }
 
@@ -99,7 +99,7 @@ pub struct ResumeToken {
     pub worker_id: WorkerId,
     /// The process it names.
     pub worker_instance_id: WorkerInstanceId,
-    /// How long the lease lasts.
+    /// The duration of the lease.
     pub lease_ttl_ms: u64,
 }
 
@@ -134,7 +134,7 @@ pub enum ReclaimGrantOutcome {
     ReclaimCapExceeded {
         /// The execution.
         execution_id: ExecutionId,
-        /// How often.
+        /// The number of reclaims so far.
         reclaim_count: u32,
     },
 }
@@ -155,7 +155,7 @@ pub enum ReclaimClaim {
     ReclaimCapExceeded {
         /// The execution.
         execution_id: ExecutionId,
-        /// How often.
+        /// The number of reclaims so far.
         reclaim_count: u32,
     },
     /// No live reclaim grant names this worker.
@@ -194,7 +194,7 @@ pub struct ExpiredLeaseEntry {
     pub lease_id: LeaseId,
     /// Its epoch.
     pub lease_epoch: LeaseEpoch,
-    /// Who had it.
+    /// The worker process that held the lease.
     pub worker_instance_id: WorkerInstanceId,
     /// When it ran out.
     pub expires_at: TimestampMs,
@@ -207,7 +207,7 @@ pub struct ExpiredLeaseEntry {
 pub struct ExpiredLeasesPage {
     /// The entries.
     pub entries: Vec<ExpiredLeaseEntry>,
-    /// Where to go on; none at the end.
+    /// The cursor of the next page; `None` on the last page.
     pub next: Option<(TimestampMs, ExecutionId)>,
 }
 

@@ -8,11 +8,10 @@
 //!
 //! # Errors
 //!
-//! Every method returns [`EngineError`]. Besides the errors its specification
-//! names, any write may answer `resource_exhausted` (back-pressure),
-//! `outcome_unknown` (the store did not say) and `partition_unavailable` (no
-//! owner right now); all three are retryable, and repeating a write that the
-//! specification calls repeatable is safe.
+//! Every method returns [`EngineError`]. Besides its own errors, any write may return `resource_exhausted`
+//! (back-pressure), `outcome_unknown` (the store did not confirm the commit) and `partition_unavailable` (no owner
+//! right now). All three are retryable. After `outcome_unknown` the write may have been applied, so a repeat is safe if
+//! the operation is idempotent, such as a create with the same id or idempotency key.
 
 mod executions;
 mod flows;

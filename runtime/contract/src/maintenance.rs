@@ -1,4 +1,4 @@
-//! Life of the engine itself.
+//! Operations that prepare, inspect and shut down the engine.
 
 use crate::EngineResult;
 use async_trait::async_trait;
@@ -14,7 +14,7 @@ pub enum Prepared {
     NoOp,
     /// Something was.
     Applied {
-        /// What.
+        /// A description of the applied changes.
         description: String,
     },
 }
@@ -48,7 +48,7 @@ pub type Supports = BTreeMap<&'static str, bool>;
 pub struct Capabilities {
     /// Which engine on which store.
     pub identity: Identity,
-    /// What it can do.
+    /// The supported features.
     pub supports: Supports,
 }
 
@@ -68,7 +68,7 @@ pub trait Maintenance: Send + Sync {
     /// The store's clock.
     async fn server_time_ms(&self) -> EngineResult<TimestampMs>;
 
-    /// What this engine can do.
+    /// Returns the capabilities of this engine.
     fn capabilities(&self) -> Capabilities;
 
     /// `sqlite`, `postgres`, `valkey` or `memory`.

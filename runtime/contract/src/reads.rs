@@ -28,7 +28,7 @@ pub struct CurrentAttempt {
 pub struct CurrentLease {
     /// Its epoch.
     pub lease_epoch: LeaseEpoch,
-    /// Who has it.
+    /// The worker process that holds the lease.
     pub worker_instance_id: WorkerInstanceId,
     /// When it lapses, as its owner promises.
     pub expires_at: TimestampMs,
@@ -55,13 +55,13 @@ pub struct ExecutionSnapshot {
     pub public_state: PublicState,
     /// Why it is not running; none where nothing blocks it.
     pub blocking_reason: Option<BlockingReason>,
-    /// What a block says beyond its reason.
+    /// Details of the blocking reason.
     pub blocking_detail: Option<String>,
     /// The live or last attempt.
     pub current_attempt: Option<CurrentAttempt>,
     /// The lease while it is active.
     pub current_lease: Option<CurrentLease>,
-    /// What it waits for.
+    /// The waitpoint at which the execution waits.
     pub current_waitpoint: Option<WaitpointId>,
     /// When it was created.
     pub created_at: TimestampMs,
@@ -102,14 +102,14 @@ pub struct ExecutionInfo {
     pub current_attempt_index: AttemptIndex,
     /// Its flow.
     pub flow_id: Option<FlowId>,
-    /// What a block says beyond its reason; empty when nothing.
+    /// Details of the blocking reason; empty if there are none.
     pub blocking_detail: String,
 }
 
 /// Answer of `read_execution_context`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ExecutionContext {
-    /// What it was created with.
+    /// The payload that the execution was created with.
     pub input_payload: Bytes,
     /// Which handler runs it.
     pub execution_kind: String,
@@ -122,7 +122,7 @@ pub struct ExecutionContext {
 pub struct ExecutionPage {
     /// The ids.
     pub executions: Vec<ExecutionId>,
-    /// Where to go on; none at the end.
+    /// The cursor of the next page; `None` on the last page.
     pub next_cursor: Option<ExecutionId>,
 }
 
@@ -131,7 +131,7 @@ pub struct ExecutionPage {
 pub struct LanePage {
     /// The lanes.
     pub lanes: Vec<LaneId>,
-    /// Where to go on; none at the end.
+    /// The cursor of the next page; `None` on the last page.
     pub next_cursor: Option<LaneId>,
 }
 
@@ -144,7 +144,7 @@ pub struct AttemptView {
     pub attempt_index: AttemptIndex,
     /// Why it exists.
     pub attempt_type: AttemptType,
-    /// Where it stands.
+    /// The state of the attempt.
     pub lifecycle: AttemptLifecycle,
     /// When it first ran.
     pub started_at: TimestampMs,
@@ -199,9 +199,9 @@ pub trait Reads: Send + Sync {
     /// The namespace; none when there is no such execution.
     async fn get_execution_namespace(&self, execution_id: ExecutionId) -> EngineResult<Option<Namespace>>;
 
-    /// Fields by the names of the specification (1.7), as text; unknown names
-    /// and a missing execution give none. `invalid_input` when the partition
-    /// is not the id's, or for more than 64 names.
+    /// Returns fields of an execution as text, by names such as `public_state`, `retry_count` or `current_lease_epoch`.
+    /// Unknown names and a missing execution give `None`. Fails with `invalid_input` when the partition is not the
+    /// id's, or for more than 64 names.
     async fn read_exec_core_fields(
         &self,
         partition: Partition,

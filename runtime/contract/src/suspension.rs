@@ -1,5 +1,4 @@
-//! Suspending executions, sending them signals, and the keys of the tokens
-//! that senders prove themselves with.
+//! Operations on suspensions, signals and the keys that sign waitpoint tokens.
 
 mod args;
 mod views;

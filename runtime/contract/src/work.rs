@@ -27,9 +27,9 @@ pub struct Task {
     pub namespace: Namespace,
     /// Which handler runs it.
     pub execution_kind: Arc<str>,
-    /// What it was created with.
+    /// The payload that the execution was created with.
     pub payload: Bytes,
-    /// How the caller encoded the payload.
+    /// The encoding of the payload; the engine does not interpret it.
     pub payload_encoding: Option<Arc<str>>,
     /// Its tags.
     pub tags: Arc<BTreeMap<String, String>>,
@@ -52,13 +52,13 @@ pub struct PollTasks {
     pub worker_id: WorkerId,
     /// Its process.
     pub worker_instance_id: WorkerInstanceId,
-    /// What it offers.
+    /// The capabilities that the worker offers.
     pub capabilities: CapabilitySet,
-    /// How many more executions it can take; 1 to [`CREDITS_MAX`].
+    /// The number of further executions that the worker can take; 1 to [`CREDITS_MAX`].
     pub credits: u32,
-    /// How long each lease lasts, in ms; at least 100.
+    /// The duration of each lease, in ms; at least 100.
     pub lease_ttl_ms: u64,
-    /// How long to wait for the first task; at most [`POLL_WAIT_MAX`].
+    /// The longest wait for the first task; at most [`POLL_WAIT_MAX`].
     pub max_wait: Duration,
     /// A repeat with the same id is given the same tasks again while their
     /// leases live.

@@ -1,10 +1,10 @@
-//! When a failed attempt is followed by another, and after how long.
+//! Decides whether a failed attempt is retried, and after which delay.
 
 use serde::{Deserialize, Serialize};
 
 use crate::policy::{Backoff, RetryPolicy};
 
-/// What kind of failure a worker reports.
+/// The kind of failure that a worker reports.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode,
 )]
@@ -42,7 +42,7 @@ impl FailureClass {
     }
 }
 
-/// How long to wait before the next attempt.
+/// Returns the delay before the next attempt.
 ///
 /// `retry_count` is the number of retries before this failure, so 0 for the
 /// first retry. `random` lies in `[0, 1)` and is used only with jitter.
@@ -64,7 +64,7 @@ fn uniform(top: u64, random: f64) -> u64 {
     ((random * (top as f64 + 1.0)) as u64).min(top)
 }
 
-/// Whether a failed attempt is followed by another.
+/// Returns true if a failed attempt is to be retried.
 ///
 /// Some failures are final whatever the policy says, and without a policy
 /// every failure is.

@@ -12,10 +12,10 @@ use serde_json::Value;
 use crate::error::{EngineError, ValidationKind};
 use crate::partition::fnv_digest8;
 
-/// How many tokens a set may hold.
+/// The maximum number of tokens in a set.
 pub const CAPABILITY_TOKENS_MAX: usize = 256;
 
-/// How long a set may be as comma-joined text.
+/// The maximum length of a set as comma-joined text.
 pub const CAPABILITY_BYTES_MAX: usize = 4096;
 
 /// A bounded set of well-formed tokens.
@@ -61,19 +61,18 @@ impl CapabilitySet {
     /// The set that fits any worker.
     pub const EMPTY: Self = Self(BTreeSet::new());
 
-    /// What an execution asks for. Repeated tokens count once.
+    /// Parses the capabilities that an execution requires. Repeated tokens count once.
     pub fn parse_required<'a>(tokens: impl IntoIterator<Item = &'a str>) -> Result<Self, EngineError> {
         Self::collect(tokens.into_iter().map(Ok), is_ascii_separator).map_err(Fault::of_required)
     }
 
-    /// What a worker says it can do. Stricter than a requirement: no control
-    /// character or whitespace of any script, since a worker that announces
-    /// one has been configured by mistake.
+    /// Parses the capabilities that a worker offers. Stricter than a requirement: no control character or whitespace of
+    /// any script, since a worker that announces one has been configured by mistake.
     pub fn parse_offered<'a>(tokens: impl IntoIterator<Item = &'a str>) -> Result<Self, EngineError> {
         Self::collect(tokens.into_iter().map(Ok), |c| c.is_control() || c.is_whitespace()).map_err(Fault::of_offered)
     }
 
-    /// What an execution asks for, as it stands in a policy.
+    /// Parses the required capabilities from the JSON of a policy.
     pub fn from_json_required(value: &Value) -> Result<Self, EngineError> {
         let Value::Array(tokens) = value else { return Err(Fault::NotArray.of_required()) };
         let tokens = tokens.iter().map(|token| token.as_str().ok_or(Fault::NonStringToken));
@@ -113,12 +112,12 @@ impl CapabilitySet {
         Ok(Self(set))
     }
 
-    /// Whether nothing is asked for or offered.
+    /// Returns true if the set is empty.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// How many tokens there are.
+    /// Returns the number of tokens.
     pub fn len(&self) -> usize {
         self.0.len()
     }
@@ -128,7 +127,7 @@ impl CapabilitySet {
         self.0.iter().map(String::as_str)
     }
 
-    /// Whether every token of this set is in the other.
+    /// Returns true if every token of this set is in `offered`.
     pub fn is_subset_of(&self, offered: &Self) -> bool {
         self.0.is_subset(&offered.0)
     }
@@ -149,7 +148,8 @@ impl CapabilitySet {
     }
 }
 
-/// What no token may hold: it would break the comma-joined form or hide in a log.
+/// Returns true for characters that tokens must not contain: they would break the comma-joined form or be invisible in
+/// a log.
 const fn is_ascii_separator(c: char) -> bool {
     c <= ' ' || c == '\u{7f}'
 }

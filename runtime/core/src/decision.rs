@@ -1,5 +1,4 @@
-//! What a decision consists of: changes to records, blobs, events and the
-//! answer.
+//! Defines the parts of a decision: changes to records, blobs, events and the reply.
 
 use crate::command::Reply;
 use crate::error::EngineError;
@@ -8,7 +7,7 @@ use crate::record::{Blob, BlobKey, Lease, Record, RecordKey};
 use crate::time::TimestampMs;
 use std::collections::HashMap;
 
-/// What a command may use besides records.
+/// The inputs of a command other than records.
 #[derive(Clone, Copy, Debug)]
 pub struct Context {
     /// Partition time.
@@ -27,7 +26,7 @@ impl Context {
         self.promised_until.map_or(lease.expires_at, |until| until.max(lease.expires_at))
     }
 
-    /// Whether a lease still holds.
+    /// Returns true if the lease is still valid.
     pub fn lease_is_live(&self, lease: &Lease) -> bool {
         self.now < self.lease_expires_at(lease)
     }
@@ -49,7 +48,7 @@ pub struct Change {
 pub struct BlobWrite {
     /// Which bytes.
     pub key: BlobKey,
-    /// What they become; none deletes them.
+    /// The new bytes; `None` deletes the blob.
     pub bytes: Option<Blob>,
 }
 
@@ -68,12 +67,12 @@ pub struct ChangeSet {
 }
 
 impl ChangeSet {
-    /// Whether nothing would be written.
+    /// Returns true if there is nothing to write.
     pub fn is_empty(&self) -> bool {
         self.changes.is_empty() && self.blobs.is_empty() && self.events.is_empty() && self.inbox.is_empty()
     }
 
-    /// How many rows or keys it writes.
+    /// Returns the number of rows or keys to write.
     pub fn rows(&self) -> usize {
         self.changes.len() + self.blobs.len() + self.events.len() + self.inbox.len()
     }
@@ -102,12 +101,12 @@ impl Merged {
         self.set.inbox.extend(later.inbox);
     }
 
-    /// Whether nothing would be written.
+    /// Returns true if there is nothing to write.
     pub fn is_empty(&self) -> bool {
         self.set.is_empty()
     }
 
-    /// How many rows or keys it writes.
+    /// Returns the number of rows or keys to write.
     pub fn rows(&self) -> usize {
         self.set.rows()
     }
@@ -122,9 +121,9 @@ impl Merged {
 /// A refusal. Usually nothing is written; a few refusals leave a mark.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Rejection {
-    /// What the caller is told.
+    /// The error returned to the caller.
     pub error: EngineError,
-    /// Whether what was staged before the refusal is written all the same.
+    /// True if the changes staged before the refusal are still written.
     pub keeps_changes: bool,
 }
 
@@ -145,9 +144,9 @@ impl<E: Into<EngineError>> From<E> for Rejection {
 /// written.
 #[derive(Clone, Debug)]
 pub struct Decision {
-    /// What to write.
+    /// The changes to write.
     pub changes: ChangeSet,
-    /// What to say.
+    /// The reply or error for the caller.
     pub outcome: Result<Reply, EngineError>,
     /// The records the answer rests on. It must not leave before every
     /// staged change to one of them is durable.

@@ -1,4 +1,4 @@
-//! Events: what a change has to tell the outside.
+//! Defines the events that a change publishes.
 //!
 //! One event row carries everything one change has to tell, so that a
 //! completion and the release of its lease cost one row together.
@@ -10,7 +10,7 @@ use crate::state::TerminalOutcome;
 use crate::suspension::SignalEffect;
 use crate::time::TimestampMs;
 
-/// What happened to a lease.
+/// A change in the life of a lease.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum LeaseFact {
     /// It was issued.
@@ -61,7 +61,7 @@ impl LeaseFact {
 pub enum Fact {
     /// Something about a lease.
     Lease {
-        /// What.
+        /// The change to the lease.
         what: LeaseFact,
         /// Which lease.
         lease_id: LeaseId,
@@ -76,11 +76,11 @@ pub enum Fact {
     },
     /// The execution entered a terminal state.
     Completed {
-        /// How it ended.
+        /// The outcome of the execution.
         outcome: TerminalOutcome,
         /// The flow it belongs to.
         flow_id: Option<FlowId>,
-        /// Whether the cancellation of its flow ended it.
+        /// True if the cancellation of its flow ended the execution.
         cascade: bool,
     },
     /// An operator changed the priority.
@@ -92,7 +92,7 @@ pub enum Fact {
     },
     /// A terminal execution is run again.
     Replayed {
-        /// How often so far.
+        /// The number of replays so far.
         replay_count: u32,
         /// `normal` or `skipped_flow_member`.
         replay_type: String,
@@ -110,11 +110,11 @@ pub enum Fact {
     SignalDelivered {
         /// The signal.
         signal_id: SignalId,
-        /// Where it was sent.
+        /// The waitpoint that received the signal.
         waitpoint_id: WaitpointId,
         /// The sender.
         source_identity: String,
-        /// What it did.
+        /// The effect of the signal.
         effect: SignalEffect,
     },
 }
@@ -133,14 +133,14 @@ impl Fact {
     }
 }
 
-/// What one change tells about one execution.
+/// The facts that one change publishes about one execution.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Event {
     /// The execution.
     pub execution_id: ExecutionId,
     /// When, in partition time.
     pub at: TimestampMs,
-    /// What happened, in order.
+    /// The facts, in the order in which they occurred.
     pub facts: Vec<Fact>,
 }
 

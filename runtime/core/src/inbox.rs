@@ -1,4 +1,4 @@
-//! A create as it lies in the inbox of a store.
+//! The format of a create in a store's inbox.
 //!
 //! An outside writer leaves it there inside a transaction of its own; the
 //! owner of the partition reads it when that transaction has committed, maybe
@@ -50,7 +50,7 @@ fn corrupt(field: &str, value: &str) -> EngineError {
 ///
 /// # Errors
 ///
-/// What `create_execution` would refuse, with the same errors.
+/// Returns the errors with which `create_execution` would refuse the arguments.
 pub fn encode(create: &CreateExecution) -> Result<Vec<u8>, EngineError> {
     create.check()?;
     let written = Written {

@@ -70,7 +70,7 @@ impl Queue {
     }
 }
 
-/// What a timer will do.
+/// The action of a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum DueKind {
     /// Promote a delayed execution.
@@ -90,7 +90,7 @@ pub enum DueKind {
 pub struct IndexEntries {
     /// The lane it stands in.
     pub lane_id: LaneId,
-    /// What a worker must offer.
+    /// The capabilities that a worker must offer.
     pub requirements: CapabilitySet,
     /// Its queue.
     pub queue: Queue,

@@ -71,7 +71,7 @@ pub fn fnv_digest8(text: &str) -> String {
     format!("{:08x}", (hash >> 32) as u32 ^ hash as u32)
 }
 
-/// How many partitions each family has.
+/// The number of partitions in each family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(default)]
 pub struct PartitionConfig {
@@ -103,7 +103,7 @@ impl PartitionConfig {
         }
     }
 
-    /// How many partitions the family has; the system family has exactly one.
+    /// Returns the number of partitions in the family; the system family has exactly one.
     pub const fn count(&self, family: PartitionFamily) -> u16 {
         match family {
             PartitionFamily::Flow | PartitionFamily::Execution => self.num_flow_partitions,
@@ -140,7 +140,7 @@ impl PartitionConfig {
     }
 }
 
-/// What kind of record a partition holds.
+/// The kind of record that a partition holds.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode,
 )]
@@ -185,7 +185,7 @@ impl PartitionFamily {
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode,
 )]
 pub struct Partition {
-    /// What it holds.
+    /// The kind of record that a partition holds.
     pub family: PartitionFamily,
     /// Its number within the family.
     pub index: u16,
@@ -267,7 +267,7 @@ pub enum PartitionKeyError {
     /// The letters before the colon name no family.
     #[error("no partition family has the prefix {0:?}")]
     UnknownFamilyPrefix(String),
-    /// What follows the colon is not an index in its one spelling.
+    /// The text after the colon is not an index in canonical form.
     #[error("{0:?} is not a partition index")]
     InvalidIndex(String),
 }

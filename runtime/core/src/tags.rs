@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use crate::error::{EngineError, ValidationKind};
 
-/// How many tags a record may carry.
+/// The maximum number of tags on a record.
 pub const MAX_TAGS: usize = 64;
 
-/// How long a tag's value may be.
+/// The maximum length of a tag's value.
 pub const MAX_TAG_VALUE_BYTES: usize = 1024;
 
-/// How long a tag's key may be. The grammar sets no bound, yet a key becomes
-/// part of an index entry, which every store limits.
+/// The maximum length of a tag's key. The grammar sets no bound, yet a key becomes part of an index entry, which every
+/// store limits.
 pub const MAX_TAG_KEY_BYTES: usize = 256;
 
 /// Checks a key against `^[a-z][a-z0-9_]*\.[a-z0-9_][a-z0-9_.]*$`.

@@ -4,7 +4,7 @@
 //! in the overlay until the command succeeds. A refused or panicking command
 //! leaves no trace.
 //!
-//! What a command needs often shows only while it looks: a suspension names
+//! A command often discovers the records it needs only as it reads: a suspension names
 //! its waitpoints, a dependency the member it leads to. So a record that is
 //! not in memory reads as absent and is noted as missing, and a decision that
 //! missed anything counts for nothing: it is made again once that is loaded.
@@ -44,8 +44,7 @@ impl Need {
     }
 }
 
-/// Where current records come from: the versions that earlier commands have
-/// staged, and under them what the store holds.
+/// A source of current records: the versions that earlier commands staged, or else those in the store.
 pub trait Source {
     /// The current version of a record, or the knowledge that there is none;
     /// nothing while neither is in memory.
@@ -73,7 +72,7 @@ const FEW: usize = 16;
 pub struct View<'a> {
     source: &'a dyn Source,
     set: ChangeSet,
-    /// Where the change of a key stands, once there are more than a few.
+    /// The index of each key's change, once there are more than a few.
     position: HashMap<RecordKey, usize>,
     touched: Vec<RecordKey>,
     /// The keys in `touched`, once there are more than a few.
@@ -94,12 +93,11 @@ impl<'a> View<'a> {
         }
     }
 
-    /// What was staged and which records were looked at; what was not in
-    /// memory, where anything was not.
+    /// Returns the staged changes and the keys of the records that were read.
     ///
     /// # Errors
     ///
-    /// What has to be loaded before the decision is made again.
+    /// Returns the items that were not in memory. They must be loaded before the decision is made again.
     pub fn finish(mut self) -> Result<(ChangeSet, Vec<RecordKey>), Vec<Need>> {
         if self.missing.is_empty() {
             // Records of flows are staged by whoever looks at them, changed
@@ -112,7 +110,7 @@ impl<'a> View<'a> {
         Err(self.missing)
     }
 
-    /// Whether anything was looked for that is not in memory.
+    /// Returns true if a lookup needed something that is not in memory.
     pub(crate) const fn is_missing_something(&self) -> bool {
         !self.missing.is_empty()
     }
@@ -130,7 +128,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// What is staged so far, as a whole.
+    /// Returns the change set staged so far.
     pub(crate) const fn staged_set(&self) -> &ChangeSet {
         &self.set
     }
@@ -249,7 +247,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// What an idempotency key stands for, lapsed or not.
+    /// Returns the record of an idempotency key, even if it has expired.
     pub fn idempotency(&mut self, key: &IdempotencyKey) -> Option<Arc<Idempotency>> {
         match self.get(&RecordKey::Idempotency(key.clone())) {
             Some(Record::Idempotency(idempotency)) => Some(idempotency),
@@ -288,7 +286,7 @@ impl<'a> View<'a> {
         self.set.inbox.push(number);
     }
 
-    /// What was staged so far, record by record.
+    /// Iterates over the changes staged so far.
     pub(crate) fn staged(&self) -> impl Iterator<Item = &Change> {
         self.set.changes.iter()
     }

@@ -1,14 +1,13 @@
-//! What is shown of suspensions: to a resumed worker its signals, to people
-//! lists without tokens.
+//! Read models of suspensions. Workers get the signals that resumed them; listings for people leave out the tokens.
 
 use crate::ids::{AttemptIndex, ExecutionId, SignalId, WaitpointId};
 use crate::record::{Signal, SignalKey, Suspension, SuspensionReason, Waitpoint, WaitpointState, Waits};
 use crate::time::TimestampMs;
 
-/// How many waitpoints a page has by default.
+/// The default number of waitpoints in a page.
 pub const PENDING_WAITPOINTS_DEFAULT: usize = 100;
 
-/// How many waitpoints a page has at most.
+/// The maximum number of waitpoints in a page.
 pub const PENDING_WAITPOINTS_MAX: usize = 1000;
 
 /// A signal as a resumed worker sees it. Its payload is read beside it.
@@ -59,7 +58,7 @@ pub fn observed_signals(waits: &Waits, attempt_index: AttemptIndex) -> Vec<Signa
 pub struct PendingWaitpointInfo {
     /// The waitpoint.
     pub waitpoint_id: WaitpointId,
-    /// What conditions call it.
+    /// The key by which conditions refer to the waitpoint.
     pub waitpoint_key: String,
     /// Pending or active.
     pub state: WaitpointState,
@@ -71,7 +70,7 @@ pub struct PendingWaitpointInfo {
     pub activated_at: Option<TimestampMs>,
     /// When it runs out.
     pub expires_at: Option<TimestampMs>,
-    /// Whose it is.
+    /// The execution that owns the waitpoint.
     pub execution_id: ExecutionId,
     /// The id of the key its token was minted with.
     pub token_kid: String,
@@ -144,8 +143,7 @@ pub struct SuspendedInfo {
     pub reason: SuspensionReason,
 }
 
-/// Where a page of `list_suspended` ended. It stays good when the execution
-/// it names is suspended no more.
+/// The position after a page of `list_suspended`. It stays valid when the execution it names is no longer suspended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SuspendedCursor {
     /// Since when the last one shown was suspended.

@@ -1,5 +1,4 @@
-//! What the overlay reads and stages about suspensions, waitpoints and
-//! signals.
+//! Reads and stages suspensions, waitpoints and signals in the overlay.
 
 use crate::ids::{ExecutionId, WaitpointId};
 use crate::record::{
@@ -19,8 +18,8 @@ impl View<'_> {
         }
     }
 
-    /// What an execution waits for, if it ever did. One whose stored id
-    /// carries another partition is a different execution.
+    /// Returns the waits of an execution, if it has ever waited. One whose stored id carries another partition is a
+    /// different execution.
     pub fn find_waits(&mut self, id: ExecutionId) -> Option<Arc<Waits>> {
         match self.wait_record(WaitKey::Waits(id.uuid())) {
             Some(WaitRecord::Waits(waits)) if waits.execution_id == id => Some(waits),
@@ -28,7 +27,7 @@ impl View<'_> {
         }
     }
 
-    /// What an execution waits for, ready to be changed.
+    /// Returns a copy of an execution's waits for modification.
     pub fn waits(&mut self, id: ExecutionId) -> Waits {
         self.find_waits(id).map_or_else(|| Waits::new(id), |waits| (*waits).clone())
     }
@@ -49,8 +48,8 @@ impl View<'_> {
         }
     }
 
-    /// What an idempotency key of signals stands for, unless it has lapsed.
-    /// A key never lapses while its waitpoint is open.
+    /// Returns the record of a signal's idempotency key, unless it has lapsed. A key never lapses while its waitpoint
+    /// is open.
     pub fn signal_dedup(&mut self, key: SignalDedupKey, now: TimestampMs) -> Option<Arc<SignalDedup>> {
         match self.wait_record(WaitKey::SignalDedup(key)) {
             Some(WaitRecord::SignalDedup(dedup)) => {
@@ -62,7 +61,7 @@ impl View<'_> {
         }
     }
 
-    /// What an idempotency key of suspends stands for, unless it has lapsed.
+    /// Returns the record of a suspend's idempotency key, unless it has lapsed.
     pub fn suspend_dedup(&mut self, key: SuspendDedupKey, now: TimestampMs) -> Option<Arc<SuspendDedup>> {
         match self.wait_record(WaitKey::SuspendDedup(key)) {
             Some(WaitRecord::SuspendDedup(dedup)) if now < dedup.expires_at => Some(dedup),

@@ -1,4 +1,4 @@
-//! What every handler is given.
+//! The state shared by all HTTP handlers.
 
 use crate::cors::Cors;
 use crate::error::Refusal;

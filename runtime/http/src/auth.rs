@@ -1,4 +1,4 @@
-//! Who may call: whoever presents the token.
+//! Authenticates callers by their bearer token.
 
 use crate::error::Refusal;
 use crate::secret::Secret;
@@ -16,7 +16,7 @@ pub(crate) fn check(request: &Request, token: &Secret) -> Result<(), Refusal> {
     }
 }
 
-/// What follows the scheme, whose letters may be of either case.
+/// Returns the token after the scheme, which is matched case-insensitively.
 fn bearer(header: &[u8]) -> Option<&[u8]> {
     let (scheme, rest) = header.split_at_checked(SCHEME.len())?;
     scheme.eq_ignore_ascii_case(SCHEME).then_some(rest)

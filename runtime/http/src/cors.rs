@@ -1,4 +1,4 @@
-//! Which pages of other origins may call.
+//! Controls cross-origin requests from browsers (CORS).
 //!
 //! A browser asks before it sends what a form could not send (the preflight)
 //! and shows an answer to a page only if the answer names the page's origin.
@@ -14,7 +14,7 @@ use axum::response::{IntoResponse, Response};
 use std::sync::Arc;
 use thiserror::Error;
 
-/// How long a browser may remember a preflight's answer, in seconds.
+/// The time for which a browser may cache a preflight response, in seconds.
 const PREFLIGHT_SECONDS: &str = "600";
 
 /// Which pages of other origins may call.

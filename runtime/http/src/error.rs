@@ -52,11 +52,11 @@ pub(crate) struct Envelope {
     route: Option<String>,
 }
 
-/// What a caller needs to tell its own call, repeated, from somebody else's.
+/// Details with which a caller distinguishes a repeat of its own call from another caller's.
 #[derive(Clone, Debug, Serialize)]
 #[serde(untagged)]
 enum Details {
-    /// How an execution stands that is not active.
+    /// The state of an execution that is not active.
     NotActive(NotActiveDetails),
     /// The dependency that is there.
     Existing(Box<Edge>),
@@ -206,7 +206,7 @@ impl Refusal {
         )
     }
 
-    /// What was asked for took too long.
+    /// Builds the 504 response for a request that took too long.
     pub fn late(reason: &str) -> Self {
         Self::new(
             StatusCode::GATEWAY_TIMEOUT,
@@ -321,8 +321,8 @@ fn name(error: &EngineError, status: StatusCode) -> String {
     }
 }
 
-/// What the wire protocol calls a state that stands against a call. Whoever
-/// finds its wish fulfilled, or its lease gone, is told the same.
+/// Returns the wire name of a state that prevents a call. A request that is already fulfilled and a lost lease get the
+/// same name.
 const fn state_name(kind: StateKind) -> &'static str {
     match kind {
         StateKind::ExecutionNotTerminal

@@ -1,4 +1,4 @@
-//! Answers to what no endpoint takes.
+//! Responds to requests that match no endpoint.
 
 use crate::error::Refusal;
 use axum::http::{Method, StatusCode, Uri};

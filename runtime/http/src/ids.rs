@@ -81,7 +81,7 @@ pub(crate) fn within(field: &str, value: u64, least: u64, most: u64) -> Result<u
     Err(Refusal::invalid_input(format!("{field}: {value}, from {least} to {most}")))
 }
 
-/// What a request says about where its execution lives.
+/// The fields of a request that determine its execution's partition.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Placement<'a> {
     pub execution_id: Option<&'a str>,

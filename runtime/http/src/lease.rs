@@ -27,7 +27,7 @@ pub(crate) struct Fence {
 }
 
 impl Fence {
-    /// Whether nothing of a fence is given.
+    /// Returns true if no field of the fence is given.
     pub const fn is_empty(&self) -> bool {
         self.lease_id.is_none() && self.lease_epoch.is_none() && self.attempt_id.is_none()
     }
@@ -49,7 +49,7 @@ pub(crate) struct Held {
     pub payload: HandlePayload,
 }
 
-/// How a request proves its lease.
+/// A request's proof of its lease.
 #[derive(Clone, Debug)]
 pub(crate) enum Proof {
     /// By the handle it was given.
@@ -59,7 +59,7 @@ pub(crate) enum Proof {
 }
 
 impl Api {
-    /// What a request's `handle` and `fence` prove about an execution.
+    /// Builds the proof for an execution from a request's `handle` and `fence`.
     pub fn proof(&self, target: ExecutionId, handle: Option<Base64>, fence: Option<&Fence>) -> Result<Proof, Refusal> {
         let Some(handle) = handle else {
             return Ok(Proof::Fence(fence.map(Fence::triple).transpose()?.unwrap_or_default()));
@@ -109,8 +109,8 @@ fn required(fence: &FenceTriple) -> Result<LeaseFence, Refusal> {
     Ok(fence.shape()?.ok_or_else(missing)?)
 }
 
-/// Who asks for the end of a lease. A worker that forgets its proof must not
-/// pass for an operator, so a request has to say that it is one.
+/// Parses the source of a request that ends a lease; the default is the lease holder. Operators must identify
+/// themselves, so that a worker that omits its proof is not taken for one.
 pub(crate) fn source(given: Option<&str>) -> CommandSource {
     given.filter(|text| !text.is_empty()).map_or(CommandSource::LeaseHolder, CommandSource::parse)
 }

@@ -1,4 +1,4 @@
-//! Where a server may listen.
+//! Restricts the addresses on which a server may listen.
 
 use crate::secret::Secret;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! What a router is given besides its engine.
+//! Defines the options of the HTTP router.
 
 use crate::cors::Cors;
 use crate::guard::Hosts;
@@ -16,9 +16,8 @@ use std::time::Duration;
 /// Says whether the node is well, and why not.
 pub type HealthCheck = Arc<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
-/// How large a request's body may be, in bytes. Base64 makes four bytes of
-/// three, so a payload of the engine's own limit fits a body half as large
-/// again.
+/// The size limits of request bodies, in bytes. Base64 makes four bytes of three, so a payload of the engine's own
+/// limit fits a body half as large again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BodyLimits {
     /// Of a create.
@@ -41,24 +40,23 @@ impl Default for BodyLimits {
     }
 }
 
-/// What a router is given besides its engine.
+/// The settings and dependencies of a router, other than its engine.
 #[derive(Clone)]
 pub struct HttpOptions {
-    /// What every caller must present; nobody is asked when it is absent.
+    /// The token that every caller must present; `None` turns authentication off.
     pub token: Option<Secret>,
     /// Which pages of other origins may call.
     pub cors: Cors,
-    /// How large bodies may be.
+    /// The size limits of request bodies, in bytes.
     pub limits: BodyLimits,
     /// The partitions of the engine's store, to place executions whose
     /// creator names no id.
     pub partitions: PartitionConfig,
-    /// Where new identifiers come from.
+    /// The source of randomness for new identifiers.
     pub entropy: Arc<dyn Entropy>,
-    /// How long a key of waitpoint tokens verifies after another one has
-    /// become current, unless the request that rotates it says otherwise.
+    /// The time for which a replaced key still verifies waitpoint tokens, unless the rotation request sets one.
     pub hmac_grace_ms: u64,
-    /// What `/healthz` asks after the store has answered.
+    /// The check that `/healthz` runs after the store has responded.
     pub health: HealthCheck,
 }
 

@@ -1,4 +1,4 @@
-//! What stands in the path.
+//! Extracts parameters from the path of a request.
 
 use crate::error::Refusal;
 use crate::ids;

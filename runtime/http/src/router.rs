@@ -118,7 +118,7 @@ fn leasing() -> Router<Api> {
         .route("/v1/executions/{execution_id}/wait-children", post(wait_children::handle))
 }
 
-/// What one execution waits for, and what is sent to it.
+/// Builds the routes for suspensions, waitpoints and signals.
 fn waiting() -> Router<Api> {
     use suspension::{
         close_waitpoint, create_waitpoint, deliver_approval_signal, deliver_signal, expire_suspension,

@@ -36,8 +36,7 @@ impl Secret {
         Ok(Self(token))
     }
 
-    /// Whether somebody presents this token. The time it takes tells the
-    /// length of the token at most.
+    /// Returns true if `presented` equals this token. The timing reveals at most the token's length.
     pub fn matches(&self, presented: &[u8]) -> bool {
         self.0.as_bytes().ct_eq(presented).into()
     }

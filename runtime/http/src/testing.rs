@@ -44,7 +44,7 @@ pub(crate) async fn listen(router: Router, limits: crate::ConnectionLimits) -> s
     address
 }
 
-/// What a request was answered with. The body is null where it is no JSON.
+/// The response to a request. The body is null where it is no JSON.
 #[derive(Clone, Debug)]
 pub(crate) struct Answer {
     pub status: StatusCode,
@@ -96,7 +96,7 @@ impl Harness {
     /// Names no execution.
     pub const UNKNOWN: &str = "{fp:0}:00000000-0000-0000-0000-000000000001";
 
-    /// How long the leases of [`Harness::lease`] last.
+    /// The duration of the leases of [`Harness::lease`].
     pub const LEASE_TTL_MS: i64 = 1000;
 
     pub async fn new() -> Self {
@@ -281,7 +281,7 @@ impl Harness {
         }
     }
 
-    /// Where an execution takes signals.
+    /// Lists the waitpoints at which an execution accepts signals.
     pub async fn pending_waitpoints(&self, id: &str) -> Value {
         self.get(&format!("/v1/executions/{id}/pending-waitpoints")).await["waitpoints"].clone()
     }
@@ -351,7 +351,7 @@ impl Harness {
         id
     }
 
-    /// What `worker-1` asks a grant for.
+    /// Builds the body with which `worker-1` requests a grant.
     pub fn grant_body(lane: &str) -> Value {
         json!({
             "lane_id": lane, "worker_id": "worker", "worker_instance_id": "worker-1",
@@ -359,7 +359,7 @@ impl Harness {
         })
     }
 
-    /// What `worker-1` uses a grant with.
+    /// Builds the body with which `worker-1` uses a grant.
     pub fn claim_body(lane: &str) -> Value {
         json!({
             "lane_id": lane, "worker_id": "worker", "worker_instance_id": "worker-1",

@@ -1,4 +1,4 @@
-//! The configuration: a file and, before it, the environment.
+//! Loads the configuration from a file and the environment, which takes precedence.
 //!
 //! Every key has a default, [`Config::default`]; `cluster.toml` at the root of
 //! the repository says the same with a comment for each, and a test compares
@@ -348,7 +348,7 @@ impl Config {
     ///
     /// # Errors
     ///
-    /// What is wrong, and where.
+    /// Returns an error that names the mistake and its location.
     pub fn load(
         path: Option<&Path>,
         variables: impl IntoIterator<Item = (OsString, OsString)>,
@@ -385,7 +385,7 @@ impl Config {
         Ok(config)
     }
 
-    /// What no single value shows.
+    /// Checks the constraints that involve several settings.
     fn check(&self) -> Result<(), String> {
         if self.node.heartbeat_ms.get() > self.node.lease_ms.get() / 2 {
             return Err(format!(

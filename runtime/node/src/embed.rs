@@ -93,14 +93,14 @@ impl NodeBuilder {
         self
     }
 
-    /// Where time comes from; the machine's clock unless said.
+    /// Sets the clock; the default is the machine's clock.
     #[must_use]
     pub fn clock(mut self, clock: Arc<dyn Clock>) -> Self {
         self.clock = Some(clock);
         self
     }
 
-    /// Where randomness comes from; the operating system unless said.
+    /// Sets the source of randomness; the default is the operating system.
     #[must_use]
     pub fn entropy(mut self, entropy: Arc<dyn Entropy>) -> Self {
         self.entropy = Some(entropy);

@@ -1,5 +1,4 @@
-//! `leasehold migrate`: brings the configured store up to date, or tells what
-//! that would mean.
+//! `leasehold migrate`: brings the configured store up to date, or prints the steps that it would take.
 //!
 //! It does what `serve` does before it takes a store, by the same call; what it
 //! tells beforehand comes from looking at the store without altering it.
@@ -120,7 +119,7 @@ impl Target {
         })
     }
 
-    /// What there is to do, and why it is not to be done, if it is not.
+    /// Returns the pending steps, and the obstacle that prevents them, if any.
     async fn look(&self, counts: &PartitionConfig) -> StoreResult<(Vec<Step>, Option<Obstacle>)> {
         Ok(match self {
             Self::Sqlite(options) => {

@@ -7,7 +7,7 @@ use crate::output;
 use clap::Args;
 use serde_json::{Value, json};
 
-/// How long the command waits; the server would wait longer, its answer not.
+/// The time limit of the command's wait. The server's own limit is longer than a request may take.
 const WAIT_MS: u64 = 60_000;
 
 /// Cancel a flow.
@@ -18,7 +18,7 @@ pub struct CancelFlowArgs {
     /// Why, for people.
     #[arg(long, default_value = "")]
     pub reason: String,
-    /// Whom it ends: `cancel_all`, `cancel_pending` or `flow_only`.
+    /// The members to cancel: `cancel_all`, `cancel_pending` or `flow_only`.
     #[arg(long, default_value = "cancel_all")]
     pub policy: String,
     /// Wait up to a minute until they have ended.

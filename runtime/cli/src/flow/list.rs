@@ -19,7 +19,7 @@ pub struct ListFlowsArgs {
     /// Only those of one partition, or `all`.
     #[arg(long, default_value = "all", value_parser = parse_partition)]
     pub partition: Which,
-    /// How many at most.
+    /// The maximum number of flows to list.
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     pub limit: u32,
     /// The server.

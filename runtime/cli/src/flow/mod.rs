@@ -22,12 +22,12 @@ use leasehold_core::ids::FlowId;
 /// Submit, show, list, replay and cancel flows, and build them step by step.
 #[derive(Args, Debug)]
 pub struct FlowArgs {
-    /// What to do.
+    /// The subcommand to run.
     #[command(subcommand)]
     pub command: FlowCommand,
 }
 
-/// What to do with a flow.
+/// The subcommands of `leasehold flow`.
 #[derive(Debug, Subcommand)]
 pub enum FlowCommand {
     /// Submit a whole flow from a file.

@@ -79,7 +79,7 @@ fn heading(flow: &Value) -> String {
     text
 }
 
-/// What a member is called: by its author, or after its kind.
+/// Returns the member's declared name, or else a label based on its kind.
 pub(super) fn label(member: &Value) -> String {
     let name = plain(&member["name"]);
     if name.is_empty() { plain(&member["execution_kind"]) } else { name }

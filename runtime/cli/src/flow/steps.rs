@@ -1,4 +1,4 @@
-//! The steps flows are made of, one by one. Each prints the server's answer.
+//! Subcommands for the individual operations on a flow. Each prints the server's answer.
 
 use super::{flow_id, flow_path};
 use crate::connection::{Connection, execution_id};
@@ -43,9 +43,9 @@ pub struct OfExecution {
 /// A new flow without members.
 #[derive(Args, Debug)]
 pub struct Create {
-    /// What this kind of flow is called.
+    /// The kind of flow, a label chosen by its creator.
     pub kind: String,
-    /// Whom it belongs to.
+    /// The namespace of the flow.
     #[arg(long, default_value = "default")]
     pub namespace: String,
     /// Its id.
@@ -61,9 +61,9 @@ pub struct Create {
 pub struct Ends {
     /// The flow.
     pub flow: String,
-    /// What must succeed.
+    /// The member that must succeed.
     pub upstream: String,
-    /// What waits for it.
+    /// The member that waits for the upstream.
     pub downstream: String,
     /// Pass the upstream's result on as the downstream's payload.
     #[arg(long)]
@@ -79,16 +79,16 @@ pub struct Ends {
     pub connection: Connection,
 }
 
-/// How an upstream ended.
+/// Arguments that resolve a dependency with the outcome of its upstream.
 #[derive(Args, Debug)]
 pub struct Resolve {
     /// The flow.
     pub flow: String,
     /// The dependency.
     pub edge: String,
-    /// What must succeed.
+    /// The member that must succeed.
     pub upstream: String,
-    /// What waits for it.
+    /// The member that waits for the upstream.
     pub downstream: String,
     /// `success`, `failed`, `cancelled`, `expired` or `skipped`.
     pub outcome: String,
@@ -109,7 +109,7 @@ pub struct Policy {
     /// The size of a quorum.
     #[arg(long)]
     pub k: Option<u64>,
-    /// What becomes of the others: `cancel_remaining` or `let_run`.
+    /// The treatment of the remaining upstreams: `cancel_remaining` or `let_run`.
     #[arg(long)]
     pub on_satisfied: Option<String>,
     /// The server.
@@ -152,7 +152,7 @@ pub struct CancelHeader {
     /// Why, for people.
     #[arg(long, default_value = "")]
     pub reason: String,
-    /// Whom it ends.
+    /// The policy that selects the members to cancel.
     #[arg(long, default_value = "cancel_all")]
     pub policy: String,
     /// When the engine ends them by itself.
@@ -170,7 +170,7 @@ pub struct Tag {
     pub flow: String,
     /// The label, `namespace.name`.
     pub key: String,
-    /// What it becomes; without one it is read.
+    /// The new value; omit it to read the tag.
     pub value: Option<String>,
     /// The server.
     #[command(flatten)]
@@ -216,7 +216,7 @@ pub enum Step {
     Tag(Tag),
 }
 
-/// What is asked of the server.
+/// A request to the server.
 enum Request {
     Get(String),
     Post(String, Value),

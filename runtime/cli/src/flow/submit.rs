@@ -16,7 +16,7 @@ use leasehold_core::ids::FlowId;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
-/// How large a file may be: what a server takes at most.
+/// The maximum size of a file, equal to the most that a server accepts.
 const FILE_BYTES_MAX: usize = 32 << 20;
 
 /// Submit a whole flow from a file.

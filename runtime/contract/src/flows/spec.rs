@@ -1,4 +1,4 @@
-//! A whole flow as its author declares it, before anything of it exists.
+//! The declaration of a whole flow, before it is stored.
 //!
 //! Nodes have names of the author's own, so that dependencies can be written
 //! down before an execution has an id. What can be judged without a store is
@@ -15,13 +15,12 @@ use uuid::Uuid;
 /// One node.
 #[derive(Clone, Debug)]
 pub struct FlowNodeSpec {
-    /// What dependencies call it; 1 to 256 bytes, unlike all others.
+    /// The name that dependencies refer to; 1 to 256 bytes, unique in the flow.
     pub name: String,
-    /// What is created for it. Its id lies in the flow's partition, its
-    /// namespace is the flow's, and it has no idempotency key: the flow's id
-    /// makes a repeat safe.
+    /// The execution to create. It has the flow's partition and namespace. It has no idempotency key, because the
+    /// flow's id makes a repeat safe.
     pub execution: CreateExecution,
-    /// How many of its dependencies it needs; all without one.
+    /// The policy for its join; without one, all upstreams must succeed.
     pub policy: Option<PolicySpec>,
 }
 
@@ -52,7 +51,7 @@ pub struct FlowEdgeSpec {
 pub struct FlowSpec {
     /// The flow.
     pub flow_id: FlowId,
-    /// What the author calls this kind of flow.
+    /// The kind of flow, a label chosen by its creator.
     pub flow_kind: String,
     /// Of the flow and of every node.
     pub namespace: Namespace,
@@ -62,21 +61,21 @@ pub struct FlowSpec {
     pub edges: Vec<FlowEdgeSpec>,
 }
 
-/// What became of a submitted flow.
+/// The result of submitting a whole flow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SubmitFlowOutcome {
     /// It exists now and runs.
     Submitted {
-        /// How many members.
+        /// The number of members.
         node_count: u32,
-        /// How many dependencies.
+        /// The number of dependencies.
         edge_count: u32,
     },
     /// It was submitted before, exactly so.
     AlreadySatisfied {
-        /// How many members.
+        /// The number of members.
         node_count: u32,
-        /// How many dependencies.
+        /// The number of dependencies.
         edge_count: u32,
     },
 }

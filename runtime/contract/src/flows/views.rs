@@ -1,4 +1,4 @@
-//! Flows as readers see them.
+//! Read models of flows.
 
 use leasehold_core::flow::{EdgeGroupPolicy, GroupState, PublicFlowState, SlotState, StateCounts};
 use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, LaneId, Namespace};
@@ -12,17 +12,17 @@ use std::collections::BTreeMap;
 pub struct FlowSnapshot {
     /// The flow.
     pub flow_id: FlowId,
-    /// What its creator calls this kind of flow.
+    /// The kind of flow, a label chosen by its creator.
     pub flow_kind: String,
     /// Its namespace.
     pub namespace: Namespace,
-    /// What it is doing.
+    /// The state of the flow.
     pub public_flow_state: PublicFlowState,
     /// Grows by one with every member and every dependency.
     pub graph_revision: u64,
-    /// How many members.
+    /// The number of members.
     pub node_count: u32,
-    /// How many dependencies.
+    /// The number of dependencies.
     pub edge_count: u32,
     /// When it was created.
     pub created_at: TimestampMs,
@@ -32,7 +32,7 @@ pub struct FlowSnapshot {
     pub cancelled: Option<FlowCancellation>,
     /// Its tags.
     pub tags: BTreeMap<String, String>,
-    /// How many members stand in which state.
+    /// The number of members in each public state.
     pub counts: StateCounts,
     /// When a member last moved.
     pub last_summary_update_at: TimestampMs,
@@ -44,9 +44,9 @@ pub struct FlowSnapshot {
 /// The join of one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EdgeGroupSnapshot {
-    /// Whose.
+    /// The member that the join belongs to.
     pub downstream_execution_id: ExecutionId,
-    /// How many must succeed.
+    /// The rule for how many upstreams must succeed before the member may run.
     pub policy: EdgeGroupPolicy,
     /// Dependencies the member waits for, resolved ones included.
     pub total_deps: u32,
@@ -58,7 +58,7 @@ pub struct EdgeGroupSnapshot {
     pub skipped_count: u32,
     /// Upstreams that have not ended.
     pub running_count: u32,
-    /// Whether it fired, and how.
+    /// The state of the join.
     pub group_state: GroupState,
 }
 
@@ -69,9 +69,9 @@ pub struct EdgeSnapshot {
     pub edge_id: EdgeId,
     /// The flow.
     pub flow_id: FlowId,
-    /// What must succeed.
+    /// The member that must succeed.
     pub upstream_execution_id: ExecutionId,
-    /// What waits for it.
+    /// The member that waits for the upstream.
     pub downstream_execution_id: ExecutionId,
     /// `success_only`.
     pub dependency_kind: &'static str,
@@ -113,7 +113,7 @@ pub enum EdgeDirection {
     Incoming(ExecutionId),
 }
 
-/// What a flow is doing, for lists.
+/// The state of a flow as lists show it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum FlowStatus {
     /// It has members at work or to come.
@@ -159,7 +159,7 @@ pub struct FlowEntry {
     pub flow_id: FlowId,
     /// When it was created.
     pub created_at: TimestampMs,
-    /// What it is doing.
+    /// The state of the flow.
     pub status: FlowStatus,
 }
 
@@ -168,7 +168,7 @@ pub struct FlowEntry {
 pub struct FlowPage {
     /// The flows.
     pub flows: Vec<FlowEntry>,
-    /// Where to go on; none at the end.
+    /// The cursor of the next page; `None` on the last page.
     pub next_cursor: Option<FlowId>,
 }
 
@@ -177,11 +177,11 @@ pub struct FlowPage {
 pub struct InboundEdge {
     /// The dependency.
     pub edge_id: EdgeId,
-    /// What must succeed.
+    /// The member that must succeed.
     pub upstream_execution_id: ExecutionId,
-    /// Where it stands.
+    /// The state of the dependency.
     pub state: SlotState,
-    /// Whether the upstream's result becomes the payload.
+    /// True if the upstream's result becomes the downstream's payload.
     pub passes_data: bool,
 }
 
@@ -192,7 +192,7 @@ pub struct FlowMember {
     pub execution_id: ExecutionId,
     /// Its place in the order of joining, from 0.
     pub ordinal: u32,
-    /// What its author calls it, where the flow was declared as a whole.
+    /// The member's name, if the flow was declared as a whole.
     pub name: Option<String>,
     /// Which handler runs it.
     pub execution_kind: String,
@@ -202,7 +202,7 @@ pub struct FlowMember {
     pub public_state: PublicState,
     /// Its join; none when nothing was ever to come before it.
     pub edge_group: Option<EdgeGroupSnapshot>,
-    /// What comes before it, in the order of staging.
+    /// The inbound dependencies, in the order of staging.
     pub inbound: Vec<InboundEdge>,
 }
 
@@ -211,6 +211,6 @@ pub struct FlowMember {
 pub struct FlowMemberPage {
     /// The members.
     pub members: Vec<FlowMember>,
-    /// Where to go on; none at the end.
+    /// The cursor of the next page; `None` on the last page.
     pub next_cursor: Option<u32>,
 }

@@ -1,4 +1,4 @@
-//! What callers say.
+//! Arguments of the operations on suspensions, signals and keys.
 
 use leasehold_core::command::{FenceTriple, Suspend};
 use leasehold_core::handle::HandleKind;
@@ -8,8 +8,7 @@ use leasehold_core::suspension::{ResumeCondition, WaitpointBinding};
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::SecretHex;
 
-/// How long a key verifies after another one has become current, unless an
-/// operator says otherwise: a day.
+/// The default time for which a replaced key still verifies tokens: one day.
 pub const DEFAULT_HMAC_GRACE_MS: u64 = 86_400_000;
 
 /// Arguments of `suspend` and `suspend_by_triple`.
@@ -19,17 +18,17 @@ pub struct SuspendArgs {
     pub suspension_id: SuspensionId,
     /// The primary waitpoint, then the others.
     pub waitpoints: Vec<WaitpointBinding>,
-    /// What must come.
+    /// The condition that resumes a suspended execution.
     pub resume_condition: ResumeCondition,
-    /// How the execution goes on.
+    /// The options for resuming the execution.
     pub resume_policy: ResumePolicy,
     /// Why.
     pub reason_code: SuspensionReason,
-    /// Who asks.
+    /// The party that requested the suspension.
     pub requested_by: Requester,
     /// The deadline.
     pub timeout_at: Option<TimestampMs>,
-    /// What the deadline does.
+    /// The action taken when the suspension times out.
     pub timeout_behavior: TimeoutBehavior,
     /// The worker's note on where to go on.
     pub continuation_metadata_pointer: Option<String>,
@@ -139,7 +138,7 @@ impl SuspendArgs {
 /// Arguments of `list_pending_waitpoints`.
 #[derive(Clone, Debug)]
 pub struct ListPendingWaitpoints {
-    /// Whose.
+    /// The execution whose waitpoints are listed.
     pub execution_id: ExecutionId,
     /// The last one seen.
     pub after: Option<WaitpointId>,
@@ -170,7 +169,7 @@ pub struct RotateHmacSecret {
     pub new_kid: String,
     /// An even number of hexadecimal digits.
     pub new_secret_hex: SecretHex,
-    /// How long the key that was current verifies; up to 2^53-1.
+    /// The time for which the previous key still verifies tokens; up to 2^53-1.
     pub grace_ms: u64,
 }
 

@@ -1,4 +1,4 @@
-//! What callers are told.
+//! Results of the operations on suspensions, signals and keys.
 
 use bytes::Bytes;
 use leasehold_core::error::EngineError;
@@ -54,7 +54,7 @@ pub struct ResumeSignal {
     pub correlation_id: Option<String>,
     /// When it was accepted.
     pub accepted_at: TimestampMs,
-    /// What it carries, as it was sent.
+    /// The payload, as it was sent.
     pub payload: Option<Bytes>,
 }
 
@@ -67,7 +67,7 @@ pub struct SuspensionView {
     pub attempt_index: AttemptIndex,
     /// Why.
     pub reason: SuspensionReason,
-    /// Who asked.
+    /// The party that requested the suspension.
     pub requested_by: Requester,
     /// Since when.
     pub created_at: TimestampMs,
@@ -77,28 +77,27 @@ pub struct SuspensionView {
     pub continuation_metadata_pointer: Option<String>,
     /// When its condition was satisfied.
     pub satisfied_at: Option<TimestampMs>,
-    /// How it ended; none while it is open.
+    /// The end of the suspension; `None` while it is open.
     pub closed: Option<ClosedView>,
-    /// What resumed it, in order: as `observe_signals` shows it, whichever
-    /// attempt asks.
+    /// The signals that resumed it, in order. They are those of `observe_signals`, but any attempt can read them.
     pub signals: Vec<KeyedSignal>,
 }
 
-/// How a suspension ended.
+/// The time and cause of a suspension's end.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClosedView {
     /// When.
     pub at: TimestampMs,
     /// Why.
     pub reason: CloseReason,
-    /// What resumed it without its condition.
+    /// The trigger that resumed the execution regardless of its condition.
     pub resume_trigger: Option<ResumeTrigger>,
 }
 
 /// A signal and the waitpoint it came to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyedSignal {
-    /// What the condition calls the waitpoint.
+    /// The key by which conditions refer to the waitpoint.
     pub waitpoint_key: String,
     /// The signal.
     pub signal: ResumeSignal,
@@ -107,7 +106,7 @@ pub struct KeyedSignal {
 /// Answer of `read_waitpoint_token`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WaitpointTokenRead {
-    /// Whose the waitpoint is.
+    /// The execution that owns the waitpoint.
     pub execution_id: ExecutionId,
     /// The whole token, which `Debug` does not show.
     pub token: WaitpointToken,
@@ -119,11 +118,11 @@ pub type PendingWaitpointPage = Page<PendingWaitpointInfo, WaitpointId>;
 /// A page of suspended executions, by time and id.
 pub type SuspendedPage = Page<SuspendedInfo, SuspendedCursor>;
 
-/// What became of a rotation in one partition.
+/// The result of a key rotation in one partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionRotation {
     /// The partition's number.
     pub partition: u16,
-    /// What became of it.
+    /// The result of the rotation.
     pub result: Result<Rotated, EngineError>,
 }

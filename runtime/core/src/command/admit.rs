@@ -53,7 +53,7 @@ impl Admit {
         self.number
     }
 
-    /// What the entry asks for, or why it cannot be read.
+    /// Returns the entry's create command, or the error from reading it.
     pub const fn create(&self) -> Result<&CreateExecution, &EngineError> {
         self.create.as_ref()
     }

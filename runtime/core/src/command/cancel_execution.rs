@@ -27,7 +27,7 @@ pub struct CancelExecution {
     pub execution_id: ExecutionId,
     /// For people; at most [`text::REASON_BYTES_MAX`] bytes.
     pub reason: String,
-    /// Who asks; a custom name takes at most [`text::KIND_BYTES_MAX`] bytes.
+    /// The requester; a custom name takes at most [`text::KIND_BYTES_MAX`] bytes.
     pub source: Source,
     /// Proof of the lease. A worker needs it; from others it restricts the
     /// cancellation to that lease; an operator's is not looked at.

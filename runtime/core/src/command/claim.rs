@@ -25,9 +25,9 @@ pub struct Claim {
     pub worker_id: WorkerId,
     /// Its process.
     pub worker_instance_id: WorkerInstanceId,
-    /// Where the worker runs.
+    /// The location of the worker, in this process or remote.
     pub holder: Holder,
-    /// What the worker offers.
+    /// The capabilities that the worker offers.
     pub capabilities: CapabilitySet,
     /// The request this claim answers.
     pub request_id: Option<RequestId>,
@@ -35,7 +35,7 @@ pub struct Claim {
     pub lease_id: LeaseId,
     /// Minted by the caller; unused by a continuation.
     pub attempt_id: AttemptId,
-    /// How long the lease lasts.
+    /// The duration of the lease.
     pub lease_ttl_ms: u64,
 }
 

@@ -24,7 +24,7 @@ pub struct ClaimExecution {
     pub lane_id: LaneId,
     /// Minted by the caller.
     pub lease_id: LeaseId,
-    /// How long the lease lasts.
+    /// The duration of the lease.
     pub lease_ttl_ms: u64,
     /// Minted by the caller.
     pub attempt_id: AttemptId,

@@ -29,7 +29,7 @@ pub struct ClaimResumedExecution {
     pub lane_id: LaneId,
     /// Minted by the caller.
     pub lease_id: LeaseId,
-    /// How long the lease lasts, in milliseconds; at least 1.
+    /// The duration of the lease, in milliseconds; at least 1.
     pub lease_ttl_ms: u64,
     /// Refused when another attempt would go on.
     pub current_attempt_index: Option<AttemptIndex>,

@@ -24,7 +24,7 @@ pub enum GiveUp {
 /// `waitpoint_not_pending` (part of an open suspension).
 #[derive(Clone, Debug)]
 pub struct CloseWaitpoint {
-    /// Whose it is.
+    /// The execution that owns the waitpoint.
     pub execution_id: ExecutionId,
     /// Which one.
     pub waitpoint_id: WaitpointId,

@@ -1,4 +1,4 @@
-//! `complete_execution`: end the execution well.
+//! `complete_execution`: end the execution with success.
 
 use super::create_execution::PAYLOAD_BYTES_MAX;
 use super::fencing::{self, FenceTriple, OnLapse, Override, Source};
@@ -24,9 +24,9 @@ pub struct CompleteExecution {
     /// The result; empty is present and empty, other than none. At most
     /// [`PAYLOAD_BYTES_MAX`].
     pub result_payload: Option<Bytes>,
-    /// How the caller encoded the result, opaque here.
+    /// The encoding of the result; the engine does not interpret it.
     pub result_encoding: Option<String>,
-    /// Who asks.
+    /// The party that requests the change.
     pub source: Source,
 }
 

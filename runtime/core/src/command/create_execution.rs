@@ -1,5 +1,4 @@
-//! `create_execution`: a new execution, or the one its idempotency key or id
-//! already stands for.
+//! `create_execution`: create an execution, or return the existing one with the same idempotency key or id.
 
 use super::{Decide, text};
 use crate::capability::CapabilitySet;
@@ -23,7 +22,7 @@ pub const PAYLOAD_BYTES_MAX: usize = 1 << 20;
 /// The highest priority; the lowest is 0.
 pub const PRIORITY_MAX: i32 = 9000;
 
-/// How long an idempotency key lasts unless the policy says otherwise: a day.
+/// The lifetime of an idempotency key unless the policy sets one: one day.
 pub const DEDUP_WINDOW_MS: u64 = 86_400_000;
 
 /// Arguments of `create_execution`.
@@ -39,11 +38,11 @@ pub struct CreateExecution {
     pub execution_kind: Arc<str>,
     /// Opaque bytes, at most [`PAYLOAD_BYTES_MAX`].
     pub input_payload: Bytes,
-    /// How the caller encoded the payload, opaque here.
+    /// The encoding of the payload; the engine does not interpret it.
     pub payload_encoding: Option<Arc<str>>,
     /// Higher first; clamped to 0..=9000.
     pub priority: i32,
-    /// Who creates it, as the caller says.
+    /// The creator's identity, as given by the caller.
     pub creator_identity: Arc<str>,
     /// Repeats with the same key make no second execution until the first has
     /// ended and the window has passed. Empty means none.

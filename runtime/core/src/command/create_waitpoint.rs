@@ -28,9 +28,9 @@ pub struct CreateWaitpoint {
     pub attempt_index: Option<AttemptIndex>,
     /// Minted by the caller.
     pub waitpoint_id: WaitpointId,
-    /// What conditions will call it; 1 to [`text::KIND_BYTES_MAX`] bytes.
+    /// The key by which conditions refer to the waitpoint; 1 to [`text::KIND_BYTES_MAX`] bytes.
     pub waitpoint_key: String,
-    /// How long it stays pending.
+    /// The time for which the waitpoint stays pending.
     pub expires_in_ms: u64,
 }
 
@@ -39,7 +39,7 @@ pub struct CreateWaitpoint {
 pub struct PendingWaitpoint {
     /// The waitpoint.
     pub waitpoint_id: WaitpointId,
-    /// What its senders prove themselves with.
+    /// The token that senders of signals must present.
     pub hmac_token: WaitpointToken,
 }
 

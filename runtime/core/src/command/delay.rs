@@ -19,7 +19,7 @@ pub struct Delay {
     pub execution_id: ExecutionId,
     /// Proof of the lease; an operator may do without.
     pub fence: FenceTriple,
-    /// Who asks.
+    /// The party that requests the change.
     pub source: Source,
     /// When the attempt may go on. A past time is accepted and wakes it at
     /// once.
@@ -31,7 +31,7 @@ pub struct Delay {
 pub struct Delayed {
     /// The execution.
     pub execution_id: ExecutionId,
-    /// Where it stands now.
+    /// The state of the execution after the command.
     pub public_state: PublicState,
 }
 

@@ -34,12 +34,11 @@ pub struct DeliverApprovalSignal {
     /// With the name, makes a repeat a duplicate. Both answers may be given
     /// under the same suffix.
     pub idempotency_suffix: String,
-    /// Who answers, for conditions that count distinct sources; empty where the
-    /// caller does not say.
+    /// The approver's identity, for conditions that count distinct sources; empty if not given.
     pub source_identity: String,
-    /// How long the key is remembered; 0 ignores it.
+    /// The lifetime of the idempotency key; 0 ignores the key.
     pub signal_dedup_ttl_ms: u64,
-    /// How many signals the execution accepts in its life; 0 is no limit.
+    /// The maximum number of signals over the execution's life; 0 means no limit.
     pub max_signals_per_execution: u64,
 }
 

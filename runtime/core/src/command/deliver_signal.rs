@@ -1,4 +1,4 @@
-//! `deliver_signal`: something reaches a waitpoint.
+//! `deliver_signal`: deliver a signal to a waitpoint.
 //!
 //! The sender is authenticated before an answer can depend on the waitpoint,
 //! its suspension or earlier signals. A signal to a pending waitpoint is kept
@@ -25,13 +25,13 @@ use std::sync::Arc;
 /// The most a signal's payload may take, in bytes.
 pub const SIGNAL_PAYLOAD_BYTES_MAX: usize = 65_536;
 
-/// How long an idempotency key of a signal is remembered by default: a day.
+/// The default lifetime of a signal's idempotency key: one day.
 pub const DEFAULT_SIGNAL_DEDUP_TTL_MS: u64 = 86_400_000;
 
-/// How many signals an execution accepts in its life by default.
+/// The default limit on signals over an execution's life.
 pub const DEFAULT_MAX_SIGNALS_PER_EXECUTION: u64 = 10_000;
 
-/// How a payload is encoded where the sender says nothing.
+/// The default encoding of a signal's payload.
 pub const DEFAULT_SIGNAL_ENCODING: &str = "json";
 
 /// Refused tokens of one execution leave a mark at most once in this time, so
@@ -66,22 +66,21 @@ pub struct DeliverSignal {
     pub source_identity: String,
     /// At most [`SIGNAL_PAYLOAD_BYTES_MAX`] bytes, opaque here.
     pub payload: Option<Bytes>,
-    /// How the payload is encoded, opaque here.
+    /// The encoding of the payload; the engine does not interpret it.
     pub payload_encoding: String,
     /// The sender's own reference.
     pub correlation_id: Option<String>,
     /// Makes a repeat a duplicate.
     pub idempotency_key: Option<String>,
-    /// What the sender aims at, kept and not interpreted.
+    /// The scope that the sender targets; stored but not interpreted.
     pub target_scope: String,
     /// When it was made, as the sender says.
     pub created_at: Option<TimestampMs>,
     /// The key lasts this long, and while the waitpoint is open; 0 ignores the key.
     pub dedup_ttl_ms: u64,
-    /// How long the execution waits before it may be claimed, if this signal
-    /// resumes it; 0 leaves it to the resume policy.
+    /// The delay before the execution may be claimed, if this signal resumes it; 0 uses the resume policy's delay.
     pub resume_delay_ms: u64,
-    /// How many signals the execution accepts in its life; 0 is no limit.
+    /// The maximum number of signals over the execution's life; 0 means no limit.
     pub max_signals_per_execution: u64,
     /// Proof that the sender was told of the waitpoint.
     pub waitpoint_token: WaitpointToken,
@@ -94,7 +93,7 @@ pub enum SignalOutcome {
     Accepted {
         /// The signal.
         signal_id: SignalId,
-        /// What it did.
+        /// The effect of the signal.
         effect: SignalEffect,
     },
     /// It was accepted before; nothing changed.
@@ -301,7 +300,7 @@ impl DeliverSignal {
         Ok(())
     }
 
-    /// What becomes of a signal whose sender may send it.
+    /// Delivers a signal whose sender is already authorized.
     pub(super) fn deliver(
         &self,
         view: &mut View<'_>,

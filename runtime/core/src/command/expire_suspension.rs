@@ -1,5 +1,5 @@
-//! `expire_suspension`: the deadline of a suspension acts. Safe at any time;
-//! it acts at most once, on a suspended execution only.
+//! `expire_suspension`: apply the timeout behavior of a suspension at its deadline. Safe at any time; it acts at most
+//! once, on a suspended execution only.
 
 use super::fencing::Source;
 use super::waiting::{close_suspension, close_waitpoints, let_go_on};
@@ -32,7 +32,7 @@ pub struct ExpireSuspension {
 pub enum ExpireSuspensionOutcome {
     /// The deadline acted.
     Expired {
-        /// What it did.
+        /// The action that was taken.
         behavior: TimeoutBehavior,
     },
     /// There is no such execution.

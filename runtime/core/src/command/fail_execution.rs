@@ -27,11 +27,11 @@ pub struct FailExecution {
     pub failure_reason: String,
     /// For the retry rule; cut to 256 bytes.
     pub failure_category: String,
-    /// What kind of failure, where the caller knows.
+    /// The kind of failure, if the caller knows it.
     pub failure_class: Option<FailureClass>,
     /// Overrides the stored retry policy; empty does not.
     pub retry_policy_json: Option<String>,
-    /// Who asks.
+    /// The party that requests the change.
     pub source: Source,
 }
 

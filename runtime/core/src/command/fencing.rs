@@ -12,7 +12,7 @@ use crate::state::OwnershipState;
 use crate::view::View;
 use std::sync::Arc;
 
-/// Who asks for a change.
+/// The party that requests the change.
 #[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub enum Source {
     /// An operator; needs no fence.
@@ -52,7 +52,7 @@ impl Source {
         }
     }
 
-    /// Whether the caller claims to be the worker and so must prove it.
+    /// Returns true if the caller acts as the worker and so must prove its lease.
     pub fn is_worker(&self) -> bool {
         matches!(self, Self::LeaseHolder) || matches!(self, Self::Custom(name) if name == "worker")
     }
@@ -103,7 +103,7 @@ impl FenceTriple {
     }
 }
 
-/// Who may act without a fence.
+/// The callers that may act without a fence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Override {
     /// An operator may; the stored fence is used instead.
@@ -112,7 +112,7 @@ pub(super) enum Override {
     Nobody,
 }
 
-/// What is done about a lapsed lease that is met on the way.
+/// The action taken when a command finds an expired lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OnLapse {
     /// Mark it, although the call fails.
@@ -194,7 +194,7 @@ pub(super) fn validate_indexed(
     Ok(Held { execution, lease })
 }
 
-/// What a caller learns of an execution that is not active.
+/// Builds the error for an execution that is not active.
 pub(super) fn not_active(execution: &Execution) -> EngineError {
     ContentionKind::ExecutionNotActive(Box::new(NotActive {
         terminal_outcome: execution.vector().terminal_outcome(),
@@ -205,8 +205,7 @@ pub(super) fn not_active(execution: &Execution) -> EngineError {
     .into()
 }
 
-/// Whether a fence is the one under which the execution ended, so that a
-/// repeat of the ending call is recognised.
+/// Returns true if the execution ended under this fence. This identifies a repeat of the call that ended it.
 pub(super) fn ended_under(execution: &Execution, fence: &FenceTriple) -> bool {
     let Ok(Some(fence)) = fence.shape() else { return false };
     execution.vector().is_terminal()

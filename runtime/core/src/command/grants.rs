@@ -1,5 +1,4 @@
-//! Grants: promising an execution to a worker, using the promise, and what a
-//! mismatch leaves behind.
+//! Issues and consumes grants, and records capability mismatches.
 
 use super::text;
 use crate::capability::CapabilitySet;
@@ -16,7 +15,7 @@ use std::sync::Arc;
 /// commits.
 pub const MISMATCH_STAMP_INTERVAL_MS: u64 = 1000;
 
-/// What a grant is issued with.
+/// The terms of a new grant.
 pub(super) struct Terms<'a> {
     pub purpose: GrantPurpose,
     pub worker_id: &'a WorkerId,
@@ -55,7 +54,7 @@ pub(super) fn issue(view: &mut View<'_>, execution: &Execution, terms: &Terms<'_
     expires_at
 }
 
-/// What a worker has of a grant.
+/// The state of a worker's grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Standing {
     /// A grant it may use.
@@ -66,7 +65,7 @@ pub(super) enum Standing {
     Absent,
 }
 
-/// What the named worker has of a grant for the purpose.
+/// Returns the state of the named worker's grant for this purpose.
 pub(super) fn standing(
     execution: &Execution,
     purpose: GrantPurpose,
@@ -113,8 +112,8 @@ pub(super) fn require(
     }
 }
 
-/// What the worker lacks, as sorted text, or none if it fits. A mismatch is
-/// noted on the execution.
+/// Returns the capabilities that the worker lacks, as sorted text, or `None` if it has all. A mismatch is noted on the
+/// execution.
 pub(super) fn note_mismatch(
     view: &mut View<'_>,
     execution: &Execution,

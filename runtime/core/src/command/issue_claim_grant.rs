@@ -29,15 +29,15 @@ pub struct IssueClaimGrant {
     pub worker_id: WorkerId,
     /// Its process.
     pub worker_instance_id: WorkerInstanceId,
-    /// What the worker offers.
+    /// The capabilities that the worker offers.
     pub capabilities: CapabilitySet,
     /// Digest of the capabilities, kept for logs; at most 256 bytes.
     pub capability_hash: Option<String>,
     /// The scheduler's record of its decision, kept with the grant.
     pub route_snapshot_json: Option<String>,
-    /// What admission said, kept with the grant.
+    /// A summary of the admission decision; stored with the grant but not interpreted.
     pub admission_summary: Option<String>,
-    /// How long the grant may be used, in milliseconds.
+    /// The lifetime of the grant, in milliseconds.
     pub grant_ttl_ms: u64,
 }
 

@@ -32,7 +32,7 @@ pub struct IssueGrantAndClaim {
     pub lease_id: LeaseId,
     /// Minted by the caller; unused by a continuation.
     pub attempt_id: AttemptId,
-    /// How long the lease lasts, in milliseconds; at least 1.
+    /// The duration of the lease, in milliseconds; at least 1.
     pub lease_duration_ms: u64,
 }
 

@@ -30,7 +30,7 @@ pub struct RotateWaitpointHmacSecret {
     pub new_kid: String,
     /// Its secret, in hexadecimal digits.
     pub new_secret_hex: SecretHex,
-    /// How long the key before goes on verifying.
+    /// The time for which the previous key still verifies tokens.
     pub grace_ms: u64,
 }
 

@@ -33,13 +33,13 @@ pub struct ClaimedExecution {
     pub attempt_type: AttemptType,
     /// When the lease lapses unless renewed.
     pub lease_expires_at: TimestampMs,
-    /// How long one renewal lasts.
+    /// The duration of the lease after each renewal.
     pub lease_ttl_ms: u64,
     /// The lane it was claimed from.
     pub lane_id: LaneId,
     /// The process it was issued to.
     pub worker_instance_id: WorkerInstanceId,
-    /// How the lease came about.
+    /// The way in which the lease was obtained.
     pub kind: HandleKind,
 }
 
@@ -79,7 +79,7 @@ pub(super) struct Grantee {
     pub lease_ttl_ms: u64,
 }
 
-/// What a fresh attempt starts with.
+/// The initial values of a new attempt.
 #[derive(Clone, Debug)]
 pub(super) struct FreshAttempt {
     pub attempt_id: AttemptId,

@@ -117,8 +117,7 @@ pub trait Operation: Sized + Send + 'static {
     fn outcome(reply: Reply) -> Result<Self::Outcome, Reply>;
 }
 
-/// How an operation is decided. Private to the core: the outside calls
-/// [`decide`].
+/// The rule that decides an operation. Private to the core: the outside calls [`decide`].
 pub(crate) trait Decide: Operation {
     /// The execution it is about.
     fn execution_id(&self) -> ExecutionId;
@@ -173,7 +172,7 @@ macro_rules! commands {
                 }
             }
 
-            /// What it is about.
+            /// Returns the subject of the operation.
             pub fn subject(&self) -> Subject {
                 match self {
                     $(Self::$name(args) => Subject::Execution(args.execution_id()),)+
@@ -274,7 +273,7 @@ commands! {
     ExpireSuspension => ExpireSuspensionOutcome, "expire_suspension";
 }
 
-/// What an operation is about, which says where it is decided.
+/// The subject of an operation, which determines where it is decided.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Subject {
     /// An execution, in its partition.
@@ -297,8 +296,7 @@ impl Subject {
 }
 
 impl Command {
-    /// Whether it adds work, which a full store refuses while what runs may
-    /// end.
+    /// Returns true if the command adds work. A full store refuses such commands, while running work may still end.
     pub const fn grows(&self) -> bool {
         match self {
             Self::CreateExecution(_) | Self::Admit(_) => true,
@@ -307,13 +305,13 @@ impl Command {
         }
     }
 
-    /// Whether it mints tokens, for which its partition needs a key.
+    /// Returns true if the command mints tokens, for which its partition needs a key.
     pub const fn mints(&self) -> bool {
         matches!(self, Self::CreateWaitpoint(_) | Self::Suspend(_))
     }
 }
 
-/// What came of deciding a command.
+/// The result of deciding a command.
 #[derive(Clone, Debug)]
 #[expect(clippy::large_enum_variant, reason = "nearly all are decisions, and one is made per command")]
 pub enum Verdict {
@@ -366,7 +364,7 @@ pub fn decide_within(command: &Command, source: &dyn Source, context: &Context, 
     Verdict::Decided(Decision { changes: if kept { changes } else { ChangeSet::default() }, outcome, touched })
 }
 
-/// What rests on the changes of a command.
+/// Stages the consequences of a command's changes: closes ended waits and updates the counts of flows.
 fn follow(view: &mut FlowView<'_>, context: &Context) -> Result<(), Halt> {
     waiting::close_what_ended(&mut view.view, context.now);
     view.view.follow_waits();

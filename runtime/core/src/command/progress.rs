@@ -1,4 +1,4 @@
-//! `progress`: a worker says how far it is.
+//! `progress`: store the progress that a worker reports.
 
 use super::fencing::{self, FenceTriple, OnLapse, Override, Source};
 use super::{Decide, text};

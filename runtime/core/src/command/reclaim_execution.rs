@@ -16,10 +16,10 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// What an execution that was reclaimed too often says about its end.
+/// The failure reason of an execution that was reclaimed too often.
 pub const MAX_RECLAIMS_EXCEEDED: &str = "max_reclaims_exceeded";
 
-/// What a caller is told whose execution has not lost its lease.
+/// The code returned for an execution that has not lost its lease.
 pub(super) const NOT_RECLAIMABLE: &str = "execution_not_reclaimable";
 
 /// Arguments of `reclaim_execution`.
@@ -37,14 +37,13 @@ pub struct ReclaimExecution {
     pub worker_instance_id: WorkerInstanceId,
     /// Minted by the caller.
     pub lease_id: LeaseId,
-    /// How long the lease lasts, in milliseconds; at least 1.
+    /// The duration of the lease, in milliseconds; at least 1.
     pub lease_ttl_ms: u64,
     /// Minted by the caller.
     pub attempt_id: AttemptId,
     /// Kept with the attempt, opaque here.
     pub attempt_policy_json: Option<String>,
-    /// How often the execution may be reclaimed, where its policy does not
-    /// say so.
+    /// The maximum number of reclaims, unless the execution's policy sets one.
     pub max_reclaim_count: Option<u32>,
 }
 
@@ -64,7 +63,7 @@ pub enum ReclaimOutcome {
     ReclaimCapExceeded {
         /// The execution.
         execution_id: ExecutionId,
-        /// How often it had been reclaimed.
+        /// The number of reclaims so far.
         reclaim_count: u32,
     },
     /// The worker holds no live grant for it.

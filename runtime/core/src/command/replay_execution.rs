@@ -21,7 +21,7 @@ use std::sync::Arc;
 pub struct ReplayExecution {
     /// Which execution.
     pub execution_id: ExecutionId,
-    /// Who asks; at most [`text::KIND_BYTES_MAX`] bytes.
+    /// The requester; at most [`text::KIND_BYTES_MAX`] bytes.
     pub requested_by: Option<String>,
     /// Why; at most [`text::REASON_BYTES_MAX`] bytes.
     pub reason: Option<String>,
@@ -32,7 +32,7 @@ pub struct ReplayExecution {
 pub struct Replayed {
     /// The execution.
     pub execution_id: ExecutionId,
-    /// Where it stands now.
+    /// The state of the execution after the command.
     pub public_state: PublicState,
 }
 

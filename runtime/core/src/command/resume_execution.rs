@@ -1,5 +1,4 @@
-//! `resume_execution`: let a suspended execution go on, whatever its
-//! condition says.
+//! `resume_execution`: resume a suspended execution regardless of its condition.
 
 use super::Decide;
 use super::waiting::{close_suspension, let_go_on};
@@ -18,9 +17,9 @@ use crate::view::View;
 pub struct ResumeExecution {
     /// Which execution.
     pub execution_id: ExecutionId,
-    /// What makes it go on.
+    /// The trigger that resumes the execution.
     pub trigger: ResumeTrigger,
-    /// How long it waits before it may be claimed.
+    /// The delay before the execution may be claimed.
     pub resume_delay_ms: u64,
 }
 

@@ -18,7 +18,7 @@ pub struct SetExecutionTag {
     pub execution_id: ExecutionId,
     /// The tag, in the tag grammar.
     pub key: String,
-    /// What it becomes.
+    /// The new value.
     pub value: String,
 }
 

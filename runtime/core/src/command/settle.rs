@@ -1,4 +1,4 @@
-//! `settle`: whatever is due on an execution now.
+//! `settle`: apply every timer of an execution that is due now.
 //!
 //! The owner's timers call it; so does a takeover for leases whose holder is
 //! known to be gone. It applies the same rules as the operations that do one

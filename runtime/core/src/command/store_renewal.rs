@@ -1,4 +1,4 @@
-//! `store_renewal`: write down what the owner promised.
+//! `store_renewal`: store a renewal that the owner answered from memory.
 //!
 //! Renewals are answered from memory; within half a ttl the promise is
 //! stored. It is stored as it was given: a worker that stopped renewing is

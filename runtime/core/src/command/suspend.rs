@@ -25,7 +25,7 @@ use std::sync::Arc;
 /// The longest a suspend is remembered by its key: a week.
 const DEDUP_MS_MAX: u64 = 604_800_000;
 
-/// How much longer than the suspension may last it is remembered.
+/// The time for which an idempotency key is kept beyond the suspension's longest duration.
 const DEDUP_MARGIN_MS: u64 = 60_000;
 
 /// Arguments of `suspend` and `suspend_by_triple`.
@@ -45,7 +45,7 @@ pub struct Suspend {
     pub execution_id: ExecutionId,
     /// Proof of the lease.
     pub fence: FenceTriple,
-    /// What the worker's handle says it is; none without a handle.
+    /// The kind of the worker's handle; `None` without a handle.
     pub handle_kind: Option<HandleKind>,
     /// The attempt the worker's handle names; none without a handle.
     pub attempt_index: Option<AttemptIndex>,
@@ -53,18 +53,18 @@ pub struct Suspend {
     pub suspension_id: SuspensionId,
     /// The primary waitpoint, then the others.
     pub waitpoints: Vec<WaitpointBinding>,
-    /// What must come.
+    /// The condition that resumes a suspended execution.
     pub resume_condition: ResumeCondition,
-    /// How the execution goes on.
+    /// The options for resuming the execution.
     pub resume_policy: ResumePolicy,
     /// Why; a reason of the caller's own takes at most
     /// [`text::KIND_BYTES_MAX`] bytes.
     pub reason_code: SuspensionReason,
-    /// Who asks.
+    /// The party that requested the suspension.
     pub requested_by: Requester,
     /// The deadline.
     pub timeout_at: Option<TimestampMs>,
-    /// What the deadline does.
+    /// The action taken when the suspension times out.
     pub timeout_behavior: TimeoutBehavior,
     /// The worker's note on where to go on; at most
     /// [`text::DOCUMENT_BYTES_MAX`] bytes.
@@ -346,8 +346,7 @@ fn details(suspension_id: SuspensionId, waitpoints: &[Waitpoint]) -> Result<Susp
     Ok(SuspendDetails { suspension_id, primary, additional_waitpoints: issued.collect() })
 }
 
-/// What the worker's handle says, rebuilt from the lease, so that a worker
-/// without one gets the same.
+/// Rebuilds the handle's payload from the lease, so that a worker without a handle gets the same result.
 fn what_was_held(execution: &Execution, lease: &Lease) -> HandlePayload {
     HandlePayload {
         execution_id: execution.id,

@@ -1,6 +1,6 @@
 //! Bounds on texts that come from outside.
 //!
-//! What passes here fits every store: it has a known size and carries no NUL,
+//! A text that passes these checks fits every store: it has a known size and carries no NUL,
 //! which some stores cannot keep in text.
 
 use crate::error::EngineError;

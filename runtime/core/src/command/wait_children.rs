@@ -19,7 +19,7 @@ pub struct WaitChildren {
     pub execution_id: ExecutionId,
     /// Proof of the lease; an operator may do without.
     pub fence: FenceTriple,
-    /// Who asks.
+    /// The party that requests the change.
     pub source: Source,
 }
 

@@ -1,5 +1,4 @@
-//! Closing suspensions and waitpoints, and letting a suspended execution go
-//! on. Every door out of a suspension goes through here.
+//! Closes suspensions and waitpoints, and resumes executions. Every way out of a suspension goes through here.
 
 use crate::ids::WaitpointId;
 use crate::record::{CloseReason, Closed, Execution, Record, Waits};
@@ -8,10 +7,10 @@ use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
-/// How many waitpoints of one execution may be open at the same time.
+/// The maximum number of open waitpoints per execution.
 pub const OPEN_WAITPOINTS_MAX: usize = 1024;
 
-/// How many signals a pending waitpoint keeps.
+/// The maximum number of signals that a pending waitpoint buffers.
 pub const BUFFERED_SIGNALS_MAX: usize = 1024;
 
 /// Closes the open suspension with all its waitpoints.

@@ -1,8 +1,8 @@
-//! What a caller can do about an error.
+//! Classifies errors by what a caller can do about them.
 
 use serde::{Deserialize, Serialize};
 
-/// What a caller can do about an error.
+/// The class of an error, which determines what a caller can do about it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ErrorClass {
@@ -40,7 +40,7 @@ impl ErrorClass {
     }
 }
 
-/// What went wrong between the engine and its store.
+/// The kind of failure between the engine and its store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum BackendErrorKind {
@@ -63,7 +63,7 @@ pub enum BackendErrorKind {
 }
 
 impl BackendErrorKind {
-    /// Whether the same call may succeed later.
+    /// Returns true if the same call may succeed later.
     pub const fn retryable(self) -> bool {
         matches!(self, Self::Transport | Self::Timeout | Self::Cluster | Self::BusyLoading)
     }

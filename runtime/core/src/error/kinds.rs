@@ -9,15 +9,15 @@ use crate::ids::{AttemptId, FlowId, LeaseEpoch};
 use crate::record::flow::Edge;
 use crate::state::{LifecyclePhase, TerminalOutcome};
 
-/// How an execution stands that is not active, so that a worker can tell its
-/// own finished call from somebody else's.
+/// The state of an execution that is not active. A worker uses it to distinguish its own finished call from another
+/// caller's.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NotActive {
-    /// How it ended, if it did.
+    /// The outcome, if the execution has ended.
     pub terminal_outcome: TerminalOutcome,
     /// The epoch of its last lease.
     pub lease_epoch: LeaseEpoch,
-    /// Where it stands.
+    /// The phase of the execution's life.
     pub lifecycle_phase: LifecyclePhase,
     /// Its live or last attempt.
     pub attempt_id: Option<AttemptId>,
@@ -57,7 +57,7 @@ macro_rules! code_table {
                     }
                 }
 
-                /// What a caller can do about it.
+                /// Returns the error's class, which determines what a caller can do about it.
                 pub const fn class(&self) -> ErrorClass {
                     match self {
                         $(Self::$kind { .. } => class_of!($default $($class)?),)+
@@ -65,7 +65,7 @@ macro_rules! code_table {
                     }
                 }
 
-                /// What it means, for people.
+                /// Returns a description for people.
                 pub const fn meaning(&self) -> &'static str {
                     match self {
                         $(Self::$kind { .. } => $text,)+
@@ -83,7 +83,7 @@ macro_rules! code_table {
 }
 
 code_table! {
-    /// What was not found.
+    /// The kind of entity that was not found.
     #[derive(Copy, Hash)]
     Entity: Terminal {
         "execution_not_found" Execution "no such execution";
@@ -140,7 +140,7 @@ code_table! {
         }
     }
 
-    /// What the call met in its way.
+    /// The kind of contention that stopped the call.
     ContentionKind: Retryable {
         "use_claim_resumed_execution" UseClaimResumedExecution "the execution was interrupted; claim it as resumed";
         "not_a_resumed_execution" NotAResumedExecution "the execution was not interrupted; claim it as fresh";
@@ -165,7 +165,7 @@ code_table! {
         }
     }
 
-    /// What the call contradicts.
+    /// The kind of conflict between the call and stored state.
     ConflictKind: Terminal {
         "cycle_detected" CycleDetected "the dependency would close a cycle";
         "self_referencing_edge" SelfReferencingEdge "an execution cannot depend on itself";
@@ -222,7 +222,7 @@ code_table! {
         }
     }
 
-    /// How the engine contradicts itself.
+    /// The kind of inconsistency within the engine.
     #[derive(Copy, Hash)]
     BugKind: Bug {
         "attempt_not_in_created_state" AttemptNotInCreatedState "an attempt to be started is not a new one";

@@ -16,10 +16,10 @@ use crate::state::LifecyclePhase;
 /// Why an operation had no effect, or why its effect is unknown.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum EngineError {
-    /// What the call names does not exist.
+    /// An entity that the call names does not exist.
     #[error("{}: {}", .entity.code(), .entity.meaning())]
     NotFound {
-        /// What.
+        /// The kind of entity that was not found.
         entity: Entity,
     },
     /// An argument or a stored value was refused.
@@ -27,19 +27,19 @@ pub enum EngineError {
     Validation {
         /// Why.
         kind: ValidationKind,
-        /// Where, in words or in the terms of the code.
+        /// The place of the fault, in words or in the terms of the code.
         detail: String,
     },
     /// Something was in the way.
     #[error("{}", contention(.kind))]
     Contention {
-        /// What.
+        /// The kind of contention that stopped the call.
         kind: ContentionKind,
     },
     /// The call contradicts what exists.
     #[error("{}", conflict(.kind))]
     Conflict {
-        /// How.
+        /// The kind of conflict between the call and stored state.
         kind: ConflictKind,
     },
     /// The state does not allow the call.
@@ -51,9 +51,9 @@ pub enum EngineError {
     /// The engine contradicts itself.
     #[error("{}", labelled(.kind.code(), .kind.meaning(), .detail))]
     Bug {
-        /// How.
+        /// The kind of inconsistency within the engine.
         kind: BugKind,
-        /// What was seen.
+        /// A description of the observed state.
         detail: String,
     },
     /// The store could not be reached or understood.
@@ -61,7 +61,7 @@ pub enum EngineError {
     Transport {
         /// Which store.
         backend: &'static str,
-        /// What went wrong.
+        /// The kind of failure between the engine and its store.
         kind: BackendErrorKind,
         /// The store's own words.
         message: String,
@@ -77,7 +77,7 @@ pub enum EngineError {
     ResourceExhausted {
         /// Which resource.
         pool: &'static str,
-        /// How much of it there is.
+        /// The capacity of the resource.
         max: u64,
         /// When to come back, if known.
         retry_after_ms: Option<u64>,
@@ -87,13 +87,13 @@ pub enum EngineError {
     Timeout {
         /// Which operation.
         op: &'static str,
-        /// How long it took.
+        /// The time that passed before the call gave up.
         elapsed_ms: u64,
     },
     /// A subscription ended; it can go on behind the cursor.
     #[error("stream_disconnected: the subscription ended and can be resumed at its cursor")]
     StreamDisconnected {
-        /// Where to resume.
+        /// The position at which to resume.
         cursor: Vec<u8>,
     },
     /// A subscriber reads too slowly.
@@ -104,7 +104,7 @@ pub enum EngineError {
     Contextual {
         /// The other error.
         source: Box<EngineError>,
-        /// What was being done.
+        /// The action that failed.
         context: String,
     },
     /// The operation may or may not have had its effect. Every operation can
@@ -125,7 +125,7 @@ pub enum EngineError {
 }
 
 impl EngineError {
-    /// What a caller can do about it.
+    /// Returns the error's class, which determines what a caller can do about it.
     pub fn class(&self) -> ErrorClass {
         match self {
             Self::NotFound { entity } => entity.class(),
@@ -147,7 +147,7 @@ impl EngineError {
         }
     }
 
-    /// Whether the same call may succeed later.
+    /// Returns true if the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         self.class() == ErrorClass::Retryable
     }

@@ -1,8 +1,8 @@
-//! How many members of a flow stand where, and what that makes of the flow.
+//! Counts a flow's members by state and derives the state of the flow.
 
 use crate::state::PublicState;
 
-/// What a flow is doing, as people see it.
+/// The state of a flow as users see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PublicFlowState {
     /// Nothing runs, nothing is blocked, not everything has ended.
@@ -43,8 +43,7 @@ impl PublicFlowState {
     }
 }
 
-/// How many members stand in each public state. Kept by the commits that move
-/// members, never by looking at members.
+/// The number of members in each public state. Kept by the commits that move members, never by looking at members.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct StateCounts {
     counts: [u32; 12],
@@ -53,12 +52,12 @@ pub struct StateCounts {
 const _: () = assert!(PublicState::ALL.len() == 12, "one counter per public state");
 
 impl StateCounts {
-    /// How many stand in one state.
+    /// Returns the number of members in one state.
     pub const fn of(&self, state: PublicState) -> u32 {
         self.counts[state as usize]
     }
 
-    /// How many wait for a worker, fresh or to go on.
+    /// Returns the number of members that wait for a worker, to start or to resume.
     pub const fn waiting(&self) -> u32 {
         self.of(PublicState::Waiting) + self.of(PublicState::Resumable)
     }
@@ -87,8 +86,7 @@ impl StateCounts {
         }
     }
 
-    /// What the flow is doing, unless it was cancelled. A flow without
-    /// members is open.
+    /// Returns the state of a flow that was not cancelled. A flow without members is open.
     ///
     /// Takes every member as wanted. [`Graph::state`](super::Graph::state) corrects `Failed` for the losers of a race.
     pub fn public_flow_state(&self) -> PublicFlowState {

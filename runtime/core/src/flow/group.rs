@@ -13,7 +13,7 @@ use crate::error::EngineError;
 use crate::state::TerminalOutcome;
 use crate::time::TimestampMs;
 
-/// What the end of an upstream counts as.
+/// The category in which an upstream's outcome is counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Bucket {
     /// It succeeded.
@@ -36,7 +36,7 @@ impl Bucket {
     }
 }
 
-/// Where a group stands.
+/// The state of the join.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub enum GroupState {
     /// It has not fired.
@@ -62,7 +62,7 @@ impl GroupState {
     }
 }
 
-/// Where one dependency of a group stands.
+/// The state of one dependency in a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SlotState {
     /// The graph has it, the execution does not wait for it yet.
@@ -79,7 +79,7 @@ impl SlotState {
     const ALL: [Self; 4] = [Self::Staged, Self::Unsatisfied, Self::Satisfied, Self::Impossible];
 }
 
-/// What the end of an upstream did to a group.
+/// The effect of an upstream's end on a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Resolution {
     /// The dependency had been resolved before; nothing changed.
@@ -99,19 +99,19 @@ pub enum Resolution {
 pub struct EdgeGroup {
     /// The policy that was set; without one all must succeed.
     pub policy: Option<EdgeGroupPolicy>,
-    /// Whether it fired.
+    /// The state of the join.
     pub state: GroupState,
     /// When it fired satisfied.
     pub satisfied_at: Option<TimestampMs>,
-    /// How many dependencies the execution waits for.
+    /// The number of dependencies that the execution waits for.
     pub applied: u32,
-    /// How many upstreams succeeded.
+    /// The number of upstreams that succeeded.
     pub succeeded: u32,
-    /// How many failed, were cancelled or expired.
+    /// The number of upstreams that failed, were cancelled or expired.
     pub failed: u32,
-    /// How many were skipped.
+    /// The number of upstreams that were skipped.
     pub skipped: u32,
-    /// How many dependencies the graph has.
+    /// The number of the group's dependencies staged in the graph.
     pub(crate) staged: u32,
     /// Two bits per dependency, by its place among the inbound ones.
     pub(crate) slots: Vec<u8>,
@@ -123,17 +123,17 @@ impl EdgeGroup {
         self.policy.unwrap_or_default()
     }
 
-    /// How many dependencies the graph has.
+    /// Returns the number of the group's dependencies staged in the graph.
     pub const fn staged(&self) -> u32 {
         self.staged
     }
 
-    /// How many applied dependencies are not resolved.
+    /// Returns the number of applied dependencies that are unresolved.
     pub const fn running(&self) -> u32 {
         self.applied.saturating_sub(self.resolved())
     }
 
-    /// How many upstreams ended otherwise than well.
+    /// Returns the number of upstreams that ended without success.
     pub const fn lost(&self) -> u32 {
         self.failed.saturating_add(self.skipped)
     }
@@ -142,18 +142,18 @@ impl EdgeGroup {
         self.succeeded.saturating_add(self.lost())
     }
 
-    /// Whether the execution waits for this group.
+    /// Returns true if the execution waits for this group.
     pub fn is_waiting(&self) -> bool {
         self.applied > 0 && self.state == GroupState::Pending
     }
 
-    /// Whether every dependency the graph has is applied. Until then a group
-    /// whose verdict a further dependency could change keeps waiting.
+    /// Returns true if every staged dependency is applied. Until then a group whose verdict a further dependency could
+    /// change keeps waiting.
     pub const fn is_complete(&self) -> bool {
         self.applied == self.staged
     }
 
-    /// Where one dependency stands; none when the group has no such place.
+    /// Returns the state of one dependency, or `None` if the group has no such slot.
     pub fn slot(&self, slot: u32) -> Option<SlotState> {
         if slot >= self.staged {
             return None;
@@ -235,7 +235,7 @@ impl EdgeGroup {
         }
     }
 
-    /// Whether the quorum is larger than the group.
+    /// Returns true if the quorum is larger than the group.
     pub(crate) fn is_out_of_reach(&self) -> bool {
         matches!(self.policy(), EdgeGroupPolicy::Quorum { k, .. } if k > self.applied)
     }

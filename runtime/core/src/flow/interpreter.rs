@@ -1,4 +1,4 @@
-//! What must become of a flow, worked out the slow way.
+//! Computes the expected state of a flow with a simple, slow reference algorithm.
 //!
 //! No rule of the engine is used: after every step each member is judged
 //! anew from its definition, over all its upstreams, until nothing changes.
@@ -14,7 +14,7 @@ use super::{EdgeGroupPolicy, Shape};
 use crate::record::flow::CancellationPolicy;
 use crate::state::TerminalOutcome;
 
-/// Where a member must stand.
+/// The expected state of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Standing {
     /// It waits for its dependencies.
@@ -28,12 +28,12 @@ pub enum Standing {
 }
 
 impl Standing {
-    /// Whether it has ended.
+    /// Returns true if the member has ended.
     pub const fn has_ended(self) -> bool {
         matches!(self, Self::Ended(_))
     }
 
-    /// Whether two answers say the same. Cancelled and skipped are both lost.
+    /// Returns true if two states are equivalent. Cancelled and skipped count as equal.
     pub fn agrees(self, other: Self) -> bool {
         let lost = |standing| matches!(standing, Self::Ended(TerminalOutcome::Cancelled | TerminalOutcome::Skipped));
         self == other || lost(self) && lost(other)
@@ -58,7 +58,7 @@ impl Interpreter {
         Self { standings: standings.collect(), fired: vec![false; inbound.len()], cancelled: false, shape }
     }
 
-    /// Where every member must stand.
+    /// Returns the expected state of every member.
     pub fn standings(&self) -> &[Standing] {
         &self.standings
     }

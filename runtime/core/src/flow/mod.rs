@@ -1,6 +1,5 @@
-//! What a flow is made of, apart from records and commands: the shape of a
-//! graph, the policies of its joins, the state machine that resolves them,
-//! and the counts that sum a flow up.
+//! Models flows apart from records and commands: the graph's shape, the policies of joins, the state machine that
+//! resolves joins, and the counts of members.
 
 mod counts;
 mod graph;
@@ -23,10 +22,10 @@ pub use shape::{Shape, ShapeEdge};
 
 use crate::error::{ContentionKind, EngineError};
 
-/// How many members a flow may have.
+/// The maximum number of members in a flow.
 pub const FLOW_NODES_MAX: u32 = 10_000;
 
-/// How many dependencies a flow may have.
+/// The maximum number of dependencies in a flow.
 pub const FLOW_EDGES_MAX: u32 = 50_000;
 
 /// The only kind of dependency there is.

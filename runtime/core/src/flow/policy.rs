@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// The largest quorum.
 pub const QUORUM_MAX: u32 = i32::MAX as u32;
 
-/// What becomes of the upstreams that are still at work when a join fires.
+/// The treatment of upstreams that are unfinished when the join fires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub enum OnSatisfied {
     /// They are cancelled.
@@ -35,7 +35,7 @@ impl OnSatisfied {
     }
 }
 
-/// How many upstreams must succeed before the execution may run.
+/// The rule for how many upstreams must succeed before the member may run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub enum EdgeGroupPolicy {
     /// All of them.
@@ -43,14 +43,14 @@ pub enum EdgeGroupPolicy {
     AllOf,
     /// One of them.
     AnyOf {
-        /// What becomes of the others.
+        /// The treatment of upstreams that are unfinished when the join fires.
         on_satisfied: OnSatisfied,
     },
     /// So many of them.
     Quorum {
-        /// How many, from 1 to [`QUORUM_MAX`].
+        /// The number of upstreams that must succeed, from 1 to [`QUORUM_MAX`].
         k: u32,
-        /// What becomes of the others.
+        /// The treatment of upstreams that are unfinished when the join fires.
         on_satisfied: OnSatisfied,
     },
     /// None: the execution runs once all of them have ended, in whatever way.
@@ -78,7 +78,7 @@ impl EdgeGroupPolicy {
         }
     }
 
-    /// Whether upstreams still at work are cancelled when the join fires.
+    /// Returns true if unfinished upstreams are cancelled when the join fires.
     pub const fn cancels_remaining(self) -> bool {
         matches!(
             self,

@@ -3,14 +3,14 @@
 use std::collections::HashSet;
 use std::hash::Hash;
 
-/// How many nodes the search before one more dependency visits at most.
+/// The maximum number of nodes that the cycle search visits for a new dependency.
 ///
 /// A graph that grows one dependency at a time is searched from records, so
 /// the bound is what keeps one step short. A graph that is declared as a whole
 /// is checked by [`super::Shape::check`], which needs no bound.
 pub const CYCLE_SEARCH_NODES_MAX: usize = 1000;
 
-/// What a search found.
+/// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reach {
     /// A path leads there.
@@ -21,8 +21,8 @@ pub enum Reach {
     TooFar,
 }
 
-/// Whether a path leads from one node to another, along `successors` of a
-/// whole layer at a time, visiting at most `nodes_max` nodes.
+/// Searches for a path from one node to another. Calls `successors` for a whole layer at a time and visits at most
+/// `nodes_max` nodes.
 ///
 /// # Errors
 ///

@@ -1,4 +1,4 @@
-//! A whole graph as somebody declares it, before anything of it exists.
+//! The declared graph of a whole flow, before it is stored.
 
 use super::policy::EdgeGroupPolicy;
 use super::{check_edges, check_nodes};
@@ -7,9 +7,9 @@ use crate::error::{ConflictKind, EngineError};
 /// One dependency of a declared graph; nodes are numbered from 0.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ShapeEdge {
-    /// What must succeed.
+    /// The member that must succeed.
     pub upstream: u32,
-    /// What waits for it.
+    /// The member that waits for the upstream.
     pub downstream: u32,
 }
 
@@ -58,7 +58,7 @@ impl Shape {
         outbound
     }
 
-    /// How many dependencies each node waits for.
+    /// Returns the number of inbound dependencies of each node.
     pub fn inbound_counts(&self) -> Vec<u32> {
         let mut inbound = vec![0; self.policies.len()];
         for edge in &self.edges {

@@ -64,7 +64,7 @@ impl BackendTag {
     }
 }
 
-/// How the lease of a handle came about.
+/// The way in which the lease was obtained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(rename_all = "snake_case")]
 pub enum HandleKind {
@@ -78,19 +78,19 @@ pub enum HandleKind {
     Reclaimed,
 }
 
-/// What a worker carries.
+/// A worker's proof of its lease.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 pub struct Handle {
-    /// Who issued it.
+    /// The backend that issued the handle.
     pub backend: BackendTag,
-    /// How its lease came about.
+    /// The way in which the lease was obtained.
     pub kind: HandleKind,
     /// The encoded payload; hexadecimal in text formats.
     #[serde(with = "hex")]
     pub opaque: Vec<u8>,
 }
 
-/// What a handle says.
+/// The decoded contents of a handle.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
 pub struct HandlePayload {
     /// The execution.
@@ -103,7 +103,7 @@ pub struct HandlePayload {
     pub lease_id: LeaseId,
     /// The place of the lease in the execution's sequence of leases.
     pub lease_epoch: LeaseEpoch,
-    /// How long one renewal lasts.
+    /// The duration of the lease after each renewal.
     pub lease_ttl_ms: u64,
     /// The lane the execution was claimed from.
     pub lane_id: LaneId,

@@ -33,7 +33,7 @@ pub enum ExecutionIdError {
     /// The partition is not a number below 65536 in its one spelling.
     #[error("{0:?} is not a partition index")]
     InvalidPartitionIndex(String),
-    /// What follows the tag is not a hyphenated lower-case uuid.
+    /// The text after the tag is not a hyphenated lower-case uuid.
     #[error("an execution id ends in a hyphenated lower-case uuid")]
     InvalidUuid,
 }

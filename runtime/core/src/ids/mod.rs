@@ -57,7 +57,7 @@ counter!(
     AttemptIndex(u32)
 );
 
-/// What proves that a caller still holds a lease: all three must be current.
+/// The proof that a caller still holds a lease. All three values must be current.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 pub struct LeaseFence {
     /// The lease.

@@ -7,10 +7,10 @@ use thiserror::Error;
 use super::text::serde_as_text;
 use crate::error::EngineError;
 
-/// How long a lane's name may be.
+/// The maximum length of a lane's name.
 pub const LANE_BYTES_MAX: usize = 64;
 
-/// How long the other names may be.
+/// The maximum length of the other names.
 pub const NAME_BYTES_MAX: usize = 256;
 
 /// Why a text is not a lane's name.
@@ -41,7 +41,7 @@ pub enum NameError {
     TooLong {
         /// Which name was expected.
         kind: &'static str,
-        /// How long it is.
+        /// The length of the name.
         bytes: usize,
     },
     /// It holds a NUL byte, which some stores cannot keep in text.
@@ -49,7 +49,7 @@ pub enum NameError {
     ContainsNul {
         /// Which name was expected.
         kind: &'static str,
-        /// Where.
+        /// The position in the name.
         index: usize,
     },
 }

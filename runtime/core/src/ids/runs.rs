@@ -1,9 +1,8 @@
-//! Where what nobody has placed comes to lie.
+//! Chooses the partition of ids that the engine generates.
 //!
-//! Ids decide partitions, and random ones spread evenly. But a store takes a
-//! change of sixteen things in one partition for half of what sixteen changes
-//! cost it, and what is made together is claimed and done together. So ids come
-//! in runs: as random as any, and each run of one partition.
+//! An id determines its partition, and random ids spread evenly. But a store writes sixteen items in one partition for
+//! half the cost of sixteen separate changes. Executions created together are also claimed and completed together. So
+//! ids stay random, but sixteen in a row share a partition.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -11,7 +10,7 @@ use uuid::Uuid;
 
 use crate::partition::{PartitionConfig, PartitionFamily};
 
-/// How many follow each other in one partition.
+/// The number of consecutive ids that share a partition.
 const RUN: u32 = 16;
 
 /// Places uuids in the partitions of flows and executions, run by run.

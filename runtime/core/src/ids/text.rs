@@ -8,7 +8,7 @@ use serde::Deserializer;
 use serde::de::{Error, Visitor};
 use uuid::Uuid;
 
-/// How much of a refused text an error repeats; the rest may be of any length.
+/// The maximum number of characters that an error quotes from a refused text, which may have any length.
 const SHOWN_CHARS: usize = 80;
 
 /// The beginning of a text from outside, for an error message.

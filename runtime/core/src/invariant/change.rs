@@ -1,5 +1,4 @@
-//! What holds of one decision: an execution before and after, and what was
-//! told about it.
+//! Checks the invariants of one decision: the execution before and after it, and the events.
 
 use super::{Violation, check_execution, ensure};
 use crate::decision::ChangeSet;
@@ -95,7 +94,7 @@ fn times(old: &Execution, new: &Execution) -> Result<(), Violation> {
     )
 }
 
-/// How often a kind of lease fact was told, and of which lease last.
+/// Counts the matching lease facts and returns the lease of the last one.
 fn told(facts: &[Fact], wanted: fn(&LeaseFact) -> bool) -> (usize, Option<LeaseId>) {
     facts.iter().fold((0, None), |(count, lease), fact| match fact {
         Fact::Lease { what, lease_id, .. } if wanted(what) => (count + 1, Some(*lease_id)),

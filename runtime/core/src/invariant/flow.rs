@@ -1,5 +1,4 @@
-//! What holds of the records of flows, at rest and from one version to the
-//! next.
+//! Checks the invariants of flow records, at rest and from one version to the next.
 
 use crate::decision::ChangeSet;
 use crate::flow::{FLOW_EDGES_MAX, FLOW_NODES_MAX, GroupState};
@@ -12,11 +11,11 @@ use crate::state::EligibilityState;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("flow {flow_id}: broken rule: {rule} ({detail})")]
 pub struct FlowViolation {
-    /// Where.
+    /// The flow that violates the invariant.
     pub flow_id: FlowId,
     /// Which rule, in words.
     pub rule: &'static str,
-    /// What was found.
+    /// A description of the violation.
     pub detail: String,
 }
 

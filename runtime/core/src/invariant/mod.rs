@@ -1,4 +1,4 @@
-//! What holds of every record and every change, whatever led to it.
+//! Checks the invariants of every record and change, whichever command caused it.
 //!
 //! The commands keep these rules by construction; nothing here repairs. Tests
 //! ask after every step, and the checker of a store asks of what it finds
@@ -23,11 +23,11 @@ use crate::record::Execution;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{execution_id}: broken rule: {rule} ({detail})")]
 pub struct Violation {
-    /// Where.
+    /// The execution that violates the invariant.
     pub execution_id: ExecutionId,
     /// Which rule, in words.
     pub rule: &'static str,
-    /// What was found.
+    /// A description of the violation.
     pub detail: String,
 }
 

@@ -1,4 +1,4 @@
-//! What holds of one execution at rest.
+//! Checks the invariants of one execution at rest.
 
 use super::{Violation, ensure};
 use crate::command::PRIORITY_MAX;

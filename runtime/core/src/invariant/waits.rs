@@ -1,5 +1,4 @@
-//! What holds of suspensions, waitpoints and signals, at rest and over one
-//! change.
+//! Checks the invariants of suspensions, waitpoints and signals, at rest and over one change.
 
 use super::Violation;
 use crate::command::{BUFFERED_SIGNALS_MAX, OPEN_WAITPOINTS_MAX};
@@ -278,7 +277,7 @@ fn told(set: &ChangeSet) -> Result<(), Violation> {
     }
 }
 
-/// What ends an execution, or suspends it, leaves its waits in the same state.
+/// Checks that a change that ends or suspends an execution leaves its waits in the matching state.
 fn ended(set: &ChangeSet) -> Result<(), Violation> {
     let waits_of = |id: ExecutionId| {
         set.changes.iter().find_map(|change| match &change.new {

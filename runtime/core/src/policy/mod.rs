@@ -11,7 +11,7 @@ use crate::error::{EngineError, ValidationKind};
 use crate::ids::BudgetId;
 use crate::time::TimestampMs;
 
-/// How large a policy may be as JSON.
+/// The maximum size of a policy as JSON.
 pub const POLICY_BYTES_MAX: usize = 64 * 1024;
 
 /// The default limit of reclaims in a row.
@@ -19,7 +19,7 @@ pub const POLICY_BYTES_MAX: usize = 64 * 1024;
 /// Ten outlast a few bad restarts and stop a job that kills its workers within minutes.
 pub const DEFAULT_MAX_RECLAIM_COUNT: u32 = 10;
 
-/// How often an execution may be replayed unless its policy says otherwise.
+/// The default limit on replays of an execution.
 pub const DEFAULT_MAX_REPLAY_COUNT: u32 = 10;
 
 /// The delay where a backoff does not say one.
@@ -37,31 +37,31 @@ pub struct ExecutionPolicy {
     /// When failures are retried; never, if absent.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry_policy: Option<RetryPolicy>,
-    /// How long it may take.
+    /// The time limits of an execution.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub timeout_policy: Option<TimeoutPolicy>,
-    /// What its suspensions default to.
+    /// The defaults for an execution's suspensions.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub suspension_policy: Option<SuspensionPolicy>,
-    /// What else it may be run with.
+    /// The alternatives to run an execution with, in order of preference.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fallback_policy: Option<FallbackPolicy>,
     /// The limit of reclaims in a row.
     pub max_reclaim_count: u32,
-    /// How often it may be replayed.
+    /// The maximum number of replays.
     pub max_replay_count: u32,
     /// Which budgets it draws on.
     pub budget_ids: Vec<BudgetId>,
     /// Which workers may take it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub routing_requirements: Option<RoutingRequirements>,
-    /// How long its idempotency key is remembered.
+    /// The lifetime of the idempotency key.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub dedup_window_ms: Option<u64>,
-    /// How its output is kept.
+    /// The storage options for an attempt's output.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stream_policy: Option<StreamPolicy>,
-    /// How many signals it accepts.
+    /// The maximum number of signals that the execution accepts.
     pub max_signals_per_execution: u32,
 }
 
@@ -91,7 +91,7 @@ impl Default for ExecutionPolicy {
 pub struct RetryPolicy {
     /// Retries after the first attempt.
     pub max_retries: u32,
-    /// How long to wait before each.
+    /// The delay before each retry.
     pub backoff: Backoff,
     /// Which failures are retried; empty means all.
     pub retryable_categories: Vec<String>,
@@ -103,7 +103,7 @@ impl Default for RetryPolicy {
     }
 }
 
-/// How long to wait before a retry.
+/// The delay before each retry.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(tag = "type", rename_all = "snake_case", from = "LooseBackoff")]
 pub enum Backoff {
@@ -115,7 +115,7 @@ pub enum Backoff {
         max_delay_ms: u64,
         /// The factor from one delay to the next.
         multiplier: f64,
-        /// Whether a random part of the delay is waited instead of all of it.
+        /// True to wait a random part of the delay instead of all of it.
         jitter: bool,
     },
     /// The same delay each time.
@@ -158,7 +158,7 @@ impl From<LooseBackoff> for Backoff {
     }
 }
 
-/// How long an execution may take.
+/// The time limits of an execution.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(default)]
 pub struct TimeoutPolicy {
@@ -178,14 +178,14 @@ impl Default for TimeoutPolicy {
     }
 }
 
-/// What suspensions default to.
+/// The defaults for an execution's suspensions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(default)]
 pub struct SuspensionPolicy {
-    /// How long a suspension lasts.
+    /// The default timeout of a suspension.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub default_timeout_ms: Option<u64>,
-    /// What happens then.
+    /// The action taken when the suspension times out.
     pub timeout_behavior: String,
 }
 
@@ -195,7 +195,7 @@ impl Default for SuspensionPolicy {
     }
 }
 
-/// What else an execution may be run with, in order of preference.
+/// The alternatives to run an execution with, in order of preference.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(default)]
 pub struct FallbackPolicy {
@@ -206,11 +206,11 @@ pub struct FallbackPolicy {
 /// One alternative.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 pub struct FallbackTier {
-    /// Who provides it.
+    /// The provider of the model.
     pub provider: String,
     /// Which model of theirs.
     pub model: String,
-    /// How long it may take.
+    /// The time limit for this tier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout_ms: Option<u64>,
 }
@@ -219,7 +219,7 @@ pub struct FallbackTier {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(default)]
 pub struct RoutingRequirements {
-    /// What a worker must be able to do.
+    /// The capabilities that a worker must offer.
     pub required_capabilities: CapabilitySet,
     /// Kept for the caller.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -229,15 +229,15 @@ pub struct RoutingRequirements {
     pub isolation_level: Option<String>,
 }
 
-/// How an attempt's output is kept.
+/// The storage options for an attempt's output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(default)]
 pub struct StreamPolicy {
-    /// How frames are written.
+    /// The durability with which frames are written.
     pub durability_mode: String,
-    /// How many frames are kept.
+    /// The number of frames to keep.
     pub retention_maxlen: u64,
-    /// How long they are kept.
+    /// The time for which frames are kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retention_ttl_ms: Option<u64>,
 }

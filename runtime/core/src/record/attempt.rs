@@ -14,7 +14,7 @@ pub struct AttemptKey {
     pub index: AttemptIndex,
 }
 
-/// What came before an attempt.
+/// The origin of an attempt.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Lineage {
     /// Nothing.
@@ -30,14 +30,14 @@ pub enum Lineage {
     Replay {
         /// Why it is run again.
         replay_reason: String,
-        /// Who asked.
+        /// The requester of the replay.
         replay_requested_by: String,
         /// The last attempt before, if one ever ran.
         replayed_from_attempt_index: Option<AttemptIndex>,
     },
     /// A lost lease.
     Reclaim {
-        /// How it was lost.
+        /// The reason why the lease was lost.
         reclaim_reason: String,
         /// Which attempt lost it.
         previous_attempt_index: AttemptIndex,
@@ -68,9 +68,9 @@ pub struct Attempt {
     pub execution: u128,
     /// Zero-based.
     pub index: AttemptIndex,
-    /// What came before.
+    /// The origin of an attempt.
     pub lineage: Lineage,
-    /// Where it stands.
+    /// The state of the attempt.
     pub lifecycle: AttemptLifecycle,
     /// When the record was made.
     pub created_at: TimestampMs,
@@ -82,8 +82,7 @@ pub struct Attempt {
     pub resumed_at: Option<TimestampMs>,
     /// When it gave its lease back to go on later.
     pub suspended_at: Option<TimestampMs>,
-    /// What it waits for: a suspension's id or one of the literals
-    /// `worker_delay` and `waiting_children`.
+    /// The cause of the wait: a suspension's id, or one of the literals `worker_delay` and `waiting_children`.
     pub suspension_id: Option<String>,
     /// The last lease it ran under.
     pub lease_id: LeaseId,

@@ -12,17 +12,16 @@ use crate::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// What an execution was created with; never changes, except its priority,
-/// which stands in [`Execution`].
+/// The immutable values that an execution was created with. The priority can change, so it is in [`Execution`].
 #[derive(Clone, Debug, PartialEq, bincode::Encode, bincode::Decode)]
 pub struct ExecutionSpec {
     /// Keeps tenants apart.
     pub namespace: Namespace,
     /// Which handler runs it.
     pub kind: Arc<str>,
-    /// Who created it, as the caller says.
+    /// The creator's identity, as given by the caller.
     pub creator_identity: Arc<str>,
-    /// How the caller encoded the payload, opaque here.
+    /// The encoding of the payload; the engine does not interpret it.
     pub payload_encoding: Option<Arc<str>>,
     /// Retry, timeout and routing rules.
     pub policy: Option<ExecutionPolicy>,
@@ -32,7 +31,7 @@ pub struct ExecutionSpec {
     pub created_at: TimestampMs,
 }
 
-/// How far a worker says it is.
+/// The progress that a worker has reported.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Progress {
     /// 0 to 100.
@@ -61,7 +60,7 @@ pub enum Pending {
     Replay {
         /// Why.
         reason: String,
-        /// Who asked.
+        /// The requester of the replay.
         requested_by: String,
         /// The last attempt before, if one ever ran.
         previous_attempt_index: Option<AttemptIndex>,
@@ -77,7 +76,7 @@ pub enum AttemptTimeout {
     Remaining(u64),
 }
 
-/// Where the result is.
+/// The location of the result.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum ResultRef {
     /// In the record.
@@ -91,7 +90,7 @@ pub enum ResultRef {
 pub struct Execution {
     /// Its identity; the partition is part of it for life.
     pub id: ExecutionId,
-    /// What it was created with, shared between versions of the record.
+    /// The values given at creation, shared between versions of the record.
     pub spec: Arc<ExecutionSpec>,
     /// Caller's labels, shared between versions of the record.
     pub tags: Arc<BTreeMap<String, String>>,
@@ -103,7 +102,7 @@ pub struct Execution {
     pub(crate) vector: StateVector,
     /// The flow it belongs to.
     pub flow_id: Option<FlowId>,
-    /// What a block says beyond its reason.
+    /// Details of the blocking reason.
     pub blocking_detail: Option<String>,
     /// Attempts ever; the index of the next one.
     pub total_attempt_count: u32,
@@ -146,22 +145,21 @@ pub struct Execution {
     pub deadline_at: Option<TimestampMs>,
     /// When the running attempt expires.
     pub attempt_timeout: Option<AttemptTimeout>,
-    /// What the worker said of its progress.
+    /// The progress that a worker has reported.
     pub progress: Progress,
     /// Why it failed or expired.
     pub failure_reason: Option<String>,
     /// Why it was cancelled.
     pub cancellation_reason: Option<String>,
-    /// Who cancelled it.
+    /// The requester of the cancellation.
     pub cancelled_by: Option<String>,
     /// When a worker was last refused for its capabilities.
     pub last_capability_mismatch_at: Option<TimestampMs>,
-    /// Where the result is.
+    /// The location of the result.
     pub result: Option<ResultRef>,
-    /// How the worker encoded the result, opaque here.
+    /// The encoding of the result; the engine does not interpret it.
     pub result_encoding: Option<String>,
-    /// What its waits say to whoever looks at the execution only; none until
-    /// it has waits.
+    /// A summary of its waits, for readers of this record alone; `None` until it has waits.
     pub waits: Option<WaitsMark>,
 }
 
@@ -207,8 +205,8 @@ impl Execution {
         self.spec.created_at.0 - i64::from(self.priority) * RANK_PER_PRIORITY
     }
 
-    /// Whether a lease may be issued through the ordinary claim at `now`:
-    /// eligible and not promised to another worker.
+    /// Returns true if an ordinary claim may lease the execution at `now`: it is eligible and not granted to another
+    /// worker.
     pub fn is_claimable(&self, now: TimestampMs) -> bool {
         self.vector.is_eligible() && self.live_grant(now).is_none()
     }
@@ -218,7 +216,7 @@ impl Execution {
         self.grant.as_ref().filter(|grant| grant.is_live(now))
     }
 
-    /// How often the execution may be reclaimed.
+    /// Returns the maximum number of reclaims.
     pub fn reclaim_cap(&self, argument: Option<u32>) -> u32 {
         self.spec
             .policy
@@ -242,5 +240,5 @@ impl Execution {
     }
 }
 
-/// How far apart two priorities stand in the eligible order.
+/// The distance between adjacent priorities in the eligible order.
 pub const RANK_PER_PRIORITY: i64 = 1_000_000_000_000;

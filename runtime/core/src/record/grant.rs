@@ -3,7 +3,7 @@
 use crate::ids::{WorkerId, WorkerInstanceId};
 use crate::time::TimestampMs;
 
-/// What a grant may be used for.
+/// The permitted use of a grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum GrantPurpose {
     /// To claim an eligible execution, fresh or resumed.
@@ -15,7 +15,7 @@ pub enum GrantPurpose {
 /// Permission for a named worker; consumed at most once.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Grant {
-    /// What it may be used for.
+    /// The permitted use of a grant.
     pub purpose: GrantPurpose,
     /// The logical worker it names.
     pub worker_id: WorkerId,
@@ -25,7 +25,7 @@ pub struct Grant {
     pub capability_hash: Option<String>,
     /// The scheduler's own record of its decision, opaque here.
     pub route_snapshot_json: Option<String>,
-    /// What admission said, opaque here.
+    /// A summary of the admission decision; stored with the grant but not interpreted.
     pub admission_summary: Option<String>,
     /// When it was issued.
     pub created_at: TimestampMs,
@@ -34,13 +34,12 @@ pub struct Grant {
 }
 
 impl Grant {
-    /// Whether it may still be used at `now`. It is void only after its last
-    /// millisecond.
+    /// Returns true if the grant may still be used at `now`. It is void only after its last millisecond.
     pub fn is_live(&self, now: TimestampMs) -> bool {
         self.expires_at >= now
     }
 
-    /// Whether it names this worker and this process.
+    /// Returns true if the grant names this worker and this process.
     pub fn names(&self, worker_id: &WorkerId, worker_instance_id: &WorkerInstanceId) -> bool {
         self.worker_id == *worker_id && self.worker_instance_id == *worker_instance_id
     }

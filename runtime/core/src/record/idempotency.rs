@@ -1,4 +1,4 @@
-//! What an idempotency key of a create stands for.
+//! Maps the idempotency key of a create to its execution.
 
 use crate::ids::{ExecutionId, Namespace};
 use crate::time::TimestampMs;

@@ -1,6 +1,6 @@
 //! Records that stores keep as bytes under a name.
 //!
-//! What nobody filters by column needs no column: a record of suspension or of
+//! Data that no query filters on needs no columns: a record of suspension or of
 //! a flow is one row, named by bytes that sort as its key does. So a store
 //! needs one table for all kinds, and a kind is listed by walking the names.
 
@@ -17,7 +17,7 @@ use uuid::Uuid;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum KeptKind {
-    /// What an execution waits for.
+    /// The waits of an execution.
     Waits = 1,
     /// A waitpoint.
     Waitpoint = 2,
@@ -25,9 +25,9 @@ pub enum KeptKind {
     Signal = 3,
     /// The bytes of a signal's payload.
     SignalBytes = 4,
-    /// What an idempotency key of signals stands for.
+    /// The record of a signal's idempotency key.
     SignalDedup = 5,
-    /// What an idempotency key of suspends stands for.
+    /// The record of a suspend's idempotency key.
     SuspendDedup = 6,
     /// A suspended execution, in the list of them.
     Suspended = 7,
@@ -47,13 +47,13 @@ pub enum KeptKind {
     OutPage = 37,
     /// A page of the dependencies that enter a member.
     InPage = 38,
-    /// What is left to do about a flow.
+    /// The deferred work of a flow.
     Continuation = 39,
-    /// What a fired join cancels.
+    /// The upstreams that a fired join cancels.
     SiblingCancels = 40,
-    /// What the cancellation of a flow still has to end.
+    /// The members that a cancelled flow still has to end.
     PendingCancels = 41,
-    /// How far the building of a flow has come.
+    /// The progress of building a flow from a declaration.
     Build = 42,
 }
 
@@ -72,7 +72,7 @@ impl KeptKind {
         }
     }
 
-    /// Whether a store must be able to list the records of this kind.
+    /// Returns true if a store must be able to list the records of this kind.
     pub fn is_listed(self) -> bool {
         self.first().is_some()
     }

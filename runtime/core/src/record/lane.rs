@@ -9,7 +9,7 @@ use crate::time::TimestampMs;
 pub struct Lane {
     /// Its name.
     pub lane_id: LaneId,
-    /// What it accepts and gives out.
+    /// The state of a lane, which determines whether it accepts and hands out work.
     pub state: LaneState,
     /// When this partition first saw it.
     pub registered_at: TimestampMs,

@@ -3,7 +3,7 @@
 use crate::ids::{AttemptId, LeaseEpoch, LeaseFence, LeaseId, NodeId, RequestId, WorkerId, WorkerInstanceId};
 use crate::time::TimestampMs;
 
-/// Who drives a leased execution.
+/// The kind of holder that runs a leased execution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Holder {
     /// A worker of another process; only time tells that it is gone.
@@ -25,7 +25,7 @@ pub struct Lease {
     pub worker_id: WorkerId,
     /// The worker's process.
     pub worker_instance_id: WorkerInstanceId,
-    /// Where the worker runs.
+    /// The location of the worker, in this process or remote.
     pub holder: Holder,
     /// The request that asked for it, so that a repeat finds it again.
     pub request_id: Option<RequestId>,
@@ -37,7 +37,7 @@ pub struct Lease {
     pub last_renewed_at: TimestampMs,
     /// Advice to the worker: renew before this.
     pub renewal_deadline: TimestampMs,
-    /// How long one renewal lasts.
+    /// The duration of the lease after each renewal.
     pub ttl_ms: u64,
 }
 

@@ -54,7 +54,7 @@ pub enum RecordKey {
     Execution(Uuid),
     /// An attempt that another one followed.
     Attempt(AttemptKey),
-    /// What an idempotency key stands for.
+    /// The record of a create's idempotency key.
     Idempotency(IdempotencyKey),
     /// A lane seen by this partition.
     Lane(LaneId),
@@ -97,7 +97,7 @@ pub enum Record {
     Execution(Arc<Execution>),
     /// An attempt that another one followed.
     Attempt(Arc<Attempt>),
-    /// What an idempotency key stands for.
+    /// The record of a create's idempotency key.
     Idempotency(Arc<Idempotency>),
     /// A lane.
     Lane(Arc<Lane>),
@@ -132,9 +132,9 @@ impl Record {
 /// Which bytes of an execution a blob holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum BlobKind {
-    /// What it was created with.
+    /// The payload that the execution was created with.
     Payload,
-    /// What it completed with.
+    /// The result that the execution completed with.
     Result,
 }
 

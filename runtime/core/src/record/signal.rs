@@ -1,4 +1,4 @@
-//! A signal that was accepted, and what keeps it from being accepted twice.
+//! Records of accepted signals and their idempotency keys.
 
 use crate::ids::{ExecutionId, SignalId, WaitpointId};
 use crate::suspension::{Heard, SignalEffect};
@@ -17,7 +17,7 @@ pub struct SignalKey {
     pub signal_id: SignalId,
 }
 
-/// Where the payload of a signal is.
+/// The location of a signal's payload.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum SignalPayload {
     /// In the record.
@@ -29,7 +29,7 @@ pub enum SignalPayload {
 /// A payload too large to live inside its signal's record; never changes.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SignalBytes {
-    /// Whose it is.
+    /// The ids of the waitpoint and the signal.
     pub key: SignalKey,
     /// The payload.
     pub bytes: Vec<u8>,
@@ -42,7 +42,7 @@ pub struct Signal {
     pub key: SignalKey,
     /// The execution it was sent to.
     pub execution_id: ExecutionId,
-    /// What the sender aimed at, opaque here.
+    /// The scope that the sender targets; stored but not interpreted.
     pub target_scope: String,
     /// Its name.
     pub signal_name: String,
@@ -54,22 +54,22 @@ pub struct Signal {
     pub source_identity: String,
     /// The sender's own reference.
     pub correlation_id: Option<String>,
-    /// What makes it the same signal when sent again.
+    /// The key that identifies a repeat of this signal.
     pub idempotency_key: Option<Arc<str>>,
     /// When it was made, as the sender says.
     pub created_at: TimestampMs,
     /// When it was accepted.
     pub accepted_at: TimestampMs,
-    /// Where its payload is.
+    /// The location of a signal's payload.
     pub payload: Option<SignalPayload>,
-    /// How the sender encoded the payload, opaque here.
+    /// The encoding of the payload; the engine does not interpret it.
     pub payload_encoding: String,
-    /// What it did.
+    /// The effect of the signal.
     pub observed_effect: SignalEffect,
 }
 
 impl Signal {
-    /// What a condition looks at, for a waitpoint of this key.
+    /// Returns the fields that a condition evaluates, for a waitpoint with this key.
     pub fn heard<'a>(&'a self, waitpoint_key: &'a str) -> Heard<'a> {
         Heard {
             signal_id: self.key.signal_id,

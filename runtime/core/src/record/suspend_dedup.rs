@@ -1,4 +1,4 @@
-//! What an idempotency key of a suspend stands for.
+//! Maps the idempotency key of a suspend to the outcome of its first call.
 
 use crate::handle::HandlePayload;
 use crate::ids::{SuspensionId, WaitpointId};
@@ -12,13 +12,13 @@ use uuid::Uuid;
 pub struct IssuedWaitpoint {
     /// Which one.
     pub waitpoint_id: WaitpointId,
-    /// What the condition calls it.
+    /// The key by which conditions refer to the waitpoint.
     pub waitpoint_key: Arc<str>,
-    /// What its senders prove themselves with.
+    /// The token that senders of signals must present.
     pub waitpoint_token: WaitpointToken,
 }
 
-/// What a suspend gives its worker.
+/// The details that a suspend returns to its worker.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct SuspendDetails {
     /// The suspension.
@@ -36,7 +36,7 @@ pub enum SuspendOutcome {
     Suspended {
         /// Its waitpoints.
         details: SuspendDetails,
-        /// What the worker held: the triple of the lease that is gone.
+        /// The payload of the worker's handle, with the fence of the released lease.
         held: HandlePayload,
     },
     /// Signals that came before satisfy the condition; the lease is kept.
@@ -71,7 +71,7 @@ pub struct SuspendDedup {
     pub execution: u128,
     /// The caller's key.
     pub key: Arc<str>,
-    /// What the first call answered.
+    /// The outcome of the first call.
     pub outcome: SuspendOutcome,
     /// From then on the key is free again.
     pub expires_at: TimestampMs,

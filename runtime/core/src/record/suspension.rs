@@ -68,7 +68,7 @@ impl SuspensionReason {
         Self::NAMED.into_iter().find(|reason| reason.as_str() == text).unwrap_or_else(|| Self::Other(text.to_owned()))
     }
 
-    /// What the state vector says meanwhile.
+    /// Returns the reason that the state vector shows during the suspension.
     pub const fn suspended_for(&self) -> SuspendedFor {
         match self {
             Self::WaitingForSignal | Self::StepBoundary | Self::Other(_) => SuspendedFor::Signal,
@@ -89,7 +89,7 @@ impl fmt::Display for SuspensionReason {
 }
 
 wire_enum!(
-    /// Who asked for a suspension.
+    /// The party that requested the suspension.
     Requester {
         /// The worker.
         Worker = "worker",
@@ -103,7 +103,7 @@ wire_enum!(
 );
 
 wire_enum!(
-    /// What a deadline does to a suspended execution.
+    /// The action taken when the suspension times out.
     TimeoutBehavior {
         /// It fails.
         Fail = "fail",
@@ -126,7 +126,7 @@ impl TimeoutBehavior {
 }
 
 wire_enum!(
-    /// What made a suspended execution go on without its condition.
+    /// The trigger that resumed the execution regardless of its condition.
     ResumeTrigger {
         /// Somebody on behalf of a signal.
         Signal = "signal",
@@ -138,7 +138,7 @@ wire_enum!(
 );
 
 wire_enum!(
-    /// Where a resumed execution goes.
+    /// The state that a resumed execution enters.
     ResumeTarget {
         /// Into the queue.
         Runnable = "runnable",
@@ -171,19 +171,17 @@ wire_enum!(
     }
 );
 
-/// How a suspended execution goes on. Only the delay has an effect; the rest
-/// is kept and given back.
+/// The options for resuming the execution. Only the delay has an effect; the rest is kept and given back.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(default)]
 pub struct ResumePolicy {
-    /// Where it goes.
+    /// The state that a resumed execution enters.
     pub resume_target: ResumeTarget,
     /// Kept for the caller.
     pub consume_matched_signals: bool,
     /// Kept for the caller.
     pub retain_signal_buffer_until_closed: bool,
-    /// How long it waits before it may be claimed, where the signal that
-    /// resumes it says nothing.
+    /// The delay before the execution may be claimed, unless the resuming signal sets one.
     pub resume_delay_ms: Option<u64>,
     /// Kept for the caller.
     pub close_waitpoint_on_resume: bool,
@@ -206,7 +204,7 @@ impl Default for ResumePolicy {
 pub struct BoundWaitpoint {
     /// Which one.
     pub waitpoint_id: WaitpointId,
-    /// What the condition calls it.
+    /// The key by which conditions refer to the waitpoint.
     pub waitpoint_key: Arc<str>,
 }
 
@@ -215,11 +213,11 @@ pub struct BoundWaitpoint {
 pub struct SuspensionTimeout {
     /// When.
     pub at: TimestampMs,
-    /// What.
+    /// The action taken when the suspension times out.
     pub behavior: TimeoutBehavior,
 }
 
-/// How many signals a pending waitpoint brought into its suspension.
+/// Counts of the signals that a pending waitpoint buffered before the suspension.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct BufferedSummary {
     /// All of them.
@@ -228,7 +226,7 @@ pub struct BufferedSummary {
     pub matched: u32,
 }
 
-/// How a suspension ended.
+/// The time and cause of a suspension's end.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Closed {
     /// When.
@@ -239,7 +237,7 @@ pub struct Closed {
     pub closer_signal_id: Option<SignalId>,
     /// The signal that the deadline left.
     pub timeout_signal_id: Option<SignalId>,
-    /// What resumed it without its condition.
+    /// The trigger that resumed the execution regardless of its condition.
     pub resume_trigger: Option<ResumeTrigger>,
 }
 
@@ -254,32 +252,32 @@ pub struct Suspension {
     pub waitpoints: Vec<BoundWaitpoint>,
     /// Why.
     pub reason: SuspensionReason,
-    /// Who asked.
+    /// The party that requested the suspension.
     pub requested_by: Requester,
     /// Since when.
     pub created_at: TimestampMs,
     /// Its deadline.
     pub timeout: Option<SuspensionTimeout>,
-    /// What must come.
+    /// The condition that resumes a suspended execution.
     pub condition: Arc<ResumeCondition>,
-    /// How far that has come.
+    /// The progress towards the condition.
     pub progress: Progress,
-    /// How it goes on.
+    /// The options for resuming the execution.
     pub policy: Arc<ResumePolicy>,
     /// The worker's own note on where to go on, opaque here.
     pub continuation_metadata_pointer: Option<Arc<str>>,
-    /// What its pending waitpoint brought.
+    /// Counts of the signals that a pending waitpoint buffered before the suspension.
     pub buffered: BufferedSummary,
     /// The last signal that did not resume it.
     pub last_signal_at: Option<TimestampMs>,
     /// When the condition was satisfied.
     pub satisfied_at: Option<TimestampMs>,
-    /// How it ended.
+    /// The end of the suspension; `None` while it is open.
     pub closed: Option<Closed>,
 }
 
 impl Suspension {
-    /// Whether it goes on.
+    /// Returns true if the suspension has not ended.
     pub const fn is_open(&self) -> bool {
         self.closed.is_none()
     }
@@ -321,7 +319,7 @@ pub struct Suspended {
     pub reason: SuspensionReason,
 }
 
-/// What one execution waits for, and what it has received.
+/// The waits of one execution and its account of received signals.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Waits {
     /// The execution.
@@ -364,8 +362,7 @@ impl Waits {
     }
 }
 
-/// What an execution carries of its [`Waits`], so that one that never waited
-/// is decided without looking for them.
+/// A summary of [`Waits`] stored in the execution. An execution that never waited is thus decided without loading them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct WaitsMark {
     /// [`Waits::due_at`].

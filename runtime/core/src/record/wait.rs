@@ -13,7 +13,7 @@ use uuid::Uuid;
 /// Names a record of suspension within its partition.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum WaitKey {
-    /// What an execution waits for, by the execution's uuid.
+    /// The waits of an execution, by the execution's uuid.
     Waits(Uuid),
     /// A waitpoint.
     Waitpoint(WaitpointId),
@@ -21,9 +21,9 @@ pub enum WaitKey {
     Signal(SignalKey),
     /// The bytes of a signal's payload.
     SignalBytes(SignalKey),
-    /// What an idempotency key of signals stands for.
+    /// The record of a signal's idempotency key.
     SignalDedup(SignalDedupKey),
-    /// What an idempotency key of suspends stands for.
+    /// The record of a suspend's idempotency key.
     SuspendDedup(SuspendDedupKey),
     /// The entry of a suspended execution in the list of them.
     Suspended(TimestampMs, Uuid),
@@ -50,7 +50,7 @@ impl WaitKey {
 /// A record of suspension.
 #[derive(Clone, Debug, PartialEq)]
 pub enum WaitRecord {
-    /// What an execution waits for.
+    /// The waits of an execution.
     Waits(Arc<Waits>),
     /// A waitpoint.
     Waitpoint(Arc<Waitpoint>),
@@ -58,9 +58,9 @@ pub enum WaitRecord {
     Signal(Arc<Signal>),
     /// The bytes of a signal's payload.
     SignalBytes(Arc<SignalBytes>),
-    /// What an idempotency key of signals stands for.
+    /// The record of a signal's idempotency key.
     SignalDedup(Arc<SignalDedup>),
-    /// What an idempotency key of suspends stands for.
+    /// The record of a suspend's idempotency key.
     SuspendDedup(Arc<SuspendDedup>),
     /// The entry of a suspended execution in the list of them.
     Suspended(Arc<Suspended>),

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
 wire_enum!(
-    /// Where a waitpoint stands. Closed is final.
+    /// The state of a waitpoint. Closed is final.
     WaitpointState {
         /// Made, and not part of a suspension yet; signals are kept for it.
         Pending = "pending",
@@ -25,17 +25,17 @@ wire_enum!(
 pub struct Waitpoint {
     /// Its identity.
     pub waitpoint_id: WaitpointId,
-    /// Whose it is.
+    /// The execution that owns the waitpoint.
     pub execution_id: ExecutionId,
     /// The attempt that made it.
     pub attempt_index: AttemptIndex,
     /// The suspension it is or was part of.
     pub suspension_id: Option<SuspensionId>,
-    /// What conditions call it; never changes.
+    /// The key by which conditions refer to the waitpoint; never changes.
     pub waitpoint_key: Arc<str>,
-    /// What senders prove themselves with; never changes.
+    /// The token that senders of signals must present; never changes.
     pub token: Option<WaitpointToken>,
-    /// Where it stands.
+    /// The state of a waitpoint.
     pub state: WaitpointState,
     /// When it was made; never changes, since the token rests on it.
     pub created_at: TimestampMs,
@@ -61,12 +61,12 @@ pub struct Waitpoint {
 }
 
 impl Waitpoint {
-    /// What its token is minted over.
+    /// Returns the values that its token signs.
     pub fn bound(&self) -> Bound<'_> {
         Bound { waitpoint_id: self.waitpoint_id, waitpoint_key: &self.waitpoint_key, created_at: self.created_at }
     }
 
-    /// Whether it takes signals.
+    /// Returns true if the waitpoint accepts signals.
     pub fn is_open(&self) -> bool {
         self.state != WaitpointState::Closed
     }

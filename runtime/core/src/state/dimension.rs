@@ -37,7 +37,7 @@ macro_rules! wire_enum {
 }
 
 wire_enum!(
-    /// Where an execution stands in its life.
+    /// The phase of the execution's life.
     LifecyclePhase {
         /// Declared for completeness; no transition produces it.
         Submitted = "submitted",
@@ -53,7 +53,7 @@ wire_enum!(
 );
 
 wire_enum!(
-    /// Who holds the execution.
+    /// The state of the execution's lease.
     OwnershipState {
         /// Nobody.
         Unowned = "unowned",
@@ -67,7 +67,7 @@ wire_enum!(
 );
 
 wire_enum!(
-    /// Whether a worker may claim the execution.
+    /// The eligibility of the execution for a claim.
     EligibilityState {
         /// A worker may claim it.
         EligibleNow = "eligible_now",
@@ -131,7 +131,7 @@ wire_enum!(
 );
 
 wire_enum!(
-    /// How the execution ended.
+    /// The outcome of the execution.
     TerminalOutcome {
         /// Not ended.
         None = "none",
@@ -149,7 +149,7 @@ wire_enum!(
 );
 
 wire_enum!(
-    /// Where the current attempt stands.
+    /// The state of the current attempt.
     AttemptState {
         /// No attempt and none pending.
         None = "none",
@@ -219,7 +219,7 @@ wire_enum!(
 );
 
 impl AttemptLifecycle {
-    /// Whether the attempt has ended.
+    /// Returns true if the attempt has ended.
     pub const fn is_terminal(self) -> bool {
         matches!(self, Self::EndedSuccess | Self::EndedFailure | Self::EndedCancelled | Self::InterruptedReclaimed)
     }
@@ -242,7 +242,7 @@ wire_enum!(
 );
 
 wire_enum!(
-    /// What a lane accepts and gives out.
+    /// The state of a lane, which determines whether it accepts and hands out work.
     LaneState {
         /// Accepts submissions and gives claims.
         Active = "active",

@@ -5,7 +5,7 @@ use super::dimension::{
 };
 use serde::Serialize;
 
-/// What keeps a runnable execution from being claimed, other than time.
+/// A reason, other than time, why a runnable execution cannot be claimed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum BlockedBy {
     /// Other executions.
@@ -56,7 +56,7 @@ impl DelayReason {
     }
 }
 
-/// What a suspended execution waits for.
+/// The reason why a suspended execution waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SuspendedFor {
     /// A signal.
@@ -89,7 +89,7 @@ impl SuspendedFor {
     }
 }
 
-/// Where a runnable execution is put.
+/// The placement of a runnable execution: eligible, delayed or blocked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Park {
     /// It may be claimed.
@@ -102,8 +102,8 @@ pub enum Park {
 
 /// Six dimensions that agree with each other.
 ///
-/// Every value of this type satisfies the constraints of the specification;
-/// the public label is computed from them.
+/// Every value of this type is a legal combination: for example, only an active execution is leased, and only a
+/// terminal one has an outcome. The public label is computed from the dimensions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, bincode::Encode)]
 pub struct StateVector {
     lifecycle_phase: LifecyclePhase,
@@ -122,7 +122,7 @@ pub struct VectorError {
     pub field: &'static str,
     /// Its value.
     pub value: &'static str,
-    /// What it contradicts.
+    /// The part of the vector that the value contradicts.
     pub because: &'static str,
 }
 
@@ -256,27 +256,27 @@ impl StateVector {
         self.attempt_state
     }
 
-    /// Whether the phase is terminal.
+    /// Returns true if the phase is terminal.
     pub const fn is_terminal(&self) -> bool {
         matches!(self.lifecycle_phase, LifecyclePhase::Terminal)
     }
 
-    /// Whether the phase is active.
+    /// Returns true if the phase is active.
     pub const fn is_active(&self) -> bool {
         matches!(self.lifecycle_phase, LifecyclePhase::Active)
     }
 
-    /// Whether the phase is runnable.
+    /// Returns true if the phase is runnable.
     pub const fn is_runnable(&self) -> bool {
         matches!(self.lifecycle_phase, LifecyclePhase::Runnable)
     }
 
-    /// Whether a worker may claim it now.
+    /// Returns true if a worker may claim the execution now.
     pub const fn is_eligible(&self) -> bool {
         self.is_runnable() && matches!(self.eligibility_state, EligibilityState::EligibleNow)
     }
 
-    /// Whether its lease lapsed or was revoked and nobody reclaimed it yet.
+    /// Returns true if the lease expired or was revoked and the execution is not yet reclaimed.
     pub const fn is_reclaimable(&self) -> bool {
         matches!(self.ownership_state, OwnershipState::LeaseExpiredReclaimable | OwnershipState::LeaseRevoked)
     }

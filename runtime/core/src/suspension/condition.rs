@@ -3,10 +3,10 @@
 use bincode::error::DecodeError;
 use serde::{Deserialize, Serialize};
 
-/// How deep composite conditions may nest; the root is at depth 1.
+/// The maximum nesting depth of composite conditions; the root is at depth 1.
 pub const MAX_COMPOSITE_DEPTH: usize = 4;
 
-/// What must come before a suspended execution goes on.
+/// The condition that resumes a suspended execution.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, bincode::Encode)]
 #[serde(rename_all = "snake_case")]
 pub enum ResumeCondition {
@@ -36,7 +36,7 @@ pub enum SignalMatcher {
 }
 
 impl SignalMatcher {
-    /// Whether a signal of this name counts.
+    /// Returns true if a signal of this name matches.
     pub fn accepts(&self, name: &str) -> bool {
         match self {
             Self::ByName(expected) => expected == name,
@@ -56,7 +56,7 @@ pub enum CompositeBody {
     },
     /// So many different ones.
     Count {
-        /// How many.
+        /// The required count.
         n: u32,
         /// Of what.
         count_kind: CountKind,
@@ -68,7 +68,7 @@ pub enum CompositeBody {
     },
 }
 
-/// What has to be different to be counted again.
+/// The property in which signals must differ to be counted separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(rename_all = "snake_case")]
 pub enum CountKind {
@@ -90,7 +90,7 @@ impl ResumeCondition {
         Self::Composite(CompositeBody::AllOf { members })
     }
 
-    /// Whether the root is composite.
+    /// Returns true if the root is composite.
     pub const fn is_composite(&self) -> bool {
         matches!(self, Self::Composite(_))
     }

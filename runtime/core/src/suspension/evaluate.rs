@@ -1,4 +1,4 @@
-//! When a resume condition is satisfied.
+//! Evaluates resume conditions against signals.
 
 use super::condition::{CompositeBody, CountKind, ResumeCondition};
 use crate::ids::SignalId;
@@ -6,11 +6,10 @@ use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 use std::collections::{BTreeSet, HashSet};
 
-/// How many different ids the counting nodes of one suspension remember, all
-/// together; it bounds the record.
+/// The maximum number of distinct ids over all counting nodes of one suspension. It bounds the size of the record.
 pub const COUNTED_IDS_MAX: usize = 16_384;
 
-/// What a condition looks at in a signal.
+/// The fields of a signal that a condition evaluates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Heard<'a> {
     /// The signal.
@@ -25,8 +24,8 @@ pub struct Heard<'a> {
     pub source_identity: &'a str,
 }
 
-/// Whether a condition holds after these signals. Their order is of no
-/// matter, and another signal never takes back what holds.
+/// Returns true if these signals satisfy the condition. Their order does not matter, and further signals never make the
+/// result false.
 pub fn satisfied(condition: &ResumeCondition, heard: &[Heard<'_>]) -> bool {
     match condition {
         ResumeCondition::OperatorOnly | ResumeCondition::TimeoutOnly => false,
@@ -50,17 +49,17 @@ pub fn satisfied(condition: &ResumeCondition, heard: &[Heard<'_>]) -> bool {
     }
 }
 
-/// Whether a node itself names the waitpoint of a signal.
+/// Returns true if the node itself names the signal's waitpoint.
 fn names(node: &ResumeCondition, signal: &Heard<'_>) -> bool {
     node.own_keys().iter().any(|key| key == signal.waitpoint_key)
 }
 
-/// Whether a node itself names the waitpoint of a signal and accepts its name.
+/// Returns true if the node itself names the signal's waitpoint and accepts the signal's name.
 fn matches(node: &ResumeCondition, signal: &Heard<'_>) -> bool {
     names(node, signal) && node.own_matcher().is_none_or(|matcher| matcher.accepts(signal.signal_name))
 }
 
-/// What a signal did.
+/// The effect of a delivered signal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
 #[serde(rename_all = "snake_case")]
 pub enum SignalEffect {
@@ -94,18 +93,18 @@ impl SignalEffect {
         }
     }
 
-    /// Whether a node accepted the signal.
+    /// Returns true if a node accepted the signal.
     pub const fn is_match(self) -> bool {
         matches!(self, Self::ResumeConditionSatisfied | Self::AppendedToWaitpoint | Self::AppendedToWaitpointDuplicate)
     }
 }
 
-/// What one node that looks at signals has seen.
+/// The state of one node that matches signals.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 enum Seen {
-    /// Whether the signal of a single condition came.
+    /// True once the signal of a single condition has arrived.
     Single(bool),
-    /// What a counting node has counted.
+    /// The distinct ids that a counting node has counted.
     Count(BTreeSet<[u8; 16]>),
 }
 
@@ -125,8 +124,7 @@ impl Satisfier {
     }
 }
 
-/// How far a condition has come: [`satisfied`] over all signals heard so far,
-/// without keeping these.
+/// The progress of a condition. It computes [`satisfied`] over all signals so far without storing them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Progress {
     /// One per node that looks at signals, in the order of the nodes.
@@ -147,13 +145,12 @@ impl Progress {
         &self.satisfiers
     }
 
-    /// How many different ids are remembered.
+    /// Returns the number of distinct ids stored.
     pub fn counted_ids(&self) -> usize {
         self.seen.iter().map(|seen| if let Seen::Count(ids) = seen { ids.len() } else { 0 }).sum()
     }
 
-    /// Whether it remembers as much as the condition asks for: one entry for
-    /// each node that looks at signals.
+    /// Returns true if the progress has one entry of the right kind for each node that matches signals.
     pub fn fits(&self, condition: &ResumeCondition) -> bool {
         self.seen.len() == listening(condition).count()
             && listening(condition)
@@ -161,7 +158,7 @@ impl Progress {
                 .all(|(node, seen)| matches!(node, ResumeCondition::Single { .. }) == matches!(seen, Seen::Single(_)))
     }
 
-    /// Whether the condition holds.
+    /// Returns true if the condition is satisfied.
     pub fn is_satisfied(&self, condition: &ResumeCondition) -> bool {
         holds(condition, &mut self.seen.iter())
     }
@@ -226,9 +223,8 @@ fn holds(condition: &ResumeCondition, seen: &mut std::slice::Iter<'_, Seen>) -> 
     }
 }
 
-/// What a counting node counts of a signal, in sixteen bytes. Senders are
-/// told apart by a digest of type and identity, with the length of the type
-/// first, so that no two pairs read alike.
+/// Returns the sixteen-byte id under which a counting node counts a signal. A sender's id is a digest of its type and
+/// identity. The type's length comes first, so that no two pairs give the same input.
 fn counted_as(node: &ResumeCondition, signal: &Heard<'_>) -> [u8; 16] {
     let digest = |parts: [&str; 2]| {
         let mut hash = Sha1::new();

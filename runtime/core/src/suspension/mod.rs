@@ -1,5 +1,4 @@
-//! Suspension as pure rules: what an execution may wait for, and when it has
-//! come.
+//! The pure rules of suspension: resume conditions, their validation and their evaluation.
 //!
 //! A suspension binds one or more waitpoints, each with a key, and names a
 //! [`ResumeCondition`] over these keys. [`validate()`] refuses what could

@@ -1,4 +1,4 @@
-//! What a suspension may ask for, checked before anything is read.
+//! Validates the arguments of a suspension before any record is read.
 
 use super::condition::{CompositeBody, CountKind, MAX_COMPOSITE_DEPTH, ResumeCondition};
 use crate::command::text;
@@ -8,13 +8,13 @@ use crate::time::TimestampMs;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// How far in the past a deadline may lie, for clocks that disagree.
+/// The most that a deadline may be in the past, to allow for clock skew.
 pub const PAST_TOLERANCE_MS: u64 = 600_000;
 
-/// How many waitpoints a suspension may have.
+/// The maximum number of waitpoints in a suspension.
 pub const BINDINGS_MAX: usize = 256;
 
-/// How many nodes and keys a condition may have, all together.
+/// The maximum number of nodes and keys in a condition, counted together.
 pub const CONDITION_ITEMS_MAX: usize = 1024;
 
 /// The name of the signal that a deadline leaves.
@@ -23,7 +23,7 @@ pub const TIMEOUT_SIGNAL_NAME: &str = "__timeout__";
 /// Names that no sender may use and no matcher may ask for.
 pub const RESERVED_SIGNAL_NAMES: [&str; 3] = ["__operator_only__", "__timeout_only__", TIMEOUT_SIGNAL_NAME];
 
-/// Where a waitpoint of a suspension comes from.
+/// The origin of a suspension's waitpoint.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum WaitpointBinding {
@@ -31,7 +31,7 @@ pub enum WaitpointBinding {
     Fresh {
         /// Minted by the caller.
         waitpoint_id: WaitpointId,
-        /// What the condition calls it.
+        /// The key by which conditions refer to the waitpoint.
         waitpoint_key: String,
     },
     /// It was made before and has its key and token already.

@@ -13,19 +13,19 @@ use subtle::ConstantTimeEq;
 /// The most a key id may take, in bytes.
 pub const KID_BYTES_MAX: usize = 256;
 
-/// How many keys may verify at the same time.
+/// The maximum number of keys that verify at the same time.
 const KEYS_MAX: usize = 64;
 
 /// The longest grace: what every JSON reader takes for a whole number.
 const GRACE_MS_MAX: u64 = (1 << 53) - 1;
 
-/// How many hexadecimal digits a seeded secret has.
+/// The number of hexadecimal digits in a seeded secret.
 const SEED_HEX_CHARS: usize = 64;
 
 /// A key that verifies, and mints while it is the current one.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct RingKey {
-    /// What it signs with.
+    /// The signing secret.
     pub secret: Secret,
     /// The last millisecond it verifies; none for the current key. Another
     /// key without one verifies nothing.
@@ -57,7 +57,7 @@ pub enum Seeded {
     AlreadySeeded {
         /// Its id.
         kid: Arc<str>,
-        /// Whether the secret given is the one in use.
+        /// True if the given secret is the one in use.
         same_secret: bool,
     },
 }
@@ -71,7 +71,7 @@ pub enum Rotated {
         previous_kid: Option<Arc<str>>,
         /// The key that is current now.
         new_kid: Arc<str>,
-        /// How many keys were forgotten because their time was out.
+        /// The number of expired keys that were removed.
         gc_count: u32,
     },
     /// The key was current before.
@@ -252,7 +252,7 @@ impl Keyring {
 }
 
 impl RingKey {
-    /// Whether a key that is not the current one still verifies.
+    /// Returns true if a key that is no longer current still verifies tokens.
     fn verifies(&self, now: TimestampMs) -> bool {
         self.expires_at.is_some_and(|at| at.0 > 0 && at >= now)
     }

@@ -1,4 +1,4 @@
-//! Waitpoint tokens: what proves that a sender was told of a waitpoint.
+//! Waitpoint tokens, which authorize a sender to signal a waitpoint.
 //!
 //! A token is `<kid>:<40 lower-case hex>`: the id of a key of the [`Keyring`]
 //! and the HMAC-SHA1 of `<waitpoint id>|<waitpoint key>|<created at>` under
@@ -20,10 +20,10 @@ use serde::{Deserialize, Serialize};
 use std::fmt;
 use subtle::ConstantTimeEq;
 
-/// How long the digest of a token is, in hexadecimal digits.
+/// The length of a token's digest, in hexadecimal digits.
 const DIGEST_CHARS: usize = 40;
 
-/// How many of them name a token in lists.
+/// The number of digits of the digest that identify a token in lists.
 const FINGERPRINT_CHARS: usize = 16;
 
 /// A token, as minted or as presented. A presented one may be any text.
@@ -81,7 +81,7 @@ impl fmt::Debug for WaitpointToken {
     }
 }
 
-/// What a token is minted over, as the waitpoint's record has it.
+/// The values that a token signs, taken from the waitpoint's record.
 #[derive(Clone, Copy, Debug)]
 pub struct Bound<'a> {
     /// The waitpoint.

@@ -32,12 +32,12 @@ impl Secret {
             .map(Self)
     }
 
-    /// How long it is, in bytes.
+    /// Returns the length in bytes.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether it has no bytes, which [`Secret::from_hex`] never gives.
+    /// Returns true if the secret has no bytes; [`Secret::from_hex`] never returns such a secret.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }

@@ -1,5 +1,5 @@
-//! What commands ask for beyond what they name: an execution that neither
-//! waits nor belongs to a flow costs a store no further read.
+//! Tests which records commands load beyond those they name. An execution that neither waits nor belongs to a flow
+//! costs no further read.
 
 use crate::fixture::{TTL_MS, World, grant_args, holder, operator, reclaim_grant_args};
 use crate::situation::{complete_args, fail_args};

@@ -34,10 +34,10 @@ use uuid::Uuid;
 /// When every world begins.
 pub const START: TimestampMs = TimestampMs(1_000_000);
 
-/// How long leases last here.
+/// The duration of leases in these tests.
 pub const TTL_MS: u64 = 30_000;
 
-/// How long grants last here.
+/// The lifetime of grants in these tests.
 pub const GRANT_TTL_MS: u64 = 5_000;
 
 /// Records, a clock that only tests move, and ids that count up.
@@ -49,24 +49,24 @@ pub struct World {
     pub blobs: HashMap<BlobKey, Blob>,
     /// The time.
     pub now: TimestampMs,
-    /// What jitter draws.
+    /// The random value used for jitter.
     pub random: f64,
-    /// What the owner promised beyond the stored lease.
+    /// The expiry that the owner promised beyond the stored lease.
     pub promised_until: Option<TimestampMs>,
-    /// How large change sets may become.
+    /// The size limits of a change set.
     pub limits: Limits,
-    /// Whether everything counts as loaded, for tests that are about size.
+    /// True if every record counts as loaded, for tests of size.
     pub hot: bool,
-    /// What the last command wrote.
+    /// The changes that the last command wrote.
     pub last: ChangeSet,
-    /// What the last command asked for, round by round.
+    /// The loads that the last command requested, round by round.
     pub asked: Vec<Vec<Need>>,
     /// The most rows any command wrote.
     pub largest: usize,
     minted: u128,
 }
 
-/// What a command has loaded of a world.
+/// The part of a world that a command has loaded.
 struct Memory<'w> {
     world: &'w World,
     loaded: HashSet<Need>,
@@ -208,8 +208,7 @@ impl World {
         self.execution(id).lease.as_ref().expect("a lease").fence().into()
     }
 
-    /// What the last command told, fact by fact: the kind, and the reason or
-    /// outcome behind a colon.
+    /// Returns the facts of the last command: each one's kind, with its reason or outcome after a colon.
     pub fn told(&self) -> Vec<String> {
         self.last.events.iter().flat_map(|event| &event.facts).map(fact_text).collect()
     }

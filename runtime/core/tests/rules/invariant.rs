@@ -1,4 +1,4 @@
-//! The checks of what holds always: each notices what it is there for.
+//! Tests that each invariant check detects its violation.
 
 use crate::fixture::World;
 use crate::situation::{Situation as S, Staged};

@@ -1,5 +1,4 @@
-//! What stores keep of every kind of record, byte for byte: a store written
-//! by one build is read by every later one.
+//! Pins the stored bytes of every kind of record, so that later builds can read an earlier build's store.
 
 use crate::fixture::{World, holder};
 use crate::situation::{complete_args, fail_args};

@@ -8,8 +8,7 @@ use leasehold_core::command::{
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
 
-/// Where an execution stands. Deadlines are at [`DEADLINE`], and a failure is
-/// retried after [`BACKOFF_MS`].
+/// The state of an execution under test. Deadlines are at [`DEADLINE`], and a failure is retried after [`BACKOFF_MS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Situation {
     Missing,

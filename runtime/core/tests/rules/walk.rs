@@ -236,7 +236,7 @@ fn assert_eligible_order(world: &World) {
     assert!(ready.is_sorted_by_key(by_meaning), "{ready:?}");
 }
 
-/// What is derived from a record, and what is written of it, agree with it.
+/// Asserts that a record's derived data and stored form agree with the record.
 fn assert_derived(decision: &Decision) {
     for change in &decision.changes.changes {
         let Some(Record::Execution(execution)) = &change.new else { continue };

@@ -1,4 +1,4 @@
-//! Which pages may call, and what preflights are told.
+//! Tests the allowed origins and the responses to preflights.
 
 use super::*;
 use crate::testing::{Answer, Harness};

@@ -75,7 +75,7 @@ impl Requested for Request {
     }
 }
 
-/// What became of it.
+/// The result of the create.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) enum Answer {
     /// A new execution.

@@ -32,7 +32,7 @@ impl Requested for Request {
     }
 }
 
-/// What became of one item.
+/// The result for one item.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) enum Answer {
     /// It was refused.

@@ -1,4 +1,4 @@
-//! `POST /v1/executions/{execution_id}/progress`: a worker says how far it is.
+//! `POST /v1/executions/{execution_id}/progress`: store the progress that a worker reports.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};

@@ -1,5 +1,5 @@
-//! `POST /v1/flows/{flow_id}/members/{execution_id}/ack-cancel`: a member of a
-//! cancelled flow needs no ending any more. The body is empty.
+//! `POST /v1/flows/{flow_id}/members/{execution_id}/ack-cancel`: remove a member from a flow's pending cancellations.
+//! The body is empty.
 
 use crate::api::Api;
 use crate::body::NoBody;

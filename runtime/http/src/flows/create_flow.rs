@@ -36,7 +36,7 @@ impl Requested for Request {
     }
 }
 
-/// What a whole flow has become.
+/// The counts and members of a flow submitted as a whole.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Whole {
     node_count: u32,

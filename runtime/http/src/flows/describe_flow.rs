@@ -1,5 +1,4 @@
-//! `GET /v1/flows/{flow_id}`: what a flow is doing, how many members stand
-//! where, and its joins.
+//! `GET /v1/flows/{flow_id}`: the state of a flow, its counts of members by state, and its joins.
 
 use super::views::{Group, counts};
 use crate::api::Api;

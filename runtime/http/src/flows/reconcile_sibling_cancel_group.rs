@@ -1,6 +1,5 @@
-//! `POST /v1/flows/{flow_id}/members/{execution_id}/reconcile-siblings`: drop
-//! that list if it is done with or stale; nothing is cancelled.
-//! The engine does so by itself. The body is empty.
+//! `POST /v1/flows/{flow_id}/members/{execution_id}/reconcile-siblings`: drop a fired join's list of upstreams to
+//! cancel if it is finished or stale; nothing is cancelled. The engine does so by itself. The body is empty.
 
 use crate::api::Api;
 use crate::body::NoBody;

@@ -1,5 +1,5 @@
-//! `POST /v1/flows/{flow_id}/edges/{edge_id}/resolve`: what the end of an
-//! upstream does to a dependency. The engine does so by itself.
+//! `POST /v1/flows/{flow_id}/edges/{edge_id}/resolve`: apply the outcome of an upstream to a dependency. The engine
+//! does so by itself.
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
@@ -33,7 +33,7 @@ pub(crate) enum Answer {
     Impossible,
 }
 
-/// How an upstream ended. `failure` is an older word for `failed`.
+/// Parses the outcome of an upstream. `failure` is an older word for `failed`.
 fn outcome(text: &str) -> Result<TerminalOutcome, Refusal> {
     let text = if text == "failure" { "failed" } else { text };
     let unknown = || Refusal::invalid_input(format!("upstream_outcome: {} is none", text.escape_debug()));

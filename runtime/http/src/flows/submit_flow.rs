@@ -3,7 +3,7 @@
 //! `after` which members it comes; what `edges` say of the same two holds then.
 //! No member runs before all of it exists.
 //!
-//! Where the flow's id is given, everything else may be left to be named: the
+//! If the id of the flow is given, all other ids may be omitted: the
 //! same declaration is then the same flow, however often it is sent.
 
 use crate::api::Api;
@@ -48,7 +48,7 @@ pub(super) struct Member {
     delay_until: Option<Instant>,
     #[serde(default)]
     execution_deadline_at: Option<Instant>,
-    /// How many of those before it must succeed.
+    /// The rule for how many upstreams must succeed before the member may run.
     #[serde(default)]
     join: Option<PolicySpec>,
     /// Names of members that come before it.
@@ -80,7 +80,7 @@ pub(super) struct Edge {
     data_passing_ref: Option<String>,
 }
 
-/// What became of a whole flow.
+/// The result of submitting a whole flow.
 pub(super) struct Submitted {
     pub outcome: SubmitFlowOutcome,
     pub members: BTreeMap<String, ExecutionId>,

@@ -69,8 +69,7 @@ impl From<EdgeSnapshot> for Edge {
     }
 }
 
-/// How many members stand in which state. Those that wait to go on count as
-/// waiting.
+/// Returns the number of members in each state. Members that wait for a worker to resume them count as waiting.
 pub(super) fn counts(counts: &StateCounts) -> BTreeMap<&'static str, u32> {
     let shown = [
         ("members_completed", PublicState::Completed),
@@ -90,7 +89,7 @@ pub(super) fn counts(counts: &StateCounts) -> BTreeMap<&'static str, u32> {
     all
 }
 
-/// Where one dependency stands.
+/// Returns the wire name of a dependency's state.
 pub(super) const fn slot(state: SlotState) -> &'static str {
     match state {
         SlotState::Staged => "staged",

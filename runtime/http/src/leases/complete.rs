@@ -1,4 +1,4 @@
-//! `POST /v1/executions/{execution_id}/complete`: end an execution well.
+//! `POST /v1/executions/{execution_id}/complete`: end an execution with success.
 //!
 //! The result is JSON in `result` or base64 in `result_payload`. An empty
 //! result is a result; without either field there is none. With a

@@ -21,7 +21,7 @@ pub(crate) struct Request {
     execution_id: Option<String>,
     #[serde(default)]
     expected_lease_id: Option<String>,
-    /// Whose lease it must be; empty means anybody's.
+    /// The worker process that must hold the lease; empty matches any.
     #[serde(default)]
     worker_instance_id: String,
     #[serde(default)]

@@ -1,4 +1,4 @@
-//! The engine as a whole.
+//! Routes that inspect and maintain the engine.
 
 pub(crate) mod backup;
 pub(crate) mod capabilities;

@@ -11,7 +11,7 @@ use axum::extract::State;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// How long is waited unless the caller says otherwise.
+/// The default time to wait for work in progress.
 const GRACE_DEFAULT_MS: u64 = 15_000;
 
 /// The longest that is waited.

@@ -16,7 +16,7 @@ use leasehold_core::state::PublicState;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// How long a request waits unless it says otherwise.
+/// The default time that a request waits.
 const WAIT_DEFAULT_MS: u64 = 30_000;
 
 /// The longest a request waits.

@@ -7,8 +7,7 @@ use std::collections::BTreeSet;
 /// Names no flow, no waitpoint and no dependency.
 const UNKNOWN: &str = "00000000-0000-4000-8000-000000000001";
 
-/// How each operation is reached; `{E}` is an execution, `{F}` a uuid of
-/// anything else.
+/// The route of each operation; `{E}` is an execution, `{F}` any other uuid.
 const ROUTES: &[(&str, Method, &str)] = &[
     ("create_execution", Method::POST, "/v1/executions"),
     ("create_executions", Method::POST, "/v1/executions/bulk"),

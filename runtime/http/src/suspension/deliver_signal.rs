@@ -26,7 +26,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-/// What the sender aims at, unless it says so.
+/// The default target scope of a signal.
 const SCOPE_DEFAULT: &str = "waitpoint";
 
 #[derive(Clone, Debug, Deserialize)]

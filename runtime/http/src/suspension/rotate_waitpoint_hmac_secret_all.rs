@@ -17,7 +17,7 @@ use leasehold_contract::{RotateHmacSecret, SecretHex};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
-/// How long a rotation may take.
+/// The time limit of a rotation.
 const LONGEST: Duration = Duration::from_secs(120);
 
 #[derive(Clone, Debug, Deserialize)]
@@ -33,7 +33,7 @@ impl Requested for Request {}
 
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Answer {
-    /// How many partitions mint with the key now.
+    /// The number of partitions that now mint with the key.
     rotated: u16,
     /// The others.
     failed: Vec<u16>,

@@ -1,4 +1,4 @@
-//! Taking work: a worker asks for whatever it can do.
+//! Routes by which workers claim executions.
 
 pub(crate) mod claim;
 pub(crate) mod claim_for_worker;

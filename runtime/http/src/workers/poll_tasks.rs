@@ -24,7 +24,7 @@ use serde_json::value::RawValue;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// How long a poll waits unless it says otherwise.
+/// The default time that a poll waits.
 const WAIT_DEFAULT_MS: u64 = 30_000;
 
 /// A task with all a worker needs.

@@ -1,5 +1,4 @@
-//! The account of a run, made of what the store holds and of nothing that was
-//! counted on the way.
+//! Audits a run from the contents of the store alone, without counters kept during the run.
 
 use super::check;
 use leasehold::event::Fact;
@@ -65,21 +64,21 @@ impl Row {
     }
 }
 
-/// What the store tells of one execution.
+/// The stored history of one execution.
 #[derive(Debug)]
 pub(super) struct Story {
     /// Its record.
     pub execution: Arc<Execution>,
     /// Its attempts, by index.
     pub attempts: Vec<AttemptView>,
-    /// How it ended, each time.
+    /// The outcome of each time it ended.
     pub endings: Vec<TerminalOutcome>,
     /// Leases that took the place of a lost one.
     pub reclaim_events: u64,
 }
 
 impl Story {
-    /// How it stands.
+    /// Returns the public state of the execution.
     pub fn state(&self) -> PublicState {
         self.execution.vector().public_state()
     }
@@ -118,8 +117,7 @@ pub(super) struct Audit {
     pub total: Row,
     /// Leases the killed worker lost to another, each reclaimed since.
     pub lost_with_killed_worker: u64,
-    /// What is missing or wrong; nothing when every execution is accounted
-    /// for.
+    /// The problems found; empty when every execution is accounted for.
     pub problems: Vec<String>,
 }
 

@@ -1,10 +1,10 @@
-//! What must be true of an execution of the demo when everything is over.
+//! Checks each execution of the demo after the run.
 
 use super::audit::Story;
 use super::workload::{self, NOT_BEFORE};
 use leasehold_core::state::{AttemptType, PublicState, TerminalOutcome};
 
-/// What is wrong with an execution, in words.
+/// Returns a description of each problem with an execution.
 pub(super) fn problems(story: &Story) -> Vec<String> {
     let mut found = Vec::new();
     let execution = &story.execution;

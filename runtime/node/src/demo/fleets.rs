@@ -12,10 +12,10 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// What the panics of the demo's handlers begin with.
+/// The prefix of the panic messages of the demo's handlers.
 pub(super) const PANIC: &str = "demo: ";
 
-/// What a handler returns.
+/// The result of a handler.
 #[derive(Debug, Serialize)]
 struct Done {
     number: u32,

@@ -1,5 +1,4 @@
-//! Progress while the demo runs: what the node's events say, for people to
-//! watch. The closing table is made of none of it.
+//! Shows the progress of the demo from the node's events. The closing table does not use these counts.
 
 use leasehold::event::{Event, Fact, LeaseFact};
 use leasehold::{Client, Received};
@@ -15,13 +14,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How often the line is drawn anew on a terminal.
+/// The interval between redraws of the line on a terminal.
 const TICK_TERMINAL: Duration = Duration::from_millis(150);
 
-/// How often a line is written elsewhere.
+/// The interval between lines when the output is not a terminal.
 const TICK_PLAIN: Duration = Duration::from_secs(2);
 
-/// What has been seen so far.
+/// The progress observed so far.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Live {
     submitted: u64,
@@ -116,7 +115,7 @@ impl Progress {
         Self { live: watch::Sender::default(), clock, began, terminal: std::io::stderr().is_terminal() }
     }
 
-    /// How long it has been.
+    /// Returns the time since the start.
     pub fn elapsed(&self) -> Duration {
         self.clock.monotonic().saturating_sub(self.began)
     }

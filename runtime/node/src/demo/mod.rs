@@ -29,10 +29,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-/// How long the end of the node may take.
+/// The time limit for the node's shutdown.
 const GRACE: Duration = Duration::from_secs(5);
 
-/// What a shell expects of a program that Ctrl-C ended.
+/// The exit code that a shell expects after Ctrl-C.
 const INTERRUPTED: u8 = 130;
 
 /// Runs the demo: success when every execution is accounted for.
@@ -88,7 +88,7 @@ fn fresh_file(entropy: &dyn Entropy) -> PathBuf {
     std::env::temp_dir().join(format!("leasehold-demo-{:08x}.db", entropy.next_u64() >> 32))
 }
 
-/// How to look at what is left.
+/// Returns instructions for inspecting the store that the demo leaves behind.
 fn further(file: &Path) -> String {
     let file = file.display();
     let program = std::env::args().next().unwrap_or_else(|| "leasehold".to_owned());

@@ -15,10 +15,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
-/// How many executions it works on at once.
+/// The number of executions that the worker runs at once.
 const SLOTS: u32 = 16;
 
-/// How often a call may fail in a row before the worker gives up.
+/// The number of consecutive failures of a call that the worker tolerates.
 const FAILURES_BORNE: u32 = 20;
 
 /// The status of what a lost lease is refused with.
@@ -32,7 +32,7 @@ struct Tasks {
     tasks: Vec<Task>,
 }
 
-/// What the worker needs of a task.
+/// The fields of a task that the worker uses.
 #[derive(Debug, Deserialize)]
 struct Task {
     execution_id: ExecutionId,

@@ -10,7 +10,7 @@ use std::time::Duration;
 /// Problems that are written out for people.
 const PROBLEMS_SHOWN: usize = 20;
 
-/// What `--json` prints.
+/// The output of `--json`.
 #[derive(Debug, Serialize)]
 struct Report<'a> {
     file: &'a Path,

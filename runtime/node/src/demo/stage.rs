@@ -1,4 +1,4 @@
-//! The run itself, from the first submission to the account.
+//! Runs the demo, from the first submission to the audit.
 
 use super::audit::{self, Audit};
 use super::child::RemoteProcess;
@@ -17,19 +17,19 @@ use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 
-/// How many executions are submitted together.
+/// The number of executions submitted in one batch.
 const BULK: usize = 500;
 
-/// How long the whole run may take before the account is made regardless.
+/// The time limit of the run, after which the audit starts regardless.
 const PATIENCE: Duration = Duration::from_secs(90);
 
-/// How long the remote worker may take to get into the middle of its work.
+/// The time limit for the remote worker to become busy.
 const KILL_PATIENCE: Duration = Duration::from_secs(20);
 
-/// How many leases the remote worker holds, at least, when it is killed.
+/// The minimum number of leases that the remote worker holds when it is killed.
 const HELD_MIN: usize = 4;
 
-/// What came of it.
+/// The result of the run.
 #[derive(Debug)]
 pub(super) struct Played {
     pub audit: Audit,

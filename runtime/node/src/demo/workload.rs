@@ -1,4 +1,4 @@
-//! What the demo submits, and what must become of it.
+//! Defines the executions that the demo submits and their expected outcomes.
 
 use leasehold::policy::{Backoff, ExecutionPolicy, RetryPolicy, RoutingRequirements, TimeoutPolicy};
 use leasehold::state::PublicState;
@@ -13,10 +13,10 @@ use std::time::Duration;
 /// The lane that only the remote worker serves.
 pub(super) const REMOTE_LANE: &str = "render";
 
-/// What only the remote worker offers.
+/// The capability that only the remote worker offers.
 pub(super) const REMOTE_CAPABILITY: &str = "gpu";
 
-/// How long leases of the demo last without a renewal.
+/// The duration of the demo's leases without a renewal.
 pub(super) const LEASE_TTL: Duration = Duration::from_secs(2);
 
 /// The tag that carries the time before which an execution must not start.
@@ -27,11 +27,11 @@ pub(super) const NOT_BEFORE: &str = "demo.not_before";
 pub(super) struct Kind {
     pub name: &'static str,
     pub lane: &'static str,
-    /// What it shows, for people.
+    /// A description of the behavior that it demonstrates.
     pub about: &'static str,
-    /// How many of a thousand; the first kind takes what is left.
+    /// Its share per thousand executions; the first kind takes the remainder.
     share: u32,
-    /// How it must end.
+    /// The expected terminal state.
     pub ends: PublicState,
     /// Attempts that follow a failure.
     pub retries: RangeInclusive<u32>,
@@ -40,7 +40,7 @@ pub(super) struct Kind {
     pub reclaims_min: u32,
     /// Attempts that follow a replay.
     pub replays: u32,
-    /// Whether it must never have been started.
+    /// True if it must never start.
     pub never_starts: bool,
 }
 
@@ -85,14 +85,14 @@ pub(super) fn find(name: &str) -> Option<&'static Kind> {
     KINDS.iter().chain([&REPAIR]).find(|kind| kind.name == name)
 }
 
-/// What a handler is told.
+/// The payload of a demo execution.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Job {
     /// Its number within its kind.
     pub number: u32,
-    /// How often it fails before it succeeds.
+    /// The number of failures before it succeeds.
     pub fails: u32,
-    /// How long the work takes.
+    /// The duration of the work.
     pub pause_ms: u64,
 }
 

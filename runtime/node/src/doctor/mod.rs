@@ -18,7 +18,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// How far the store's clock may be off without a word, in ms.
+/// The largest offset of the store's clock that causes no warning, in ms.
 const STORE_CLOCK_OFF_MS: u64 = 2_000;
 
 /// A silent store gets a line after the first time, and a failure after the second.
@@ -125,7 +125,7 @@ fn unusable(key: &str, error: &StoreError) -> Finding {
     Finding::failure("store", printable(&cause(error)), remedy)
 }
 
-/// What the engine refuses to run on.
+/// Builds the finding for an obstacle that keeps the engine from running on a store.
 fn of_obstacle(check: &'static str, obstacle: &Obstacle) -> Finding {
     Finding::failure(check, printable(&obstacle.what), obstacle.mend.as_str())
 }

@@ -1,10 +1,10 @@
-//! Who is there, and who holds what, on a store that several nodes may use.
+//! Reports the nodes of a shared store and the partitions that they own.
 
 use leasehold_backend::{Holdings, NodeRow};
 use leasehold_cli::doctor::Finding;
 use leasehold_core::time::TimestampMs;
 
-/// How a node stands at a time.
+/// The state of a node at a given time.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Standing {
     Live,

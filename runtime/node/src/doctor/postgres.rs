@@ -1,4 +1,4 @@
-//! What is to be said about a store on a PostgreSQL server.
+//! Diagnoses a store on a PostgreSQL server.
 
 use super::{clock, counts, of_obstacle, ownership};
 use leasehold_cli::doctor::Finding;
@@ -18,7 +18,7 @@ pub fn findings(report: &Report, config: &PartitionConfig) -> Vec<Finding> {
     findings
 }
 
-/// What a commit that was confirmed survives.
+/// Reports which failures an acknowledged commit survives.
 fn durability(server: &Server) -> Vec<Finding> {
     const CHECK: &str = "durability";
     let mut risks = server.risks().into_iter();

@@ -1,4 +1,4 @@
-//! What is to be said about a store on Valkey or Redis servers.
+//! Diagnoses a store on Valkey or Redis servers.
 
 use super::{clock, counts, of_obstacle, ownership};
 use leasehold::Durability;

@@ -1,4 +1,4 @@
-//! What is to be said about a SQLite file.
+//! Diagnoses a SQLite file.
 
 use super::{cause, counts, of_obstacle};
 use leasehold_cli::doctor::Finding;

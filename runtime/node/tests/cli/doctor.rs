@@ -1,4 +1,4 @@
-//! What the doctor finds.
+//! Tests the findings of `leasehold doctor`.
 
 use crate::{Ended, Server, command, run};
 use serde_json::Value;

@@ -30,7 +30,7 @@ const PATIENCE: Duration = Duration::from_secs(30);
 
 const PARTITIONS: u16 = 8;
 
-/// How a run of the binary ended.
+/// The result of one run of the binary.
 #[derive(Debug)]
 struct Ended {
     code: Option<i32>,

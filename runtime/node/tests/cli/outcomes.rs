@@ -1,4 +1,4 @@
-//! What each subcommand does and shows.
+//! Tests the effect and output of each subcommand.
 
 use crate::{PARTITIONS, Server, command, run};
 use leasehold::Payload;

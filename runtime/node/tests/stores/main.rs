@@ -19,7 +19,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// Every way to take a store, or to ask what taking it would mean.
 const TAKING: [&[&str]; 3] = [&["serve"], &["migrate"], &["migrate", "--dry-run"]];
 
-/// How a run of the binary ended.
+/// The result of one run of the binary.
 #[derive(Debug)]
 struct Ended {
     code: Option<i32>,
@@ -116,14 +116,14 @@ impl Configured {
         }
     }
 
-    /// What the doctor finds; nobody listens where it asks for a server.
+    /// Runs `doctor` with a server address at which nothing listens. Returns the exit code and findings.
     async fn doctor(&self, args: &[&str]) -> (Option<i32>, Vec<Value>) {
         let ended = self.run(&[&["doctor", "--json", "--url", "http://127.0.0.1:1"], args].concat()).await;
         let told: Value = serde_json::from_str(&ended.data).unwrap_or_else(|_| panic!("{}", ended.notes));
         (ended.code, told["findings"].as_array().unwrap().clone())
     }
 
-    /// What the doctor finds of one thing.
+    /// Returns the findings of `doctor` for one check.
     async fn diagnosis(&self, check: &str, args: &[&str]) -> Vec<(String, String)> {
         let (_, findings) = self.doctor(args).await;
         let found = findings.iter().filter(|found| found["check"] == check);

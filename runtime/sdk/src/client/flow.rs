@@ -9,7 +9,7 @@ use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
 use leasehold_core::partition::PartitionFamily;
 use std::collections::{BTreeMap, HashMap};
 
-/// How a dependency says that the upstream's result becomes the payload.
+/// The marker of a dependency whose upstream's result becomes the payload.
 const RESULT: &str = "result";
 
 /// A flow that is not submitted yet; await it, or [`Self::send`] it.
@@ -52,20 +52,20 @@ pub struct Flow {
 struct Declared {
     name: String,
     submission: Submission,
-    /// What it waits for, and whether it takes the result.
+    /// The name of each upstream, with true if the member takes its result.
     upstreams: Vec<(String, bool)>,
     policy: Option<EdgeGroupPolicy>,
     takes_results: bool,
 }
 
-/// What the submission of a flow came to.
+/// The result of submitting a whole flow.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubmittedFlow {
     /// The flow.
     pub flow_id: FlowId,
     /// The executions of its nodes, by name.
     pub members: BTreeMap<String, ExecutionId>,
-    /// Whether it had been submitted before, exactly so.
+    /// True if an identical flow was submitted before.
     pub duplicate: bool,
 }
 
@@ -234,8 +234,7 @@ impl Flow {
     }
 }
 
-/// What a node waits for, each name once; it takes the result of one that any
-/// mention of it says so of.
+/// Merges repeated upstreams. The member takes an upstream's result if any of its entries does.
 fn once_each(upstreams: Vec<(String, bool)>) -> Vec<(String, bool)> {
     let mut places = HashMap::with_capacity(upstreams.len());
     let mut once: Vec<(String, bool)> = Vec::with_capacity(upstreams.len());

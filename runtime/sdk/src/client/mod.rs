@@ -34,10 +34,10 @@ pub const DEFAULT_LANE: &str = "default";
 /// The namespace of submissions that name none.
 pub const DEFAULT_NAMESPACE: &str = "default";
 
-/// Who submits, unless a submission says it.
+/// The default creator of a submission.
 const CREATOR: &str = "client";
 
-/// How many executions go to the engine together.
+/// The number of executions submitted in one batch.
 const BULK: usize = 500;
 
 /// The pause before a wait that was interrupted goes on.
@@ -57,17 +57,17 @@ struct Inner {
     creator: Arc<str>,
 }
 
-/// How an execution ended.
+/// The outcome of an execution that has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
     /// The label shown to people.
     pub public_state: PublicState,
-    /// What its handler returned; none where there is no result.
+    /// The result that the handler returned, if any.
     pub result: Option<Bytes>,
 }
 
 impl Outcome {
-    /// Whether it ended well.
+    /// Returns true if the execution succeeded.
     pub fn is_success(&self) -> bool {
         self.public_state == PublicState::Completed
     }
@@ -76,7 +76,7 @@ impl Outcome {
     ///
     /// # Errors
     ///
-    /// What serde says; no result is read as `null`.
+    /// Returns the error from serde. A missing result is read as `null`.
     pub fn json<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
         serde_json::from_slice(self.result.as_deref().unwrap_or(b"null"))
     }
@@ -176,7 +176,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// What the store answers.
+    /// Returns the error from the store.
     pub async fn inspect(&self, id: ExecutionId) -> EngineResult<Option<ExecutionSnapshot>> {
         self.inner.engine.describe_execution(id).await
     }
@@ -185,7 +185,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// What the store answers.
+    /// Returns the error from the store.
     pub async fn result(&self, id: ExecutionId) -> EngineResult<Option<Bytes>> {
         self.inner.engine.get_execution_result(id).await
     }
@@ -226,7 +226,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// What the operation's rule refuses, and the retryable errors of the
+    /// Returns the refusals of the operation, and the retryable errors of the
     /// machinery.
     pub async fn ask<O: Operation>(&self, operation: O) -> EngineResult<O::Outcome> {
         self.inner.engine.router().submit(operation).await

@@ -1,4 +1,4 @@
-//! A signal as it is filled in.
+//! Builds a signal.
 
 use super::Client;
 use crate::waits::Issued;
@@ -22,7 +22,7 @@ pub struct Signal {
     args: DeliverSignal,
     /// The first refused argument.
     refused: Option<EngineError>,
-    /// Whether it, or a clone of it, was sent.
+    /// True once this signal or a clone of it was sent.
     sent: Arc<AtomicBool>,
 }
 
@@ -54,26 +54,26 @@ impl Client {
 }
 
 impl Signal {
-    /// Who sends it: the kind of sender, and the sender.
+    /// Sets the type and identity of the sender.
     pub fn from(mut self, source_type: impl Into<String>, source_identity: impl Into<String>) -> Self {
         self.args.source_type = source_type.into();
         self.args.source_identity = source_identity.into();
         self
     }
 
-    /// What kind of signal it is.
+    /// Sets the category of the signal.
     pub fn category(mut self, category: impl Into<String>) -> Self {
         self.args.signal_category = category.into();
         self
     }
 
-    /// What it carries, at most 64 KiB.
+    /// Sets the payload, at most 64 KiB.
     pub fn payload(mut self, payload: impl Into<Bytes>) -> Self {
         self.args.payload = Some(payload.into());
         self
     }
 
-    /// What it carries, as JSON.
+    /// Sets the payload to a value encoded as JSON.
     pub fn json(self, payload: &impl Serialize) -> Self {
         match serde_json::to_vec(payload) {
             Ok(json) => self.payload(json),

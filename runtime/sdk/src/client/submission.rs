@@ -1,4 +1,4 @@
-//! A submission: a new execution as it is filled in.
+//! Builds the submission of a new execution.
 
 use super::Client;
 use futures::future::{BoxFuture, FutureExt};
@@ -13,7 +13,7 @@ use leasehold_input::{InputError, instant_ms};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What a submission came to.
+/// The result of a submission.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Submitted {
     /// The execution: the new one, or the one its key or id already stood
@@ -90,7 +90,7 @@ impl Submission {
         self
     }
 
-    /// How it is retried, timed out and routed.
+    /// Sets the policy for retries, timeouts and routing.
     pub fn policy(mut self, policy: &ExecutionPolicy) -> Self {
         match serde_json::to_vec(policy) {
             Ok(json) => {
@@ -151,13 +151,13 @@ impl Submission {
         self
     }
 
-    /// How the payload is encoded, for whoever reads it.
+    /// Names the encoding of the payload, for its readers.
     pub fn payload_encoding(mut self, encoding: impl Into<Arc<str>>) -> Self {
         self.args.payload_encoding = Some(encoding.into());
         self
     }
 
-    /// Who creates it; `client` unless said.
+    /// Sets the creator; the default is `client`.
     pub fn creator(mut self, creator: impl Into<Arc<str>>) -> Self {
         self.args.creator_identity = creator.into();
         self
@@ -212,7 +212,7 @@ impl Submission {
         Ok(args)
     }
 
-    /// Whether it is to be made under an id of the caller's.
+    /// Returns true if the caller chose the id.
     pub(super) fn has_id(&self) -> bool {
         self.given_id.is_some()
     }

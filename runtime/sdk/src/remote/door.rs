@@ -1,4 +1,4 @@
-//! A wait's way to the engine, from a remote worker.
+//! Connects the waits of a remote worker to the engine over HTTP.
 
 use super::http::RemoteError;
 use super::lease::{RemoteLease, bytes};
@@ -74,7 +74,7 @@ struct Closed {
     resume_trigger: Option<ResumeTrigger>,
 }
 
-/// What a wait looks at of a suspension.
+/// The fields of a suspension that a wait reads.
 #[derive(Deserialize)]
 struct Last {
     suspension_id: SuspensionId,
@@ -189,7 +189,7 @@ pub(super) fn suspend_body(args: &SuspendArgs) -> Value {
     })
 }
 
-/// Whether an answer to a suspension says that the lease is kept.
+/// Returns true if the response to a suspend shows that the worker keeps its lease.
 pub(super) fn is_satisfied(answer: &Value) -> bool {
     answer.get("AlreadySatisfied").is_some()
 }

@@ -28,7 +28,7 @@ pub enum RemoteError {
 }
 
 impl RemoteError {
-    /// Whether the same call may succeed later.
+    /// Returns true if the same call may succeed later.
     pub fn is_retryable(&self) -> bool {
         match self {
             Self::Unreachable(_) => true,
@@ -48,12 +48,12 @@ impl RemoteError {
             && !self.is_retryable()
     }
 
-    /// Whether the lease is gone for good.
+    /// Returns true if the lease is permanently lost.
     pub(super) fn means_lost(&self) -> bool {
         self.means_ended() || matches!(self.code(), "stale_lease" | "lease_expired" | "lease_revoked")
     }
 
-    /// Whether the execution runs no more.
+    /// Returns true if the execution is no longer running.
     pub(super) fn means_ended(&self) -> bool {
         matches!(self.code(), "execution_not_active" | "execution_not_found")
     }

@@ -52,8 +52,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// How long one poll waits for work: short, so that slots that become free
-/// meanwhile are soon offered.
+/// The time that one poll waits for work. It is short, so that slots freed meanwhile are offered soon.
 const POLL_WAIT: Duration = Duration::from_secs(2);
 
 /// The pause after a poll that was not answered.
@@ -184,29 +183,29 @@ impl RemoteWorker {
         self
     }
 
-    /// What it offers.
+    /// Sets the capabilities that the worker offers.
     #[must_use]
     pub fn capabilities<C: Into<String>>(mut self, tokens: impl IntoIterator<Item = C>) -> Self {
         self.capabilities = tokens.into_iter().map(Into::into).collect();
         self
     }
 
-    /// How many executions it runs at once; at least 1.
+    /// Sets the number of executions that run at once; at least 1.
     #[must_use]
     pub fn slots(mut self, slots: u32) -> Self {
         self.slots = slots.max(1);
         self
     }
 
-    /// How long each lease lasts; renewed every third of it.
+    /// Sets the duration of each lease, which is renewed every third of that time.
     #[must_use]
     pub fn lease_ttl(mut self, ttl: Duration) -> Self {
         self.lease_ttl = ttl;
         self
     }
 
-    /// How long it waits for its handlers when it stops and has cancelled
-    /// their tokens, before it drops them and gives their leases back.
+    /// Sets the time that a stopping worker waits for its handlers after cancelling their tokens. It then drops them
+    /// and releases their leases.
     #[must_use]
     pub fn cancel_grace(mut self, grace: Duration) -> Self {
         self.cancel_grace = grace;
@@ -231,8 +230,8 @@ impl RemoteWorker {
     ///
     /// # Errors
     ///
-    /// What the server refuses of its claims for good, such as a wrong token
-    /// or lane; what it cannot answer now is asked for again.
+    /// Fails if the server permanently refuses its claims, for example for a wrong token
+    /// or lane. Temporary failures are retried.
     pub async fn run(self, stop: CancellationToken) -> Result<(), RemoteError> {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         let instance = format!("{}-{}", self.worker_id, self.entropy.uuid());

@@ -16,11 +16,11 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-/// How a handler's future ended.
+/// The way in which a handler's future ended.
 enum Ended {
     Outcome(HandlerOutcome),
     Panicked(String),
-    /// Where it stood, by its own wish.
+    /// The future was dropped mid-run, at the handler's own request.
     Left,
     Abandoned,
 }
@@ -112,7 +112,7 @@ fn within_limit(outcome: HandlerOutcome) -> HandlerOutcome {
     }
 }
 
-/// The route and the body of a handler's word; none gives the lease back.
+/// Builds the route and body that report how a handler ended. `None` returns the execution to the queue.
 fn word(lease: &RemoteLease, outcome: Option<&HandlerOutcome>) -> (&'static str, Value) {
     match outcome {
         Some(HandlerOutcome::Complete(result)) => {

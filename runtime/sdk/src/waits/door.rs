@@ -1,4 +1,4 @@
-//! A wait's way to the engine.
+//! Connects waits to the engine.
 
 use super::Halt;
 use async_trait::async_trait;
@@ -18,7 +18,7 @@ use uuid::Uuid;
 /// Attempts that are looked at in one read.
 const ATTEMPTS_AT_ONCE: usize = 100;
 
-/// What became of a suspension.
+/// The outcome of a request to suspend.
 pub(crate) enum Told {
     /// The execution is suspended at these waitpoints.
     Suspended(SuspendDetails),
@@ -26,7 +26,7 @@ pub(crate) enum Told {
     Satisfied,
 }
 
-/// What a wait asks of the engine, under the lease of its run.
+/// The engine operations that a wait calls under the lease of its run.
 #[async_trait]
 pub(crate) trait Door: Send + Sync {
     /// Partition time.
@@ -38,8 +38,7 @@ pub(crate) trait Door: Send + Sync {
     /// The last suspension.
     async fn read_suspension(&self) -> Result<Option<SuspensionView>, Halt>;
 
-    /// Whether all attempts behind `from`, up to `to`, only took over from a
-    /// worker that died.
+    /// Returns true if all attempts after `from`, up to `to`, only took over from a worker that died.
     async fn only_reclaimed(&self, from: AttemptIndex, to: AttemptIndex) -> Result<bool, Halt>;
 
     /// Makes a waitpoint before suspending.

@@ -1,4 +1,4 @@
-//! Why a wait does not return what it waited for.
+//! The reasons why a wait stops without a result.
 
 use crate::worker::{HandlerError, category};
 use leasehold_core::backoff::FailureClass;
@@ -19,9 +19,9 @@ pub enum Halt {
     LeaseLost(String),
     /// The engine refuses the wait, or could not be asked.
     Refused {
-        /// What it says.
+        /// The error message.
         message: String,
-        /// Whether the same may go well later.
+        /// True if the same call may succeed later.
         retryable: bool,
     },
     /// Nobody could be told of the waitpoint; nothing was suspended.
@@ -31,7 +31,7 @@ pub enum Halt {
 }
 
 impl Halt {
-    /// What an error of the engine means for a wait.
+    /// Converts an engine error into the reason why a wait stops.
     pub(super) fn of(error: EngineError) -> Self {
         let message = error.to_string();
         match error.root() {

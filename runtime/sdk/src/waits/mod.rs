@@ -95,11 +95,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a waitpoint that was made before its suspension waits for it: as
-/// long as telling somebody of it may take.
+/// The lifetime of a waitpoint created before its suspension. It bounds the time for notifying the senders.
 const PENDING: Duration = Duration::from_hours(1);
 
-/// How soon a handler is run again whose waitpoints nobody could be told of.
+/// The delay before a handler runs again after notifying the senders failed.
 const UNTOLD_PAUSE: Duration = Duration::from_secs(5);
 
 /// The waits of one run of a handler; see the [module](self).
@@ -108,7 +107,7 @@ pub struct Waits {
     task: Task,
     /// Steps named in this run.
     named: BTreeSet<String>,
-    /// Where the execution stands; read when it is first asked for.
+    /// The execution's position among the steps; read on first use.
     place: Option<Place>,
 }
 
@@ -203,8 +202,7 @@ impl Waits {
         Ok(value)
     }
 
-    /// Where the execution stands, if an earlier run of this attempt, or of
-    /// one whose worker died, has waited.
+    /// Reads the position left by an earlier run that waited, in this attempt or in one whose worker died.
     async fn read_place(&self) -> Result<Place, Halt> {
         if self.task.claimed.kind == HandleKind::Fresh {
             return Ok(Place::default());

@@ -1,5 +1,4 @@
-//! Where an execution stands among its handler's steps, as its last
-//! suspension tells.
+//! Derives an execution's position among its handler's steps from its last suspension.
 
 use super::{Halt, Resumed};
 use leasehold_contract::SuspensionView;
@@ -9,22 +8,22 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// What a suspension's continuation pointer holds.
+/// The contents of a suspension's continuation pointer.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Pointer {
     /// The step that suspended.
     step: String,
-    /// What the steps before it kept.
+    /// The values that earlier steps saved.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     kept: BTreeMap<String, Value>,
 }
 
-/// Where an execution stands.
+/// An execution's position among its handler's steps.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Place {
     /// The step that was just resumed, and by what.
     last: Option<(String, Resumed)>,
-    /// What the steps that were passed have kept.
+    /// The values that earlier steps saved.
     kept: BTreeMap<String, Value>,
 }
 
@@ -37,7 +36,7 @@ impl Place {
         Self { last: Resumed::of(view).map(|resumed| (pointer.step, resumed)), kept: pointer.kept }
     }
 
-    /// What a step kept that was passed before.
+    /// Returns the value that an earlier step saved.
     pub(super) fn kept<V: DeserializeOwned>(&self, step: &str) -> Option<Result<V, Halt>> {
         self.kept.get(step).map(|kept| {
             V::deserialize(kept)
@@ -45,7 +44,7 @@ impl Place {
         })
     }
 
-    /// What resumed a step, if it is the one that was resumed.
+    /// Returns the result of the step's wait, if this is the step that was resumed.
     pub(super) fn resumed(&mut self, step: &str) -> Option<Resumed> {
         self.last.take_if(|(last, _)| last == step).map(|(_, resumed)| resumed)
     }

@@ -1,4 +1,4 @@
-//! What resumed a handler.
+//! Describes the outcome and signals that resumed a handler.
 
 use bytes::Bytes;
 use leasehold_contract::{KeyedSignal, SuspensionView};
@@ -11,11 +11,11 @@ use serde::{Deserialize, Serialize};
 /// The name of a vote for something.
 pub const APPROVED: &str = "approved";
 
-/// How a wait ended.
+/// The reason why a wait ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum How {
-    /// What it waited for has come.
+    /// The condition was satisfied.
     Satisfied,
     /// Its time was out.
     TimedOut,
@@ -23,10 +23,10 @@ pub enum How {
     Overridden,
 }
 
-/// What resumed a handler at a step.
+/// The result of a handler's wait at a step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Resumed {
-    /// How the wait ended.
+    /// The reason why a wait ended.
     pub how: How,
     /// The signals that counted, in the order in which they came; also where
     /// they were not enough.
@@ -51,13 +51,13 @@ pub struct Answer {
     pub correlation_id: Option<String>,
     /// When it was accepted.
     pub accepted_at: TimestampMs,
-    /// What it carries.
+    /// The payload of the signal.
     #[serde(default, skip_serializing_if = "Option::is_none", with = "kept_bytes")]
     pub payload: Option<Bytes>,
 }
 
 impl Resumed {
-    /// What ended a suspension, if it was ended by going on.
+    /// Builds the result of a wait from its suspension, if that ended by resuming.
     pub(super) fn of(view: SuspensionView) -> Option<Self> {
         let closed = view.closed?;
         let how = match (closed.reason, view.satisfied_at) {
@@ -72,17 +72,17 @@ impl Resumed {
         Some(Self { how, signals: signals.map(Answer::from).collect() })
     }
 
-    /// Whether what it waited for has come.
+    /// Returns true if the condition is satisfied.
     pub fn is_satisfied(&self) -> bool {
         self.how == How::Satisfied
     }
 
-    /// Whether its time was out.
+    /// Returns true if the wait timed out.
     pub fn is_timed_out(&self) -> bool {
         self.how == How::TimedOut
     }
 
-    /// Whether it is satisfied and every vote that counted is `approved`.
+    /// Returns true if the condition is satisfied and every counted vote is `approved`.
     pub fn is_approved(&self) -> bool {
         self.is_satisfied() && self.signals.iter().all(|signal| signal.name == APPROVED)
     }
@@ -103,7 +103,7 @@ impl Answer {
     ///
     /// # Errors
     ///
-    /// What serde says.
+    /// Returns the error from serde.
     pub fn json<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
         serde_json::from_slice(self.payload.as_deref().unwrap_or(b"null"))
     }

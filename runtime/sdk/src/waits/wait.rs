@@ -1,4 +1,4 @@
-//! What a handler waits for.
+//! Builds the description of a handler's wait.
 
 use crate::worker::HandlerError;
 use leasehold_core::ids::{ExecutionId, WaitpointId};
@@ -15,11 +15,11 @@ use std::time::Duration;
 pub struct Issued {
     /// The execution that waits.
     pub execution_id: ExecutionId,
-    /// Where signals are sent.
+    /// The waitpoint to send signals to.
     pub waitpoint_id: WaitpointId,
-    /// What the wait calls it.
+    /// The key by which conditions refer to the waitpoint.
     pub waitpoint_key: String,
-    /// What its senders prove themselves with.
+    /// The token that senders of signals must present.
     pub token: WaitpointToken,
 }
 
@@ -38,7 +38,7 @@ impl Issued {
 
 /// Whoever tells senders of a wait's waitpoints.
 pub trait Tell: Send {
-    /// Whether there is anything to be done.
+    /// True if the implementation notifies anyone.
     const TELLS: bool;
 
     /// Tells of all waitpoints of a wait.
@@ -91,7 +91,7 @@ impl Timeout {
     }
 }
 
-/// What must come.
+/// The condition that ends the wait.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Condition {
     /// A signal at the step's own waitpoint.
@@ -106,7 +106,7 @@ enum Condition {
     Operator,
 }
 
-/// What a handler waits for, for how long, and who is told of it.
+/// A handler's wait: its condition, its timeout and the notification of senders.
 #[derive(Clone, Debug)]
 #[must_use = "a wait does nothing until it is given to Waits"]
 pub struct Wait<T = Silent> {

@@ -10,14 +10,14 @@ use leasehold_core::backoff::FailureClass;
 use ractor::{ActorRef, Message, RpcReplyPort};
 use std::sync::Arc;
 
-/// What the actor is sent for every execution.
+/// The message that the actor receives for every execution.
 #[derive(Debug)]
 pub struct ActorTask {
-    /// What is to be done.
+    /// The task to run.
     pub task: Task,
     /// Under which lease. The actor looks at its token, or hands it on.
     pub context: HandlerContext,
-    /// How it ended. Letting go of the port fails the attempt at once.
+    /// The port for the outcome. Dropping it fails the attempt at once.
     pub reply: RpcReplyPort<HandlerOutcome>,
 }
 

@@ -29,7 +29,7 @@ impl DataMap {
     }
 }
 
-/// Where a call comes from.
+/// The origin of a call.
 #[derive(Clone)]
 pub(crate) enum Origin {
     /// A fleet of the engine's own process.
@@ -47,7 +47,7 @@ pub(crate) enum Origin {
 
 /// One call of a handler: its task, its lease and the worker's shared data.
 pub struct Call {
-    /// What is to be done.
+    /// The task to run.
     pub task: Task,
     origin: Origin,
     data: Arc<DataMap>,
@@ -94,7 +94,7 @@ impl Call {
         }
     }
 
-    /// Whether this is the first to take the call's waits.
+    /// Marks the call's waits as taken. Returns true only the first time.
     pub(crate) fn take_waits(&self) -> bool {
         !self.waits_taken.swap(true, Ordering::Relaxed)
     }
@@ -113,7 +113,7 @@ pub struct Rejection {
     pub reason: String,
     /// For the retry policy.
     pub category: &'static str,
-    /// What kind of failure.
+    /// The kind of failure.
     pub class: FailureClass,
 }
 
@@ -226,7 +226,7 @@ impl FromCall for Cancel {
     }
 }
 
-/// What proves the lease, for writes to systems that check it.
+/// The fence of the lease, for writes to systems that check it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FenceOf(pub LeaseFence);
 

@@ -13,9 +13,8 @@ pub trait KindHandler: Send + Sync + 'static {
     fn call(&self, call: Call) -> BoxFuture<'static, HandlerOutcome>;
 }
 
-/// What can be registered for a kind: async functions of up to four
-/// extractors, actors, and handlers as they are. `Marker` only tells the
-/// forms apart.
+/// A value that can be registered for a kind: an async function of up to four extractors, an actor or a handler.
+/// `Marker` only distinguishes these forms.
 pub trait IntoHandler<Marker> {
     /// As a handler.
     fn into_handler(self) -> Arc<dyn KindHandler>;

@@ -1,4 +1,4 @@
-//! What a handler may return.
+//! Converts the return values of handlers into outcomes.
 
 use super::category;
 use bytes::Bytes;
@@ -11,7 +11,7 @@ use std::fmt::Write;
 
 /// A handler's return value.
 pub trait IntoOutcome {
-    /// What it tells the engine.
+    /// Converts the value into the outcome reported to the engine.
     fn into_outcome(self) -> HandlerOutcome;
 }
 

@@ -17,7 +17,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Where workers are made.
+/// The entry point for building workers.
 #[derive(Debug)]
 pub struct WorkerRuntime;
 
@@ -77,29 +77,27 @@ impl WorkerBuilder {
         self.set(lanes, |options, lanes| options.lanes = lanes)
     }
 
-    /// What it offers.
+    /// Sets the capabilities that the worker offers.
     #[must_use]
     pub fn capabilities<'a>(self, tokens: impl IntoIterator<Item = &'a str>) -> Self {
         self.set(CapabilitySet::parse_offered(tokens), |options, offered| options.capabilities = offered)
     }
 
-    /// How many executions it runs at once; 1 to
-    /// [`SLOTS_MAX`](crate::SLOTS_MAX).
+    /// Sets the number of executions that run at once; 1 to [`SLOTS_MAX`](crate::SLOTS_MAX).
     #[must_use]
     pub fn slots(mut self, slots: u32) -> Self {
         self.options.slots = slots;
         self
     }
 
-    /// How long each lease lasts; renewed every third of it. At least 100 ms.
+    /// Sets the duration of each lease, which is renewed every third of that time. At least 100 ms.
     #[must_use]
     pub fn lease_ttl(mut self, ttl: Duration) -> Self {
         self.options.lease_ttl = ttl;
         self
     }
 
-    /// How many panics within a while are borne before it claims nothing
-    /// more.
+    /// Sets the number of panics tolerated within `window` before the worker stops claiming.
     #[must_use]
     pub fn panics(mut self, most: usize, window: Duration) -> Self {
         self.options.panics_max = most;
@@ -107,8 +105,8 @@ impl WorkerBuilder {
         self
     }
 
-    /// How long a drain waits, after it has cancelled the tokens, before it
-    /// drops the futures of handlers that still run.
+    /// Sets the time that a drain waits after cancelling the tokens. It then drops the futures of handlers that still
+    /// run.
     #[must_use]
     pub fn cancel_grace(mut self, grace: Duration) -> Self {
         self.options.cancel_grace = grace;
@@ -205,7 +203,7 @@ impl Worker {
         self.fleet.drain(grace).await
     }
 
-    /// How it stands.
+    /// Returns the status of the fleet.
     pub fn status(&self) -> FleetStatus {
         self.fleet.status()
     }

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 
-/// What handlers tell the test, and what holds them.
+/// The channels on which handlers report to the test, and the gate that blocks them.
 struct Stage {
     began: mpsc::UnboundedSender<ExecutionId>,
     cancelled: mpsc::UnboundedSender<ExecutionId>,

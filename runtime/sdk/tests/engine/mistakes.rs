@@ -1,4 +1,4 @@
-//! Handlers that wait in the wrong way, and waits that things happen to.
+//! Tests handlers that misuse waits, and waits that are disturbed.
 
 use crate::rig::{Rig, plain};
 use crate::waits::Desk;

@@ -18,7 +18,7 @@ const TURNS: usize = 300;
 /// The longest a test lets pass while it waits for a signal.
 const PATIENCE: Duration = Duration::from_mins(10);
 
-/// How far time moves at once: short beside every lease in these tests.
+/// The size of one clock step; much shorter than any lease in these tests.
 const STEP_MS: u64 = 50;
 
 pub struct Rig {
@@ -84,7 +84,7 @@ impl Rig {
         self.settle().await;
     }
 
-    /// How an execution ends.
+    /// Waits for an execution to end and returns its outcome.
     pub async fn outcome(&self, id: ExecutionId) -> Outcome {
         self.until(self.client.wait(id, PATIENCE)).await.unwrap()
     }

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// What handlers tell the test.
+/// The handlers' reports to the test.
 pub struct Desk {
     told: mpsc::UnboundedSender<Vec<Issued>>,
     pub runs: AtomicU32,

@@ -64,7 +64,7 @@ impl Rig {
     }
 }
 
-/// Where handlers send their letters.
+/// The channel on which handlers send their issued waitpoints.
 struct Desk(mpsc::UnboundedSender<Vec<Issued>>);
 
 impl Desk {

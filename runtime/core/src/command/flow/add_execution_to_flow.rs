@@ -31,14 +31,14 @@ pub enum AddOutcome {
     Added {
         /// The execution.
         execution_id: ExecutionId,
-        /// How many members the flow has.
+        /// The number of members.
         new_node_count: u32,
     },
     /// It was a member before.
     AlreadyMember {
         /// The execution.
         execution_id: ExecutionId,
-        /// How many members the flow has.
+        /// The number of members.
         node_count: u32,
     },
 }

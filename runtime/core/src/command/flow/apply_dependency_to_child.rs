@@ -29,9 +29,9 @@ pub struct ApplyDependencyToChild {
     pub flow_id: FlowId,
     /// Which dependency.
     pub edge_id: EdgeId,
-    /// What waits for it, as staged.
+    /// The member that waits for the upstream, as staged.
     pub downstream_execution_id: ExecutionId,
-    /// What must succeed, as staged.
+    /// The member that must succeed, as staged.
     pub upstream_execution_id: ExecutionId,
     /// The revision the caller knows; noted, not compared.
     pub graph_revision: u64,

@@ -23,16 +23,16 @@ use crate::view::Need;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-/// What keeps a member back before the seal.
+/// The blocking detail of a member until its flow is sealed.
 pub(super) const NOT_SEALED: &str = "the flow is not sealed";
 
-/// How long a flow may stay unsealed before it is cancelled.
+/// The time after which an unsealed flow is cancelled.
 pub const UNSEALED_MS_MAX: u64 = 600_000;
 
 /// A node of a declared flow.
 #[derive(Clone, Debug)]
 pub struct NewNode {
-    /// What its author calls it.
+    /// The member's declared name.
     pub name: String,
     /// The execution to create.
     pub create: CreateExecution,
@@ -45,9 +45,9 @@ pub struct NewNode {
 pub struct NewEdge {
     /// Its identity.
     pub edge_id: EdgeId,
-    /// What must succeed; a node of this part or of an earlier one.
+    /// The member that must succeed; from this part or an earlier one.
     pub upstream: ExecutionId,
-    /// What waits for it; likewise.
+    /// The member that waits for the upstream; from this part or an earlier one.
     pub downstream: ExecutionId,
     /// Not empty: the upstream's result becomes the downstream's payload.
     pub data_passing_ref: Option<String>,
@@ -66,8 +66,7 @@ pub struct BuildFlow {
     pub flow_id: FlowId,
     /// The partition it hashes to.
     pub partition: u16,
-    /// What the caller calls this kind of flow; at most
-    /// [`text::KIND_BYTES_MAX`] bytes.
+    /// The kind of flow, a label chosen by the caller; at most [`text::KIND_BYTES_MAX`] bytes.
     pub flow_kind: String,
     /// Keeps tenants apart.
     pub namespace: Namespace,
@@ -75,7 +74,7 @@ pub struct BuildFlow {
     pub digest: u64,
     /// Which part, from 0.
     pub part: u32,
-    /// Whether it is the last one, which seals the flow.
+    /// True for the last part, which seals the flow.
     pub last: bool,
     /// Its nodes.
     pub nodes: Vec<NewNode>,
@@ -86,13 +85,13 @@ pub struct BuildFlow {
 /// Answer of `build_flow`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BuildOutcome {
-    /// Whether this part was there before; nothing changed then.
+    /// True if this part was already stored, so nothing changed.
     pub repeated: bool,
-    /// How many members the flow has.
+    /// The number of members.
     pub node_count: u32,
-    /// How many dependencies the flow has.
+    /// The number of dependencies.
     pub edge_count: u32,
-    /// Whether it runs.
+    /// True if the flow is sealed, so its members may run.
     pub sealed: bool,
 }
 

@@ -18,17 +18,16 @@ use crate::state::{LifecyclePhase, StateVector};
 use crate::time::TimestampMs;
 use crate::view::Need;
 
-/// How long others may take to end the members of a flow cancelled by
-/// `cancel_flow_header` before the engine does.
+/// The time that callers have to end the members after `cancel_flow_header`. After it, the engine ends them.
 pub const CANCEL_GRACE_MS: u64 = 30_000;
 
 /// The longest grace that every store and client can carry exactly.
 pub const GRACE_MS_MAX: u64 = (1 << 53) - 1;
 
-/// How many members a repeated cancellation names at most.
+/// The maximum number of members that a repeated cancellation returns.
 pub const ALREADY_TERMINAL_MEMBER_CAP: usize = 1000;
 
-/// How long an indefinite wait lasts.
+/// The time limit of an indefinite wait.
 pub const CANCEL_WAIT_MS_MAX: u64 = 300_000;
 
 /// Arguments of `cancel_flow_header`. Refused, in this order, with
@@ -39,7 +38,7 @@ pub struct CancelFlowHeader {
     pub flow_id: FlowId,
     /// For people; at most [`text::REASON_BYTES_MAX`] bytes.
     pub reason: String,
-    /// Whom it ends; all, where the flow is not sealed.
+    /// The policy that selects the members to cancel. In an unsealed flow, all are cancelled.
     pub cancellation_policy: CancellationPolicy,
     /// When the engine ends members by itself; usually [`CANCEL_GRACE_MS`].
     pub grace_ms: u64,
@@ -53,7 +52,7 @@ pub struct CancelFlow {
     pub flow_id: FlowId,
     /// For people; at most [`text::REASON_BYTES_MAX`] bytes.
     pub reason: String,
-    /// Whom it ends; all, where the flow is not sealed.
+    /// The policy that selects the members to cancel. In an unsealed flow, all are cancelled.
     pub cancellation_policy: CancellationPolicy,
 }
 
@@ -62,7 +61,7 @@ pub struct CancelFlow {
 pub enum CancelHeaderOutcome {
     /// The flow is cancelled now.
     Cancelled {
-        /// Whom it ends.
+        /// The policy that selects the members to cancel.
         cancellation_policy: CancellationPolicy,
         /// All members, in the order in which they joined.
         members: Vec<ExecutionId>,
@@ -71,7 +70,7 @@ pub enum CancelHeaderOutcome {
     },
     /// It was cancelled before, and stays cancelled as it was.
     AlreadyTerminal {
-        /// Whom that cancellation ends.
+        /// The policy of the earlier cancellation.
         stored_cancellation_policy: Option<CancellationPolicy>,
         /// Why it was cancelled.
         stored_cancel_reason: Option<String>,
@@ -209,7 +208,7 @@ impl DecideFlow for AckCancelMember {
     }
 }
 
-/// How long a caller of `cancel_flow` wants to wait.
+/// The wait that a caller of `cancel_flow` requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CancelWait {
     /// Not at all.
@@ -231,7 +230,7 @@ impl CancelWait {
     }
 }
 
-/// How a wait ended.
+/// The result of waiting for a cancellation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CancelWaited {
     /// Nobody waited.
@@ -250,23 +249,23 @@ pub enum CancelWaited {
 pub enum CancelFlowOutcome {
     /// Nothing is left to do.
     Cancelled {
-        /// Whom the flow's cancellation ends.
+        /// The policy that selects the members to cancel.
         cancellation_policy: CancellationPolicy,
         /// Members.
         members: Vec<ExecutionId>,
     },
     /// Members are being ended.
     CancellationScheduled {
-        /// Whom the flow's cancellation ends.
+        /// The policy that selects the members to cancel.
         cancellation_policy: CancellationPolicy,
-        /// How many members.
+        /// The number of members.
         member_count: u32,
         /// Members.
         members: Vec<ExecutionId>,
     },
     /// Some could not be ended.
     PartiallyCancelled {
-        /// Whom the flow's cancellation ends.
+        /// The policy that selects the members to cancel.
         cancellation_policy: CancellationPolicy,
         /// Members.
         members: Vec<ExecutionId>,
@@ -275,7 +274,7 @@ pub enum CancelFlowOutcome {
     },
 }
 
-/// What a caller of `cancel_flow` is told, once it has waited.
+/// Builds the result of `cancel_flow` after the wait.
 ///
 /// # Errors
 ///

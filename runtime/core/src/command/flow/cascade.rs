@@ -1,4 +1,4 @@
-//! What the end of one member does to the others.
+//! Propagates the end of one member to the other members.
 //!
 //! An end resolves the dependencies that leave the member; a join that fires
 //! lets its execution run or skips it; a skip is an end again. All of it is a
@@ -34,7 +34,7 @@ use crate::state::{AttemptLifecycle, TerminalOutcome};
 use crate::view::Need;
 use std::sync::Arc;
 
-/// How large a change set may become before the rest is left for later.
+/// The size limits of a change set. Work beyond them is left for later commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
     /// Rows or keys.
@@ -52,7 +52,7 @@ impl Limits {
 /// and its payload, and the record of what its join cancels.
 const PIECE_ROWS: usize = 5;
 
-/// How much was done.
+/// Counts of the work that a cascade has done.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Tally {
     /// Dependencies that were resolved.
@@ -145,7 +145,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         self.view.rows() + PIECE_ROWS <= self.limits.rows && self.view.blob_bytes < self.limits.bytes
     }
 
-    /// How many pieces may still fit, to know how far to load ahead.
+    /// Estimates how many more pieces fit, which sets how far to load ahead.
     fn room(&self) -> usize {
         (self.limits.rows.saturating_sub(self.view.rows()) / 2).max(1)
     }

@@ -13,8 +13,7 @@ pub struct CreateFlow {
     pub flow_id: FlowId,
     /// The partition it hashes to.
     pub partition: u16,
-    /// What the caller calls this kind of flow; at most
-    /// [`text::KIND_BYTES_MAX`] bytes.
+    /// The kind of flow, a label chosen by the caller; at most [`text::KIND_BYTES_MAX`] bytes.
     pub flow_kind: String,
     /// Keeps tenants apart.
     pub namespace: Namespace,

@@ -1,5 +1,4 @@
-//! How a dependency becomes part of the graph, and where those of a member are
-//! found again.
+//! Adds dependencies to the graph and looks up those of a member.
 
 use super::build_flow::NewEdge;
 use super::view::{FlowView, Halt, missing};

@@ -1,5 +1,4 @@
-//! `evaluate_flow_eligibility` and `project_flow_summary`: what a member and
-//! its flow stand at. Neither writes.
+//! `evaluate_flow_eligibility` and `project_flow_summary`: read the state of a member and of its flow. Neither writes.
 
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};

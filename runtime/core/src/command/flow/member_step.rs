@@ -1,5 +1,4 @@
-//! A step of an execution that may be a member of a flow: the execution's own
-//! rule, framed by what the flow asks for before and after it.
+//! Runs an execution's own rule, with the work that its flow, if any, requires before and after it.
 
 use super::build_flow::NOT_SEALED;
 use super::cascade::{self, Cascade};
@@ -152,9 +151,9 @@ fn check_upstreams(view: &mut FlowView<'_>, member: &Member) -> Result<(), Halt>
     Err(replay_first(member, &name_list(names, lost.len())).into())
 }
 
-/// Whether an end resolves nothing yet: the joins of a flow that is being
-/// built may still grow, and are given up too early if judged as they are. The
-/// seal makes up for it. A member that has run belongs to a sealed flow.
+/// Returns true if a member's end must not be resolved before the seal. The joins of an unsealed flow may still grow,
+/// so judging them now could give them up too early. The seal resolves such ends. A member that has run belongs to a
+/// sealed flow.
 fn waits_for_seal(view: &mut FlowView<'_>, flow_id: FlowId, outcome: TerminalOutcome) -> Result<bool, Halt> {
     if matches!(outcome, TerminalOutcome::Success | TerminalOutcome::Failed) {
         return Ok(false);

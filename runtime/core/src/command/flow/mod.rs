@@ -49,17 +49,16 @@ use crate::ids::FlowId;
 use crate::record::RecordKey;
 use crate::record::flow::FlowKey;
 
-/// What a step of a flow may use besides records.
+/// The inputs of a flow's step other than records.
 #[derive(Clone, Copy, Debug)]
 pub struct On<'c> {
     /// Time and chance.
     pub context: &'c Context,
-    /// How large the change set may become.
+    /// The size limits of a change set.
     pub limits: Limits,
 }
 
-/// How an operation on a flow is decided. Private to the core: the outside
-/// calls [`decide`](super::decide).
+/// The rule that decides an operation on a flow. Private to the core: the outside calls [`decide`](super::decide).
 pub(crate) trait DecideFlow: Operation {
     /// The flow it is about.
     fn flow_id(&self) -> FlowId;
@@ -120,7 +119,7 @@ macro_rules! flow_commands {
                 match self { $(Self::$name(args) => args.minted()),+ }
             }
 
-            /// Whether it adds to the graph.
+            /// Returns true if the command adds to the graph.
             pub(super) const fn grows(&self) -> bool {
                 matches!(
                     self,

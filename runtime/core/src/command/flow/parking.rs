@@ -1,4 +1,4 @@
-//! Keeping an execution back because of its dependencies, and letting it go.
+//! Blocks and unblocks an execution according to its dependencies.
 
 use super::view::FlowView;
 use crate::decision::Context;

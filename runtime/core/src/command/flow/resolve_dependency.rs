@@ -1,5 +1,4 @@
-//! `resolve_dependency` and `cascade_completion`: what the end of an upstream
-//! does to those that wait for it.
+//! `resolve_dependency` and `cascade_completion`: apply the outcome of an upstream to its downstreams.
 //!
 //! The commit that ends an execution has done both already, so here they
 //! mostly find nothing left to do. They remain for callers that drive a flow
@@ -23,11 +22,11 @@ pub struct ResolveDependency {
     pub flow_id: FlowId,
     /// Which dependency.
     pub edge_id: EdgeId,
-    /// What waits for it.
+    /// The member that waits for the upstream.
     pub downstream_execution_id: ExecutionId,
-    /// What ended.
+    /// The member that ended.
     pub upstream_execution_id: ExecutionId,
-    /// How it ended.
+    /// The outcome of the upstream.
     pub upstream_outcome: TerminalOutcome,
 }
 
@@ -69,7 +68,7 @@ impl DecideFlow for ResolveDependency {
 pub struct CascadeCompletion {
     /// The flow the completion names.
     pub flow_id: FlowId,
-    /// What ended.
+    /// The member that ended.
     pub execution_id: ExecutionId,
 }
 
@@ -114,7 +113,7 @@ pub struct AdvanceFlow {
 /// Answer of `advance_flow`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Advanced {
-    /// Whether another turn is due now.
+    /// True if another step is due now.
     pub more: bool,
 }
 

@@ -15,7 +15,7 @@ use crate::ids::{ExecutionId, FlowId};
 pub struct SetEdgeGroupPolicy {
     /// Which flow.
     pub flow_id: FlowId,
-    /// Whose join.
+    /// The member that the join belongs to.
     pub downstream_execution_id: ExecutionId,
     /// The policy, as the caller writes it.
     pub policy: PolicySpec,

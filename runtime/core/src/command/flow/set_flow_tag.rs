@@ -17,7 +17,7 @@ pub struct SetFlowTag {
     pub flow_id: FlowId,
     /// The tag, in the tag grammar.
     pub key: String,
-    /// What it becomes.
+    /// The new value.
     pub value: String,
 }
 

@@ -15,7 +15,7 @@ use crate::view::Need;
 pub struct DrainSiblingCancelGroup {
     /// Which flow.
     pub flow_id: FlowId,
-    /// Whose join fired.
+    /// The member whose join fired.
     pub downstream_execution_id: ExecutionId,
 }
 
@@ -65,7 +65,7 @@ impl DecideFlow for DrainSiblingCancelGroup {
 pub struct ReconcileSiblingCancelGroup {
     /// Which flow.
     pub flow_id: FlowId,
-    /// Whose join fired.
+    /// The member whose join fired.
     pub downstream_execution_id: ExecutionId,
 }
 

@@ -25,9 +25,9 @@ pub struct StageDependencyEdge {
     pub flow_id: FlowId,
     /// Minted by the caller.
     pub edge_id: EdgeId,
-    /// What must succeed.
+    /// The member that must succeed.
     pub upstream_execution_id: ExecutionId,
-    /// What waits for it.
+    /// The member that waits for the upstream.
     pub downstream_execution_id: ExecutionId,
     /// Only `success_only` exists.
     pub dependency_kind: String,

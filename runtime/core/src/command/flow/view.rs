@@ -70,7 +70,7 @@ impl<'a> FlowView<'a> {
         Self { view: View::new(source), blob_bytes: 0 }
     }
 
-    /// How many rows the step writes so far.
+    /// Returns the number of rows that the step has staged.
     pub(super) fn rows(&self) -> usize {
         self.view.staged_set().rows()
     }
@@ -114,13 +114,13 @@ impl<'a> FlowView<'a> {
         find_out_page: OutPage -> OutPage;
         /// A page of inbound dependencies.
         find_in_page: InPage -> InPage;
-        /// What is left to do.
+        /// Looks up the flow's deferred work.
         find_continuation: Continuation -> Continuation;
-        /// What a fired join cancels.
+        /// Looks up the upstreams that a fired join cancels.
         find_sibling_cancels: SiblingCancels -> SiblingCancels;
-        /// What a cancelled flow still has to end.
+        /// Looks up the members that a cancelled flow still has to end.
         find_pending_cancels: PendingCancels -> PendingCancels;
-        /// How far the building of a flow has come.
+        /// Looks up the progress of building a flow.
         find_build: Build -> FlowBuild;
     }
 
@@ -196,8 +196,8 @@ impl<'a> FlowView<'a> {
         self.view.put_blob(key, Some(bytes));
     }
 
-    /// Stages a record. What is not in memory is new: whatever is changed was
-    /// looked at before, or another record says that it does not exist.
+    /// Stages a record, and creates it if it is not in memory. The rule must have read it first, or know from another
+    /// record that it does not exist.
     pub(super) fn put(&mut self, record: impl Into<FlowRecord>) {
         let record = record.into();
         self.view.set_proven(RecordKey::Flow(record.key()), Some(Record::Flow(record)));

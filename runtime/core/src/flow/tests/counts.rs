@@ -1,4 +1,4 @@
-//! Counts of members and what they make of a flow.
+//! Tests the counts of members and the flow state derived from them.
 
 use crate::flow::{PublicFlowState as F, StateCounts};
 use crate::state::PublicState as P;

@@ -14,7 +14,7 @@ fn policies(n: u32) -> Vec<EdgeGroupPolicy> {
     all
 }
 
-/// What the whole group comes to, once everything has ended.
+/// Returns the state of the group once all upstreams have ended.
 fn settled(policy: EdgeGroupPolicy, outcomes: &[Bucket]) -> GroupState {
     let good = outcomes.iter().filter(|bucket| **bucket == Bucket::Succeeded).count();
     let enough = match policy {
@@ -26,7 +26,7 @@ fn settled(policy: EdgeGroupPolicy, outcomes: &[Bucket]) -> GroupState {
     if enough { GroupState::Satisfied } else { GroupState::Impossible }
 }
 
-/// What may still become of the group, over every end of what has not ended.
+/// Returns which verdicts are still possible, by trying every outcome of the unfinished upstreams.
 fn futures(policy: EdgeGroupPolicy, known: &[Option<Bucket>]) -> (bool, bool) {
     let open = known.iter().filter(|bucket| bucket.is_none()).count() as u32;
     let mut found = (false, false);

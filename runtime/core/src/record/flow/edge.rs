@@ -4,15 +4,14 @@ use crate::flow::SUCCESS_ONLY;
 use crate::ids::{EdgeId, ExecutionId, FlowId};
 use crate::time::TimestampMs;
 
-/// How many dependencies of either direction a member lists itself. Most have
-/// no more, and what is listed there is no row of its own.
+/// The number of dependencies per direction stored in the member's own record. Most members have no more, and these
+/// need no separate row.
 pub const OWN_EDGES: u32 = 4;
 
-/// How many dependencies a page lists.
+/// The number of dependencies per page.
 pub const PAGE_EDGES: u32 = 128;
 
-/// Where a dependency is listed, by its place among those that leave or enter
-/// a member.
+/// The location of a dependency's entry, derived from its position among a member's outbound or inbound dependencies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Listed {
     /// By the member itself, at this index.
@@ -30,7 +29,7 @@ impl Listed {
         }
     }
 
-    /// How many pages list what a member with `count` dependencies does not.
+    /// Returns the number of overflow pages for a member with `count` dependencies.
     pub const fn pages(count: u32) -> u32 {
         count.saturating_sub(OWN_EDGES).div_ceil(PAGE_EDGES)
     }
@@ -44,9 +43,9 @@ pub struct Edge {
     pub edge_id: EdgeId,
     /// The flow.
     pub flow_id: FlowId,
-    /// What must succeed.
+    /// The member that must succeed.
     pub upstream: ExecutionId,
-    /// What waits for it.
+    /// The member that waits for the upstream.
     pub downstream: ExecutionId,
     /// Its place among the dependencies of the downstream.
     pub slot: u32,
@@ -63,10 +62,10 @@ impl Edge {
     pub const SATISFACTION_CONDITION: &'static str = "all_required";
     /// The state shown to readers.
     pub const EDGE_STATE: &'static str = "pending";
-    /// Who creates dependencies.
+    /// The creator named for every dependency.
     pub const CREATED_BY: &'static str = "engine";
 
-    /// Whether the upstream's result becomes the downstream's payload.
+    /// Returns true if the upstream's result becomes the downstream's payload.
     pub const fn passes_data(&self) -> bool {
         self.data_passing_ref.is_some()
     }
@@ -77,11 +76,11 @@ impl Edge {
 pub struct OutEdge {
     /// The dependency.
     pub edge_id: EdgeId,
-    /// What waits.
+    /// The member that waits for the upstream.
     pub downstream: ExecutionId,
     /// Its place among the dependencies of the downstream.
     pub slot: u32,
-    /// Whether the result becomes the downstream's payload.
+    /// True if the upstream's result becomes the downstream's payload.
     pub passes_data: bool,
 }
 
@@ -104,9 +103,9 @@ pub struct OutPage {
 pub struct InEdge {
     /// The dependency.
     pub edge_id: EdgeId,
-    /// What must succeed.
+    /// The member that must succeed.
     pub upstream: ExecutionId,
-    /// Whether the result becomes the downstream's payload.
+    /// True if the upstream's result becomes the downstream's payload.
     pub passes_data: bool,
 }
 

@@ -46,14 +46,14 @@ impl CancellationPolicy {
     }
 }
 
-/// How a flow was cancelled.
+/// The details of a flow's cancellation.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct FlowCancellation {
     /// When.
     pub at: TimestampMs,
     /// Why.
     pub reason: String,
-    /// Whom it ends.
+    /// The policy that selects the members to cancel.
     pub policy: CancellationPolicy,
 }
 
@@ -64,15 +64,15 @@ pub struct Flow {
     pub flow_id: FlowId,
     /// The partition that holds it and all its members.
     pub partition: u16,
-    /// What the caller calls this kind of flow.
+    /// The kind of flow, a label chosen by its creator.
     pub flow_kind: String,
     /// Keeps tenants apart.
     pub namespace: Namespace,
     /// Grows by one with every member and every dependency.
     pub graph_revision: u64,
-    /// How many members.
+    /// The number of members.
     pub node_count: u32,
-    /// How many dependencies.
+    /// The number of dependencies.
     pub edge_count: u32,
     /// When it was created.
     pub created_at: TimestampMs,
@@ -82,15 +82,13 @@ pub struct Flow {
     pub cancelled: Option<FlowCancellation>,
     /// Caller's labels, shared between versions of the record.
     pub tags: Arc<BTreeMap<String, String>>,
-    /// Whether its members may run; false only while it is built from a
-    /// declaration.
+    /// True if its members may run; false only while the flow is built from a declaration.
     pub sealed: bool,
     /// Of the declaration it is built from, so that a repeat is recognised.
     pub digest: Option<u64>,
 }
 
-/// How far the building of a flow from a declaration has come. It exists
-/// until the flow is sealed or cancelled.
+/// The progress of building a flow from a declaration. It exists until the flow is sealed or cancelled.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct FlowBuild {
     /// The flow.
@@ -101,7 +99,7 @@ pub struct FlowBuild {
     pub expires_at: TimestampMs,
 }
 
-/// How many members stand where.
+/// The number of members in each public state.
 ///
 /// A record of its own, because it moves with every step of every member
 /// while the header does not.
@@ -109,12 +107,12 @@ pub struct FlowBuild {
 pub struct FlowSummary {
     /// The flow.
     pub flow_id: FlowId,
-    /// How many members stand in which state.
+    /// The number of members in each public state.
     pub counts: StateCounts,
-    /// Whether the cancellation of the flow still has members to end. Stands
-    /// here so that a step of a member of a healthy flow needs nothing else.
+    /// True if the flow's cancellation still has members to end. It is stored here so that a member's step in a healthy
+    /// flow loads nothing else.
     pub cancels_pending: bool,
-    /// Whether a [`super::Continuation`] exists, for the same reason.
+    /// True if a [`super::Continuation`] exists; stored here for the same reason.
     pub work_left: bool,
     /// When it last changed.
     pub last_summary_update_at: TimestampMs,

@@ -5,11 +5,11 @@ use crate::flow::EdgeGroup;
 use crate::ids::{ExecutionId, FlowId};
 use crate::time::TimestampMs;
 
-/// How many members a page lists.
+/// The number of members per page.
 pub const PAGE_MEMBERS: u32 = 256;
 
-/// What kept an execution back before its dependencies did. It keeps it back
-/// again once they let go.
+/// The delay or block that an execution had before its dependencies blocked it. It applies again once they are
+/// satisfied.
 #[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub enum Beneath {
     /// A start time was asked for.
@@ -31,7 +31,7 @@ pub struct Member {
     pub execution_id: ExecutionId,
     /// Its place in the order of joining, from 0.
     pub ordinal: u32,
-    /// How many dependencies leave it.
+    /// The number of outbound dependencies.
     pub out_edges: u32,
     /// The first of them, at most [`OWN_EDGES`](super::OWN_EDGES).
     pub first_out: Vec<OutEdge>,
@@ -39,9 +39,9 @@ pub struct Member {
     pub inbound: EdgeGroup,
     /// The first of them, likewise.
     pub first_in: Vec<InEdge>,
-    /// What else keeps it back while its dependencies do.
+    /// The delay or block that applies in addition to its dependencies.
     pub beneath: Option<Beneath>,
-    /// What its author calls it, where the flow was declared as a whole.
+    /// The member's name, if the flow was declared as a whole.
     pub name: Option<String>,
     /// The revision its last dependency was applied at, as the caller says.
     pub last_flow_graph_revision: u64,

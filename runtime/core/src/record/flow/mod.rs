@@ -41,13 +41,13 @@ pub enum FlowKey {
     OutPage(FlowId, Uuid, u32),
     /// A page of further dependencies that enter a member.
     InPage(FlowId, Uuid, u32),
-    /// What is left to do about the flow.
+    /// The deferred work of a flow.
     Continuation(FlowId),
     /// The upstreams that a fired join of this member cancels.
     SiblingCancels(FlowId, Uuid),
     /// The members that the cancellation of the flow still has to end.
     PendingCancels(FlowId),
-    /// How far the building of the flow has come.
+    /// The progress of building a flow from a declaration.
     Build(FlowId),
 }
 

@@ -1,4 +1,4 @@
-//! What one commit leaves for later ones.
+//! Records of the work that one commit defers to later commits.
 //!
 //! A change of one member can reach every other. What does not fit into the
 //! change set that began it is written down by the same commit and worked off
@@ -17,8 +17,8 @@ pub enum Work {
         upstream: ExecutionId,
         /// The first dependency that is left, in the order of staging.
         next: u32,
-        /// How it ended. Kept, since the member may have been replayed before
-        /// its end is worked off, and a replay reopens nothing downstream.
+        /// The member's outcome. It is stored because the member may be replayed before its end is propagated, and a
+        /// replay reopens nothing downstream.
         outcome: TerminalOutcome,
     },
     /// Resolve dependencies of a replayed member whose upstream has ended.
@@ -124,17 +124,17 @@ impl Ordinals {
         }
     }
 
-    /// Whether one is there.
+    /// Returns true if the set contains the ordinal.
     pub fn contains(&self, ordinal: u32) -> bool {
         self.bits.get(ordinal as usize / 8).is_some_and(|byte| byte >> (ordinal % 8) & 1 == 1)
     }
 
-    /// Whether none is there.
+    /// Returns true if the set is empty.
     pub fn is_empty(&self) -> bool {
         self.bits.iter().all(|byte| *byte == 0)
     }
 
-    /// How many are there.
+    /// Returns the number of ordinals in the set.
     pub fn len(&self) -> u32 {
         self.bits.iter().map(|byte| byte.count_ones()).sum()
     }

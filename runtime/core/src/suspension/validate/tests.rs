@@ -1,4 +1,4 @@
-//! Every detail, word for word, and which check comes first.
+//! Tests the exact text of each validation error and the order of the checks.
 
 use super::super::condition::SignalMatcher;
 use super::*;

@@ -1,5 +1,4 @@
-//! Cancelling flows: whom it ends, in how many steps, and what callers are
-//! told.
+//! Tests the cancellation of flows: the members it ends, the number of steps and the replies.
 
 use super::fixture::cancel_flow;
 use crate::fixture::{World, detail, refused};

@@ -100,8 +100,7 @@ fn the_largest_chain_falls() {
     assert_eq!(deepest, 1, "a chain keeps one piece of work");
 }
 
-/// What is written survives a crash; what was only decided is decided anew
-/// from the same records, to the same effect.
+/// Written changes survive a crash. Unwritten ones are decided again from the same records, with the same effect.
 #[test]
 fn a_crash_between_any_two_steps_strands_nothing() {
     let shape = layers(4);

@@ -1,5 +1,4 @@
-//! What tests of flows need besides the world: its records of flows by kind,
-//! and operations with their usual arguments.
+//! Extends the test world with access to flow records by kind, and operations with default arguments.
 
 use crate::fixture::World;
 use leasehold_core::command::flow::{
@@ -18,7 +17,7 @@ use leasehold_core::record::{Blob, BlobKey, BlobKind, Record, RecordKey};
 use leasehold_core::state::{AttemptState, PublicState};
 use std::sync::Arc;
 
-/// Where every flow here lives, as every execution of the world does.
+/// The partition of every flow and execution in the test world.
 pub const PARTITION: u16 = 7;
 
 impl World {
@@ -37,7 +36,7 @@ impl World {
         })
     }
 
-    /// What the last command changed of flows.
+    /// Returns the last command's changes to flow records.
     pub fn flow_changes(&self) -> impl Iterator<Item = &Change> {
         self.last.changes.iter().filter(|change| matches!(change.key, RecordKey::Flow(_)))
     }

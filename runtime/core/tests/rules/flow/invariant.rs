@@ -1,4 +1,4 @@
-//! The checks of what holds of flows: each notices what it is there for.
+//! Tests that each invariant check of flows detects its violation.
 
 use super::codec::rich;
 use super::fixture::cancel_flow;

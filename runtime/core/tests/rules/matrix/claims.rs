@@ -1,4 +1,4 @@
-//! What schedulers and claiming workers ask, in every situation.
+//! Tests the commands of schedulers and claiming workers in every situation.
 
 use super::{NOT_FOUND, check};
 use crate::fixture::{code, grant_args, reclaim_grant_args};

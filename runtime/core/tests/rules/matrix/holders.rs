@@ -1,4 +1,4 @@
-//! What holders of a lease ask, in every situation.
+//! Tests the commands of lease holders in every situation.
 
 use super::{NOT_FOUND, Row, check};
 use crate::fixture::{code, holder};

@@ -1,4 +1,4 @@
-//! What operators and timers ask, in every situation.
+//! Tests the commands of operators and timers in every situation.
 
 use super::{NOT_FOUND, check};
 use crate::fixture::{code, operator};

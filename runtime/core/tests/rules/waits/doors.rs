@@ -40,7 +40,7 @@ fn cancel(id: ExecutionId, source: CommandSource) -> CancelExecution {
     CancelExecution { execution_id: id, reason: "enough".into(), source, fence: FenceTriple::NONE }
 }
 
-/// How the waitpoints of an execution were closed, in order of creation.
+/// Returns the close reasons of an execution's waitpoints, in order of creation.
 fn closed_as(w: &World, id: ExecutionId) -> Vec<&'static str> {
     w.waitpoints()
         .iter()

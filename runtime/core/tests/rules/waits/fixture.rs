@@ -1,5 +1,4 @@
-//! What tests of suspensions need besides the world: its records of
-//! suspension by kind, and operations with their usual arguments.
+//! Extends the test world with access to suspension records by kind, and operations with default arguments.
 
 use crate::fixture::{World, lane};
 use bytes::Bytes;
@@ -23,7 +22,7 @@ use std::sync::Arc;
 pub const K1: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f";
 pub const K2: &str = "ffeeddccbbaa99887766554433221100ffeeddccbbaa99887766554433221100";
 
-/// What was told about a signal.
+/// The published fact about a signal.
 #[derive(Debug)]
 pub struct Told {
     pub execution_id: ExecutionId,

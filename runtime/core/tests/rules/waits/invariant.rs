@@ -1,4 +1,4 @@
-//! The checks of what holds always: each notices what it is there for.
+//! Tests that each invariant check detects its violation.
 
 use super::fixture::{at, count};
 use crate::fixture::World;
@@ -260,8 +260,7 @@ fn broken_steps_of_a_waitpoint_are_noticed() {
     }
 }
 
-/// Who is suspended is listed by the same change, and struck off by the one
-/// that ends it.
+/// The change that suspends an execution adds it to the list. The change that ends the suspension removes it.
 #[test]
 fn a_suspension_without_its_entry_in_the_list_is_noticed() {
     for (w, _) in [open(), satisfied()] {

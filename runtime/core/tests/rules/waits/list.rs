@@ -1,4 +1,4 @@
-//! What people and resumed workers are shown, and what they are not.
+//! Tests which data listings and resumed workers get, and which they do not.
 
 use super::fixture::single;
 use crate::fixture::World;

@@ -1,5 +1,5 @@
-//! What is derived from waits: the mark on the execution, the time its index
-//! names, and the list of the suspended.
+//! Tests the data derived from waits: the execution's mark, its due time in the index, and the list of suspended
+//! executions.
 
 use super::fixture::at;
 use crate::fixture::{World, refused};

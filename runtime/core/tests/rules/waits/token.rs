@@ -1,4 +1,4 @@
-//! Who may send signals, and what everybody else is told.
+//! Tests the authorization of signals and the errors that unauthorized senders get.
 
 use super::fixture::K2;
 use crate::fixture::{World, detail, operator, refused};
@@ -7,7 +7,7 @@ use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::WaitpointToken;
 
-/// What is asked of the same waitpoint with every kind of wrong token.
+/// Sends every kind of wrong token to the same waitpoint.
 #[test]
 fn no_wrong_token_is_taken() {
     let (mut w, id, to) = World::suspended();

@@ -59,14 +59,14 @@ impl Draw {
     }
 }
 
-/// What a walk remembers, to hold the world against.
+/// The history of a walk, against which the world is checked.
 #[derive(Default)]
 struct Ledger {
     /// Signals accepted, by waitpoint and key.
     accepted: BTreeMap<(WaitpointId, String), SignalId>,
     /// Suspensions that a signal resumed.
     satisfied: BTreeSet<String>,
-    /// How often each thing happened.
+    /// The number of occurrences of each case.
     counts: BTreeMap<&'static str, usize>,
 }
 

@@ -1,4 +1,4 @@
-//! Who takes part in a walk, and under which policies.
+//! Defines the participants and policies of a random walk.
 
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{WorkerId, WorkerInstanceId};
@@ -27,7 +27,7 @@ pub fn capabilities(n: usize) -> CapabilitySet {
     CapabilitySet::parse_offered(tokens.iter().copied()).unwrap()
 }
 
-/// What a process offers; an operator is not asked.
+/// Returns the capabilities of a process; `None` for an operator, which needs none.
 pub fn capabilities_of(instance: &WorkerInstanceId) -> Option<CapabilitySet> {
     WORKERS.iter().position(|name| *name == instance.as_str()).map(capabilities)
 }

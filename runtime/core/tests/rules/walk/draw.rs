@@ -1,4 +1,4 @@
-//! What a walk does next, drawn from a seed.
+//! Draws the next step of a walk from a seed.
 
 use super::cast::{POLICIES, WORKERS, capabilities, instance, worker};
 use super::{
@@ -19,7 +19,7 @@ use leasehold_core::record::{Execution, Holder, Record};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 
-/// What a scheduler is about.
+/// The operation that a scheduler attempts.
 #[derive(Clone, Copy)]
 enum Errand {
     GrantClaim,

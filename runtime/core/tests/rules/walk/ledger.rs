@@ -1,4 +1,4 @@
-//! What a walk remembers, to check the rules that speak of a whole history.
+//! Records the history of a walk, to check rules that span a whole history.
 
 use super::cast;
 use crate::fixture::World;
@@ -12,7 +12,7 @@ use leasehold_core::record::{AttemptKey, Execution, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-/// What was told about one lease.
+/// The facts published about one lease.
 #[derive(Default)]
 struct Life {
     expired: bool,

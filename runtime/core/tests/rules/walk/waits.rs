@@ -1,4 +1,4 @@
-//! What a walk draws of suspensions, waitpoints and signals.
+//! Draws a walk's commands on suspensions, waitpoints and signals.
 
 use super::draw::Seed;
 use super::{Command, Ledger, Operation, ResumeExecution};

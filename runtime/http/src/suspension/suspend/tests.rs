@@ -1,4 +1,4 @@
-//! What a suspension asks for, is given and is refused.
+//! Tests the requests, responses and refusals of the suspend route.
 
 use crate::testing::{Harness, json};
 use axum::http::StatusCode;
