@@ -1,21 +1,20 @@
-//! How much of memory the records of a node's partitions take together.
+//! Bounds the memory that the cached records of a node use.
 //!
-//! Work is not spread evenly: at any moment a few partitions have much to keep
-//! and most have little. So what counts is the sum, and a partition makes room
-//! only when all of them together hold too much and it holds more than an equal
-//! part itself. No partition can take another's part away for good.
+//! Load is uneven across partitions, so the limit applies to their sum. A partition evicts records only if
+//! the sum exceeds the limit and it holds more than an equal share. No partition can permanently take
+//! another's share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// What a partition may keep however little there is for all.
+/// Minimum share of a partition in bytes, however small the cache is.
 const PART_MIN: usize = 64 << 10;
 
 /// The bytes all partitions of a node keep in memory.
 #[derive(Debug)]
 pub struct Cache {
     bytes_max: usize,
-    /// What each partition may keep, however much the others do.
+    /// Bytes that each partition may keep, regardless of the others.
     part: usize,
     bytes: AtomicUsize,
 }
@@ -28,7 +27,7 @@ impl Cache {
     }
 }
 
-/// What one partition holds of it; given back when dropped.
+/// One partition's usage of the cache, released on drop.
 #[derive(Debug)]
 pub struct CachePart {
     cache: Arc<Cache>,
@@ -53,7 +52,7 @@ impl CachePart {
         self.cache.bytes.fetch_sub(bytes, Ordering::Relaxed);
     }
 
-    /// Whether the partition has to make room.
+    /// Returns true if the partition must evict records.
     pub fn is_over(&self) -> bool {
         self.bytes > self.cache.part && self.cache.bytes.load(Ordering::Relaxed) > self.cache.bytes_max
     }

@@ -1,21 +1,25 @@
-//! The committer, merging what its partitions have staged: one per node, or as
-//! many as the store asks for, each with partitions of its own.
+//! Merges the staged changes of many partitions into batches and commits them.
+//!
+//! # Model
+//!
+//! A node runs as many committers as the store specifies. Each serves its own partitions and has one batch in
+//! flight. It reports the outcome of each part to its partition as a [`Settled`].
+//!
+//! # Authority
+//!
+//! Every part carries the epoch and nonce of its partition. The store checks them and refuses a former owner.
 //!
 //! # Failures
 //!
-//! * *Busy*: the batch is tried again unchanged, a few times, with growing
-//!   pauses, for at most a sixth of a command's deadline.
-//! * *Permanent*: the batch is halved until the part that causes it stands
-//!   alone; that part fails, the others go through.
-//! * *Full*: the parts that add executions fail, and their partitions refuse
-//!   the creates and decide the rest again. The other parts are sent again
-//!   without them; if there is no room for these either, they are halved.
-//! * *Unknown*: the partitions of the batch are taken anew, which shuts the
-//!   late commit out; then the store tells which parts landed.
-//! * *Refused*: somebody else owns the partition; its actor stops.
+//! * *Busy*: retries the same batch a few times with growing pauses, for at most a sixth of the command deadline.
+//! * *Permanent*: halves the batch until the faulty part is alone. That part fails and the others commit.
+//! * *Full*: fails the parts that add executions. Their partitions refuse the creates and decide the other
+//!   commands again. The remaining parts are sent again, and halved if they still do not fit.
+//! * *Unknown*: takes the partitions under a new epoch, which fences out the late commit. Then reads which
+//!   parts were applied. If that keeps failing, the partition actors stop.
+//! * *Refused*: another owner has the partition, so its actor stops.
 //!
-//! A store that answers part by part gets each part that failed treated by its
-//! own error; the others are done.
+//! If the store reports an outcome per part, each failed part is handled by its own error.
 
 use crate::engine::store_error::engine_error;
 use crate::env::Env;
@@ -37,7 +41,7 @@ const BUSY_SHARE: u32 = 6;
 /// The first pause after a busy store; doubled each time.
 const BUSY_PAUSE: Duration = Duration::from_millis(5);
 
-/// What became of a partition's commit.
+/// The outcome of a partition's commit.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Settled {
     /// It is durable.
@@ -51,7 +55,7 @@ pub enum Settled {
     /// It did not land and never will. The partition starts over, under the
     /// new epoch where there is one.
     Failed {
-        /// What the callers are told.
+        /// The error returned to callers.
         error: EngineError,
         /// A new epoch, where one was taken.
         epoch: Option<u64>,
@@ -62,7 +66,7 @@ pub enum Settled {
     Lost,
 }
 
-/// What about a commit made it fail.
+/// The cause of a failed commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blame {
     /// Nothing: the store did not answer as it should.
@@ -83,15 +87,15 @@ pub trait CommitListener: Send + Sync {
 /// A partition's staged changes and who is told about them.
 #[derive(Clone)]
 pub struct Client {
-    /// Where the changes wait.
+    /// The slot that holds the changes.
     pub slot: Arc<Slot>,
-    /// Who is told.
+    /// Receives the outcome of the commit.
     pub listener: Arc<dyn CommitListener>,
-    /// Of which start of the slot the changes are.
+    /// Generation of the slot. Changes of an older generation are ignored.
     pub turn: u64,
 }
 
-/// How partitions reach the committer.
+/// The channel from partitions to their committer.
 #[derive(Clone)]
 pub struct CommitterHandle {
     sender: mpsc::UnboundedSender<(u16, Client)>,
@@ -128,7 +132,7 @@ struct Round {
     tries: u32,
 }
 
-/// Whether a batch already counts among those of this committer.
+/// Records whether a batch has already advanced the committer's sequence number.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Count {
     /// The store answered for other parts of it.

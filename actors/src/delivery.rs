@@ -1,9 +1,7 @@
-//! The last step of a task: from its partition to whoever asked for it.
+//! Delivers claimed tasks from a partition to the caller.
 //!
-//! Between the moment a partition hands a task over and the moment the asker
-//! is woken, the asker may go away. What lies in an inbox nobody opens any
-//! more is given back, so that the next worker gets it at once and it does not
-//! count as a reclaim.
+//! The caller may be dropped after the partition has sent a task. A dropped inbox therefore returns its tasks
+//! to the queue. The next worker gets them at once, and this does not count as a reclaim.
 
 use crate::dispatcher::{DispatcherHandle, WorkerKey};
 use crate::partition::ClaimSink;
@@ -26,13 +24,13 @@ pub(crate) fn count_fitting(tasks: &[Task]) -> usize {
     tasks.iter().take_while(fits).count()
 }
 
-/// Where the tasks of one poll arrive.
+/// Receives the tasks of one poll.
 pub(crate) struct PollInbox {
     router: Router,
     dispatcher: DispatcherHandle,
     worker: WorkerKey,
     tasks: mpsc::Receiver<Vec<Task>>,
-    /// What has come; given back with the rest when nobody takes it.
+    /// Tasks received so far. Any that are not taken return to the queue.
     held: Vec<Task>,
 }
 
@@ -85,7 +83,7 @@ impl Drop for PollInbox {
     }
 }
 
-/// Where the tasks of one claim arrive.
+/// Receives the tasks of one claim.
 pub(crate) struct ClaimInbox {
     router: Router,
     reply: oneshot::Receiver<EngineResult<Vec<Task>>>,

@@ -1,4 +1,4 @@
-//! What every actor is given: the store, time, randomness and the options.
+//! Defines the environment that all actors share: store, clock, randomness and options.
 
 use crate::cache::Cache;
 use crate::journal::Journal;
@@ -62,14 +62,13 @@ impl WaitpointKey {
 /// Sizes, times and switches of an engine.
 #[derive(Clone, Debug)]
 pub struct EngineOptions {
-    /// How many partitions the store has; never changes over its life.
+    /// The store's partition counts, which never change.
     pub partitions: PartitionConfig,
-    /// How long a node's lease lasts without a heartbeat.
+    /// Duration of a node's lease without a heartbeat.
     pub node_lease: Duration,
-    /// How often the heartbeat is sent.
+    /// Interval between heartbeats.
     pub heartbeat_every: Duration,
-    /// Whether due timers fire and lost leases are offered by themselves.
-    /// Off only where a test drives each step by name.
+    /// Fires due timers and offers lost leases automatically. Off only in tests that drive each step explicitly.
     pub automatic: bool,
     /// Bytes of records and payloads a node keeps in memory.
     pub cache_bytes: usize,
@@ -87,7 +86,7 @@ pub struct EngineOptions {
     pub permits_node: usize,
     /// Creates of one namespace a node holds at once.
     pub permits_namespace: usize,
-    /// How long a caller waits for a permit.
+    /// Maximum time that a caller waits for a permit.
     pub permit_wait: Duration,
     /// After this long an undecided command is dropped.
     pub command_deadline: Duration,
@@ -95,15 +94,14 @@ pub struct EngineOptions {
     pub claim_batch: u32,
     /// Rows one commit writes for one partition at most.
     pub commit_rows: usize,
-    /// How far one step of a flow goes before the rest is left to the next.
+    /// Limits on one step of a flow. Remaining work moves to the next step.
     pub step_limits: Limits,
     /// The key that tokens of waitpoints are minted with where a partition has
     /// none.
     pub waitpoint_key: WaitpointKey,
     /// Partitions merged into one commit at most.
     pub commit_parts: usize,
-    /// How often the inbox is looked into without a hint, where there are
-    /// outside writers.
+    /// Interval between inbox sweeps without a hint, on stores with outside writers.
     pub inbox_sweep_every: Duration,
     /// Events a subscriber may lag behind before it loses some.
     pub event_buffer: usize,
@@ -142,13 +140,13 @@ impl Default for EngineOptions {
 #[cfg(any(test, feature = "chaos"))]
 pub type Auditor = Arc<dyn Fn(&Command, &Decision, TimestampMs) + Send + Sync>;
 
-/// What every actor is given.
+/// The environment that all actors share.
 pub struct Env {
     /// The store.
     pub backend: Arc<dyn Backend>,
-    /// Where time comes from.
+    /// The source of time.
     pub clock: Arc<dyn Clock>,
-    /// Where randomness comes from.
+    /// The source of randomness.
     pub entropy: Arc<dyn Entropy>,
     /// Partition time, shared by all partitions of the node.
     pub time: PartitionClock,
@@ -158,7 +156,7 @@ pub struct Env {
     pub new_flows: Runs,
     /// The same of executions outside of flows.
     pub new_executions: Runs,
-    /// What records of all partitions take in memory.
+    /// Memory used by the cached records of all partitions.
     pub(crate) cache: Arc<Cache>,
     /// Orders the reads after a start.
     pub(crate) reading: Reading,
@@ -166,11 +164,11 @@ pub struct Env {
     pub(crate) trouble: Trouble,
     /// Sums up mishaps for the log.
     pub(crate) journal: Journal,
-    /// Whether the store has an inbox that anybody may write to.
+    /// True if the store has an inbox for outside writers.
     pub outside_writers: bool,
-    /// Who in this process says that something new is in the inbox.
+    /// Announces new inbox entries from within this process.
     pub announcements: Hinter,
-    /// Who is shown every decision.
+    /// A callback that receives every decision.
     #[cfg(any(test, feature = "chaos"))]
     pub auditor: Option<Auditor>,
 }

@@ -1,17 +1,16 @@
-//! Events of this node, as they become durable, for whoever listens in this
-//! process.
+//! Publishes the node's events to subscribers in this process, once they are durable.
 
 use leasehold_core::event::Event;
 use std::sync::Arc;
 use tokio::sync::broadcast;
 
-/// Where partitions put durable events.
+/// Distributes durable events from partitions to subscribers.
 #[derive(Clone, Debug)]
 pub struct EventHub {
     sender: broadcast::Sender<Arc<Event>>,
 }
 
-/// What a subscriber gets next.
+/// The next item that a subscriber receives.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Received {
     /// An event.
@@ -34,7 +33,7 @@ impl EventHub {
         Self { sender: broadcast::channel(capacity.max(1)).0 }
     }
 
-    /// Whether anybody listens.
+    /// Returns true if there is a subscriber.
     pub fn is_heard(&self) -> bool {
         self.sender.receiver_count() > 0
     }

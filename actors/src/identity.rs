@@ -1,4 +1,4 @@
-//! The identity of the node's present life, for whoever claims in its name.
+//! Holds the node's current id, for claims made in its name.
 
 use leasehold_core::ids::NodeId;
 use std::sync::{PoisonError, RwLock};

@@ -1,4 +1,4 @@
-//! The inbox: one actor per node that takes in what outside writers left.
+//! Turns the inbox entries of outside writers into executions, with one actor per node.
 //!
 //! ```text
 //!  announce, watch ──▶ hint ─┐
@@ -10,25 +10,26 @@
 //!
 //! # Model
 //!
-//! A sweep reads the inbox from its beginning, since a low number may become
-//! visible after a higher one. Entries of partitions that are not served here
-//! are passed over. What is on its way is not sent again, also not when its
-//! answer comes while a page is read that still shows it.
+//! Each sweep starts at the beginning, because a low entry number may become visible after a higher one. It
+//! skips partitions that this node does not serve. It also skips entries in flight, and those answered while
+//! the page was being read.
 //!
 //! # Bounds
 //!
-//! At most [`IN_FLIGHT_MAX`] entries are on their way, at most
-//! [`PARTITION_MAX`] of one partition, so that a partition that does not
-//! answer stops nobody else. The router's permits apply as to every caller; an
-//! entry that gets none stays where it is.
+//! Reading pauses at [`IN_FLIGHT_MAX`] entries in flight. One partition may have [`PARTITION_MAX`], so that a
+//! stalled partition cannot block the others. The router's permits also apply. An entry without a permit
+//! stays in the inbox.
+//!
+//! # Authority
+//!
+//! The partition decides each entry, and deletes it in the commit that creates the execution. Losing this
+//! actor's state therefore loses no entry.
 //!
 //! # Failures
 //!
-//! Nothing is lost by forgetting: the entry stays in the inbox until the
-//! commit that makes its execution. What failed for a passing reason comes up
-//! with the next sweep; what the store refuses for good comes up ever more
-//! rarely, and is logged each time. What can never become an execution is
-//! refused by the `admit` command, which leaves an event.
+//! The next sweep retries transient failures. Permanent store errors are retried with growing pauses and
+//! logged each time. The `admit` command refuses an entry that can never become an execution, and records an
+//! event.
 
 use crate::env::Env;
 use crate::router::Router;
@@ -55,7 +56,7 @@ const PAGE: usize = 256;
 /// The most an entry that the store refuses for good is put off.
 const PUT_OFF_MAX: Duration = Duration::from_mins(1);
 
-/// What the actor is told.
+/// A message to the inbox actor.
 pub enum InboxMsg {
     /// Something new may be in the inbox.
     Hint,
@@ -76,13 +77,13 @@ impl std::fmt::Debug for InboxMsg {
 /// The actor.
 pub struct InboxActor;
 
-/// What it starts with.
+/// The start arguments of the inbox actor.
 pub struct InboxArgs {
     /// The store, time and options.
     pub env: Arc<Env>,
     /// The way to the partitions.
     pub router: Router,
-    /// What the store hears of outside writers.
+    /// The store's notifications about outside writers.
     pub hints: Hints,
 }
 
@@ -95,7 +96,7 @@ impl Drop for Task {
     }
 }
 
-/// Where a sweep stands.
+/// The stage of a sweep.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// There is none.
@@ -126,7 +127,7 @@ pub struct InboxState {
     crowded: bool,
     /// By number, with their partition.
     in_flight: BTreeMap<i64, u16>,
-    /// What was dealt with while a page was being read.
+    /// Entries that were answered while a page was being read.
     settled_meanwhile: BTreeSet<i64>,
     put_off: BTreeMap<i64, PutOff>,
     alarm: Option<Task>,

@@ -1,4 +1,4 @@
-//! Logs what an operator looks for, in a bounded number of lines per heartbeat.
+//! Logs failures for operators, in a bounded number of lines per heartbeat.
 
 use leasehold_core::record::Execution;
 use leasehold_core::state::{OwnershipState, TerminalOutcome};

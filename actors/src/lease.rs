@@ -1,4 +1,4 @@
-//! The node's own lease, counted in uptime: it runs out while the machine sleeps.
+//! Tracks the node's own lease. It is measured in uptime, so it also expires while the machine sleeps.
 
 use leasehold_backend::Clock;
 use std::sync::Arc;
@@ -34,12 +34,12 @@ impl NodeLease {
         self.valid_until_ms.store(0, Ordering::Release);
     }
 
-    /// Whether it holds.
+    /// Returns true if the lease is valid.
     pub fn holds(&self) -> bool {
         !self.left().is_zero()
     }
 
-    /// How much longer it holds.
+    /// Returns the remaining time of the lease.
     pub fn left(&self) -> Duration {
         let until = self.valid_until_ms.load(Ordering::Acquire);
         Duration::from_millis(until.saturating_sub(ms(self.clock.uptime())))

@@ -1,5 +1,6 @@
-//! The actors: partitions, committer, dispatcher, worker fleets and the node
-//! that supervises them, and the engine in front of them.
+//! Runs the engine as a tree of actors that a node supervises.
+//!
+//! # Model
 //!
 //! ```text
 //! NodeActor                      registers, heartbeats, takes partitions
@@ -12,11 +13,19 @@
 //! EngineHandle → Router → PartitionActor → Slot → committer → Backend
 //! ```
 //!
-//! A partition actor that panics is restarted under a new ownership epoch and
-//! recovers through the same load path as at start-up. The committer, the
-//! dispatcher or the inbox ending ends the node's life; a new one begins under a new
-//! identity. A fleet outlives that: it opens again with the new life's
-//! dispatcher. Its end ends nothing else, and it ends with its node.
+//! A *life* is the period in which a node has one identity and one lease.
+//!
+//! # Authority
+//!
+//! Each partition has one writer, its actor. The store enforces this by checking the ownership epoch of every commit.
+//!
+//! # Failures
+//!
+//! A partition actor that panics restarts under a new epoch and loads as it does at start-up. If the
+//! committer, the dispatcher or the inbox stops, the node begins a new life.
+//!
+//! A fleet survives that and registers with the new dispatcher. It stops with its node. Stopping a fleet
+//! stops nothing else.
 
 mod cache;
 pub mod committer;

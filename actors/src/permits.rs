@@ -1,9 +1,8 @@
-//! Permits: the bound in front of the unbounded mailboxes.
+//! Limits the commands in flight, because actor mailboxes are unbounded.
 //!
-//! Lease holders and signals have their own reserve, so that a flood of
-//! creates never makes running work fail. Renewals need no permit. What a
-//! namespace creates counts against a bound of its own first, so that one
-//! tenant's flood leaves room for the others.
+//! Lease holders and signals have reserved permits, so that a flood of creates cannot fail running work.
+//! Renewals need no permit. A create first takes a permit of its namespace, so that one tenant cannot crowd
+//! out the others.
 
 use dashmap::DashMap;
 use leasehold_backend::Clock;
@@ -134,7 +133,7 @@ impl Permits {
     }
 }
 
-/// What each namespace may be creating on a node at once.
+/// Limits the concurrent creates of each namespace on a node.
 #[derive(Debug)]
 pub struct NamespacePermits {
     pools: DashMap<Namespace, Arc<Pool>>,

@@ -1,8 +1,7 @@
-//! Orders the reads after a start, so that callers come first.
+//! Orders the reads after a start, giving priority to waiting callers.
 //!
-//! A partition reads its *head*: leases, unfinished flows and the names of its
-//! lanes. It reads the queue of a lane only once a worker wants that lane.
-//! Both kinds of read pass a [`Gate`]; a read for a waiting caller does not.
+//! A partition first reads its *head*: leases, unfinished flows and lane names. It reads the queue of a lane
+//! only once that lane has a worker. Both reads pass a [`Gate`], unless a caller is waiting for them.
 
 use leasehold_backend::Clock;
 use leasehold_core::ids::LaneId;

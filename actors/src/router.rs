@@ -1,4 +1,8 @@
-//! The router: from an operation to its partition's actor and back.
+//! Sends each operation to the actor of its partition and returns the answer.
+//!
+//! The router acquires permits and sets the deadline. It refuses new work while the node drains, and creates
+//! while the store is full. A partition without a route yields `partition_unavailable`. If the actor dies
+//! while it holds a command, the caller gets `outcome_unknown`.
 
 use crate::delivery::ClaimInbox;
 use crate::engine::store_error::full;
@@ -20,7 +24,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
-/// How a caller reaches partitions.
+/// Routes calls to partition actors.
 #[derive(Clone)]
 pub struct Router {
     inner: Arc<Inner>,
@@ -71,7 +75,7 @@ impl Router {
         self.inner.env.time.now()
     }
 
-    /// Where a command is decided.
+    /// Returns the partition that decides a command.
     pub fn partition_of(&self, command: &Command) -> u16 {
         command.subject().partition(&self.inner.env.options.partitions)
     }
@@ -104,7 +108,7 @@ impl Router {
     ///
     /// # Errors
     ///
-    /// What the operation's rule refuses, and the three retryable errors of
+    /// A refusal by the rule of the operation, and the three retryable errors of
     /// the machinery.
     pub async fn submit<O: Operation>(&self, operation: O) -> EngineResult<O::Outcome> {
         self.submit_as(operation, false).await
@@ -147,7 +151,7 @@ impl Router {
     ///
     /// # Errors
     ///
-    /// What keeps the command from being sent at all.
+    /// Any error that prevents sending the command.
     pub async fn tell(&self, command: Command) -> EngineResult<()> {
         self.send(vec![(command, false)]).await.map(drop)
     }

@@ -1,4 +1,4 @@
-//! The route table: which partition is served where.
+//! Maps each partition to the actor that serves it.
 
 use crate::partition::PartitionHandle;
 use std::sync::{PoisonError, RwLock};
@@ -27,7 +27,7 @@ impl Routes {
         }
     }
 
-    /// How many partitions there are.
+    /// Returns the number of partitions.
     pub fn count(&self) -> u16 {
         u16::try_from(self.table.read().unwrap_or_else(PoisonError::into_inner).len()).unwrap_or(u16::MAX)
     }

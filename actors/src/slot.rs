@@ -1,12 +1,10 @@
-//! Where a partition's staged changes wait for the committer.
+//! Buffers the staged changes of a partition for the committer.
 //!
-//! The partition adds while an earlier commit is in flight; the committer
-//! takes everything at once when it is ready. That is all of group commit: no
-//! timer, and a batch is what arrived during the last commit.
+//! The partition adds changes while an earlier commit is in flight. The committer takes them all when it is
+//! ready. Group commit thus needs no timer.
 //!
-//! After a failure the slot is *poisoned*: what was staged behind a failed
-//! commit was decided on state that never came to be, so nothing of it may
-//! leave until the partition has reloaded and starts over.
+//! A failed commit *poisons* the slot, because later changes were decided on state that was never stored. The
+//! slot then yields nothing until the partition resets it under a new epoch.
 
 use bytes::Bytes;
 use leasehold_backend::{Expected, Part};
@@ -43,18 +41,18 @@ struct Inner {
     staged: Merged,
     queued: bool,
     poisoned: bool,
-    /// How often it was started over.
+    /// Generation of the slot, incremented by each reset.
     turn: u64,
 }
 
-/// What staging did.
+/// The result of staging changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Staged {
     /// The commit the changes go out with.
     pub commit: u64,
-    /// Whether the committer must be told.
+    /// True if the caller must notify the committer.
     pub announce: bool,
-    /// What it must be told, to take what is staged.
+    /// Generation of the slot, which the committer needs to take the changes.
     pub turn: u64,
     /// Rows staged for that commit so far.
     pub rows: usize,

@@ -1,10 +1,10 @@
-//! Partition time: the store's date, carried between heartbeats by the monotonic clock.
+//! Provides partition time: the store's date, advanced between heartbeats by the monotonic clock.
 //!
-//! Every heartbeat compares it with the store's clock. A small lead is worked
-//! off slowly. Any other difference is a *step*, which begins a new *era*.
+//! Each heartbeat compares it with the store's clock. A small lead is corrected gradually. Any other
+//! difference is a *step*, which begins a new *era*.
 //!
-//! Dates follow a step at once. Leases, backoffs and attempt timeouts must not:
-//! the eras give the distance by which a partition moves them (ADR 0017).
+//! Dates follow a step at once. Leases, backoffs and attempt timeouts must keep their length. A partition
+//! shifts them by the offset between the eras (ADR 0017).
 
 use leasehold_backend::Clock;
 use leasehold_core::time::TimestampMs;

@@ -1,4 +1,4 @@
-//! Remembers the cause while the store fails, and logs it once instead of once per call.
+//! Keeps the cause of an ongoing store failure, and logs it once instead of on every call.
 
 use leasehold_backend::{Clock, StoreError};
 use std::collections::HashMap;

@@ -1,4 +1,4 @@
-//! What partitions have and what workers can take, and who gets what.
+//! Holds the heads of partitions and the credits of workers, and matches them.
 
 use super::heads::Heads;
 use super::{WorkerKey, WorkerSpec};
@@ -21,7 +21,7 @@ pub(super) struct Match {
     pub(super) partition: u16,
     pub(super) worker: WorkerKey,
     pub(super) request: Box<ClaimRequest>,
-    /// Where the tasks go.
+    /// The worker's task channel.
     pub(super) sink: mpsc::Sender<Vec<Task>>,
 }
 
@@ -31,9 +31,9 @@ pub(super) struct Board {
     workers: BTreeMap<WorkerKey, Worker>,
     /// Of all workers together.
     credits: u64,
-    /// How many workers of each lane have some.
+    /// Number of workers with credits, per lane.
     open_lanes: BTreeMap<LaneId, usize>,
-    /// Where the next round begins, so that no worker is always first.
+    /// First worker of the next round. It rotates so that no worker is always first.
     turn: WorkerKey,
     /// The dispatcher has been told to match.
     pub(super) match_queued: bool,
@@ -56,12 +56,12 @@ impl Default for Board {
 }
 
 impl Board {
-    /// Whether there is something to match.
+    /// Returns true if there are both credits and heads.
     pub(super) fn is_open(&self) -> bool {
         self.credits > 0 && !self.heads.is_empty()
     }
 
-    /// Whether somebody takes work of this lane.
+    /// Returns true if a worker of this lane has credits.
     pub(super) fn is_lane_open(&self, lane: &LaneId) -> bool {
         self.open_lanes.contains_key(lane)
     }
@@ -193,7 +193,7 @@ pub(super) mod tests {
         receiver
     }
 
-    /// Who claims how many where.
+    /// Returns the worker, partition and task count of each match.
     fn matched(board: &mut Board, claim_batch: u32) -> Vec<(u64, u16, u32)> {
         let matches = board.match_all(claim_batch);
         matches.iter().map(|found| (found.worker.0, found.partition, found.request.max)).collect()

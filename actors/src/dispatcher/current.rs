@@ -1,4 +1,4 @@
-//! Which dispatcher there is: each life of a node has its own.
+//! Tracks the current dispatcher, which is replaced with each life of the node.
 
 use super::DispatcherHandle;
 use tokio::sync::watch;

@@ -1,4 +1,4 @@
-//! Heads: which partition has what, best first.
+//! Orders the ready work that partitions advertise, best rank first.
 
 use leasehold_backend::ReadyGroup;
 use leasehold_core::capability::CapabilitySet;
@@ -99,7 +99,7 @@ impl Heads {
         }
     }
 
-    /// Whether nobody has anything.
+    /// Returns true if no partition advertises work.
     pub fn is_empty(&self) -> bool {
         self.lanes.is_empty()
     }

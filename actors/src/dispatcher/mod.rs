@@ -1,17 +1,23 @@
-//! The dispatcher: one per node, matching demand and supply by push.
+//! Matches ready executions with workers that have free capacity.
 //!
-//! Partitions say what they have (*heads*), workers say how much more they
-//! can take (*credits*). Both stand on a board that everybody writes to
-//! directly. The dispatcher's actor matches what has gathered there: it asks the
-//! partition with the best head to claim for a worker, and the tasks go from
-//! the partition to the worker once they are durable. A partition that is about
-//! to commit matches at once, so that what it has just made ready is claimed by
-//! the same commit.
+//! # Model
 //!
-//! What is asked for counts as taken on both sides, so that a claim that gets
-//! it all needs no further word. The board holds no durable state: heads are
-//! absolute, said again every few seconds, so that losing one costs nothing for
-//! long. It ends with the actor, and with it the node's whole life.
+//! Each node has one dispatcher. Partitions advertise ready work as *heads*. Workers advertise free capacity
+//! as *credits*. Both write directly to a shared board. The actor sends a claim to the partition with the
+//! best head. That partition sends the tasks to the worker once the claim is durable.
+//!
+//! A partition that is about to commit matches immediately. One commit can thus make an execution ready and claim it.
+//!
+//! # Authority
+//!
+//! Only the partition decides a claim; the board holds no durable state. A match is subtracted from the head
+//! and the credits in advance, so a full claim needs no reply.
+//!
+//! # Failures
+//!
+//! A claim that gets fewer tasks, or is dropped, returns the unused credits. Heads are absolute values and
+//! are sent again with each heartbeat, so a lost one is soon replaced. If the actor stops, the board is
+//! cleared and the node's life ends.
 
 mod board;
 mod current;
@@ -41,11 +47,11 @@ pub struct WorkerSpec {
     pub worker_id: WorkerId,
     /// Its process.
     pub worker_instance_id: WorkerInstanceId,
-    /// Where it runs.
+    /// The place in which the worker runs.
     pub holder: Holder,
-    /// What it offers.
+    /// The worker's capabilities.
     pub capabilities: CapabilitySet,
-    /// How long each lease lasts.
+    /// Duration of each lease.
     pub lease_ttl_ms: u64,
     /// The request this answers, for one that polls.
     pub request_id: Option<RequestId>,
@@ -55,17 +61,17 @@ pub struct WorkerSpec {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WorkerKey(u64);
 
-/// What the dispatcher is told: to match what has gathered.
+/// The message that makes the dispatcher match the board.
 ///
 /// Whoever changes the board says so at most once until it is done. What is
 /// written meanwhile is taken in: sixteen credits that arrive together make one
 /// claim of sixteen.
 pub struct Gathered;
 
-/// What a partition has of a group: best rank and how many.
+/// The best rank and the number of a partition's ready executions in one group.
 pub type Head = (i64, usize);
 
-/// How everybody reaches the dispatcher.
+/// A shared handle to the dispatcher.
 ///
 /// A handle exists before its actor: partitions are started with one.
 #[derive(Clone, Default)]
@@ -82,7 +88,7 @@ struct Inner {
     router: OnceLock<Router>,
 }
 
-/// What matching needs besides the board.
+/// The routes and the limit that matching uses.
 struct Matching {
     routes: Arc<Routes>,
     /// Executions one claim takes from one partition at most.

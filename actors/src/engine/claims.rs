@@ -1,5 +1,4 @@
-//! Finding work for a worker: `claim`, `claim_for_worker` and
-//! `claim_from_resume_grant`.
+//! Finds work for a worker: `claim`, `claim_for_worker` and `claim_from_resume_grant`.
 
 use super::{EngineHandle, limits, rotation};
 use crate::partition::ClaimRequest;
@@ -22,7 +21,7 @@ const CANDIDATES: usize = 10;
 /// Partitions whose queues are read ahead of the one being looked at.
 const READ_AHEAD: usize = 4;
 
-/// What a failed attempt at one candidate means for the call.
+/// The effect of one failed candidate on the whole call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
     /// Somebody else was faster, or this one record is unusable.
@@ -33,7 +32,7 @@ enum Verdict {
     Fail,
 }
 
-/// What a partition had to offer.
+/// The result of searching one partition.
 enum Found {
     /// A grant.
     Grant(ClaimGrant),
@@ -283,9 +282,8 @@ fn verdict(error: &EngineError) -> Verdict {
     }
 }
 
-/// Whether a resume was refused because the execution is not claimable any
-/// more. A missing or void grant is the caller's to know, and so is a failure
-/// of the machinery, after which the execution may still be claimable.
+/// Returns true if a resume was refused because the execution is no longer claimable. A missing or void grant
+/// must reach the caller. So must an engine failure, after which the execution may still be claimable.
 fn lost_to_others(error: &EngineError) -> bool {
     match error {
         EngineError::Contention {

@@ -1,4 +1,4 @@
-//! Creating executions and changing them from outside.
+//! Creates executions and applies changes from callers that hold no lease.
 
 use super::EngineHandle;
 use async_trait::async_trait;

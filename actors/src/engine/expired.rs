@@ -1,8 +1,7 @@
-//! `list_expired_leases`: active executions whose lease ran out.
+//! Implements `list_expired_leases`, which lists active executions whose lease has expired.
 //!
-//! The store lists by what it holds. A lease may live longer than that, since
-//! renewals are stored later than they are answered; so an entry that is not
-//! marked as lapsed yet is listed only if its owner's promise ran out too.
+//! Renewals are answered before they are stored, so a lease may outlast its stored expiry. An entry not yet
+//! marked as lapsed is listed only if the expiry promised by its owner has also passed.
 
 use super::EngineHandle;
 use futures::{StreamExt, TryStreamExt};
@@ -33,7 +32,7 @@ const FETCHES_MAX: usize = 64;
 /// Partitions whose records are loaded at the same time.
 const LOADS_AT_ONCE: usize = 8;
 
-/// What the record of a listed execution says about its lease.
+/// The state of a listed execution's lease, according to its record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
     /// It ran out and was marked.

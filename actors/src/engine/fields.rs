@@ -1,9 +1,9 @@
-//! `read_exec_core_fields`: an execution's record as named texts.
+//! Implements `read_exec_core_fields`, which returns fields of an execution as strings, by name.
 
 use leasehold_core::record::{Execution, Lease, Pending};
 use leasehold_core::time::TimestampMs;
 
-/// Whether a field shows when a lease lapses, which its owner must be asked.
+/// Returns true if the field shows the lease expiry, which must come from the partition's owner.
 pub(super) fn shows_lease_expiry(name: &str) -> bool {
     name == "lease_expires_at"
 }
@@ -24,7 +24,7 @@ fn text<T: ToString>(value: Option<T>) -> Option<String> {
     value.map(|value| value.to_string())
 }
 
-/// What it was created with.
+/// Returns a field that was set at creation.
 fn identity(execution: &Execution, name: &str) -> Option<String> {
     let spec = &execution.spec;
     match name {
@@ -114,7 +114,7 @@ fn held(lease: &Lease, name: &str, expires_at: Option<TimestampMs>) -> Option<St
     }
 }
 
-/// How it went.
+/// Returns a field about the execution's progress or outcome.
 fn history(execution: &Execution, name: &str) -> Option<String> {
     match name {
         "started_at" => text(execution.started_at),

@@ -1,4 +1,4 @@
-//! Executions in known states, made by the rules themselves.
+//! Builds executions in known states for tests, by running the real rules.
 
 use bytes::Bytes;
 use leasehold_core::capability::CapabilitySet;

@@ -1,4 +1,4 @@
-//! Flows: executions that depend on one another.
+//! Implements the operations on flows, which are groups of executions with dependencies.
 
 mod cancel;
 mod eligibility;

@@ -1,10 +1,8 @@
-//! Executions that an outside writer has committed and nobody has taken in.
+//! Admits executions from the inbox on demand.
 //!
-//! Whoever committed one may ask for it at once. What is not found is
-//! therefore looked for in the inbox, and taken in before the answer: it is
-//! then as visible, and as open to every operation, as if it had been created
-//! directly. Only what is absent costs the second look, and only on a store
-//! with outside writers.
+//! An outside writer may use an execution right after committing it to the inbox. If an execution is not
+//! found, the engine therefore searches the inbox and admits it before answering. It then behaves like one
+//! created directly. The extra read happens only on a miss, and only on stores with outside writers.
 
 use super::EngineHandle;
 use crate::permits;
@@ -16,8 +14,8 @@ use leasehold_core::record::Execution;
 use std::sync::Arc;
 
 impl EngineHandle {
-    /// Whether a command that does not find its execution may be too early.
-    /// One under a lease is not: the lease was given by an actor.
+    /// Returns true if the command's execution may still be in the inbox. A leased execution cannot be,
+    /// because an actor issued the lease.
     pub(super) fn may_find_it_in_the_inbox(&self, command: &Command) -> bool {
         self.env.outside_writers
             && permits::class(command) == permits::Class::Outside

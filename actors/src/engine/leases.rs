@@ -1,6 +1,6 @@
-//! Grants, claims, leases and what ends them.
+//! Implements grants, claims, leases and the operations that end a lease.
 //!
-//! A handle form opens the handle and takes the way of its service form.
+//! An operation that takes a handle decodes it, then follows the same path as its service form.
 
 use super::{EngineHandle, limits};
 use async_trait::async_trait;
@@ -202,8 +202,7 @@ impl Leases for EngineHandle {
     }
 }
 
-/// What the retry rule goes by: the worker's own word where it is one, else
-/// the class.
+/// Returns the category for the retry policy: the worker's detail if it is non-empty UTF-8, otherwise the class.
 fn failure_category(detail: Option<&Bytes>, class: FailureClass) -> String {
     detail
         .and_then(|detail| std::str::from_utf8(detail).ok())

@@ -1,4 +1,4 @@
-//! Bounds on arguments, checked before an actor is asked.
+//! Checks the limits of arguments before a command reaches an actor.
 
 use leasehold_contract::EngineResult;
 use leasehold_core::capability::CapabilitySet;

@@ -1,4 +1,4 @@
-//! The engine as a whole.
+//! Implements the maintenance operations, which concern the whole engine.
 
 use super::EngineHandle;
 use async_trait::async_trait;

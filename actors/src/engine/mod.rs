@@ -1,9 +1,8 @@
-//! The engine as callers see it: a handle that implements the contract.
+//! Implements the engine contract on top of the actors.
 //!
-//! Writes go through the router to the actor that owns the partition and are
-//! answered once they are durable. Reads go to the store directly and never
-//! wait for an actor; only the expiry of a live lease is asked of its owner,
-//! because renewals are stored later than they are answered.
+//! Writes go through the router to the partition's actor and are answered once durable. Most reads go
+//! directly to the store. The expiry of a live lease comes from its owner, because renewals are answered
+//! before they are stored. The reads of a resumed worker try the owner's memory first.
 
 mod claims;
 mod executions;
@@ -108,7 +107,7 @@ impl EngineHandle {
         O::outcome(reply).map_err(|_| EngineError::bug(BugKind::Panic, "a reply of another operation"))
     }
 
-    /// What a worker's handle says, if this engine's store issued it.
+    /// Decodes a worker's handle, if this engine's store issued it.
     fn open(&self, handle: &Handle) -> EngineResult<HandlePayload> {
         handle.decode(self.tag())
     }
@@ -134,7 +133,7 @@ impl EngineHandle {
         }
     }
 
-    /// How many partitions executions are spread over.
+    /// Returns the number of partitions that hold executions.
     fn partition_count(&self) -> u16 {
         self.env.options.partitions.num_flow_partitions
     }

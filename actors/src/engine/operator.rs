@@ -1,4 +1,4 @@
-//! Explaining, moving and repeating work.
+//! Implements the operator's calls that explain, move and repeat executions.
 
 use super::EngineHandle;
 use super::views::info;

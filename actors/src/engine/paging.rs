@@ -1,4 +1,4 @@
-//! Pages that know whether another one follows.
+//! Builds pages of results and detects whether another page follows.
 
 use leasehold_backend::{PAGE_MAX, StoreResult};
 

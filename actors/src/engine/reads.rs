@@ -1,4 +1,4 @@
-//! Reads, from the store directly.
+//! Implements the reads that go directly to the store.
 
 use super::views::{attempt_view, info, snapshot};
 use super::{EngineHandle, fields, limits, paging};

@@ -1,4 +1,4 @@
-//! Texts that say why an execution waits or did not succeed. They are derived at each read.
+//! Derives, on each read, the text that explains why an execution waits or did not succeed.
 
 use super::EngineHandle;
 use leasehold_contract::EngineResult;

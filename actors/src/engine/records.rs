@@ -1,8 +1,7 @@
-//! Reading many records of one partition, a bounded number at a time.
+//! Reads many records of one partition in bounded chunks.
 //!
-//! What is read together may come from several snapshots, each newer than the
-//! one before. Callers read what never changes this way, or say that what they
-//! show may be newer than what led to it.
+//! Each chunk may come from a newer snapshot than the one before. Callers must read immutable data, or
+//! document that their result can mix snapshots.
 
 use super::EngineHandle;
 use leasehold_contract::EngineResult;
@@ -16,12 +15,12 @@ use std::sync::Arc;
 /// Records asked of the store at once.
 const LOAD_KEYS: usize = 256;
 
-/// What was read under a key is something else.
+/// Builds the corruption error for a record of the wrong kind.
 pub(super) fn stranger(key: &RecordKey) -> EngineError {
     EngineError::corruption(key.kind(), "kind", "another kind of record")
 }
 
-/// What another record names is not there.
+/// Builds the corruption error for a referenced record that is missing.
 pub(super) fn missing(key: &RecordKey) -> EngineError {
     EngineError::corruption(key.kind(), &format!("{key:?}"), "missing")
 }

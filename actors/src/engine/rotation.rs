@@ -1,21 +1,20 @@
-//! In which order a scheduling call looks at the partitions.
+//! Chooses the order in which a scheduling call visits partitions.
 //!
-//! Workers start at different partitions, so that they do not all contend for
-//! the work of the first; the start moves on with time, so that no partition
-//! is always looked at last.
+//! Workers start at different partitions to reduce contention. The start rotates over time, so that no
+//! partition is always last.
 
 use leasehold_core::ids::WorkerInstanceId;
 use leasehold_core::partition::fnv1a64;
 use leasehold_core::time::TimestampMs;
 use std::sync::{Mutex, PoisonError};
 
-/// How far the start moves in one step.
+/// Number of partitions by which the start advances in one step.
 const STEP: u32 = 32;
 
-/// How long the start stays where it is.
+/// Time between two steps.
 const WINDOW_MS: i64 = 250;
 
-/// Where the next scheduling call starts.
+/// The starting partition of the next scheduling call.
 #[derive(Debug, Default)]
 pub(super) struct Rotation(Mutex<Cursor>);
 

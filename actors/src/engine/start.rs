@@ -1,4 +1,4 @@
-//! Starting and ending an engine.
+//! Starts and stops an engine.
 
 use super::EngineHandle;
 use crate::dispatcher::CurrentDispatcher;
@@ -16,7 +16,7 @@ use ractor::ActorRef;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// What an engine's handle knows of the node behind it.
+/// The parts of a node that the engine's handle uses.
 #[derive(Clone, Default)]
 pub struct Node {
     pub(crate) actor: Option<ActorRef<NodeMsg>>,
@@ -32,7 +32,7 @@ impl EngineHandle {
     ///
     /// # Errors
     ///
-    /// What the store refuses; nothing is left running then.
+    /// Any error of the store; nothing is left running then.
     pub async fn start(env: Env) -> StoreResult<Self> {
         let env = Arc::new(env);
         env.backend.prepare(&env.options.partitions).await?;
@@ -82,7 +82,7 @@ impl EngineHandle {
         }
     }
 
-    /// How the node stands; none when it has ended.
+    /// Returns the node's status, or `None` if it has stopped.
     pub async fn status(&self) -> Option<NodeStatus> {
         let (port, status) = oneshot::channel();
         self.node.actor.as_ref()?.cast(NodeMsg::Status(port)).ok()?;
@@ -133,7 +133,7 @@ impl EngineHandle {
         self.node.fleets.living()
     }
 
-    /// What every actor is given.
+    /// Returns the environment that the actors share.
     pub fn env(&self) -> &Arc<Env> {
         &self.env
     }
@@ -143,7 +143,7 @@ impl EngineHandle {
         &self.router
     }
 
-    /// How workers of this process reach the dispatcher.
+    /// Returns the current dispatcher, for workers in this process.
     pub fn dispatcher(&self) -> &Arc<CurrentDispatcher> {
         &self.node.dispatcher
     }

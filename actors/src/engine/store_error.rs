@@ -1,4 +1,4 @@
-//! What callers are told when the store fails.
+//! Converts store errors to engine errors.
 
 use leasehold_backend::StoreError;
 use leasehold_core::error::{BackendErrorKind, ContentionKind, EngineError};
@@ -7,7 +7,7 @@ use leasehold_core::handle::BackendTag;
 /// When to ask a full store again.
 const FULL_RETRY_MS: u64 = 1000;
 
-/// What a create is told while the store has no room.
+/// Returns the error for a create while the store is full.
 pub(crate) const fn full() -> EngineError {
     EngineError::ResourceExhausted { pool: "store", max: 0, retry_after_ms: Some(FULL_RETRY_MS) }
 }

@@ -1,8 +1,8 @@
-//! Returns executions to their queues that the first release blocked for want of a capability.
+//! Requeues executions that the first release blocked for a missing capability.
 //!
-//! That release blocked every execution that it showed to an unable worker, and
-//! never unblocked it. No index finds these, so all executions are read once, a
-//! page at a time. The first worker that offers a capability starts the search.
+//! That release blocked every execution offered to a worker without the capability, and never unblocked it.
+//! No index covers them, so all executions are read once, a page at a time. The first worker that offers a
+//! capability starts the search.
 
 use super::EngineHandle;
 use leasehold_backend::StoreError;

@@ -1,4 +1,4 @@
-//! Suspending executions, sending them signals, and the key ring.
+//! Implements suspension, signals and the operations on the key ring.
 
 mod keys;
 mod reads;

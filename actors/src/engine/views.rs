@@ -1,4 +1,4 @@
-//! Records as readers see them.
+//! Converts records to read models.
 
 use super::reasons::blocking_detail;
 use leasehold_contract::{AttemptView, CurrentAttempt, CurrentLease, ExecutionInfo, ExecutionSnapshot};

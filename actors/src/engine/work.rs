@@ -1,4 +1,4 @@
-//! Taking work over the dispatcher, and waiting for its end.
+//! Claims work through the dispatcher and waits for executions to end.
 
 use super::EngineHandle;
 use super::reads::in_record;
@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 /// The shortest lease of a worker that polls.
 const LEASE_TTL_MS_MIN: u64 = 100;
 
-/// How long tasks that have come wait for claims under way.
+/// Maximum time that received tasks wait for claims still in flight.
 const CLAIMS_WAIT: Duration = Duration::from_millis(100);
 
 /// The most lanes one poll names.

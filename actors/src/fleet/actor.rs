@@ -1,4 +1,4 @@
-//! The fleet's actor: resizes, drains, and restarts the fleet's loops.
+//! Runs the actor that resizes a fleet, drains it and restarts its loops.
 
 use super::intensity::Intensity;
 use super::options::{self, FleetOptions};
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::task::AbortHandle;
 
-/// How often the fleet's own loops may fail within [`LOOP_WINDOW`].
+/// Maximum failures of the fleet's own loops within [`LOOP_WINDOW`].
 const LOOP_FAILURES_MAX: usize = 10;
 
 /// See [`LOOP_FAILURES_MAX`].
@@ -22,8 +22,7 @@ const LOOP_WINDOW: Duration = Duration::from_mins(1);
 /// The pause before a loop that failed is started again.
 const LOOP_PAUSE: Duration = Duration::from_millis(100);
 
-/// How long a drain waits for the engine's answers after it has dropped the
-/// last futures.
+/// Time that a drain waits for the engine's answers after dropping the last futures.
 const ANSWER_GRACE: Duration = Duration::from_secs(5);
 
 /// One of the fleet's loops.
@@ -35,7 +34,7 @@ pub enum FleetLoop {
     Renewals,
 }
 
-/// What a fleet's actor is told.
+/// A message to the fleet actor.
 #[derive(Debug)]
 pub enum FleetMsg {
     /// Run so many at once.
@@ -50,7 +49,7 @@ pub enum FleetMsg {
     StartLoop(FleetLoop),
 }
 
-/// What a drain came to.
+/// The result of a drain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DrainReport {
     /// Leases given back, for handlers that did not end in time.
@@ -175,7 +174,7 @@ async fn drain(pool: Arc<Pool>, grace: Duration, port: oneshot::Sender<DrainRepo
     port.send(report).unwrap_or_default();
 }
 
-/// Whether all handlers end within a time.
+/// Waits up to `time` and returns true if all handlers have ended.
 async fn within(pool: &Pool, time: Duration) -> bool {
     tokio::select! {
         biased;
@@ -184,8 +183,7 @@ async fn within(pool: &Pool, time: Duration) -> bool {
     }
 }
 
-/// How a fleet is reached. Clones mean the same fleet; dropping them does not
-/// end it.
+/// A handle to a fleet. Clones refer to the same fleet, and dropping them does not stop it.
 #[derive(Clone)]
 pub struct FleetHandle {
     actor: ActorRef<FleetMsg>,
@@ -212,7 +210,7 @@ impl FleetHandle {
         Ok(fleet)
     }
 
-    /// Whether it has ended.
+    /// Returns true if the fleet has stopped.
     pub(super) fn has_ended(&self) -> bool {
         self.pool.is_over() || self.actor.get_status() == ActorStatus::Stopped
     }
@@ -257,7 +255,7 @@ impl FleetHandle {
             .unwrap_or_else(|_| DrainReport { given_back: self.pool.given_back(), stuck: self.pool.status().running })
     }
 
-    /// How the fleet stands.
+    /// Returns the fleet's current status.
     pub fn status(&self) -> FleetStatus {
         let mut status = self.pool.status();
         if self.has_ended() {
@@ -266,7 +264,7 @@ impl FleetHandle {
         status
     }
 
-    /// What it was started with.
+    /// Returns the options that the fleet was started with.
     pub fn options(&self) -> &FleetOptions {
         &self.pool.options
     }

@@ -1,4 +1,4 @@
-//! What a handler is given besides its task.
+//! Defines the context that a handler receives with its task.
 
 use super::lease::Lease;
 use super::pool::Pool;
@@ -35,7 +35,7 @@ impl HandlerContext {
         self.lease.claimed.execution_id
     }
 
-    /// What proves the lease; for writes to systems that check it.
+    /// Returns the lease's fence, for writes to systems that check it.
     pub fn fence(&self) -> LeaseFence {
         self.lease.claimed.fence()
     }
@@ -55,13 +55,12 @@ impl HandlerContext {
         self.lease.expires_at()
     }
 
-    /// Whether the lease is known to be lost.
+    /// Returns true if the lease is known to be lost.
     pub fn is_lease_lost(&self) -> bool {
         self.lease.is_lost()
     }
 
-    /// Whether the lease is held and fewer than three renewals in a row have
-    /// failed.
+    /// Returns true if the lease is held and fewer than three renewals in a row have failed.
     pub fn is_lease_healthy(&self) -> bool {
         self.lease.is_healthy()
     }

@@ -1,5 +1,7 @@
-//! The intake: stands open with the dispatcher of the node's present life and
-//! starts a handler for every task that comes.
+//! Registers a fleet with the current dispatcher and starts a handler for each task.
+//!
+//! The loop registers again when the dispatcher is replaced. Tasks that the fleet no longer accepts return to
+//! the queue.
 
 use super::options::SLOTS_MAX;
 use super::pool::{Pool, Wanted};

@@ -1,4 +1,4 @@
-//! Restart intensity: how often something may fail within a while.
+//! Limits the number of failures within a time window.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,5 +1,4 @@
-//! One lease of the fleet, as its handler, the renewals and the settlement
-//! see it.
+//! Tracks the state of one lease, shared by its handler, the renewal loop and the settlement.
 
 use super::suspending::Pausing;
 use crate::time::Moment;
@@ -15,11 +14,11 @@ const FAILURES_BORNE: u32 = 3;
 /// A lease while its handler runs. Its renewals count [steady time](Moment::steady).
 #[derive(Debug)]
 pub(super) struct Lease {
-    /// What was claimed.
+    /// The claimed execution.
     pub(super) claimed: ClaimedExecution,
     /// Cancelled when the lease is lost or given back, or the fleet drains.
     pub(super) token: CancellationToken,
-    /// How far its run is with suspending.
+    /// The suspension state of the run.
     pub(super) pausing: Pausing,
     /// Its handler has ended for good.
     pub(super) settling: AtomicBool,
@@ -61,7 +60,7 @@ impl Lease {
         TimestampMs(self.lapses_at_ms.load(Ordering::Acquire))
     }
 
-    /// Whether it is to be renewed by `now`; whoever is told so renews it.
+    /// Marks a renewal as started if one is due at `now`. On true, the caller must renew the lease.
     pub(super) fn begin_renewal(&self, now: TimestampMs) -> bool {
         now.0 >= self.renew_at_ms.load(Ordering::Acquire)
             && !self.is_lost()
@@ -84,8 +83,8 @@ impl Lease {
         self.renewing.store(false, Ordering::Release);
     }
 
-    /// Whether its time has passed although a renewal was tried. A fleet that
-    /// itself stood still tries first: the owner may have waited for it.
+    /// Returns true if the lease has expired and a renewal is in flight or has failed. After a pause of this
+    /// process, the fleet renews before giving up: the owner may still accept it.
     pub(super) fn has_lapsed(&self, now: TimestampMs) -> bool {
         now >= self.lapses_at() && (self.renewing.load(Ordering::Acquire) || self.renewal_failures() > 0)
     }
@@ -95,7 +94,7 @@ impl Lease {
         self.failures.load(Ordering::Acquire)
     }
 
-    /// Whether renewals work.
+    /// Returns true unless the lease is lost or too many renewals in a row have failed.
     pub(super) fn is_healthy(&self) -> bool {
         self.renewal_failures() < FAILURES_BORNE && !self.is_lost()
     }
@@ -114,13 +113,13 @@ impl Lease {
         }
     }
 
-    /// Whether it is known to be lost.
+    /// Returns true if the lease is known to be lost.
     pub(super) fn is_lost(&self) -> bool {
         self.lost.load(Ordering::Acquire)
     }
 }
 
-/// Whether an error says that a lease is gone for good.
+/// Returns true if the error means that the lease is permanently lost.
 pub(super) fn means_lost(error: &EngineError) -> bool {
     match error.root() {
         EngineError::State { kind } => {

@@ -1,4 +1,4 @@
-//! Worker fleets: handlers of this process, with bounded concurrency.
+//! Runs handlers in this process with bounded concurrency.
 //!
 //! # Model
 //!
@@ -10,30 +10,27 @@
 //!       └── handler × n    one tokio task per execution, at most `slots`
 //! ```
 //!
-//! A slot is taken by a credit at the dispatcher, by a task on its way and by
-//! a running handler; together they are never more than `slots`. The slot is
-//! free again when the handler's future has ended and its last word to the
-//! engine was answered.
+//! Each credit at the dispatcher, task in transit and running handler occupies one slot. Their sum is bounded
+//! by `slots`. A finished handler frees its slot while its outcome is being committed. At most `slots`
+//! outcomes may be pending that way; further ones keep their slot.
+//!
+//! A handler that suspends its execution ends its run at that call ([`suspending`]). Once the suspension is
+//! durable, its future is dropped and its slot is free.
 //!
 //! # Authority
 //!
-//! The engine decides whether a lease still holds. The fleet only learns of a
-//! loss, from a refused renewal or from its own clock, and then cancels the
-//! handler's token; what a handler does afterwards is refused by its fence.
+//! The engine decides whether a lease is valid. The fleet detects a loss from a refused renewal or its own
+//! clock, and cancels the handler's token. The fence rejects the handler's later commands.
 //!
 //! # Failures
 //!
-//! A handler that panics fails its attempt at once. One that hangs is ended
-//! by the engine's attempt timeout: its lease is lost, its token cancelled,
-//! and its slot stays taken until its future has ended. Too many panics within
-//! a while make the fleet stop claiming and report itself unhealthy.
+//! A panic fails the attempt at once. After too many panics within a window, the fleet stops claiming and
+//! reports itself unhealthy.
 //!
-//! A handler that suspends its execution ends its run where it stands
-//! ([`suspending`]): its slot is free and its future dropped as soon as the
-//! suspension is durable.
+//! A handler that hangs loses its lease at the attempt timeout, and its token is cancelled. Its slot stays
+//! occupied until its future ends.
 //!
-//! A completion whose outcome is unknown is sent again until the lease has
-//! lapsed; the engine recognises the repeat.
+//! A completion with an unknown outcome is retried until the lease expires. The engine recognises the duplicate.
 
 mod actor;
 mod context;
@@ -62,7 +59,7 @@ use leasehold_contract::{SuspendArgs, Task};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::time::TimestampMs;
 
-/// What a fleet runs for every execution it is given.
+/// The code that a fleet runs for each claimed execution.
 pub trait Handler: Send + Sync + 'static {
     /// Works on one execution. The future runs in a tokio task of its own; a
     /// panic in here or in the future fails the attempt.
@@ -78,7 +75,7 @@ where
     }
 }
 
-/// How a handler ended.
+/// The outcome of a handler.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HandlerOutcome {
     /// Well, with a result; empty is present and empty, other than none. At
@@ -88,9 +85,9 @@ pub enum HandlerOutcome {
     Fail {
         /// For people; cut at 4096 bytes.
         reason: String,
-        /// What the retry policy goes by; cut at 256 bytes.
+        /// The category that the retry policy matches, truncated to 256 bytes.
         category: String,
-        /// What kind of failure.
+        /// The class of the failure.
         class: FailureClass,
     },
     /// Not yet: the lease goes back and the same attempt goes on at this

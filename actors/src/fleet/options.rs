@@ -1,4 +1,4 @@
-//! What a fleet is started with.
+//! Defines the options of a fleet.
 
 use leasehold_contract::EngineResult;
 use leasehold_core::capability::CapabilitySet;
@@ -15,7 +15,7 @@ const LANES_MAX: usize = 64;
 /// The shortest lease; a shorter one would be renewed all the time.
 const LEASE_TTL_MIN: Duration = Duration::from_millis(100);
 
-/// Who a fleet is, what it takes and how much of it.
+/// The identity, lanes and limits of a fleet.
 #[derive(Clone, Debug)]
 pub struct FleetOptions {
     /// The logical worker.
@@ -24,19 +24,17 @@ pub struct FleetOptions {
     pub worker_instance_id: WorkerInstanceId,
     /// From which lanes; 1 to 64.
     pub lanes: Vec<LaneId>,
-    /// What it offers.
+    /// The fleet's capabilities.
     pub capabilities: CapabilitySet,
-    /// How many executions it runs at once; 1 to [`SLOTS_MAX`].
+    /// Maximum concurrent executions, from 1 to [`SLOTS_MAX`].
     pub slots: u32,
-    /// How long each lease lasts; renewed every third of it. At least 100 ms.
+    /// Duration of each lease, at least 100 ms. A lease is renewed after every third of it.
     pub lease_ttl: Duration,
-    /// How many panics within [`Self::panics_window`] are borne; one more and
-    /// the fleet stops claiming.
+    /// Panics tolerated within [`Self::panics_window`]. After one more, the fleet stops claiming.
     pub panics_max: usize,
     /// See [`Self::panics_max`].
     pub panics_window: Duration,
-    /// How long a drain waits, after it has cancelled the tokens, before it
-    /// drops the futures of handlers that still run.
+    /// Time that a drain waits between cancelling the tokens and dropping the futures of running handlers.
     pub cancel_grace: Duration,
 }
 

@@ -1,4 +1,4 @@
-//! What the loops and handlers of a fleet share: slots, leases and health.
+//! Holds the state that a fleet's loops and handlers share: slots, leases and health.
 
 use super::Handler;
 use super::intensity::Intensity;
@@ -17,7 +17,7 @@ use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-/// How a fleet is.
+/// The health of a fleet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FleetHealth {
     /// It claims.
@@ -31,20 +31,20 @@ pub enum FleetHealth {
     Stopped,
 }
 
-/// How a fleet stands.
+/// A snapshot of a fleet's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FleetStatus {
-    /// How it is.
+    /// The fleet's health.
     pub health: FleetHealth,
-    /// How many executions it may run at once.
+    /// Maximum concurrent executions.
     pub slots: u32,
-    /// How many handlers have not ended.
+    /// Number of handlers that have not ended.
     pub running: u32,
     /// Handlers that panicked since the start.
     pub panics: u64,
 }
 
-/// What the intake is to do.
+/// The requested mode of the intake loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wanted {
     /// Claim; a new number asks for opening anew.
@@ -69,14 +69,13 @@ struct State {
     /// Tasks may still come in, or have to be given back.
     taking: bool,
     leases: BTreeMap<LeaseId, Arc<Lease>>,
-    /// How many of them belong to handlers that have ended, whose word is on its
-    /// way to the engine.
+    /// Number of leases whose handler has ended and whose outcome is still in flight.
     settling: u32,
     panics: Intensity,
     openings: u64,
 }
 
-/// What a fleet shares.
+/// The shared state of a fleet.
 pub(super) struct Pool {
     pub(super) engine: EngineHandle,
     pub(super) handler: Arc<dyn Handler>,
@@ -137,12 +136,12 @@ impl Pool {
         self.engine.env().time.now()
     }
 
-    /// What the intake is to do, and word of every change.
+    /// Subscribes to the requested mode of the intake loop.
     pub(super) fn wanted(&self) -> watch::Receiver<Wanted> {
         self.wanted.subscribe()
     }
 
-    /// How it stands.
+    /// Returns the fleet's current status.
     pub(super) fn status(&self) -> FleetStatus {
         let state = self.lock();
         FleetStatus {
@@ -184,7 +183,7 @@ impl Pool {
         }
     }
 
-    /// What had been delivered before the fleet left has been taken in.
+    /// Records that the intake has handled all tasks delivered before the fleet left the dispatcher.
     pub(super) fn closed(&self) {
         self.lock().taking = false;
         self.idle.notify_waiters();
@@ -289,7 +288,7 @@ impl Pool {
         self.wanted.send_replace(Wanted::Stop);
     }
 
-    /// Whether tasks that arrive now may still be started.
+    /// Returns true if tasks that arrive now may still start.
     pub(super) fn takes_tasks(&self) -> bool {
         self.lock().health == FleetHealth::Claiming && !self.is_over()
     }
@@ -305,7 +304,7 @@ impl Pool {
         }
     }
 
-    /// Whether no handler runs.
+    /// Returns true if no handler is running.
     pub(super) fn is_idle(&self) -> bool {
         self.lock().leases.is_empty()
     }
@@ -352,7 +351,7 @@ impl Pool {
         self.abandon.cancel();
     }
 
-    /// Whether the fleet has ended.
+    /// Returns true if the fleet has stopped.
     pub(super) fn is_over(&self) -> bool {
         self.over.load(Ordering::Acquire)
     }
@@ -388,9 +387,7 @@ impl State {
     }
 }
 
-/// How many slots are taken by so many leases, some of whose handlers have
-/// ended. While the engine does not listen, as many of those as there are slots
-/// may wait for it, and no more.
+/// Counts occupied slots. Up to `slots` finished handlers may await the engine's answer without occupying one.
 fn taken(unsettled: u32, settling: u32, slots: u32) -> u32 {
     unsettled.saturating_sub(settling).max(unsettled.saturating_sub(slots))
 }

@@ -1,4 +1,4 @@
-//! The fleets of an engine, for whoever drains it or asks for its health.
+//! Tracks the fleets of an engine, for draining and health checks.
 
 use super::actor::{FleetHandle, WeakFleet};
 use std::sync::{Mutex, PoisonError};

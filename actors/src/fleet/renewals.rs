@@ -1,7 +1,7 @@
-//! The renewals: one loop renews every lease of the fleet.
+//! Renews all leases of a fleet in one loop.
 //!
-//! Nothing is renewed for executions shorter than a third of their lease. A
-//! renewal that is not answered holds up no other.
+//! An execution that ends within a third of its lease needs no renewal. An unanswered renewal does not delay
+//! the others.
 
 use super::lease::Lease;
 use super::pool::Pool;

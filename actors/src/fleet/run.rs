@@ -1,4 +1,6 @@
-//! One execution: its handler, and what follows from how it ends.
+//! Runs the handler of one execution and settles its outcome.
+//!
+//! If the handler returns a suspension that is already satisfied, it runs again under the same lease.
 
 use super::lease::Lease;
 use super::pool::Pool;
@@ -25,11 +27,11 @@ impl Drop for Slot {
     }
 }
 
-/// How a handler's future ended.
+/// The way in which a handler's future ended.
 enum Ended {
     Outcome(HandlerOutcome),
     Panicked(String),
-    /// Where it stood, by its own wish.
+    /// The handler left its run early, on purpose.
     Left,
     Abandoned,
 }

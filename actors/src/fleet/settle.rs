@@ -1,8 +1,8 @@
-//! A handler's word to the engine that ends its run.
+//! Reports a handler's outcome to the engine.
 //!
-//! It is said again while the engine cannot tell whether it was heard, until
-//! the lease has lapsed. The engine recognises a repeat, so that it is never
-//! carried out twice.
+//! After a retryable error, the command is retried until the lease expires, and once more after that. The
+//! engine recognises duplicates and applies the command at most once. An invalid result or a refused
+//! suspension fails the attempt permanently.
 
 use super::HandlerOutcome;
 use super::lease::{Lease, means_lost};
@@ -34,7 +34,7 @@ const PAUSE_MIN: Duration = Duration::from_millis(10);
 /// The longest pause.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
-/// What the engine is to be told.
+/// The outcome to report to the engine.
 #[derive(Clone, Debug)]
 pub(super) enum Verdict {
     /// It ended well.
@@ -45,7 +45,7 @@ pub(super) enum Verdict {
         reason: String,
         /// For the retry policy.
         category: String,
-        /// What kind of failure.
+        /// The class of the failure.
         class: FailureClass,
     },
     /// It goes on later.
@@ -60,7 +60,7 @@ pub(super) enum Verdict {
 }
 
 impl Verdict {
-    /// What a handler says, cut to what the engine takes.
+    /// Converts a handler's outcome, truncating texts to the engine's limits.
     pub(super) fn of(outcome: HandlerOutcome) -> Self {
         match outcome {
             HandlerOutcome::Complete(result) => Self::Complete(result),
@@ -117,7 +117,7 @@ impl Verdict {
     }
 }
 
-/// What a settlement came to.
+/// The result of a settlement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Settled {
     /// The lease has ended, or is left to lapse.

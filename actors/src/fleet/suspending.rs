@@ -1,11 +1,10 @@
-//! Suspending from within a run of a handler.
+//! Suspends an execution from inside its handler.
 //!
-//! The handler's call tells the engine while the handler waits for the
-//! answer. Once the execution is suspended somebody else may have it, so the
-//! run ends where it stands: its future is dropped by [`super::run`] and
-//! nothing behind the call happens. A call that is itself dropped halfway, by
-//! a timeout around it for instance, ends the run too; what it asked for is
-//! then asked for again by the settlement.
+//! The handler sends the command and awaits the answer. Once the execution is suspended, another worker may
+//! claim it. [`super::run`] therefore drops the handler's future, and the code after the call never runs.
+//!
+//! Dropping the call before its answer, for example in a timeout, also ends the run. The settlement then
+//! sends the same suspension again.
 
 use super::HandlerContext;
 use super::settle::{self, Verdict, suspend_outcome};
@@ -46,7 +45,7 @@ impl std::error::Error for SuspendError {
     }
 }
 
-/// How far a run is with suspending.
+/// The suspension state of a run.
 #[derive(Debug, Default)]
 pub enum Pause {
     /// It has not asked.
@@ -75,7 +74,7 @@ impl Pausing {
         }
     }
 
-    /// How far the run has come; it starts anew.
+    /// Returns the suspension state and resets it for the next run.
     pub fn take(&self) -> Pause {
         // A wish to leave that came too late is not for the next run.
         self.left.notified().now_or_never().unwrap_or_default();

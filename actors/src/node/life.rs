@@ -1,4 +1,4 @@
-//! One life of a node: an identity, a lease, and the actors under it.
+//! Starts and ends one life of a node: its identity, its lease and its actors.
 
 use super::silence::Silence;
 use super::{NodeArgs, NodeMsg};
@@ -160,7 +160,7 @@ impl Life {
         &self.dispatcher
     }
 
-    /// Whether this life ends with an actor: its dispatcher or its inbox.
+    /// Returns true if the actor is the dispatcher or the inbox, whose end also ends this life.
     pub(super) fn depends_on(&self, id: ActorId) -> bool {
         let inbox = self.inbox_cell.as_ref().is_some_and(|cell| cell.get_id() == id);
         inbox || self.dispatcher_cell.get_id() == id

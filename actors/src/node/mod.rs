@@ -1,8 +1,8 @@
-//! The node: registers, takes partitions, and supervises what serves them.
+//! Registers the node, takes partitions and supervises their actors.
 //!
-//! A node lives under one identity and one lease. When the lease is lost it
-//! ends everything at once and begins a new life under a new identity; a
-//! lapsed lease is never renewed.
+//! # Model
+//!
+//! A *life* is the period in which the node has one identity and one lease. Heartbeats renew that lease.
 //!
 //! ```text
 //! NodeActor ── heartbeat task
@@ -12,8 +12,14 @@
 //!    └── PartitionActor × n      (restarted alone, under a new epoch)
 //! ```
 //!
-//! A partition that fails too often within a minute is released rather than
-//! kept dead, and taken again with a later heartbeat.
+//! # Authority
+//!
+//! The store decides whether the lease is valid and which node owns a partition. An expired lease is never renewed.
+//!
+//! # Failures
+//!
+//! A node that loses its lease stops these actors at once and begins a new life. A partition that fails too
+//! often within a minute is released. A later heartbeat takes it again.
 
 mod life;
 mod restarts;
@@ -34,7 +40,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// How often a partition may fail within [`RESTART_WINDOW`].
+/// Maximum failures of a partition within [`RESTART_WINDOW`].
 const RESTARTS_MAX: usize = 10;
 
 /// See [`RESTARTS_MAX`].
@@ -43,7 +49,7 @@ const RESTART_WINDOW: Duration = Duration::from_mins(1);
 /// The pause before a life that could not begin is tried again.
 const BEGIN_PAUSE: Duration = Duration::from_millis(200);
 
-/// How a node stands.
+/// A snapshot of a node's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeStatus {
     /// Its identity, while it lives.
@@ -52,13 +58,13 @@ pub struct NodeStatus {
     pub served: u16,
     /// Partitions there are.
     pub partitions: u16,
-    /// Whether its lease holds.
+    /// True if the node's lease is valid.
     pub lease_holds: bool,
-    /// How much longer its lease holds without another heartbeat.
+    /// Remaining time of the lease without another heartbeat.
     pub lease_left: Duration,
 }
 
-/// What the node actor is told.
+/// A message to the node actor.
 pub enum NodeMsg {
     /// Begin a life; whoever asked is told when it serves.
     Begin(Option<oneshot::Sender<StoreResult<()>>>),
@@ -68,7 +74,7 @@ pub enum NodeMsg {
         result: StoreResult<(NodeId, u64, Vec<Taken>)>,
         /// The uptime at which the registration was sent.
         sent: Duration,
-        /// Who is told.
+        /// Receives the result of the start.
         port: Option<oneshot::Sender<StoreResult<()>>>,
     },
     /// A heartbeat was answered.
@@ -89,7 +95,7 @@ pub enum NodeMsg {
     },
     /// The committer has ended.
     CommitterEnded(NodeId),
-    /// How it stands.
+    /// Requests the node's status.
     Status(oneshot::Sender<NodeStatus>),
     /// End this life, bury the node and stop.
     Shutdown(oneshot::Sender<()>),
@@ -98,7 +104,7 @@ pub enum NodeMsg {
 /// The actor.
 pub struct NodeActor;
 
-/// What it starts with.
+/// The start arguments of the node actor.
 pub struct NodeArgs {
     /// The store, time and options.
     pub env: Arc<Env>,
@@ -106,9 +112,9 @@ pub struct NodeArgs {
     pub router: Router,
     /// The routes to fill.
     pub routes: Arc<Routes>,
-    /// Where durable events go.
+    /// Receives durable events.
     pub events: EventHub,
-    /// How workers reach the dispatcher of the present life.
+    /// The dispatcher of the current life, for workers.
     pub dispatcher: Arc<crate::dispatcher::CurrentDispatcher>,
     /// The lease to keep.
     pub lease: Arc<NodeLease>,
@@ -125,9 +131,8 @@ pub struct NodeState {
     silence: Arc<Silence>,
 }
 
-/// Whether partitions are being taken again. One attempt at a time: a second
-/// one would take the same partitions under another epoch, and whoever works
-/// under the first would be refused.
+/// The progress of taking partitions again. Only one call runs at a time. A second would take the same
+/// partitions under another epoch and fence out the actors of the first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Retaking {
     /// No.
@@ -404,7 +409,7 @@ impl NodeState {
 ///
 /// # Errors
 ///
-/// What the store refuses.
+/// Any error of the store.
 pub async fn start(args: NodeArgs) -> StoreResult<ActorRef<NodeMsg>> {
     let (actor, _) = NodeActor::spawn(None, NodeActor, args)
         .await

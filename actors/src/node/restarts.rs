@@ -1,4 +1,4 @@
-//! Restart intensity: how often a partition may fail within a while.
+//! Limits the restarts of each partition within a time window.
 
 use std::collections::{HashMap, VecDeque};
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Finds dead nodes whose lease a step back of the store's clock has stretched.
+//! Detects dead nodes whose lease was extended by a backward step of the store's clock.
 //!
-//! Such a lease would last as long as the step. A live node corrects it with its
-//! next heartbeat, so a lease that stays far ahead belongs to a dead one.
+//! The step adds its own length to the lease. A live node corrects the expiry with its next heartbeat. An
+//! expiry that stays far ahead therefore belongs to a dead node.
 
 use leasehold_backend::NodeRow;
 use leasehold_core::ids::NodeId;

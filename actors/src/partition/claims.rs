@@ -1,5 +1,4 @@
-//! Claims: choosing candidates from the ready windows, leasing them, and
-//! handing them out once that is durable.
+//! Chooses executions from the ready windows, leases them and delivers them once the claim is durable.
 
 use super::release::Release;
 use super::state::{Parked, State, Tried, group_of};
@@ -15,7 +14,7 @@ use std::collections::BTreeSet;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
-/// What became of one candidate.
+/// The result of claiming one candidate.
 enum One {
     /// It is decided: the task, if there is one, waits for this commit.
     Decided(Option<Box<Task>>, u64),
@@ -245,8 +244,7 @@ impl State {
         self.dirty_groups.insert((**group).clone());
     }
 
-    /// What became different about ready groups since the dispatcher was last
-    /// told, and whether there is more than before.
+    /// Returns the heads that changed since the last offer to the dispatcher, and true if there is more work.
     pub(super) fn changed_heads(&mut self) -> (Vec<(ReadyGroup, Option<Head>)>, bool) {
         let (mut heads, mut more) = (Vec::new(), false);
         if self.dirty_groups.is_empty() || self.lost {

@@ -1,4 +1,7 @@
-//! Commands: loading what they name, deciding, and holding the answer back.
+//! Loads the records of a command, decides it and holds the answer until it is durable.
+//!
+//! A command that lacks records is parked and decided after the load. A rule that panics fails only its own
+//! command and stages nothing.
 
 use super::leases::MemoryRenewal;
 use super::release::{Release, answer};
@@ -287,7 +290,7 @@ impl State {
         }
     }
 
-    /// What the rules say of a command over the records at hand.
+    /// Runs the command's rule on the cached records, catching a panic.
     fn verdict(&self, command: &Command, now: TimestampMs, random: f64) -> std::thread::Result<Verdict> {
         let promised_until = match command.subject() {
             Subject::Execution(id) => self.leases.promised_until(id.uuid()),

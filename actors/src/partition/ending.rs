@@ -1,5 +1,4 @@
-//! How a commit ends, and how a partition does: what waited is let go or
-//! fails.
+//! Handles the end of a commit, and of the partition: sends the waiting answers, or fails them.
 
 use super::release::{self, Release, answer};
 use super::state::{Alone, Parked, State};

@@ -1,10 +1,8 @@
-//! What the commits of flows have left to do, and going on with it.
+//! Continues changes to flows that do not fit in one commit.
 //!
-//! A change that reaches many members is worked off in bounded steps, each in
-//! a commit of its own that also says what is left. The partition remembers
-//! which flows have something left, from its own commits and from the store
-//! at the start of a life, and takes one step at a time, so that other
-//! commands come in between.
+//! Such a change runs in bounded steps. Each step has its own commit, which also stores the remaining work.
+//! The partition finds unfinished flows in its own commits and, during recovery, in the store. It runs one
+//! step at a time, so that other commands can run in between.
 
 use super::PartitionMsg;
 use super::state::{State, Tried};

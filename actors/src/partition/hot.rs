@@ -1,9 +1,8 @@
-//! Records in memory, as staged: what commands are decided on.
+//! Caches the records on which commands are decided, including staged changes.
 //!
-//! A record that carries a change not yet durable is never dropped. The rest
-//! is bounded in bytes over all partitions of the node and dropped oldest first,
-//! with a second chance for what was used meanwhile. What is delayed for long is
-//! dropped as soon as it is durable: the window of timers brings it back in time.
+//! A record is never evicted before its changes are durable. Other records count against a byte limit for the
+//! whole node. The oldest is evicted first, with a second chance if it was used recently. An execution with a
+//! long delay is evicted as soon as it is durable. The due window reloads it in time.
 
 use crate::cache::CachePart;
 use leasehold_core::decision::ChangeSet;
@@ -47,7 +46,7 @@ fn is_far(record: Option<&Record>) -> bool {
     })
 }
 
-/// What an entry costs besides its text and bytes.
+/// Overhead of an entry, excluding its text and bytes.
 const ENTRY_BYTES: usize = 900;
 
 fn bytes_of(record: Option<&Record>) -> usize {
@@ -79,13 +78,12 @@ impl Hot {
         Self { complete: true, ..Self::new(part) }
     }
 
-    /// Whether it is known that there is no such record, without an entry that
-    /// says so.
+    /// Returns true if the record is known to be absent although no entry marks it so.
     fn lacks(&self, key: &RecordKey) -> bool {
         self.complete && !matches!(key, RecordKey::Execution(_)) && !self.entries.contains_key(key)
     }
 
-    /// Whether a record, or the knowledge that there is none, is at hand.
+    /// Returns true if the record is cached or known to be absent.
     pub fn knows(&self, key: &RecordKey) -> bool {
         self.entries.contains_key(key) || self.lacks(key)
     }
@@ -103,7 +101,7 @@ impl Hot {
         self.blobs.get(&BlobKey { execution: id, kind: BlobKind::Payload })?.as_ref()
     }
 
-    /// Whether a blob, or the knowledge that there is none, is at hand.
+    /// Returns true if the blob is cached or known to be absent.
     pub fn knows_blob(&self, key: &BlobKey) -> bool {
         self.blobs.contains_key(key)
     }

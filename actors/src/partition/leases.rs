@@ -1,8 +1,7 @@
-//! The lease table: what the owner promised beyond what is stored.
+//! Tracks the stored and the promised expiry of each lease.
 //!
-//! A renewal is answered from memory and stored with a later commit. It
-//! promises at most one durable ttl beyond the durable expiry; a partition
-//! that was taken over waits that long, so a promise outlives its owner.
+//! A renewal is answered from memory and stored by a later commit. It promises at most one durable ttl beyond
+//! the durable expiry. A new owner of the partition waits that long, so the promise survives a takeover.
 
 use leasehold_core::ids::{LeaseFence, RequestId};
 use leasehold_core::record::{Execution, Holder};
@@ -14,15 +13,15 @@ use uuid::Uuid;
 /// One live lease.
 #[derive(Clone, Debug)]
 pub struct LeaseEntry {
-    /// What proves it.
+    /// The lease's fence.
     pub fence: LeaseFence,
-    /// Where its worker runs.
+    /// The place in which the worker runs.
     pub holder: Holder,
     /// The request it answered.
     pub request_id: Option<RequestId>,
     /// When it lapses, as stored.
     pub durable_expires_at: TimestampMs,
-    /// How long a renewal lasts, as stored.
+    /// Duration of a renewal, as stored.
     pub durable_ttl_ms: u64,
     /// When the stored renewal was.
     pub durable_renewed_at: TimestampMs,
@@ -40,7 +39,7 @@ pub struct LeaseTable {
     flushes: BTreeSet<(TimestampMs, Uuid)>,
 }
 
-/// What a renewal from memory comes to.
+/// The result of a renewal from memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemoryRenewal {
     /// The promise is given.

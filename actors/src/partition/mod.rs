@@ -1,9 +1,21 @@
-//! The partition actor: the only writer of its partition's records.
+//! Runs the partition actor, the only writer of a partition's records.
 //!
-//! Commands are decided on records in memory, as staged; what they change
-//! goes to the [`Slot`](crate::slot::Slot) and every answer waits until the
-//! last change it may have read is durable. Nothing here awaits the store:
-//! loads, scans and commits run beside the actor and come back as messages.
+//! # Model
+//!
+//! The actor decides commands on cached records, including staged changes. It stages new changes in the
+//! [`Slot`](crate::slot::Slot). Each answer waits until the last change it may have read is durable. The
+//! actor never awaits the store: loads, scans and commits run in other tasks and return as messages.
+//!
+//! # Authority
+//!
+//! The store accepts commits only under the partition's current epoch and nonce. A command that waits for no
+//! commit is answered only while the node's lease is valid.
+//!
+//! # Failures
+//!
+//! After a failed commit, the actor discards its records and reloads under a new epoch. If a command caused
+//! the failure, the commands are retried one by one to isolate it. If the partition has another owner, the
+//! actor fails all waiting callers and stops.
 
 mod claims;
 mod commands;
@@ -44,13 +56,13 @@ use uuid::Uuid;
 
 /// A command on its way, with whoever waits for the answer.
 pub struct Submit {
-    /// What is asked.
+    /// The command to decide.
     pub command: Command,
     /// Its ids were minted for it, so nothing can be stored under them.
     pub minted: bool,
     /// Not decided after this monotonic time.
     pub deadline: Duration,
-    /// Who waits.
+    /// Receives the answer.
     pub port: oneshot::Sender<EngineResult<Reply>>,
     /// Its share of the bound on commands.
     pub permit: Option<Permit>,
@@ -65,11 +77,11 @@ pub struct ClaimRequest {
     pub worker_id: WorkerId,
     /// Its process.
     pub worker_instance_id: WorkerInstanceId,
-    /// Where it runs.
+    /// The place in which the worker runs.
     pub holder: Holder,
-    /// What it offers.
+    /// The worker's capabilities.
     pub capabilities: CapabilitySet,
-    /// How long each lease lasts.
+    /// Duration of each lease.
     pub lease_ttl_ms: u64,
     /// The request this answers.
     pub request_id: Option<RequestId>,
@@ -86,7 +98,7 @@ pub type ClaimSink = Box<dyn FnOnce(EngineResult<Vec<Task>>) -> Vec<Task> + Send
 /// Is told of an execution as it ended.
 pub type Watcher = oneshot::Sender<EngineResult<Arc<Execution>>>;
 
-/// What a partition actor is told.
+/// A message to a partition actor.
 pub enum PartitionMsg {
     /// Commands, decided in order and staged together.
     Commands(Vec<Submit>),
@@ -98,7 +110,7 @@ pub enum PartitionMsg {
         keys: Vec<RecordKey>,
         /// The blobs asked for.
         blobs: Vec<BlobKey>,
-        /// What came.
+        /// The loaded records and blobs.
         result: StoreResult<Loaded>,
         /// The incarnation that asked.
         life: u64,
@@ -107,25 +119,25 @@ pub enum PartitionMsg {
     ReadyScanned {
         /// Which window.
         group: Arc<ReadyGroup>,
-        /// How many were asked for.
+        /// Number of executions requested.
         asked: usize,
-        /// What came.
+        /// The executions found.
         result: StoreResult<Vec<Arc<Execution>>>,
         /// The incarnation that asked.
         life: u64,
     },
     /// The due window's scan has ended.
     DueScanned {
-        /// How many were asked for.
+        /// Number of timers requested.
         asked: usize,
-        /// What came.
+        /// The timers found.
         result: StoreResult<Vec<DueEntry>>,
         /// The incarnation that asked.
         life: u64,
     },
     /// Active leases and ready groups were read at the start of a life.
     Recovered {
-        /// What came.
+        /// The recovered state.
         result: StoreResult<recovery::Recovered>,
         /// The incarnation that asked.
         life: u64,
@@ -134,7 +146,7 @@ pub enum PartitionMsg {
     Settled {
         /// Which.
         commit: u64,
-        /// How.
+        /// The commit's outcome.
         settled: Settled,
         /// The incarnation whose slot it was.
         life: u64,
@@ -175,7 +187,7 @@ impl std::fmt::Debug for PartitionMsg {
     }
 }
 
-/// What a partition actor starts with.
+/// The start arguments of a partition actor.
 pub struct PartitionArgs {
     /// The store, time and options.
     pub env: Arc<Env>,
@@ -187,11 +199,11 @@ pub struct PartitionArgs {
     pub nonce: u64,
     /// The partition as it was taken.
     pub taken: Taken,
-    /// Where changes go.
+    /// Commits the staged changes.
     pub committer: CommitterHandle,
-    /// Who is told what is ready.
+    /// Receives offers of ready work.
     pub dispatcher: DispatcherHandle,
-    /// Who is told what happened.
+    /// Receives durable events.
     pub events: EventHub,
 }
 
@@ -235,7 +247,7 @@ impl Actor for PartitionActor {
     }
 }
 
-/// How everybody else reaches a partition.
+/// A handle for sending messages to a partition actor.
 #[derive(Clone)]
 pub struct PartitionHandle {
     partition: u16,
@@ -263,7 +275,7 @@ impl PartitionHandle {
         self.actor.cast(message).map_err(|_| self.unavailable())
     }
 
-    /// What callers are told while the actor is gone.
+    /// Returns the error for callers while the actor is not running.
     pub fn unavailable(&self) -> EngineError {
         EngineError::PartitionUnavailable { partition: self.partition, retry_after_ms: 100 }
     }

@@ -1,8 +1,8 @@
-//! Keeps the length of leases, backoffs and attempt timeouts over a step of the clock.
+//! Preserves the length of leases, backoffs and attempt timeouts when the clock steps.
 //!
-//! An execution is *rebased* before the first decision about it after a step.
-//! Timers that a step forward makes due are caught that way. A step back makes
-//! nothing due, so a *sweep* then visits every timer, one page at a time.
+//! After a step, each execution is *rebased* before the first decision about it. This covers the timers that
+//! a forward step makes due. A backward step makes none due, so a *sweep* visits every timer, one page at a
+//! time.
 
 use super::PartitionMsg;
 use super::state::{State, Tried};

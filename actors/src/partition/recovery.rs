@@ -1,8 +1,9 @@
-//! The start of a life: taking a new epoch where needed, loading active
-//! leases and ready groups, then letting commands in.
+//! Loads a partition before it decides commands.
 //!
-//! A start, a restart after a panic, a takeover and a reload after a failed
-//! commit all come through here.
+//! Recovery takes a new epoch if needed, then loads active leases, ready groups and unfinished flows. The
+//! same path serves start-up, a restart after a panic, a takeover and a reload after a failed commit.
+//!
+//! A busy store or an unknown outcome causes a retry. Any other error stops the actor.
 
 use super::PartitionMsg;
 use super::flows::FlowsLeft;
@@ -26,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 /// Ends the read of a partition that this node no longer owns.
 const TAKEN_BY_ANOTHER: &str = "the partition has another owner";
 
-/// What a life starts with.
+/// The state that recovery loads from the store.
 #[derive(Debug)]
 pub struct Recovered {
     /// The new epoch, where one was taken.
@@ -35,7 +36,7 @@ pub struct Recovered {
     active: Vec<Arc<Execution>>,
     /// Which ready groups exist.
     groups: Vec<ReadyGroup>,
-    /// What the commits of flows have left to do.
+    /// Records of unfinished work on flows.
     flows_left: Vec<Record>,
     /// Nothing is stored; nothing had to be read.
     empty: bool,
@@ -239,7 +240,7 @@ impl State {
         }
     }
 
-    /// What callers are told while nothing can be decided.
+    /// Returns the error for callers while the partition cannot decide commands.
     pub(super) fn unavailable(&self) -> EngineError {
         EngineError::PartitionUnavailable { partition: self.partition, retry_after_ms: 100 }
     }

@@ -1,5 +1,6 @@
-//! What waits for a commit: answers, tasks, events, watchers. Nothing escapes
-//! before the change it rests on is durable.
+//! Holds answers, tasks, events and notifications until the changes they depend on are durable.
+//!
+//! After a failed commit, [`judge`] chooses which callers fail and which are retried.
 
 use super::state::Parked;
 use super::{ClaimRequest, ClaimSink, Submit};
@@ -18,7 +19,7 @@ pub enum Release {
     Answer {
         /// To whom; kept whole so that the command can be decided again.
         submit: Box<Submit>,
-        /// What.
+        /// The answer to send.
         outcome: EngineResult<Reply>,
     },
     /// Tasks for a worker.
@@ -27,7 +28,7 @@ pub enum Release {
         sink: ClaimSink,
         /// Which.
         tasks: Vec<Task>,
-        /// What was asked.
+        /// The original claim.
         request: Box<ClaimRequest>,
     },
     /// Something happened.
@@ -57,7 +58,7 @@ pub fn answer(submit: Submit, outcome: EngineResult<Reply>) {
     drop(submit.port.send(outcome));
 }
 
-/// What becomes of those whose commit failed and who deserve another try.
+/// The commands and claims to retry after a failed commit.
 #[derive(Default)]
 pub struct Verdict {
     /// Commands to be decided again one by one.
@@ -92,7 +93,7 @@ pub fn judge(waiting: Vec<Release>, error: &EngineError, blame: Blame) -> Verdic
     verdict
 }
 
-/// What waits, by the commit it waits for.
+/// Pending releases, keyed by the commit that they wait for.
 #[derive(Default)]
 pub struct Waiting {
     by_commit: BTreeMap<u64, Vec<Release>>,

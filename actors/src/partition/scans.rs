@@ -1,4 +1,4 @@
-//! Fills the windows from the store: timers always, a queue once its lane is wanted.
+//! Fills the windows from the store. Timers are always read; a queue is read once its lane has a worker.
 
 use super::state::{Parked, State};
 use super::window::Window;

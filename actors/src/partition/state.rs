@@ -1,5 +1,4 @@
-//! The state of a partition actor, and how messages and staged changes move
-//! it.
+//! Holds the state of a partition actor and updates it for each message and staged change.
 
 use super::flows::FlowsLeft;
 use super::hot::Hot;
@@ -49,7 +48,7 @@ pub(super) enum Parked {
     ClaimedBefore(RequestId, oneshot::Sender<Vec<Uuid>>),
 }
 
-/// What became of deciding a command.
+/// The result of trying to decide a command.
 pub(super) enum Tried {
     /// It is decided; the answer waits for this commit.
     Decided(EngineResult<Reply>, u64),
@@ -57,7 +56,7 @@ pub(super) enum Tried {
     Missing,
 }
 
-/// Where a command that goes alone stands.
+/// The progress of a command that runs in a commit of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Alone {
     /// There is none.
@@ -116,7 +115,7 @@ pub struct State {
     pub(super) tickets_done: Vec<LaneTicket>,
     pub(super) reclaimable: BTreeMap<ReadyGroup, BTreeSet<(i64, Uuid)>>,
     pub(super) reserved: HashSet<Uuid>,
-    /// What is ready, as last told to the dispatcher.
+    /// The heads last sent to the dispatcher.
     pub(super) told: BTreeMap<ReadyGroup, Head>,
     pub(super) dirty_groups: BTreeSet<ReadyGroup>,
 
@@ -133,7 +132,7 @@ pub struct State {
 
     /// Commands that go one by one, because one of them failed a commit.
     pub(super) alone: VecDeque<Submit>,
-    /// Where the one of them under way stands.
+    /// The progress of the command that currently runs alone.
     pub(super) alone_now: Alone,
 }
 
@@ -194,7 +193,7 @@ impl State {
         }
     }
 
-    /// Whether somebody else owns the partition.
+    /// Returns true if this actor has lost the partition.
     pub(super) fn is_lost(&self) -> bool {
         self.lost
     }
@@ -403,14 +402,14 @@ pub(super) fn group_of(execution: &Execution) -> ReadyGroup {
     ReadyGroup { lane_id: execution.lane_id.clone(), requirements: execution.spec.requirements.clone() }
 }
 
-/// Where an execution stands in a ready window. One that is promised to a
-/// worker by a grant is left out; the grant's timer brings it back.
+/// Returns an execution's key in a ready window. An execution reserved by a grant has none until the grant's
+/// timer fires.
 pub(super) fn ready_key(execution: &Execution) -> Option<(ReadyGroup, (i64, Uuid))> {
     (execution.vector().is_eligible() && execution.grant.is_none())
         .then(|| (group_of(execution), (execution.rank(), execution.id.uuid())))
 }
 
-/// Where an execution stands in the due window.
+/// Returns an execution's key in the due window.
 pub(super) fn due_key(execution: &Execution) -> Option<(TimestampMs, Uuid)> {
     stored_due(execution).map(|at| (at, execution.id.uuid()))
 }

@@ -1,8 +1,7 @@
-//! Timers: what is due, in bounded turns, and when to look again.
+//! Fires due timers in bounded batches and schedules the next wake-up.
 //!
-//! The due window holds the next timers of executions, the lease table those
-//! of leases. The actor sleeps until the earliest; an idle partition asks the
-//! store nothing.
+//! The due window holds the next timers of executions. The lease table holds those of leases. The actor
+//! sleeps until the earliest one, so an idle partition never queries the store.
 
 use super::PartitionMsg;
 use super::state::{Parked, State, Tried};

@@ -1,11 +1,10 @@
-//! A bounded part of an ordered index, kept true while the index changes.
+//! Caches a bounded prefix of an ordered index and keeps it consistent with changes.
 //!
-//! A window holds every key up to its *edge*; a *complete* window holds all
-//! there are. An insert inside the edge enters, one beyond it does not. When
-//! room is left in an incomplete window, the caller scans the store beyond
-//! the edge. The store shows committed state only, so the window keeps the
-//! changes that are not durable yet, or came after the scan was asked for,
-//! and replays them over the result.
+//! A window holds every key up to its *edge*. A *complete* window holds the whole index. Inserts beyond the
+//! edge are left out. When an incomplete window has room, the caller scans the store beyond the edge.
+//!
+//! A scan returns only committed state. The window therefore keeps changes that are not yet durable or are
+//! newer than the scan. It replays them over the result.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -57,12 +56,12 @@ impl<K: Ord + Copy> Window<K> {
         self.entries.iter().copied()
     }
 
-    /// How many keys are held.
+    /// Returns the number of keys in the window.
     pub fn len(&self) -> usize {
         self.entries.len()
     }
 
-    /// Whether the window holds nothing and there is nothing to scan.
+    /// Returns true if the window is empty and nothing is left to scan.
     pub fn is_exhausted(&self) -> bool {
         self.entries.is_empty() && self.complete && self.log.is_empty()
     }

@@ -1,4 +1,4 @@
-//! Staged state, held answers, and what a failed commit takes with it.
+//! Tests staged state, held answers and the effects of a failed commit.
 
 use crate::fixture::{Fixture, settle, spawn};
 use leasehold_backend::Backend;

@@ -1,5 +1,4 @@
-//! What flows ask of a partition: steps that go on over many commits, and
-//! records that a decision finds out about on its way.
+//! Tests flow steps that span many commits, and decisions that load further records.
 
 use crate::fixture::{Fixture, settle};
 use leasehold_backend::{Backend, PAGE_MAX};
@@ -49,7 +48,7 @@ fn fan(fixture: &Fixture, fan: Fan, leaves: usize) -> FlowSpec {
     }
 }
 
-/// How many executions of the store stand where.
+/// Counts the stored executions by state.
 async fn states(fixture: &Fixture) -> BTreeMap<PublicState, usize> {
     let (mut states, mut after) = (BTreeMap::new(), None);
     loop {

@@ -1,4 +1,4 @@
-//! What outside writers leave in the inbox.
+//! Tests the admission of inbox entries from outside writers.
 
 use crate::fixture::{Fixture, settle, spawn};
 use leasehold_backend::Backend;

@@ -1,4 +1,4 @@
-//! Commits of which a store reports part by part what became of them.
+//! Tests commits for which the store reports an outcome per part.
 
 use crate::fixture::{Fixture, settle, spawn};
 use leasehold_backend::Backend;

@@ -1,4 +1,4 @@
-//! The result of an execution, told together with its end.
+//! Tests that an execution's result is delivered together with its end.
 
 use crate::fixture::{Fixture, settle, spawn};
 use bytes::Bytes;

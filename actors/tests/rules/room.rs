@@ -1,5 +1,4 @@
-//! A store that runs out of room while new work and the ends of running work
-//! travel together.
+//! Tests a store that fills up while one batch holds both creates and completions.
 
 use crate::fixture::{Fixture, settle, spawn};
 use leasehold_actors::EngineHandle;

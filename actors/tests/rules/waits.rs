@@ -1,4 +1,4 @@
-//! What a worker asks for when its execution goes on.
+//! Tests the reads of a worker whose execution has resumed.
 
 use crate::fixture::Fixture;
 use bytes::Bytes;

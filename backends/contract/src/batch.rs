@@ -27,20 +27,19 @@ pub struct Expected {
 /// One partition's share of a batch.
 #[derive(Clone, Debug)]
 pub struct Part {
-    /// What must hold for it to be applied.
+    /// The precondition for applying the part.
     pub expected: Expected,
     /// Partition time of the commit; never decreases.
     pub time: TimestampMs,
     /// The number of its first event; the others follow.
     pub first_event: u64,
-    /// What it writes.
+    /// The changes to write.
     pub changes: ChangeSet,
 }
 
 impl Part {
-    /// Whether it adds an execution, a flow or a part of a flow's graph.
-    /// Without that, the only thing it can make a store hold more of is what
-    /// running work leaves behind.
+    /// Returns true if the part adds an execution, a flow or a piece of a flow's graph. Other parts grow the
+    /// store only by the output of running work.
     pub fn grows(&self) -> bool {
         use FlowRecord::{Edge, Flow, Member};
         let added = |new: &Option<Record>| {
@@ -62,7 +61,7 @@ pub struct Batch {
     pub parts: Vec<Part>,
 }
 
-/// What became of a part.
+/// The outcome of one part of a batch.
 #[derive(Clone, Debug, PartialEq)]
 pub enum PartOutcome {
     /// Written.

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 /// A wait on a clock.
 pub type Sleep = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// Where time comes from.
+/// A source of time.
 pub trait Clock: Send + Sync + 'static {
     /// Wall time.
     fn now(&self) -> TimestampMs;

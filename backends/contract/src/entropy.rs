@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use uuid::{ContextV7, Timestamp, Uuid};
 
-/// Where random numbers and new identifiers come from.
+/// A source of random numbers and new identifiers.
 pub trait Entropy: Send + Sync + 'static {
     /// A uniform number.
     fn next_u64(&self) -> u64;

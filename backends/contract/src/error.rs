@@ -1,4 +1,4 @@
-//! What can go wrong in a store, by what the engine does about it.
+//! Defines store errors, grouped by the engine's reaction to them.
 
 use leasehold_core::error::EngineError;
 

@@ -14,14 +14,14 @@ use tokio::sync::watch;
 /// has more.
 pub const INBOX_PAGE_BYTES: usize = 4 << 20;
 
-/// What an outside writer left.
+/// A create that an outside writer has inserted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InboxEntry {
     /// Its number.
     pub number: i64,
     /// The execution it is to become.
     pub execution: ExecutionId,
-    /// How, as [`leasehold_core::inbox`] writes it.
+    /// The create, encoded by [`leasehold_core::inbox`].
     pub create: Vec<u8>,
 }
 

@@ -1,4 +1,4 @@
-//! What looking at a store tells people who want to know how it stands.
+//! Defines the findings of a store inspection.
 //!
 //! A store that the engine must not run on is described by an [`Obstacle`].
 //! [`prepare`](crate::Backend::prepare) refuses with it and whoever only looks
@@ -15,9 +15,9 @@ use std::fmt;
 /// Why the engine must not run on a store, and how to mend it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Obstacle {
-    /// What is wrong; a sentence without its full stop.
+    /// The problem, as a sentence without its full stop.
     pub what: String,
-    /// How to mend it; the same.
+    /// The remedy, as a sentence without its full stop.
     pub mend: String,
 }
 
@@ -84,8 +84,8 @@ pub struct ClockReading {
 }
 
 impl ClockReading {
-    /// How far the store's clock is ahead, at least; negative when it is
-    /// behind. Between the question and the answer any time is right.
+    /// Returns the minimum lead of the store's clock, negative if it is behind. Any time between request and
+    /// response counts as correct.
     pub const fn ahead_ms(&self) -> i64 {
         if self.store.0 < self.before.0 {
             self.store.0.saturating_sub(self.before.0)
@@ -102,9 +102,9 @@ impl ClockReading {
 pub struct Holdings {
     /// All nodes not yet forgotten.
     pub nodes: Vec<NodeRow>,
-    /// How many partitions a node holds, where it holds any.
+    /// Number of partitions per node, for nodes that own any.
     pub held: BTreeMap<NodeId, u32>,
-    /// How many partitions nobody holds.
+    /// Number of partitions without an owner.
     pub free: u32,
 }
 

@@ -1,4 +1,4 @@
-//! What the engine asks of a store.
+//! Defines the contract between the engine and a store.
 //!
 //! A [`Backend`] loads records, applies change sets behind a partition's head
 //! and scans indexes. It knows no rule of the engine: nothing here speaks of
@@ -56,19 +56,16 @@ pub trait Backend: Send + Sync + 'static {
     /// Which store it is; part of every handle.
     fn tag(&self) -> BackendTag;
 
-    /// Whether having this store open proves that every other node is gone,
-    /// as a lock file of the same machine does.
+    /// Returns true if having the store open proves that no other node runs, as a local lock file does.
     fn exclusive(&self) -> bool;
 
-    /// How many committers of a node may have a batch on its way at the same
-    /// time, each for partitions of its own; at least one. More than one suits
-    /// a store whose parts know nothing of each other: while it applies one
-    /// batch, the next one is built. A store that counts a node's batches has
-    /// one.
+    /// Returns the number of committers per node, at least one. Each has its own partitions and one batch in flight.
+    ///
+    /// Several suit a store with independent parts: one batch is built while another is applied. A store that
+    /// numbers a node's batches must return one.
     fn committers(&self) -> usize;
 
-    /// Whether the store takes nothing that makes it grow until it has caught
-    /// up. Creates are refused meanwhile; what runs may end.
+    /// Returns true while the store accepts no growth. Creates are refused meanwhile, but running executions may end.
     fn is_full(&self) -> bool;
 
     /// Brings the schema up to date and checks that the store belongs to this
@@ -131,8 +128,8 @@ pub trait Backend: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// What holds for every part: none was applied ([`StoreError::Busy`],
-    /// [`StoreError::Full`], [`StoreError::Permanent`]), or nobody knows of any
+    /// An error applies to every part: none was applied ([`StoreError::Busy`],
+    /// [`StoreError::Full`], [`StoreError::Permanent`]), or every outcome is unknown
     /// ([`StoreError::Unknown`]).
     ///
     /// [`landed`]: Backend::landed
@@ -225,11 +222,10 @@ pub trait Backend: Send + Sync + 'static {
     /// Events of a partition in commit order, after a place.
     async fn read_events(&self, partition: u16, after: Option<EventId>, limit: usize) -> StoreResult<Vec<LoggedEvent>>;
 
-    /// What outside writers have left in the inbox and committed, by number,
-    /// after a place, over all partitions. A page may be shorter than asked
-    /// for because of [`INBOX_PAGE_BYTES`]; only an empty one is the end. A
-    /// number is never used twice. A lower one may turn up after a higher
-    /// one, when its transaction committed later.
+    /// Returns committed inbox entries of all partitions, in order of number, after `after`.
+    ///
+    /// [`INBOX_PAGE_BYTES`] may shorten a page, so only an empty page marks the end. Numbers are never
+    /// reused. A lower number may appear after a higher one if its transaction committed later.
     async fn inbox(&self, after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>>;
 
     /// The first entry of the inbox that is about an execution.
@@ -245,9 +241,8 @@ pub trait Backend: Send + Sync + 'static {
     /// word may be lost, and several may arrive as one.
     fn announce(&self);
 
-    /// What the store keeps as index entries of one execution, for the
-    /// checker: queue name, score and due time, read from the indexes rather
-    /// than from the record.
+    /// Returns an execution's queue name, score and due time, for the checker. They are read from the
+    /// indexes, not from the record.
     async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>>;
 
     /// Gives back everything the store holds outside its data: connections,

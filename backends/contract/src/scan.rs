@@ -1,4 +1,4 @@
-//! What scans, loads and ownership calls return.
+//! Defines the results of scans, loads and ownership calls.
 
 use crate::{StoreError, StoreResult};
 use leasehold_core::capability::CapabilitySet;
@@ -24,7 +24,7 @@ pub struct Loaded {
 pub struct ReadyGroup {
     /// The lane.
     pub lane_id: LaneId,
-    /// What a worker must offer.
+    /// The capabilities that a worker needs.
     pub requirements: CapabilitySet,
 }
 
@@ -55,7 +55,7 @@ pub struct ExpiredLease {
     pub lease_id: LeaseId,
     /// That lease's epoch.
     pub lease_epoch: LeaseEpoch,
-    /// Who had it.
+    /// The worker process that held the lease.
     pub worker_instance_id: WorkerInstanceId,
     /// When it ran out, as stored.
     pub expires_at: TimestampMs,
@@ -79,7 +79,7 @@ pub struct NodeRow {
     pub node: NodeId,
     /// When its lease lapses or lapsed, by the store's clock.
     pub expires_at: TimestampMs,
-    /// Whether it was buried.
+    /// True if the node was buried.
     pub dead: bool,
 }
 
@@ -92,11 +92,11 @@ pub struct Taken {
     pub epoch: u64,
     /// The latest partition time of any commit so far.
     pub time: TimestampMs,
-    /// Who owned it before, if anybody did.
+    /// The previous owner, if any.
     pub previous_owner: Option<NodeId>,
 }
 
-/// What tells one store from another.
+/// The identity that distinguishes one store from another.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreIdentity {
     /// Made once, when the store was first prepared.

@@ -1,4 +1,4 @@
-//! A node's way to the store.
+//! Implements one node's connection to the memory store.
 
 use crate::data::{Data, MemoryStore};
 use crate::inbox::{self, Inbox};

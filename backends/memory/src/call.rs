@@ -1,4 +1,4 @@
-//! How a call reaches the store, or does not.
+//! Passes calls to the store and applies their injected faults.
 
 use crate::backend::MemoryBackend;
 use crate::data::Data;

@@ -1,4 +1,4 @@
-//! The data: what survives every node.
+//! Holds the stored data, which outlives every node.
 
 use crate::fault::LateAfter;
 use crate::inbox::Inbox;
@@ -20,8 +20,7 @@ pub struct MemoryStore {
     data: Arc<Mutex<Data>>,
 }
 
-/// What became of commits that were on their way while their sender was told
-/// that nobody knows.
+/// The outcomes of commits that were still in flight when their sender got an unknown outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LateCommits {
     /// Commits still on their way.
@@ -44,7 +43,7 @@ struct Late {
     arrival: Arrival,
 }
 
-/// What the lock protects.
+/// The state behind the store's lock.
 #[derive(Debug)]
 pub(crate) struct Data {
     store_id: Uuid,
@@ -86,7 +85,7 @@ impl MemoryStore {
         self
     }
 
-    /// What became of late commits so far.
+    /// Returns the outcomes of late commits so far.
     pub fn late_commits(&self) -> LateCommits {
         self.with(|data| LateCommits { pending: data.late.len(), ..data.counts })
     }
@@ -116,13 +115,13 @@ impl Data {
         }
     }
 
-    /// How many partitions there are.
+    /// Returns the number of partitions.
     pub fn count(&self) -> StoreResult<u16> {
         let config = self.config.ok_or_else(|| StoreError::refused("the store has not been prepared"))?;
         Ok(config.num_flow_partitions)
     }
 
-    /// Whether `node` may take a partition with this owner.
+    /// Returns true if `node` may take a partition from this owner.
     pub fn may_take(&self, node: NodeId, owner: Option<NodeId>) -> bool {
         owner.is_none_or(|owner| owner == node || !self.nodes.is_alive(owner))
     }

@@ -159,8 +159,8 @@ impl Entries {
         })
     }
 
-    /// What the indexes say of one execution. One that stands in several
-    /// queues shows all their names, which is the name of no queue.
+    /// Returns the index entries of one execution. If it is in several queues, their names are joined into
+    /// one that matches no queue.
     pub fn stored(&self, id: Uuid) -> Option<StoredIndex> {
         let entries = self.of.get(&id)?;
         let mut found: Option<StoredIndex> = None;

@@ -1,9 +1,9 @@
-//! What can go wrong, call by call.
+//! Defines the faults that each kind of call can have.
 
 use leasehold_backend::StoreError;
 use leasehold_core::ids::NodeId;
 
-/// How a commit goes wrong.
+/// A fault injected into a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitFault {
     /// Nothing is written and the caller is told that the store is busy.
@@ -20,9 +20,9 @@ pub enum CommitFault {
     /// The part of one partition goes wrong and the others are applied, as on
     /// a store that applies parts each for itself.
     Part {
-        /// Whose part.
+        /// The partition whose part fails.
         partition: u16,
-        /// How it goes wrong.
+        /// The fault to inject.
         fault: PartFault,
     },
     /// It is applied after so many milliseconds.
@@ -51,7 +51,7 @@ impl CommitFault {
     }
 }
 
-/// How one part of a commit goes wrong.
+/// A fault injected into one part of a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PartFault {
     /// It is not written and the caller is told that the store is busy.
@@ -67,7 +67,7 @@ pub enum PartFault {
 }
 
 impl PartFault {
-    /// What the caller is told.
+    /// Returns the error that the caller gets.
     pub fn error(self) -> StoreError {
         match self {
             Self::Busy => StoreError::busy("injected"),
@@ -102,11 +102,11 @@ pub enum CrashPoint {
 pub struct Crash {
     /// The node.
     pub node: NodeId,
-    /// Where it died.
+    /// The point at which the node crashed.
     pub point: CrashPoint,
 }
 
-/// How a heartbeat goes wrong.
+/// A fault injected into a heartbeat.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HeartbeatFault {
     /// The node's lease is lost: it is buried and told so.
@@ -128,7 +128,7 @@ impl HeartbeatFault {
     }
 }
 
-/// How a load, a scan or a call about ownership goes wrong.
+/// A fault injected into a load, a scan or an ownership call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallFault {
     /// Nothing happens and the caller is told that the store is busy.
@@ -139,8 +139,7 @@ pub enum CallFault {
     Delay(u64),
 }
 
-/// How often things go wrong by chance. Every rate is a probability per call;
-/// those of one kind of call add up to 1 at most.
+/// Probabilities of random faults, per call. The rates for one kind of call add up to at most 1.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Rates {
     /// Of [`CommitFault::Busy`].

@@ -13,7 +13,7 @@ use std::ops::Bound;
 ///
 /// # Errors
 ///
-/// What `create_execution` would refuse; `unavailable` where the store has no
+/// The same refusals as `create_execution`; `unavailable` where the store has no
 /// outside writers.
 pub fn create(store: &MemoryStore, create: &CreateExecution) -> Result<ExecutionId, EngineError> {
     let bytes = inbox::encode(create)?;

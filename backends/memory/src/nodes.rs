@@ -37,8 +37,7 @@ impl Nodes {
         row.dead
     }
 
-    /// Whether a node is known and not buried. One that merely lapsed counts
-    /// as alive: only a burial decides.
+    /// Returns true if the node is known and not buried, even if its lease has expired.
     pub fn is_alive(&self, node: NodeId) -> bool {
         self.0.get(&node).is_some_and(|row| !row.dead)
     }

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// What a writer must know to write.
+/// The epoch, nonce and sequence number that a commit must match.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Mark {
     pub epoch: u64,
@@ -47,12 +47,12 @@ impl Partition {
         self.owner = Some(node);
     }
 
-    /// Whether the head is what a writer believes it is.
+    /// Returns true if the head matches `expected`.
     pub fn expects(&self, expected: &Expected) -> bool {
         self.head == Mark { epoch: expected.epoch, nonce: expected.nonce, seq: expected.seq }
     }
 
-    /// Whether the commit that carried `expected` was applied.
+    /// Returns true if the commit that carried `expected` was applied.
     pub fn landed(&self, expected: &Expected) -> bool {
         [Some(self.head), self.previous]
             .into_iter()

@@ -1,4 +1,4 @@
-//! The plan of what goes wrong when.
+//! Schedules the faults to inject.
 
 use crate::fault::{CallFault, CommitFault, Crash, CrashPoint, HeartbeatFault, LateAfter, Rates};
 use leasehold_backend::{Batch, Entropy, Part};
@@ -118,7 +118,7 @@ impl FaultPlan {
         });
     }
 
-    /// How often each kind of fault was injected.
+    /// Returns the number of injected faults by kind.
     pub fn injected(&self) -> BTreeMap<&'static str, u64> {
         self.with(|state| state.injected.clone())
     }

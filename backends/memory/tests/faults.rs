@@ -1,4 +1,4 @@
-//! What goes wrong goes wrong as planned.
+//! Tests that faults are injected as planned.
 
 mod support;
 

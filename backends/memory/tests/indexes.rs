@@ -76,7 +76,7 @@ fn any_command(owner: &mut Owner, entropy: &SeededEntropy, executions: u64) -> C
     }
 }
 
-/// What the indexes should hold, from the records alone.
+/// The expected index contents, derived from the records alone.
 #[derive(Debug, Default, PartialEq)]
 struct Indexes {
     stored: BTreeMap<ExecutionId, StoredIndex>,
@@ -121,7 +121,7 @@ fn derived(executions: &[Arc<Execution>]) -> Indexes {
     indexes
 }
 
-/// What the indexes hold, read in pages of `page`.
+/// Reads the actual index contents in pages of `page`.
 async fn scanned(owner: &Owner, partition: u16, executions: &[Arc<Execution>], page: usize) -> Indexes {
     let backend = owner.backend.as_ref();
     let mut indexes = Indexes::default();

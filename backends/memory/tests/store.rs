@@ -1,4 +1,4 @@
-//! What the memory store promises where nothing goes wrong.
+//! Tests the guarantees of the memory store without faults.
 
 mod support;
 

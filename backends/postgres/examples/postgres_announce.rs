@@ -1,5 +1,4 @@
-//! What it costs an application to tell the nodes of what it leaves in the
-//! inbox: nothing told, told in the transaction, told after it.
+//! Measures an application's cost of announcing inbox entries: never, inside the transaction, or after it.
 //!
 //! ```sh
 //! cargo run --release -p leasehold-postgres --example postgres_announce -- --seconds 5
@@ -20,7 +19,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use support::{Place, engine};
 
-/// How an application tells.
+/// The way in which an application notifies the nodes.
 #[derive(Clone, Copy, Debug)]
 enum Telling {
     Nothing,

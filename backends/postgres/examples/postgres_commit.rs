@@ -1,4 +1,4 @@
-//! How fast batches of claims and completions go through the store alone.
+//! Measures the throughput of claim and completion batches on the store alone.
 //!
 //! ```sh
 //! cargo run --release -p leasehold-postgres --example postgres_commit -- --help
@@ -90,7 +90,7 @@ async fn log_bytes(place: &Place) -> f64 {
     asked.await.expect("the place in the log")
 }
 
-/// What a phase is measured from.
+/// The baseline for measuring a phase.
 struct Since {
     at: Instant,
     written: f64,

@@ -117,12 +117,12 @@ impl Binds {
         self.column(values, |value| value.len());
     }
 
-    /// How many bytes the values have.
+    /// Returns the size of the bound values in bytes.
     pub(crate) fn bytes_bound(&self) -> u64 {
         self.bytes
     }
 
-    /// What has been bound so far.
+    /// Returns the values bound so far.
     pub(crate) fn arguments(&self) -> &PgArguments {
         &self.args
     }

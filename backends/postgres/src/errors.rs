@@ -1,11 +1,11 @@
-//! What a failed call means for the engine.
+//! Converts failed calls to store errors.
 
 use leasehold_backend::StoreError;
 use leasehold_core::error::EngineError;
 use sqlx::postgres::{PgDatabaseError, PgSeverity};
 use std::fmt::Display;
 
-/// How far a call had come when it failed.
+/// The phase in which a call failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     /// Nothing was sent.
@@ -56,7 +56,7 @@ pub(crate) enum Session {
 /// Describes a server in recovery.
 pub(crate) const STANDBY: &str = "the server is a standby and takes no writes";
 
-/// What kind of failure the server reported.
+/// The kind of failure that the server reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Busy,
@@ -133,8 +133,7 @@ fn of_kind(kind: Kind, text: String) -> StoreError {
     }
 }
 
-/// What a failed read means: it had no effect, so it may be tried again
-/// unless the statement itself is at fault.
+/// Classifies a failed read. It had no effect, so it is retryable unless the statement itself is at fault.
 pub(crate) fn of_read(failed: &Failed) -> StoreError {
     let text = text_of(&failed.source);
     match sort(&failed.source) {
@@ -144,7 +143,7 @@ pub(crate) fn of_read(failed: &Failed) -> StoreError {
     }
 }
 
-/// What a failed write means.
+/// Classifies a failed write.
 ///
 /// An error that the server answers with has rolled the transaction back,
 /// except where the server was about to end: then a commit whose statement

@@ -65,7 +65,7 @@ const INSERT: &str = "WITH given AS (SELECT ?::integer AS partition, ?::uuid AS 
 ///
 /// # Errors
 ///
-/// What `create_execution` would refuse, with the same errors, before anything
+/// The same refusals as `create_execution`, before anything
 /// is sent; `transport` and `resource_exhausted` for what the database
 /// refuses, after which the transaction can only be rolled back.
 pub async fn create(
@@ -104,8 +104,7 @@ pub async fn announce(connection: &mut PgConnection, schema: &str) -> Result<(),
     sqlx::raw_sql(AssertSqlSafe(watch::notify(texts.schema()))).execute(connection).await.map(drop).map_err(failed)
 }
 
-/// What a failed statement of the application means for it: the transaction
-/// it belongs to is over without effect.
+/// Converts the error of an application's statement. Its transaction has ended without effect.
 fn failed(source: sqlx::Error) -> EngineError {
     let transport = |kind, message| EngineError::Transport { backend: BackendTag::Postgres.as_str(), kind, message };
     match errors::of_read(&Failed::before(source)) {

@@ -1,4 +1,4 @@
-//! Looking at a server and at the store's schema.
+//! Inspects a server and the store's schema.
 //!
 //! [`look`] is what [`prepare`](crate::prepare) judges by; [`inspect`] does the
 //! same for people and alters nothing: the server itself is told that its
@@ -23,12 +23,10 @@ use uuid::Uuid;
 /// The oldest server that will do, as `server_version_num` counts.
 const SERVER_VERSION_MIN: i32 = 140_000;
 
-/// What a schema of ours says of itself.
+/// The text that marks a schema as a Leasehold store.
 pub(crate) const MARK: &str = "leasehold store";
 
-/// What the server is and how it keeps what it has confirmed, and what is in
-/// the schema: whether it exists, what it says of itself, and how many things
-/// are in it.
+/// Reads the server's version and durability settings, and the schema's existence, mark and object count.
 const KIND: &str = "SELECT current_setting('server_version_num')::int4, current_setting('server_version'), \
     pg_is_in_recovery() OR current_setting('transaction_read_only')::bool, \
     current_setting('fsync')::bool, current_setting('full_page_writes')::bool, \
@@ -40,26 +38,26 @@ const KIND: &str = "SELECT current_setting('server_version_num')::int4, current_
 /// The schema's version.
 const VERSION: &str = "SELECT coalesce(max(version), 0) FROM @migrations";
 
-/// What the store was set up for.
+/// Reads the store's id and partition counts.
 const META: &str = "SELECT store_id, flow_partitions, budget_partitions, quota_partitions FROM @meta";
 
-/// How many partitions each node holds.
+/// Counts the partitions of each owner.
 const HELD: &str = "SELECT owner, count(*) FROM @partitions GROUP BY owner";
 
-/// What a server says of itself.
+/// The properties that a server reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Server {
     /// Its version, as it writes it.
     pub version: String,
     /// Its version as a number, such as 150018.
     pub version_number: i32,
-    /// Whether it takes no writes.
+    /// True if the server accepts no writes.
     pub read_only: bool,
-    /// Whether it waits for its disk.
+    /// True if the server flushes writes to disk.
     pub fsync: bool,
-    /// Whether a page that was half written survives.
+    /// True if the server can recover a partly written page.
     pub full_page_writes: bool,
-    /// What a commit waits for.
+    /// The setting that determines what a commit waits for.
     pub synchronous_commit: String,
     /// Its clock.
     pub time: TimestampMs,
@@ -107,7 +105,7 @@ impl Server {
     }
 }
 
-/// What is in the store's schema.
+/// The contents of the store's schema.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Contents {
     /// There is no such schema.
@@ -124,7 +122,7 @@ pub enum Contents {
         version: u32,
         /// The store's identity.
         store_id: Uuid,
-        /// What it was set up for.
+        /// The partition counts that the store was created with.
         partitions: PartitionConfig,
     },
 }
@@ -148,7 +146,7 @@ impl Contents {
     }
 }
 
-/// What a server and the store's schema on it say.
+/// The result of inspecting a server and the store's schema.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     /// The server's URL without its password.
@@ -157,7 +155,7 @@ pub struct Report {
     pub schema: String,
     /// The server.
     pub server: Server,
-    /// What is in the schema.
+    /// The contents of the schema.
     pub contents: Contents,
     /// The newest schema version this program knows.
     pub known_version: u32,
@@ -227,7 +225,7 @@ pub(crate) async fn look(
     }
 }
 
-/// What the catalogue says of the schema.
+/// The catalogue's data about the schema.
 struct Found {
     exists: bool,
     marked: bool,

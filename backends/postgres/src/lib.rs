@@ -141,7 +141,7 @@ impl PostgresBackend {
         })
     }
 
-    /// What the store has done so far.
+    /// Returns the store's counters.
     pub fn stats(&self) -> Stats {
         self.counters.read()
     }

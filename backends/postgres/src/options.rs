@@ -1,4 +1,4 @@
-//! How a PostgreSQL store is opened.
+//! Defines the options for opening a PostgreSQL store.
 
 use crate::address::Address;
 use crate::session;
@@ -22,8 +22,7 @@ pub struct Timeouts {
     pub lock: Duration,
     /// For a statement; the server ends it then. 5 s.
     pub statement: Duration,
-    /// How much longer than `statement` the answer may take before the
-    /// connection is given up. 2 s.
+    /// Extra time beyond `statement` to wait for an answer before dropping the connection. Defaults to 2 s.
     pub answer: Duration,
 }
 
@@ -46,7 +45,7 @@ impl Timeouts {
     }
 }
 
-/// How a PostgreSQL store is opened.
+/// Options for opening a PostgreSQL store.
 #[derive(Clone)]
 pub struct PostgresOptions {
     /// The server, the database and the role, as
@@ -60,13 +59,11 @@ pub struct PostgresOptions {
     /// Assumes a pooler before the server instead of detecting one. Off by default.
     /// Behind a pooler nothing outlives a transaction, and a call takes four trips instead of one.
     pub pooler: bool,
-    /// How many connections read at the same time; 4 unless said otherwise.
-    /// Two more exist, one for commits and one for ownership, so that reads
-    /// cannot starve either.
+    /// Number of reading connections, 4 by default. Commits and ownership each have one more, so that reads
+    /// cannot starve them.
     pub readers: u32,
-    /// Whether word from outside writers is listened for, on one connection
-    /// more. On unless said otherwise; without it, and always behind a pooler,
-    /// the inbox is found by looking into it from time to time.
+    /// Listens for notifications from outside writers, on one extra connection. On by default. When off, and
+    /// always behind a pooler, periodic sweeps find new inbox entries.
     pub listen: bool,
     /// The bounds of every wait.
     pub timeouts: Timeouts,
@@ -95,8 +92,8 @@ impl PostgresOptions {
         }
     }
 
-    /// How the store makes its connections, for whoever wants to run its
-    /// statements without it. Covers the first host, without `password_file` and `password_command`.
+    /// Returns the connection options, for running the store's statements outside the store. Covers the first
+    /// host, without `password_file` and `password_command`.
     ///
     /// # Errors
     ///

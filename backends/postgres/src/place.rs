@@ -1,4 +1,4 @@
-//! Whether the server still has what it had.
+//! Detects that the server was restarted or restored, after which cached records must not be trusted.
 //!
 //! A server that was started again may be another one than it was: a backup
 //! was put in its place, or a standby that had not received everything. And a
@@ -9,7 +9,7 @@
 use leasehold_core::ids::NodeId;
 use std::sync::{Mutex, PoisonError};
 
-/// What is known of the server since the node was registered.
+/// Observations of the server since the node registered.
 #[derive(Debug, Default)]
 pub(crate) struct Place(Mutex<Known>);
 
@@ -17,7 +17,7 @@ pub(crate) struct Place(Mutex<Known>);
 struct Known {
     /// When the server was started.
     started: Option<i64>,
-    /// Whose commit found another head than its own.
+    /// The node whose commit found an unexpected head.
     lost_by: Option<NodeId>,
 }
 
@@ -33,7 +33,7 @@ impl Place {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).lost_by = Some(node);
     }
 
-    /// Whether the server may have less than a node has read there.
+    /// Returns true if the server may have lost data that the node has read.
     pub(crate) fn is_lost(&self, node: NodeId, started: i64) -> bool {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         known.started.is_some_and(|before| before != started) || known.lost_by == Some(node)

@@ -1,4 +1,4 @@
-//! The schema, and what the store was set up for.
+//! Prepares the schema and checks the store's partition counts.
 
 use crate::PostgresBackend;
 use crate::binds::Binds;

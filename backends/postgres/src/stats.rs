@@ -5,7 +5,7 @@ use sqlx::postgres::PgArguments;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// What the store has done so far.
+/// Counters of the store's activity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// SQL statements of all connections, with `BEGIN` and `COMMIT`.
@@ -62,11 +62,11 @@ pub struct RecordedCommit {
     pub text: Arc<str>,
     /// The values bound to it.
     pub arguments: PgArguments,
-    /// How many events it appended.
+    /// Number of events that the commit appended.
     pub events: usize,
 }
 
-/// Where recorded commits are kept until they are taken.
+/// Buffers recorded commits until they are taken.
 #[derive(Debug, Default)]
 pub(crate) struct Recorder {
     on: AtomicBool,

@@ -1,4 +1,4 @@
-//! Word from outside writers, on one connection that listens.
+//! Listens for notifications from outside writers on one connection.
 //!
 //! # Model
 //!
@@ -36,7 +36,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
-/// How long announcements gather after one was sent.
+/// Time for which further announcements are merged after one was sent.
 const REST: Duration = Duration::from_millis(10);
 
 /// The first pause before a connection is made again; doubled each time.
@@ -45,13 +45,13 @@ const BACKOFF: Duration = Duration::from_millis(100);
 /// The longest such pause.
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
 
-/// How often a connection that hears nothing is asked whether it still stands.
+/// Interval between liveness probes of a silent connection.
 const PROBE_EVERY: Duration = Duration::from_secs(20);
 
-/// What a listener is made of.
+/// The settings and shared state of a listener.
 pub(crate) struct Ear {
     pub(crate) dialer: Arc<Dialer>,
-    /// Where word comes from: the store's schema.
+    /// The notification channel, named after the store's schema.
     pub(crate) channel: String,
     /// For a connection to be made.
     pub(crate) connect: Duration,

@@ -1,4 +1,4 @@
-//! One connection, and what goes over it.
+//! Runs statements on one connection.
 //!
 //! Whoever uses a connection takes it out of its pool and gives it back only
 //! after a complete answer. A caller that goes away in the middle drops it,
@@ -23,13 +23,13 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What all connections of a store share.
+/// The settings and state that all connections of a store share.
 #[derive(Debug)]
 pub(crate) struct Manner {
     pub(crate) purpose: Purpose,
     /// Opens a transaction behind a pooler.
     pub(crate) pooled_begin: String,
-    /// How long an answer may take.
+    /// Timeout for one round trip.
     pub(crate) trip: Duration,
     pub(crate) counters: Arc<Counters>,
 }

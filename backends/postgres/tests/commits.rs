@@ -1,5 +1,4 @@
-//! What commits meet only on a server: rows taken away from outside, locks,
-//! statements and scans.
+//! Tests commit behaviour specific to PostgreSQL: externally deleted rows, locks, statements and scans.
 
 mod support;
 

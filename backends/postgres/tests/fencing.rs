@@ -1,4 +1,4 @@
-//! What keeps two writers apart when they meet in the middle of a statement.
+//! Tests fencing between two writers whose statements overlap.
 //!
 //! A second connection holds a row, so that a call of the store gets stuck
 //! behind it at a known place; the server says when it is.

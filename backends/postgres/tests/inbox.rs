@@ -1,5 +1,4 @@
-//! The inbox: what outside writers leave, what nodes read of it, and that it
-//! leaves with the commit that deals with it.
+//! Tests that inbox entries are inserted, read, and deleted by the commit that handles them.
 
 mod support;
 

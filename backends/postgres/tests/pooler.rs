@@ -1,5 +1,4 @@
-//! What a pooler in transaction mode leaves of a session: nothing. The calls
-//! are the same, held together by a transaction each.
+//! Tests the store behind a pooler in transaction mode. No session state survives, so each call uses a transaction.
 
 mod support;
 

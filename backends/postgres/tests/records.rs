@@ -1,4 +1,4 @@
-//! Rows as others see them: columns for operators, and damage.
+//! Tests the columns that operators read, and damaged rows.
 
 mod support;
 

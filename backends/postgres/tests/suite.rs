@@ -1,4 +1,4 @@
-//! What every store must do, on PostgreSQL.
+//! Runs the shared store suite on PostgreSQL.
 
 mod support;
 

@@ -1,5 +1,4 @@
-//! Word from outside writers and from other nodes, and what is left when the
-//! connection that listens is lost.
+//! Tests notifications from outside writers and other nodes, and the loss of the listening connection.
 
 mod support;
 

@@ -1,6 +1,5 @@
-//! What an execution costs the server: CPU per execution from create to
-//! completion by how many go into one change set, CPU and log of a drain over
-//! many partitions, and memory by where it stands.
+//! Measures the server's cost per execution. Reports CPU from create to completion by change set size, and
+//! memory by state. Also reports the CPU and log size of a drain over many partitions.
 //!
 //! ```text
 //! cargo xtask services -- cargo run -p leasehold-redis --example cost

@@ -1,4 +1,4 @@
-//! What a failed command means for the engine.
+//! Converts failed commands to store errors.
 
 use leasehold_backend::StoreError;
 use leasehold_core::error::EngineError;
@@ -9,8 +9,7 @@ pub(crate) fn corrupt(key: &str, row: impl std::fmt::Display, field: &str, why: 
     StoreError::Corrupt(EngineError::corruption(&format!("{key}[{row}]"), field, &why.to_string()))
 }
 
-/// What a refused command asks for before it can be sent again. In every case
-/// the server has not begun to execute it.
+/// The action needed before a refused command is sent again. The server has not begun to execute the command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Remedy {
     /// Load the library.
@@ -31,7 +30,7 @@ pub(crate) fn remedy(error: &ServerError) -> Option<Remedy> {
     }
 }
 
-/// What an answer that is an error means, whatever was asked.
+/// Classifies an error reply, regardless of the command.
 pub(crate) fn of_server(error: &ServerError) -> StoreError {
     let text = text(error);
     match error.code() {

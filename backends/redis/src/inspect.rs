@@ -1,4 +1,4 @@
-//! Looking at the servers and at the store on them.
+//! Inspects the servers and the store on them.
 //!
 //! The parts are what [`prepare`](crate::prepare) judges by; [`inspect`] puts
 //! them together for people. It only reads, and calls no function, so that
@@ -21,10 +21,10 @@ use uuid::Uuid;
 /// The version of the key layout.
 pub const SCHEMA_VERSION: u32 = 1;
 
-/// What the store's description holds.
+/// The fields of the store's description.
 pub(crate) const FIELDS: [&str; 5] = ["schema", "store_id", "flow_partitions", "budget_partitions", "quota_partitions"];
 
-/// How the function library of this program stands on a server.
+/// The state of this program's function library on a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Own {
     /// It is not there yet, or was flushed.
@@ -65,7 +65,7 @@ impl Functions {
     }
 }
 
-/// What is stored under the prefix.
+/// The contents found under the prefix.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Contents {
     /// Nothing.
@@ -80,7 +80,7 @@ pub enum Contents {
         version: u32,
         /// The store's identity.
         store_id: Uuid,
-        /// What it was set up for.
+        /// The partition counts that the store was created with.
         partitions: PartitionConfig,
     },
 }
@@ -104,22 +104,22 @@ impl Contents {
     }
 }
 
-/// What the servers and the store on them say.
+/// The result of inspecting the servers and the store.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     /// The addresses the store was looked for at, without passwords.
     pub addresses: Vec<String>,
-    /// What every key begins with.
+    /// The prefix of every key.
     pub prefix: String,
-    /// Whether it is a Cluster.
+    /// True for a Cluster.
     pub clustered: bool,
-    /// What an acknowledged commit is to survive.
+    /// The required durability of an acknowledged commit.
     pub durability: Durability,
     /// The servers that take writes.
     pub servers: Vec<Server>,
     /// Their function libraries; of those too old to have any there is none.
     pub functions: Vec<Functions>,
-    /// What is stored.
+    /// The contents found under the prefix.
     pub contents: Contents,
     /// The clock of the server that keeps the nodes, beside this machine's.
     pub clock: ClockReading,
@@ -231,7 +231,7 @@ fn field_of(library: &Value, name: &str) -> Option<String> {
     values::text(pair.get(1)?)
 }
 
-/// What is stored under the prefix.
+/// Inspects the contents under the prefix.
 pub(crate) async fn contents(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Contents> {
     let found = description(store).await?;
     if found != Contents::Empty {
@@ -245,7 +245,7 @@ pub(crate) async fn contents(store: &RedisBackend, config: &PartitionConfig) -> 
     })
 }
 
-/// What the store says of itself.
+/// Reads the store's description.
 async fn description(store: &RedisBackend) -> StoreResult<Contents> {
     let key = store.keys.meta();
     let get = redis::cmd("HMGET").arg(&key).arg(&FIELDS).clone();

@@ -64,7 +64,7 @@ impl Kind {
         Self::Listed,
     ];
 
-    /// How the key ends.
+    /// Returns the key's suffix.
     pub(crate) const fn as_str(self) -> &'static str {
         match self {
             Self::Head => "head",
@@ -100,7 +100,7 @@ impl Keys {
         format!("{}:{{p{partition}}}:{}", self.prefix, kind.as_str()).into_bytes()
     }
 
-    /// What the store was set up for.
+    /// Returns the key of the store's description.
     pub(crate) fn meta(&self) -> Vec<u8> {
         format!("{}:{{s}}:meta", self.prefix).into_bytes()
     }
@@ -148,7 +148,7 @@ pub(crate) fn group_name(lane: &LaneId, requirements: &CapabilitySet) -> Vec<u8>
     name
 }
 
-/// What the names of a lane's groups begin with.
+/// Returns the common prefix of a lane's group names.
 pub(crate) fn lane_prefix(lane: &LaneId) -> Vec<u8> {
     let mut name = Vec::with_capacity(lane.as_str().len() + 34);
     name.push(READY);
@@ -192,7 +192,7 @@ pub(crate) fn active_member(id: Uuid) -> Vec<u8> {
     member
 }
 
-/// What a member of the index says.
+/// A decoded member of the index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Entry {
     Ready { group: ReadyGroup, rank: i64, id: Uuid },

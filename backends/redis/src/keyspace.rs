@@ -1,5 +1,4 @@
-//! The keys of a store as people find them: how many there are of each kind,
-//! and what is in them.
+//! Counts the keys of a store by kind and describes their contents.
 //!
 //! The servers are walked with `SCAN`, which holds nobody up for long, and at
 //! most [`STEPS_MAX`] steps each, whatever else they keep. The lengths are read
@@ -15,13 +14,13 @@ use leasehold_backend::StoreResult;
 use redis::{Cmd, Value};
 use std::collections::{BTreeMap, HashSet};
 
-/// How many steps the walk over one server has at most.
+/// Maximum steps in the scan of one server.
 const STEPS_MAX: usize = 1000;
 
-/// How many keys a server looks at in one step, about.
+/// Approximate number of keys that a server visits in one step.
 const STEP_KEYS: usize = 1000;
 
-/// How many names of keys that belong to nothing are told.
+/// Maximum number of stray keys reported by name.
 const STRAYS_MAX: usize = 5;
 
 /// The number of entries from which a server estimates a key's size.
@@ -41,8 +40,7 @@ fn names() -> impl Iterator<Item = Name> {
 }
 
 impl Name {
-    /// What a key is called after the prefix, a partition's with `N` for its
-    /// number.
+    /// Returns the key's name after the prefix, with `N` in place of a partition number.
     fn shown(self) -> String {
         match self {
             Self::Meta => "{s}:meta".to_owned(),
@@ -64,7 +62,7 @@ impl Name {
         }
     }
 
-    /// What an entry is.
+    /// Describes one entry of such a key.
     const fn content(self) -> &'static str {
         match self {
             Self::Meta => "schema, identity and partition counts",
@@ -99,18 +97,18 @@ impl Name {
     }
 }
 
-/// How many keys of a kind there are.
+/// The counts for one kind of key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyCount {
     /// Their name, with `N` for the number of a partition.
     pub name: String,
     /// Their type.
     pub shape: &'static str,
-    /// What an entry is.
+    /// A description of one entry.
     pub content: &'static str,
-    /// How many keys there are.
+    /// Number of keys.
     pub keys: u64,
-    /// How many entries they have together.
+    /// Total entries in these keys.
     pub entries: u64,
 }
 
@@ -119,15 +117,15 @@ pub struct KeyCount {
 pub struct Keyspace {
     /// Every kind of key, whether there are any or not.
     pub counts: Vec<KeyCount>,
-    /// How many keys with the store's prefix are none of these.
+    /// Number of keys with the store's prefix that belong to no known kind.
     pub strays: u64,
     /// Names of a few of them.
     pub stray_names: Vec<String>,
-    /// Whether every key was seen; otherwise the walk was ended by its bound.
+    /// True if every key was seen, false if the scan reached its limit.
     pub complete: bool,
 }
 
-/// What the walk has found so far.
+/// The results of the scan so far.
 struct Walk {
     /// A server that moves its keys about may name one twice.
     seen: HashSet<Vec<u8>>,

@@ -31,8 +31,8 @@
 //!
 //! Nothing expires by itself. Sorted sets are ordered by their members, whose
 //! numbers are bytes; a score is a double and does not order every `i64`.
-//! What waits, is suspended or has ended has no entry beyond its timer: no
-//! scan asks for it, and the record says where it stands.
+//! A waiting, suspended or ended execution has no entry beyond its timer: no
+//! scan needs one, and the record holds its state.
 //!
 //! # Round trips
 //!
@@ -119,7 +119,7 @@ pub struct RedisBackend {
     prepared: RwLock<Option<Prepared>>,
 }
 
-/// What is known once the store was prepared.
+/// The data available once the store is prepared.
 #[derive(Clone)]
 struct Prepared {
     config: PartitionConfig,
@@ -173,12 +173,12 @@ impl RedisBackend {
         })
     }
 
-    /// What the store was asked so far.
+    /// Returns the store's counters.
     pub fn stats(&self) -> Stats {
         self.wire.counters.read()
     }
 
-    /// Whether it is a Cluster.
+    /// Returns true if the store is on a Cluster.
     pub fn is_cluster(&self) -> bool {
         self.wire.topology().clustered
     }

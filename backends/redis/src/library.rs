@@ -75,7 +75,7 @@ impl Function {
     }
 }
 
-/// What the names of all versions begin with.
+/// The common name prefix of all library versions.
 pub(crate) const STEM: &str = "leasehold_v";
 
 /// The library's name on the server.

@@ -1,4 +1,4 @@
-//! Whether the servers have room.
+//! Tracks whether the servers have enough memory for creates.
 
 use crate::RedisBackend;
 use crate::server::field;
@@ -63,8 +63,7 @@ fn tells_of_room(info: Option<&Value>) -> bool {
     }
 }
 
-/// Whether creates are taken with so many bytes in use of so many; 0 stands
-/// for no bound.
+/// Returns true if creates are accepted with `used` of `most` bytes in use. A `most` of 0 means no limit.
 pub(crate) const fn has_room(used: u64, most: u64) -> bool {
     most == 0 || used < most - most / 100 * FREE_PERCENT
 }

@@ -29,7 +29,7 @@ const FORGET_AFTER_MS: u64 = 7 * 86_400_000;
 /// The longest time to live: what stays exact in the server's arithmetic.
 const TTL_MS_MAX: u64 = 1 << 52;
 
-/// How often a takeover is decided anew because somebody else was faster.
+/// Maximum tries of a takeover that races with another node.
 const TRIES: usize = 3;
 
 async fn system(store: &RedisBackend, durable: bool, command: Cmd) -> StoreResult<Value> {
@@ -234,7 +234,7 @@ async fn take_free(
     Ok(taken)
 }
 
-/// What has to be known before anything is owned.
+/// Returns the error for a call made before the store was prepared.
 pub(crate) fn not_prepared() -> StoreError {
     StoreError::refused("the store has not been prepared")
 }

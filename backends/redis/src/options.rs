@@ -1,4 +1,4 @@
-//! How a Valkey or Redis store is opened.
+//! Defines the options for opening a Valkey or Redis store.
 
 use leasehold_backend::Clock;
 use redis::IntoConnectionInfo;
@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// What an acknowledged commit survives.
+/// The failures that an acknowledged commit survives.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Durability {
     /// It is in the memory of the primary, and in its append-only file as
@@ -28,7 +28,7 @@ pub enum Durability {
     Replicated(u32),
 }
 
-/// How a Valkey or Redis store is opened.
+/// Options for opening a Valkey or Redis store.
 #[derive(Clone)]
 pub struct RedisOptions {
     /// Addresses, `redis://[user:password@]host:port`, or `rediss://` for TLS.
@@ -37,25 +37,23 @@ pub struct RedisOptions {
     /// `docs/stores.md` describes the parameters. They can name files and a
     /// command, so addresses must come from a trusted source.
     pub urls: Vec<String>,
-    /// What every key begins with; several stores fit on one server. No
-    /// braces, which mark the part of a key that a Cluster places it by.
+    /// The prefix of every key, so that several stores can share a server. It must not contain braces, which
+    /// a Cluster reads as a hash tag.
     pub prefix: String,
-    /// What an acknowledged commit survives.
+    /// The failures that an acknowledged commit survives.
     pub durability: Durability,
-    /// How many connections per primary carry reads.
+    /// Number of reading connections per primary.
     pub readers: usize,
-    /// How long a connection may take to be made.
+    /// Timeout for making a connection.
     pub connect_timeout: Duration,
-    /// How long an answer may take. A commit without an answer by then has an
-    /// unknown outcome.
+    /// Timeout for an answer. A commit that exceeds it has an unknown outcome.
     pub response_timeout: Duration,
-    /// How long a commit waits for the disk or for replicas; counted beyond
-    /// [`Self::response_timeout`].
+    /// Time that a commit waits for the disk or for replicas, in addition to [`Self::response_timeout`].
     pub durability_timeout: Duration,
     /// The store's clock instead of the server's own. Tests and simulations
     /// only: all nodes must be given the same one.
     pub clock: Option<Arc<dyn Clock>>,
-    /// Whether the caller promises that no other node uses the store.
+    /// True if the caller guarantees that no other node uses the store.
     pub exclusive: bool,
 }
 

@@ -1,5 +1,4 @@
-//! Checks before the first use: servers, function library, and what the store
-//! was set up for. Everything is looked at before anything is written.
+//! Checks the servers, the function library and the partition counts before anything is written.
 
 use crate::RedisBackend;
 use crate::inspect::{self, Contents, FIELDS, Own, SCHEMA_VERSION};
@@ -49,7 +48,7 @@ fn refuse(obstacle: Option<Obstacle>) -> StoreResult<()> {
     obstacle.map_or(Ok(()), |obstacle| Err(obstacle.into()))
 }
 
-/// What the store says of itself, checked; none when it is empty.
+/// Checks the store's description and returns its id, or `None` if the store is empty.
 async fn described(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Option<Uuid>> {
     let contents = inspect::contents(store, config).await?;
     refuse(contents.obstacle(&store.options.prefix, config))?;

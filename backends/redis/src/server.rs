@@ -1,4 +1,4 @@
-//! What the servers are, and whether the engine can run on them.
+//! Reads the properties of the servers and checks that the engine can run on them.
 
 use crate::options::Durability;
 use crate::wire::{Cut, Lane, Primary, error_of};
@@ -14,7 +14,7 @@ const VALKEY_MIN: (u32, u32) = (7, 2);
 /// Valkey that is accepted has it.
 const REDIS_WAITAOF: (u32, u32) = (7, 2);
 
-/// What a server says of itself.
+/// The properties that a server reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Server {
     /// Host and port.
@@ -23,19 +23,19 @@ pub struct Server {
     pub product: &'static str,
     /// Its version, as it writes it.
     pub version: String,
-    /// What it does when its memory is full.
+    /// The eviction policy for full memory.
     pub policy: String,
     /// The memory in use, in bytes.
     pub used_bytes: u64,
     /// The memory it may use; 0 when nothing bounds it.
     pub max_bytes: u64,
-    /// Whether it keeps an append-only file.
+    /// True if the server keeps an append-only file.
     pub aof: bool,
     /// When that file is on the disk; none where the server does not tell.
     pub appendfsync: Option<String>,
-    /// How many replicas follow it.
+    /// Number of replicas that follow the server.
     pub replicas: u32,
-    /// Whether it follows another one itself.
+    /// True if the server is itself a replica.
     pub is_replica: bool,
     /// Name and estimated bytes of the store's largest key, if the keys were measured.
     pub largest_key: Option<(String, u64)>,
@@ -129,7 +129,7 @@ impl Server {
         self.obstacles(durability).into_iter().next()
     }
 
-    /// Whether it has no memory left for anything that grows.
+    /// Returns true if the server has no memory left for growth.
     pub fn is_full(&self) -> bool {
         !memory::has_room(self.used_bytes, self.max_bytes)
     }
@@ -209,7 +209,7 @@ pub(crate) async fn ask(primary: &Primary) -> StoreResult<Server> {
     })
 }
 
-/// What a server that cannot be reached means at the start.
+/// Returns the error for a server that is unreachable at start-up.
 pub(crate) fn of_cut(cut: &Cut) -> StoreError {
     match cut {
         Cut::Denied(text) => StoreError::refused(text),

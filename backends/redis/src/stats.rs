@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// What the store was asked so far.
+/// Counters of the store's activity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Pipelines sent and answered; one carries several commands.
@@ -19,7 +19,7 @@ pub struct Stats {
     pub index_entries_written: u64,
     /// Connections made.
     pub connections: u64,
-    /// How often the function library was loaded.
+    /// Number of times that the function library was loaded.
     pub libraries_loaded: u64,
 }
 

@@ -1,5 +1,4 @@
-//! Reading answers. A value of another shape than the command gives is
-//! damage and named with its key.
+//! Decodes replies. A value of an unexpected shape is reported as corruption, with its key.
 
 use crate::errors;
 use leasehold_backend::{StoreError, StoreResult};
@@ -21,7 +20,7 @@ pub(crate) fn text(value: &Value) -> Option<String> {
     }
 }
 
-/// Where a value came from, for errors.
+/// The origin of a value, for error messages.
 pub(crate) struct Place<'a> {
     pub(crate) key: &'a str,
     pub(crate) row: &'a (dyn Display + Sync),

@@ -1,4 +1,4 @@
-//! Parts that stand or fail by themselves, and what they cost.
+//! Tests that parts succeed or fail independently, and checks their cost.
 
 #[path = "support/servers.rs"]
 mod servers;

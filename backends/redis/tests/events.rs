@@ -1,4 +1,4 @@
-//! Events of one commit share entries of the stream, which no reader sees.
+//! Tests that the events of one commit share stream entries without affecting readers.
 
 #[path = "support/servers.rs"]
 mod servers;
@@ -8,10 +8,10 @@ use leasehold_backend::{Backend, LoggedEvent};
 use leasehold_core::event::EventId;
 use support::{Engine, Raw, Server, engine};
 
-/// How many executions one commit changes: more than fit into two entries.
+/// Executions changed by one commit, more than fit in two stream entries.
 const MANY: usize = 150;
 
-/// How many commits of one event follow.
+/// Number of single-event commits that follow.
 const SINGLE: usize = 20;
 
 /// A partition with entries of every length, and what is in it.

@@ -1,4 +1,4 @@
-//! The store as a whole: who may use it, and as what.
+//! Tests the conditions under which a store opens or is refused.
 
 #[path = "support/servers.rs"]
 mod servers;

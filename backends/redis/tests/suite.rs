@@ -1,4 +1,4 @@
-//! What every store must do, on each server.
+//! Runs the shared store suite on each server.
 
 mod support;
 

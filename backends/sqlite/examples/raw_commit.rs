@@ -1,4 +1,4 @@
-//! How fast batches of claims and completions go through the store alone.
+//! Measures the throughput of claim and completion batches on the store alone.
 //!
 //! ```sh
 //! cargo run --release -p leasehold-sqlite --example raw_commit -- --help
@@ -86,7 +86,7 @@ fn written_bytes() -> f64 {
     io.lines().find_map(|line| line.strip_prefix("wchar: ")?.parse().ok()).unwrap_or(0.0)
 }
 
-/// What a phase is measured from.
+/// The baseline for measuring a phase.
 struct Since {
     at: Instant,
     written: f64,

@@ -1,4 +1,4 @@
-//! What a failed statement means for the engine.
+//! Converts failed statements to store errors.
 
 use leasehold_backend::StoreError;
 use leasehold_core::error::EngineError;
@@ -37,7 +37,7 @@ pub(crate) fn text(error: &sqlx::Error) -> String {
     if is_locked(error) { LOCKED.to_owned() } else { error.to_string() }
 }
 
-/// What kind of failure it was.
+/// The kind of a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Failure {
     /// Somebody else holds a lock, or memory is short for the moment.
@@ -61,8 +61,7 @@ pub(crate) fn primary_code(error: &sqlx::Error) -> Option<i32> {
     Some(code & 0xff)
 }
 
-/// Whether a program did not find what it expects: only those are triggers, and
-/// end a transaction.
+/// Returns true if a check in a commit program failed. No other trigger rolls back a transaction.
 pub(crate) fn is_unexpected(error: &sqlx::Error) -> bool {
     let code = error.as_database_error().and_then(sqlx::error::DatabaseError::code);
     code.is_some_and(|code| code == code::CONSTRAINT_TRIGGER)
@@ -90,8 +89,7 @@ pub(crate) fn damaged(error: &sqlx::Error) -> StoreError {
     StoreError::Corrupt(EngineError::corruption("database", "file", &error.to_string()))
 }
 
-/// What a failed read means: it had no effect, so it may be tried again
-/// unless the statement itself is at fault.
+/// Classifies a failed read. It had no effect, so it is retryable unless the statement itself is at fault.
 pub(crate) fn of_read(error: sqlx::Error) -> StoreError {
     match classify(&error) {
         Failure::Busy | Failure::Io | Failure::Gone => StoreError::busy(text(&error)),
@@ -101,7 +99,7 @@ pub(crate) fn of_read(error: sqlx::Error) -> StoreError {
     }
 }
 
-/// What a failed write means, once its transaction is out of the way.
+/// Classifies a failed write, after its transaction has ended.
 ///
 /// `committing` tells that the `COMMIT` itself failed; `rolled_back` that the
 /// connection took the rollback.

@@ -1,4 +1,4 @@
-//! Failures that need a hand on the writing connection.
+//! Tests failures that require direct access to the writing connection.
 
 use crate::SqliteBackend;
 use crate::support::{Engine, engine, engine_with, options, raw_options};

@@ -19,8 +19,7 @@ use std::time::{Duration, Instant};
 /// A piece is no smaller: each costs the disk a flush of its cache.
 const PIECE_BYTES_MIN: usize = 256 << 10;
 
-/// How long the disk is left to commits after a piece, in times of what the
-/// piece took, and at most.
+/// Pause after a piece, as a multiple of its duration, up to [`PAUSE_MAX`]. It leaves the disk to commits.
 const PAUSE: u32 = 2;
 const PAUSE_MAX: Duration = Duration::from_millis(5);
 

@@ -30,7 +30,7 @@ use sqlx::sqlite::SqliteConnection;
 const INSERT: &str = "INSERT INTO inbox (partition, execution, create_bytes) \
     SELECT ?1, ?2, ?3 FROM meta WHERE ?1 < flow_partitions";
 
-/// How many partitions there are.
+/// Reads the number of partitions.
 const PARTITIONS: &str = "SELECT flow_partitions FROM meta";
 
 /// Creates an execution with the application's transaction: it exists exactly
@@ -42,7 +42,7 @@ const PARTITIONS: &str = "SELECT flow_partitions FROM meta";
 ///
 /// # Errors
 ///
-/// What `create_execution` would refuse, with the same errors, before anything
+/// The same refusals as `create_execution`, before anything
 /// is inserted; `transport` and `resource_exhausted` for what the database
 /// refuses. Whether the transaction is still usable then is as after any
 /// failed statement.
@@ -62,7 +62,7 @@ pub async fn create(connection: &mut SqliteConnection, create: &CreateExecution)
     Err(EngineError::invalid_input(format!("execution_id: no partition {}, there are {count}", id.partition())))
 }
 
-/// What a failed statement of the application means for it.
+/// Converts the error of an application's statement.
 fn failed(error: &sqlx::Error) -> EngineError {
     let kind = match errors::classify(error) {
         Failure::Full => return EngineError::ResourceExhausted { pool: "store", max: 0, retry_after_ms: None },

@@ -1,5 +1,4 @@
-//! Looking at a store's file without changing it, for people in search of what
-//! is wrong, and before it is opened for writing.
+//! Inspects a store's file without changing it, for diagnosis and before opening it for writing.
 //!
 //! The first bytes of the file say whether it is a store at all. What is still
 //! in the log is seen by a reading connection; where the log is empty, that
@@ -17,21 +16,21 @@ use sqlx::{ConnectOptions, Connection, Executor};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What begins every SQLite database.
+/// The first bytes of every SQLite database.
 const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 
-/// Where the header of a SQLite database has its user version.
+/// Offset of the user version in the database header.
 const VERSION_AT: usize = 60;
 
-/// Where it has its application id.
+/// Offset of the application id in the database header.
 const APPLICATION_AT: usize = 68;
 
-/// What follows the header when the schema is empty: the mark of a leaf of a
-/// table's tree, the first free block, and how many cells there are.
+/// Offset of the schema's page header. An empty schema has a table leaf's mark here, then the first free
+/// block and the cell count.
 const SCHEMA_AT: usize = 100;
 const EMPTY_SCHEMA: [u8; 5] = [0x0d, 0, 0, 0, 0];
 
-/// What kind of file it is.
+/// The kind of file found at the store's path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileKind {
     /// There is none.
@@ -44,17 +43,16 @@ pub enum FileKind {
     Foreign,
 }
 
-/// How a store's file stands.
+/// The result of inspecting a store's file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileReport {
     /// The file.
     pub path: PathBuf,
-    /// What kind of file it is.
+    /// The kind of the file.
     pub kind: FileKind,
-    /// What the store was set up for; none unless it is one whose schema this
-    /// program knows.
+    /// The store's partition counts, or `None` unless this program knows its schema.
     pub partitions: Option<PartitionConfig>,
-    /// Who has it open, as the lock beside it says; none when nobody has.
+    /// The process that has the store open according to the lock file, if any.
     pub owner: Option<String>,
     /// The newest schema version this program knows.
     pub known_version: u32,
@@ -122,8 +120,7 @@ pub async fn inspect(path: &Path) -> StoreResult<FileReport> {
     Ok(report)
 }
 
-/// What a file is by its first bytes, which are as old as the last time its log
-/// was copied into it.
+/// Classifies a file by its first bytes, which date from the last checkpoint.
 pub(crate) fn header(path: &Path) -> io::Result<FileKind> {
     Descriptor::reading(path)?.head(&mut [0; SCHEMA_AT + EMPTY_SCHEMA.len()]).map(kind)
 }
@@ -143,7 +140,7 @@ fn kind(header: &[u8]) -> FileKind {
     }
 }
 
-/// What is in the file and in its log.
+/// Reads the kind and the partition counts from the file and its log.
 async fn contents(path: &Path) -> StoreResult<(FileKind, Option<PartitionConfig>)> {
     let log = open::beside(path, "-wal");
     let log_is_empty = log.metadata().map_or(true, |found| found.len() == 0);

@@ -175,7 +175,7 @@ impl SqliteBackend {
         self.backups.snapshot().await
     }
 
-    /// What the writing connection has done so far.
+    /// Returns the counters of the writing connection.
     pub fn stats(&self) -> Stats {
         self.counters.read()
     }
@@ -195,8 +195,7 @@ impl SqliteBackend {
         self.wal.bytes()
     }
 
-    /// Whether the log is over its limit and could not be emptied, so that no
-    /// new work should be taken.
+    /// Returns true if the log exceeds its limit and could not be emptied. New work should then be refused.
     pub fn is_wal_over_limit(&self) -> bool {
         self.wal.is_over()
     }

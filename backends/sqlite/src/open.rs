@@ -19,8 +19,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How many times the pages of a copying the log may hold before a commit
-/// copies it on its way after all.
+/// Log size at which a commit runs the checkpoint itself, as a multiple of the usual checkpoint size.
 const COPY_LATE: u32 = 4;
 
 /// Makes a connection open the log, which SQLite does with the first read.

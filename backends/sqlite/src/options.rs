@@ -1,4 +1,4 @@
-//! How a SQLite store is opened.
+//! Defines the options for opening a SQLite store.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -14,14 +14,14 @@ pub enum Synchronous {
     Normal,
 }
 
-/// How a SQLite store is opened.
+/// Options for opening a SQLite store.
 #[derive(Clone, Debug)]
 pub struct SqliteOptions {
     /// The database file; made when it is missing, its folder is not.
     pub path: PathBuf,
     /// When a commit is on the disk.
     pub synchronous: Synchronous,
-    /// How many connections read at the same time.
+    /// Number of reading connections.
     pub readers: u32,
     /// Page cache of the writing connection, in KiB. SQLite walks all of it at
     /// the end of many commits, so that more than the pages in use is a loss.
@@ -43,8 +43,7 @@ pub struct SqliteOptions {
     ///
     /// [`SqliteBackend::is_wal_over_limit`]: crate::SqliteBackend::is_wal_over_limit
     pub wal_limit_bytes: u64,
-    /// How long a statement waits for a lock that a program beside the engine
-    /// holds on the file.
+    /// Time that a statement waits for a lock that another program holds on the file.
     pub busy_timeout: Duration,
 }
 

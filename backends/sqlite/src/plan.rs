@@ -1,4 +1,4 @@
-//! How SQLite means to run a statement, for tests.
+//! Reads SQLite's query plans, for tests.
 
 use crate::prepare::MIGRATIONS;
 use sqlx::{AssertSqlSafe, ConnectOptions, Executor, Row, sqlite::SqliteConnectOptions};
@@ -14,7 +14,7 @@ pub(crate) async fn plan(sql: &str) -> Vec<String> {
     rows.iter().map(|row| row.get(3)).collect()
 }
 
-/// Whether the plan visits a whole table of the schema.
+/// Returns true if the plan scans a whole table of the schema.
 pub(crate) fn scans_a_table(plan: &[String]) -> bool {
     let tables =
         ["executions", "blobs", "attempts", "idempotency", "lanes", "kept", "events", "inbox", "t", "e", "n", "i"];
@@ -24,7 +24,7 @@ pub(crate) fn scans_a_table(plan: &[String]) -> bool {
     })
 }
 
-/// Whether the plan collects rows to sort them.
+/// Returns true if the plan collects rows to sort them.
 pub(crate) fn sorts(plan: &[String]) -> bool {
     plan.iter().any(|line| line.starts_with("USE TEMP B-TREE"))
 }

@@ -1,4 +1,4 @@
-//! The schema, and what the file was set up for.
+//! Prepares the schema and checks the store's partition counts.
 
 use crate::SqliteBackend;
 use crate::binds::Binds;
@@ -21,12 +21,11 @@ pub(crate) const MIGRATIONS: &[&str] = &[
 /// Marks the file as ours: "LsHd".
 pub(crate) const APPLICATION_ID: i64 = 0x4c73_4864;
 
-/// What the file is: its mark, its schema's version, and how many things are
-/// in it.
+/// Reads the file's application id, schema version and object count.
 pub(crate) const KIND: &str = "SELECT a.application_id, v.user_version, (SELECT count(*) FROM sqlite_schema) \
     FROM pragma_application_id AS a, pragma_user_version AS v";
 
-/// What the store was set up for.
+/// Reads the store's id and partition counts.
 pub(crate) const META: &str = "SELECT store_id, flow_partitions, budget_partitions, quota_partitions FROM meta";
 
 /// Notes once what the store was set up for.

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};
 
-/// What the writing connection has done so far, and how often was read.
+/// Counters of the writing connection, and the number of reads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// SQL statements, with `BEGIN` and `COMMIT`.
@@ -71,7 +71,7 @@ pub struct RecordedTransaction {
     pub statements: Vec<(String, Vec<RecordedValue>)>,
 }
 
-/// Where recorded transactions are kept until they are taken.
+/// Buffers recorded transactions until they are taken.
 #[derive(Debug, Default)]
 pub(crate) struct Recorder {
     on: AtomicBool,

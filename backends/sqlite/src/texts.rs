@@ -1,8 +1,7 @@
-//! Statement texts with many rows of question marks.
+//! Builds and caches the SQL of multi-row statements and of recurring small commits.
 //!
-//! A statement for a set of rows exists in a few sizes, so that its prepared
-//! form is found again: the rows of a batch are rounded up to the next size
-//! and the surplus is bound to nothing, which the statements pass over.
+//! Each multi-row statement exists in only a few sizes, so that prepared statements are reused. The row count
+//! is rounded up to the next size. Surplus rows are bound to `NULL`, and the statement skips them.
 
 use std::collections::HashMap;
 use std::fmt::Write;
@@ -17,11 +16,11 @@ pub(crate) const ROWS_MAX: usize = 128;
 pub(crate) struct Shape {
     /// Its name, unique in this crate.
     pub(crate) name: &'static str,
-    /// What stands before the rows.
+    /// The SQL before the rows.
     pub(crate) head: &'static str,
-    /// How many values make a row.
+    /// Number of values per row.
     pub(crate) columns: usize,
-    /// What stands after the rows.
+    /// The SQL after the rows.
     pub(crate) tail: &'static str,
 }
 
@@ -64,19 +63,16 @@ impl Texts {
     }
 }
 
-/// How many kinds of small commits are remembered.
+/// Maximum number of kinds of small commits that are tracked.
 const KINDS_MAX: usize = 64;
 
-/// How often a kind comes before it is worth a text of its own, which SQLite
-/// has to prepare.
+/// Number of commits of one kind that justify preparing a program for it.
 const COMMON: u32 = 3;
 
-/// What a small commit consists of: how many parts, and how many rows for
-/// each statement.
+/// The kind of a small commit: its number of parts, then the number of rows for each statement.
 pub(crate) type Kind = Vec<usize>;
 
-/// Programs of whole commits, of those kinds that keep coming. They are the
-/// connection's own and end with it.
+/// SQL for commits that repeat, prepared once per connection.
 #[derive(Debug, Default)]
 pub(crate) struct Wholes {
     kinds: HashMap<Kind, Whole>,
@@ -107,13 +103,13 @@ impl Wholes {
         whole.times >= COMMON
     }
 
-    /// What runs the program of a kind, where it has one.
+    /// Returns the SQL that runs the kind's program, if it has one.
     pub(crate) fn text(&self, kind: &Kind) -> Option<Arc<str>> {
         Some(Arc::clone(&self.kinds.get(kind)?.program.as_ref()?.1))
     }
 
-    /// What makes a program of statements with question marks, and what runs it
-    /// with as many values. Programs nobody needs any more go with it.
+    /// Returns the SQL that creates a program from `statements`, and the SQL that runs it with the same
+    /// parameters. The first also drops unused programs.
     pub(crate) fn program(&mut self, kind: Kind, statements: &str) -> (String, Arc<str>) {
         self.made += 1;
         let number = self.made;

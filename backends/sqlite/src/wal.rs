@@ -1,4 +1,4 @@
-//! The log: copying it into the database, and its size.
+//! Checkpoints the write-ahead log and bounds its size.
 //!
 //! A commit that copied the log on its way would keep everything behind it
 //! waiting. So once the log is long a connection of its own copies it beside
@@ -49,7 +49,7 @@ const QUIET_PAGES: i64 = 4000;
 /// Between two attempts to copy a log over its limit.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 
-/// What may be left for the copying between two commits, in pages.
+/// Pages that may be left for the checkpoint that runs between two commits.
 const REST_PAGES: i64 = 200;
 
 /// In about how many pieces the file is written out after each pass. More of
@@ -71,7 +71,7 @@ const BESIDE: u8 = 1;
 /// It is over; the rest is to be copied between two commits.
 const REST: u8 = 2;
 
-/// What is known of the log.
+/// The tracked state of the write-ahead log.
 #[derive(Debug)]
 pub(crate) struct Wal {
     path: PathBuf,
@@ -248,7 +248,7 @@ impl Wal {
 ///
 /// # Errors
 ///
-/// What the file system says; the file is as long as before.
+/// Any error of the file system. The file keeps its previous length.
 pub(crate) fn reserve(database: &Path, bytes: u64) -> std::io::Result<()> {
     let mut log = std::fs::OpenOptions::new().append(true).open(log_of(database))?;
     let before = log.metadata()?.len();
@@ -317,8 +317,7 @@ fn progress(row: &SqliteRow) -> (i64, i64) {
     (number(1), number(2))
 }
 
-/// Whether the copying, which answers (busy, frames in the log, frames
-/// copied), left nothing.
+/// Returns true if a checkpoint copied every frame. Its row is (busy, frames in the log, frames copied).
 fn copied_all(row: &SqliteRow) -> bool {
     let column = Column::of(row, "pragma", &"wal_checkpoint");
     let (frames, copied) = progress(row);

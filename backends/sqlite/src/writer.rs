@@ -1,13 +1,18 @@
-//! The one connection that writes.
+//! Owns the store's only writing connection.
 //!
-//! sqlx runs every connection on a thread of its own; a trip there and back
-//! costs as much as ten rows. One trip may carry several statements, so a
-//! transaction is sent in few trips and its `COMMIT` rides on the last one.
+//! # Model
 //!
-//! A caller may go away in the middle of a transaction. The writer notes that
-//! one is open before it sends `BEGIN`; the next user finds the note and rolls
-//! back first. The thread works in order, so a `COMMIT` that was already sent
-//! is over by then, one way or the other.
+//! sqlx runs each connection on its own thread. A round trip to it costs as much as ten rows. A trip
+//! therefore may carry several statements, and the last trip includes the `COMMIT`.
+//!
+//! # Failures
+//!
+//! A failed trip is rolled back before its error is returned. If the rollback fails, the connection is closed
+//! and the next caller opens a new one.
+//!
+//! A caller may be dropped in the middle of a transaction. The writer sets a flag before it sends `BEGIN`.
+//! The next caller sees the flag and rolls back first. The thread works in order, so any `COMMIT` already
+//! sent has finished by then.
 
 use crate::binds::Binds;
 use crate::stats::{Counters, RecordedTransaction, Recorder};
@@ -29,9 +34,9 @@ pub(crate) struct Step {
     pub(crate) sql: Arc<str>,
     /// Their values.
     pub(crate) binds: Binds,
-    /// How many rows must be changed, where that is known.
+    /// Number of rows that must change, if known.
     pub(crate) expect_changes: Option<u64>,
-    /// What the text was made from, if it is one of the shapes.
+    /// The shape and size that produced the text, if any.
     shape: Option<(&'static Shape, usize)>,
 }
 
@@ -41,18 +46,18 @@ impl Step {
         Self { sql: sql.into(), binds, expect_changes: None, shape: None }
     }
 
-    /// What it does, for people.
+    /// Returns the step's name for error messages.
     pub(crate) fn name(&self) -> &'static str {
         self.shape.map_or("statement", |(shape, _)| shape.name)
     }
 }
 
-/// What one statement of a trip gave.
+/// The result of one statement of a trip.
 #[derive(Default)]
 pub(crate) struct Answer {
     /// The rows returned.
     pub(crate) rows: Vec<SqliteRow>,
-    /// How many rows it changed.
+    /// Number of rows changed.
     pub(crate) changes: u64,
 }
 
@@ -113,7 +118,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Whether transactions are recorded.
+    /// Returns true if transactions are being recorded.
     pub(crate) fn is_recording(&self) -> bool {
         self.recorder.is_on()
     }
@@ -347,8 +352,7 @@ struct SentError {
     source: sqlx::Error,
 }
 
-/// How many statements a trip has. Values are bound, so a semicolon is always
-/// a separator.
+/// Counts the statements of a trip. Values are bound, so a semicolon is always a separator.
 fn statements_of(sql: &str) -> usize {
     sql.split(';').filter(|statement| !statement.trim().is_empty()).count()
 }

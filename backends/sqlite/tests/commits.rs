@@ -1,5 +1,4 @@
-//! What commits meet only in a file: rows taken away from outside, its lock,
-//! statements.
+//! Tests commit behaviour specific to SQLite: externally deleted rows, the file lock and statements.
 
 mod support;
 

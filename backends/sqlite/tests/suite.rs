@@ -1,4 +1,4 @@
-//! What every store must do, on SQLite.
+//! Runs the shared store suite on SQLite.
 
 mod support;
 

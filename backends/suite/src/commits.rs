@@ -1,4 +1,4 @@
-//! What a batch does to a store, and what it does not.
+//! Tests the effects of applied and refused batches.
 
 use crate::{Engine, Place, TTL_MS};
 use leasehold_backend::{Backend, PartOutcome, StoreError};

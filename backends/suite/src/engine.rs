@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// The time at which every test starts.
 pub const START: TimestampMs = TimestampMs(1_800_000_000_000);
 
-/// How long node leases last in tests, in ms.
+/// Duration of node leases in tests.
 pub const TTL_MS: u64 = 10_000;
 
 /// Records of one partition.
@@ -31,9 +31,9 @@ type Records = HashMap<RecordKey, Record>;
 pub struct Engine<B: Backend> {
     /// The store.
     pub store: Arc<B>,
-    /// What the store follows.
+    /// The store's clock.
     pub clock: Arc<ManualClock>,
-    /// Who commits.
+    /// The committing node.
     pub node: NodeId,
     /// Of the last takeover.
     pub nonce: u64,
@@ -94,7 +94,7 @@ impl<B: Backend> Engine<B> {
         Self::join(Arc::clone(&self.store), Arc::clone(&self.clock), seed, partitions).await
     }
 
-    /// Whether the store has an execution.
+    /// Returns true if the store has the execution.
     pub async fn exists(&self, id: ExecutionId) -> bool {
         let loaded = self.store.load(id.partition(), &[RecordKey::Execution(id.uuid())], &[]).await.unwrap();
         loaded.records[0].is_some()
@@ -123,7 +123,7 @@ impl<B: Backend> Engine<B> {
         ExecutionId::from_parts(partition, self.entropy.ordered_uuid(self.clock.now().0))
     }
 
-    /// What the engine knows of an execution.
+    /// Returns the engine's own copy of an execution.
     pub fn execution(&self, id: ExecutionId) -> Arc<Execution> {
         match self.records[&id.partition()].get(&RecordKey::Execution(id.uuid())) {
             Some(Record::Execution(execution)) => Arc::clone(execution),

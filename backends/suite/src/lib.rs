@@ -1,4 +1,4 @@
-//! What every store must do, as tests that run on each of them.
+//! Provides the tests that every store must pass.
 //!
 //! A backend's crate says in a [`Place`] how its tests come to a fresh store,
 //! and calls [`every_store!`], and [`whole_batches!`] where a batch goes
@@ -50,7 +50,7 @@ macro_rules! tests_at {
     };
 }
 
-/// What holds for every store, as tests at a place.
+/// Generates the tests that every store must pass, for the given place.
 #[macro_export]
 macro_rules! every_store {
     ($place:ty) => {
@@ -112,7 +112,7 @@ macro_rules! every_store {
     };
 }
 
-/// What holds where a batch goes through whole or not at all, as tests at a place.
+/// Generates the tests for stores that apply a batch atomically, for the given place.
 #[macro_export]
 macro_rules! whole_batches {
     ($place:ty) => {

@@ -1,5 +1,4 @@
-//! Stores on which a batch goes through whole or not at all: its head is the
-//! node's.
+//! Tests stores that apply a batch atomically, under one head per node.
 
 use crate::ownership::other_node;
 use crate::{Engine, Place, TTL_MS};

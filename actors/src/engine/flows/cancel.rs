@@ -1,8 +1,7 @@
-//! `cancel_flow`: the header, and the wait for the members.
+//! Implements `cancel_flow`: cancels the header and can wait for the members to end.
 //!
-//! The commit that cancels the flow ends as many members as fit and notes the
-//! rest, which the partition's owner ends in the commits that follow. Here is
-//! only whoever wants to know when they have ended.
+//! The first commit ends as many members as fit and records the rest. The partition's owner ends those in
+//! later commits, even if no caller waits.
 
 use super::super::EngineHandle;
 use futures::{StreamExt, stream};

@@ -1,5 +1,4 @@
-//! `evaluate_flow_eligibility`: the rule over what is stored, without its
-//! owner.
+//! Implements `evaluate_flow_eligibility` on stored records, without involving the partition's owner.
 
 use super::super::EngineHandle;
 use leasehold_contract::EngineResult;
@@ -13,7 +12,7 @@ use leasehold_core::view::{Need, Source};
 use std::collections::HashMap;
 use uuid::Uuid;
 
-/// What has been loaded so far.
+/// The records loaded so far.
 #[derive(Default)]
 struct Read {
     records: HashMap<RecordKey, Option<Record>>,

@@ -1,4 +1,4 @@
-//! `list_flow_members`: members with what comes before each.
+//! Implements `list_flow_members`, which lists members with their dependencies.
 
 use super::super::EngineHandle;
 use super::super::reasons::MemberRow;
@@ -114,8 +114,7 @@ fn shown((member, execution, edges): &MemberRow) -> EngineResult<FlowMember> {
     })
 }
 
-/// How many members fit on a page, by how many dependencies each has; at
-/// least one of those there are.
+/// Counts the members that fit on a page, given the dependency count of each. The first member always fits.
 fn fitting(inbound: impl Iterator<Item = usize>) -> usize {
     let mut total = 0;
     let mut count = 0;

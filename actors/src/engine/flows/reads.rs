@@ -1,4 +1,4 @@
-//! What is shown of flows, from the store directly.
+//! Reads flows directly from the store.
 
 use super::super::records::{named, typed};
 use super::super::{EngineHandle, paging};

@@ -1,6 +1,6 @@
-//! `list_recent_flows`: the flows of all partitions, newest first.
+//! Implements `list_recent_flows`, which lists the flows of all partitions, newest first.
 //!
-//! Stores order flows by id, so every header is read and only one page is kept.
+//! Stores order flows by id, so this reads every header and keeps only one page.
 
 use super::super::EngineHandle;
 use super::reads::header;

@@ -1,7 +1,6 @@
-//! `submit_flow`: a declared flow, part by part.
+//! Implements `submit_flow`, which stores a declared flow in parts.
 //!
-//! The parts are cut the same way each time, so a repeat finds those that are
-//! there and goes on with the first that is not.
+//! The split is deterministic. A retry therefore finds the stored parts and continues with the first missing one.
 
 use super::super::EngineHandle;
 use leasehold_contract::{EngineResult, FlowSpec, SubmitFlowOutcome};
@@ -17,7 +16,7 @@ const PART_ITEMS: usize = 96;
 /// more.
 const PART_BYTES: usize = 2 << 20;
 
-/// What one part adds.
+/// The additions that one part makes to the flow.
 #[derive(Debug, Default)]
 struct Part {
     nodes: Vec<NewNode>,

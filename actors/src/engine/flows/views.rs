@@ -1,4 +1,4 @@
-//! Records of flows as readers see them.
+//! Converts flow records to read models.
 
 use leasehold_contract::{EdgeGroupSnapshot, FlowSnapshot, InboundEdge};
 use leasehold_core::error::EngineError;

@@ -1,8 +1,7 @@
-//! The key ring of every partition, changed in all of them.
+//! Applies a change of the key ring to every partition.
 //!
-//! Each partition decides for itself and says what came of it; one that
-//! refuses or does not answer keeps no other from its change. A key that is
-//! known is found again, so repeating either operation is safe.
+//! Each partition decides and reports separately. A refusal or a missing answer does not affect the others. A
+//! known key is recognised, so both operations are safe to retry.
 
 use super::super::EngineHandle;
 use futures::{StreamExt, stream};

@@ -1,5 +1,6 @@
-//! What is shown of suspensions: what a worker asks for when it goes on comes
-//! from the owner's memory where it is there, the lists from the store.
+//! Reads suspensions and their signals.
+//!
+//! A resumed worker reads from the owner's memory if the records are cached. Lists come from the store.
 
 use super::super::records::{named, typed};
 use super::super::{EngineHandle, paging};
@@ -65,7 +66,7 @@ impl EngineHandle {
         }))
     }
 
-    /// What an execution waits for, as its worker sees it.
+    /// Reads the waits of an execution for its worker.
     async fn waits(&self, op: &'static str, execution_id: ExecutionId) -> EngineResult<Option<Arc<Waits>>> {
         let key = RecordKey::from(WaitKey::Waits(execution_id.uuid()));
         let record = self.read_near(op, execution_id.partition(), std::slice::from_ref(&key)).await?.pop().flatten();

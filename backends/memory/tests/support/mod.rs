@@ -110,7 +110,7 @@ impl Owner {
         }
     }
 
-    /// What a command would write.
+    /// Returns the changes that a command would write.
     pub async fn decided(&self, operation: impl Operation) -> ChangeSet {
         self.decided_command(&operation.into_command()).await
     }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 /// The most keys one call looks up.
 const KEYS_MAX: usize = 4096;
 
-/// What a row of the answer is.
+/// The kind of a result row.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Execution,
@@ -35,8 +35,7 @@ impl Kind {
         1 << self as u32
     }
 
-    /// How its rows are found. Each answer is (kind, position, bytes, text,
-    /// uuid, number, time).
+    /// Returns the query for this kind. Each row is (kind, position, bytes, text, uuid, number, time).
     const fn query(self) -> &'static str {
         match self {
             Self::Execution => {

@@ -1,16 +1,14 @@
-//! How the statement of a commit is handed a set of rows.
+//! Passes rows to the commit statement, as arrays or as single values.
 //!
-//! A commit of a busy node carries many rows, that of an idle one a few, and
-//! the server sets up every array to be unnested, every column of it, and a join
-//! with what comes out before it looks at the first row. So the rows of a small
-//! batch come one by one.
+//! Arrays suit the large batches of a busy node. But the server sets up an `unnest` per column, and a join,
+//! before it reads the first row. A small batch avoids this cost by passing each row separately.
 
 use crate::binds::Binds;
 
 /// The name and the type of a column.
 pub(super) type Column = (&'static str, &'static str);
 
-/// How rows are handed over.
+/// The form in which rows are passed to the statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Form {
     /// Exactly one row, a value per column.

@@ -1,7 +1,7 @@
-//! The head of a commit: the row of its node.
+//! Advances the head of a commit, which is the row of its node.
 //!
-//! A batch over a hundred partitions advances one head, not a hundred; the
-//! partitions' own rows are written by takeovers only.
+//! The node must be alive and have the expected sequence number and fence. A batch updates one head, however
+//! many partitions it covers. Only takeovers write the rows of partitions.
 
 use super::rows::number;
 use crate::binds::Binds;
@@ -25,7 +25,7 @@ pub(super) struct Advance<'b> {
 }
 
 impl Advance<'_> {
-    /// How many events the batch appends.
+    /// Counts the events that the batch appends, excluding refused parts.
     pub(super) fn events(&self) -> usize {
         let stays = |part: &&Part| !self.refused.contains(&part.expected.partition);
         self.batch.parts.iter().filter(stays).map(|part| part.changes.events.len()).sum()

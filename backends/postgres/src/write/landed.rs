@@ -1,4 +1,4 @@
-//! Whether a batch whose outcome got lost was applied.
+//! Determines from the node's row which parts of a batch were applied, after an unknown outcome.
 
 use super::rows::number;
 use crate::PostgresBackend;
@@ -48,7 +48,7 @@ pub(crate) async fn landed(store: &PostgresBackend, batch: &Batch) -> StoreResul
     Ok(parts)
 }
 
-/// How far the node's row is beyond the batch's place, and what landed.
+/// Returns the lead of the node's sequence number over the batch's, and which parts were applied.
 fn by_part(row: &PgRow, batch: &Batch, seq: i64) -> StoreResult<(i64, Vec<bool>)> {
     let column = Column::of(row, "nodes", &batch.node);
     let steps = column.int(0, "commit_seq")?.saturating_sub(seq);

@@ -1,19 +1,23 @@
-//! Applying batches.
+//! Commits batches to PostgreSQL.
 //!
-//! A batch is one statement, and directly at the server the statement is its
-//! own transaction: one trip. Where a part is refused, nothing is written and
-//! the rest is sent again without it, together with the note what was left
-//! out.
+//! # Model
 //!
-//! # What keeps a late writer out
+//! A batch is one statement. On a direct connection it is its own transaction and takes one round trip.
+//! Refused parts are left out, and the node's row records which ones.
 //!
-//! A takeover moves the `fence` of the previous owner's row in the transaction
-//! that changes the partition. So what a node owns is read once and holds while
-//! its fence stands (`standing`), and a commit advances its node's row, in its
-//! newest version, for which the server waits if it must, only under the fence
-//! that it knows. A takeover that came before makes the statement fail; what
-//! the node owns is read anew and the batch sent again. One that comes later
-//! waits for the node's row until the commit is over.
+//! # Authority
+//!
+//! A takeover changes the partition and the `fence` in the previous owner's row in one transaction. A node
+//! can therefore cache its ownership while its fence is unchanged (`standing`). A commit advances the node's
+//! row only under the cached fence. The server checks the newest version of that row, waiting for its lock if
+//! necessary. An earlier takeover thus fails the statement, and a later one waits for the commit.
+//!
+//! # Failures
+//!
+//! A statement that the server rejects writes nothing. After a permanent or corruption error, the ownership
+//! is read again. If the fence has changed, the batch is sent again without the lost partitions. Otherwise
+//! the error is returned. A node that is dead, unknown or out of sequence has all its parts refused. The
+//! committer resolves an unknown outcome through `landed`.
 
 mod form;
 mod head;
@@ -37,8 +41,7 @@ use rows::Rows;
 use statement::Shape;
 use std::collections::BTreeSet;
 
-/// How often a batch is sent again because a takeover came in between. Each
-/// time another one must have.
+/// Maximum tries of a batch that races with takeovers. Each retry requires another takeover.
 const TRIES_MAX: usize = 16;
 
 /// Applies a batch.

@@ -1,4 +1,4 @@
-//! What a batch writes, sorted by table and encoded.
+//! Encodes the changes of a batch and groups the rows by table.
 
 use crate::log;
 use leasehold_backend::{Batch, Part, StoreError, StoreResult, kept_name, kept_row};
@@ -21,7 +21,7 @@ pub(super) type In<T> = (u16, T);
 pub(super) struct EncodedExecution {
     pub(super) execution: Arc<Execution>,
     pub(super) entries: IndexEntries,
-    /// Whether the store must not know it yet.
+    /// True if the execution must not yet exist in the store.
     pub(super) is_new: bool,
     pub(super) record: Vec<u8>,
 }
@@ -35,7 +35,7 @@ pub(super) struct LogRow {
     pub(super) record: Vec<u8>,
 }
 
-/// What happens to the rows of one table of executions.
+/// The row changes for one table of executions.
 #[derive(Default)]
 pub(super) struct ExecutionRows {
     pub(super) inserted: Vec<In<EncodedExecution>>,
@@ -201,7 +201,7 @@ impl Rows {
         }
     }
 
-    /// How many rows there are.
+    /// Returns the number of rows.
     pub(super) fn len(&self) -> usize {
         let of = |rows: &ExecutionRows| rows.inserted.len() + rows.updated.len() + rows.deleted.len();
         of(&self.hot)

@@ -1,7 +1,6 @@
-//! The sections of a commit's statement, one per table and kind of change.
+//! Defines the sections of the commit statement, one per table and kind of change.
 //!
-//! The sections see one snapshot, and no row is in two of them. The statement
-//! runs none before the head has advanced.
+//! All sections see the same snapshot, and no row appears in two of them. None runs before the head has advanced.
 
 use super::form::Column;
 use super::rows::Rows;

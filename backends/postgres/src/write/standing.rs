@@ -1,9 +1,7 @@
-//! What a node may write to.
+//! Caches a node's fence and the partitions that it owns.
 //!
-//! Every takeover moves the fence in the rows of the nodes it concerns, in the
-//! transaction that changes the partitions. So what was read once of a node's
-//! partitions holds for as long as its fence stands, and a commit asks for
-//! that alone.
+//! A takeover changes the partitions and the fences of the affected nodes in one transaction. The cache is
+//! therefore valid while the fence is unchanged, and a commit need not check each partition.
 
 use super::rows::number;
 use crate::PostgresBackend;
@@ -67,7 +65,7 @@ impl Standing {
     }
 }
 
-/// Where the node that commits stands, as last read.
+/// The cached fence and ownership of the committing node.
 #[derive(Debug, Default)]
 pub(crate) struct Standings(Mutex<Option<Arc<Standing>>>);
 
@@ -88,7 +86,7 @@ impl Standings {
         (known.node == batch.node && batch.parts.iter().all(|part| known.owns(&part.expected))).then_some(known)
     }
 
-    /// Where the node of a batch stands.
+    /// Returns the fence and ownership of the batch's node, from the cache if possible.
     pub(super) async fn of(&self, store: &PostgresBackend, batch: &Batch) -> StoreResult<Option<Arc<Standing>>> {
         match self.known(batch) {
             Some(known) => Ok(Some(known)),

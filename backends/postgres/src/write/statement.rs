@@ -1,13 +1,10 @@
-//! The statement of a commit: its head, the sections it needs, and what is
-//! looked at after them.
+//! Builds the commit statement from the head, the required sections and the final checks.
 //!
-//! Which sections a batch needs, and in which form it hands over their rows,
-//! makes the text; few combinations occur, and each is prepared once.
+//! The text depends on the sections and on the form of their rows. Few combinations occur, and each is prepared once.
 //!
-//! The server runs a changing `WITH` query when something reads it, and those
-//! that nothing reads at the end. What the statement answers reads the head
-//! first, and where that has not advanced the statement fails before it has
-//! touched anything else.
+//! The server runs a data-modifying `WITH` query when it is first read, and unread ones at the end. The final
+//! `SELECT` reads the head first. If the head did not advance, the statement fails before touching another
+//! row.
 
 use super::form::Form;
 use super::head::{ADVANCE, Advance};
@@ -17,22 +14,21 @@ use super::values::{KEYS, bind_new};
 use crate::binds::Binds;
 use leasehold_backend::StoreResult;
 
-/// What makes the text: a bit for each section, each [`Novelty`], and for a
-/// small batch, and how many rows a small batch has for those sections that
-/// take several.
+/// The key that determines the statement's text. It has a bit per section, per [`Novelty`] and for a small
+/// batch. For a small batch, it also holds the row counts of the sections that take several rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Shape(u32);
 
 /// Of few rows, which are handed over one by one.
 const SMALL: u32 = 1 << 31;
 
-/// Where the numbers of rows begin, and the bits of each.
+/// Bit offset of the row counts, each of which is [`COUNT_BITS`] wide.
 const COUNTS: usize = 20;
 const COUNT_BITS: usize = 2;
 const _: () = assert!(SECTIONS.len() <= COUNTS && FEW == 1 << COUNT_BITS, "each section has a bit below the numbers");
 
-/// What a set of requirements is found by. The function is for the few that are
-/// long: a call of it takes longer than the rest of a column.
+/// The index key of a set of requirements. Only long sets use the function, because a call costs more than
+/// the rest of the column.
 const GROUP: &str = "CASE WHEN length(x.requirements) <= 500 THEN x.requirements ELSE @group_key(x.requirements) END";
 
 /// A look at whether one table of executions holds what is new to the other.
@@ -125,7 +121,7 @@ impl Shape {
         )
     }
 
-    /// What is looked at after the head: each is true, or fails.
+    /// Returns the checks that follow the head. Each is true or fails the statement.
     fn looks(self) -> impl Iterator<Item = String> {
         let found = move |(name, section): (String, &'static Section)| {
             let table = section.finds?;

@@ -1,5 +1,4 @@
-//! The values of rows, column by column as the sections of a commit's statement
-//! take them.
+//! Binds row values column by column, in the order that the sections of the commit statement expect.
 
 use super::form::Column;
 use super::rows::{EncodedExecution, In};

@@ -1,7 +1,6 @@
-//! The arguments of a function call, grouped by key and command.
+//! Groups the arguments of a function call by key and command.
 //!
-//! A commit writes thousands of short arguments. They stand behind each other
-//! in one buffer per group, and the buffers serve one part after another.
+//! A commit has thousands of short arguments. Each group packs them into one buffer, which is reused for the next part.
 
 use crate::keys::Kind;
 use leasehold_backend::StoreResult;
@@ -98,7 +97,7 @@ impl Groups {
         self.filled().map(|(kind, _, _)| kind).filter(move |kind| before.replace(*kind) != Some(*kind))
     }
 
-    /// How many arguments a call carries for them, and how many bytes, about.
+    /// Returns the number of arguments and their approximate size in bytes.
     pub(super) fn size(&self) -> (usize, usize) {
         self.filled().fold((0, 0), |(count, bytes), (_, _, arguments)| {
             (count + 3 + arguments.ends.len(), bytes + 12 + arguments.bytes.len())

@@ -1,4 +1,4 @@
-//! Whether a batch whose outcome got lost was applied.
+//! Determines from each partition's head which parts of a batch were applied, after an unknown outcome.
 
 use crate::RedisBackend;
 use crate::keys::{Kind, tag_of};

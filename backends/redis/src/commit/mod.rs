@@ -1,13 +1,23 @@
-//! Committing a batch.
+//! Commits batches to Valkey or Redis.
+//!
+//! # Model
 //!
 //! ```text
 //!  part    one FCALL: verify head, executions and shape; then write
 //!  batch   one pipeline per primary: FCALL, FCALL, …, WAIT or WAITAOF
 //! ```
 //!
-//! Parts are independent of each other on these servers, and so are their
-//! outcomes: one that finds no memory, is damaged or was sent to a primary that
-//! does not answer fails by itself, and the others stand.
+//! # Authority
+//!
+//! Each partition has a head with its epoch, nonce and sequence number. The function refuses a part that does
+//! not match the head.
+//!
+//! # Failures
+//!
+//! Parts succeed or fail independently. Full memory, damaged keys or an unresponsive primary fail only the
+//! affected parts. The batch returns one error only if all parts failed with the same kind of error.
+//!
+//! An unanswered pipeline is not sent again. Its outcome is unknown, and the committer resolves it through `landed`.
 
 mod groups;
 mod landed;
@@ -57,7 +67,7 @@ pub(crate) async fn commit(store: &RedisBackend, batch: &Batch) -> StoreResult<V
     together(outcomes)
 }
 
-/// What became of one part.
+/// Converts the server's answer to the outcome of one part.
 fn outcome(answer: Answer, part: &Part, operations: &Operations) -> StoreResult<PartOutcome> {
     let error = match answer {
         Answer::Values(values) => match values.first() {
@@ -71,7 +81,7 @@ fn outcome(answer: Answer, part: &Part, operations: &Operations) -> StoreResult<
     Err(of_part(&error, part, operations))
 }
 
-/// What the function says of a part that it does not apply.
+/// Converts the commit function's error for one part.
 fn of_part(error: &ServerError, part: &Part, operations: &Operations) -> StoreError {
     let partition = part.expected.partition;
     let named = |ids: &[uuid::Uuid]| {
@@ -104,8 +114,7 @@ fn count(store: &RedisBackend, outcomes: &[StoreResult<PartOutcome>], operations
     }
 }
 
-/// What became of the batch: an error where all parts failed in the same way,
-/// and otherwise part by part.
+/// Returns one error if all parts failed with the same kind, otherwise an outcome per part.
 fn together(outcomes: Vec<StoreResult<PartOutcome>>) -> StoreResult<Vec<PartOutcome>> {
     if let Some(Err(first)) = outcomes.first() {
         let alike = |error: &StoreError| discriminant(error) == discriminant(first);

@@ -1,4 +1,4 @@
-//! What a part writes, as the arguments of one function call.
+//! Encodes the changes of one part as the arguments of one function call.
 
 use super::groups::{Groups, Verb};
 use crate::keys::{self, Keys, Kind};
@@ -10,18 +10,17 @@ use leasehold_core::record::{Execution, Record, RecordKey};
 use redis::Cmd;
 use uuid::Uuid;
 
-/// How many events one entry of the stream takes. An entry costs the server a
-/// command, and a reader reads whole entries.
+/// Maximum events in one stream entry. Each entry costs the server a command, and readers fetch whole entries.
 const ENTRY_EVENTS_MAX: usize = 64;
 
-/// What is known of one part beside the arguments of its call.
+/// The data about one part that is kept beside its call's arguments.
 #[derive(Debug, Default)]
 pub(crate) struct Operations {
     /// Executions that must not exist, in the order of the change set.
     pub(crate) created: Vec<Uuid>,
     /// Executions that must exist.
     pub(crate) known: Vec<Uuid>,
-    /// Whether it adds work, which is refused when memory is full.
+    /// True if the part adds work, which is refused when memory is full.
     pub(crate) grows: bool,
     /// Records, blobs and entries of events.
     pub(crate) rows: usize,
@@ -190,8 +189,7 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// What only the old version is found by goes, what only the new one is
-    /// found by comes.
+    /// Removes the index entries that only the old version has, and adds those that only the new one has.
     fn follow(&mut self, id: Uuid, old: Option<&Execution>, new: Option<&Execution>) {
         let members = |execution: Option<&Execution>| execution.map(|execution| keys::members(execution, id));
         let (before, after) = (members(old).unwrap_or_default(), members(new).unwrap_or_default());

@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// How many bytes of a member name an attempt.
+/// Number of bytes in a member that identify an attempt.
 const ATTEMPT_BYTES: usize = 20;
 
 pub(crate) async fn list_executions(
@@ -188,10 +188,10 @@ fn events(place: &Place<'_>, entry: Value) -> StoreResult<Vec<LoggedEvent>> {
         .collect()
 }
 
-/// What the sorted sets hold of one execution, whatever its record says. Ready
-/// and active executions and timers have entries, which are all read, so that
-/// one that should not be there shows. Of the queues nothing scans there is no
-/// entry, and the record alone says which one it is.
+/// Reads one execution's entries from the sorted sets, regardless of its record.
+///
+/// All ready, active and timer entries are read, so that a stale one is found. Queues that are never scanned
+/// have no entries; their name comes from the record.
 pub(crate) async fn stored_index(store: &RedisBackend, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
     let (partition, id) = (execution.partition(), execution.uuid());
     let place = Place::new("index", &execution);

@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// The most keys one load may name.
 const KEYS_MAX: usize = 4096;
 
-/// Where the fields of one hash belong in the answer.
+/// The positions of one hash's fields in the result.
 struct Wanted {
     kind: Kind,
     places: Vec<usize>,

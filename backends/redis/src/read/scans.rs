@@ -13,7 +13,7 @@ use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// How many bytes of a member name an execution.
+/// Number of bytes in a member that identify an execution.
 pub(super) const ID_BYTES: usize = 16;
 
 /// Reads the name of an execution at the end of a member.

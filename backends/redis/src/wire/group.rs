@@ -1,5 +1,4 @@
-//! The pipelines of one turn: which calls go out together, and what their
-//! answers mean for them.
+//! Groups calls into pipelines and maps the replies back to the calls.
 
 use super::cut::Cut;
 use super::topology::{Primary, Topology};
@@ -16,13 +15,13 @@ pub(super) struct Group {
     pipeline: Pipeline,
 }
 
-/// What a pipeline was answered.
+/// The replies to one pipeline.
 pub(super) struct Sent {
     values: Vec<Vec<Value>>,
     shortfall: Option<String>,
 }
 
-/// What has to be done before some calls are sent again.
+/// The calls to send again, and the actions needed first.
 #[derive(Default)]
 pub(super) struct Again {
     pub(super) calls: Vec<usize>,

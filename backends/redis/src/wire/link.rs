@@ -22,7 +22,7 @@ pub(crate) enum Role {
     Sentinel,
 }
 
-/// How long things may take.
+/// The timeouts of a connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timeouts {
     pub(crate) connect: Duration,

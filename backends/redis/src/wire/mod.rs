@@ -1,4 +1,4 @@
-//! Calls: commands for a slot, sent where the slot is served.
+//! Sends each call to the primary that serves its hash slot.
 //!
 //! One pipeline goes to each primary, those of several primaries at the same
 //! time. A command that the server refused to begin (the slot is served
@@ -35,7 +35,7 @@ use tokio::sync::Mutex;
 /// The most commands of one pipeline.
 const COMMANDS_MAX: usize = 512;
 
-/// How often a call is sent while its refusals can be mended.
+/// Maximum tries of a call whose refusals have a remedy.
 const TRIES: usize = 4;
 
 /// Commands for one slot, answered together.
@@ -52,11 +52,11 @@ impl Call {
     }
 }
 
-/// How calls are sent.
+/// Options for sending calls.
 #[derive(Clone, Debug)]
 pub(crate) struct How {
     pub(crate) lane: Lane,
-    /// Whether a pipeline without an answer may be sent again.
+    /// True if an unanswered pipeline may be sent again.
     pub(crate) repeatable: bool,
     /// A command that ends each pipeline and waits for the disk or for
     /// replicas, with the test of its answer.
@@ -72,7 +72,7 @@ impl How {
 #[derive(Clone, Debug)]
 pub(crate) struct Wait {
     pub(crate) command: Cmd,
-    /// How many must have acknowledged.
+    /// Number of acknowledgements required.
     pub(crate) wanted: u32,
 }
 
@@ -96,7 +96,7 @@ impl Wait {
     }
 }
 
-/// What became of a call.
+/// The outcome of a call.
 #[derive(Clone, Debug)]
 pub(crate) enum Answer {
     /// One value per command, errors of the server among them.
@@ -178,7 +178,7 @@ impl Wire {
         Arc::clone(&self.topology.read().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Whether the servers are still those that they were.
+    /// Returns the tracker that detects restarted or replaced servers.
     pub(crate) fn runs(&self) -> &Runs {
         &self.surveyor.runs
     }

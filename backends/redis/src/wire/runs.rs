@@ -1,4 +1,4 @@
-//! Whether the servers are still those that they were.
+//! Detects that a server was restarted or replaced.
 //!
 //! A server that was started again, and one that took the place of another,
 //! may have less than what was written before: its file ended earlier, a
@@ -78,7 +78,7 @@ impl Runs {
         self.generation.fetch_add(1, Relaxed);
     }
 
-    /// Whether any is another one than when [`Self::begin`] was called.
+    /// Returns true if a server was restarted or replaced since [`Self::begin`].
     pub(crate) fn have_changed(&self) -> bool {
         self.changed.load(Relaxed)
     }

@@ -1,4 +1,4 @@
-//! Who serves what: one server for everything, or the primaries of a Cluster.
+//! Maps hash slots to a single server or to the primaries of a Cluster.
 
 use super::cut::Cut;
 use super::link::{Link, Role, Timeouts};
@@ -10,7 +10,7 @@ use redis::{Cmd, Pipeline, Value};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
-/// How many slots a Cluster has.
+/// Number of hash slots in a Cluster.
 const SLOTS: u16 = 16384;
 
 /// The slot of a hash tag.
@@ -100,14 +100,14 @@ pub(crate) struct WireTimeouts {
     pub(crate) writes: Timeouts,
 }
 
-/// Who serves what.
+/// The assignment of hash slots to primaries.
 #[derive(Clone, Default)]
 pub(crate) struct Topology {
     pub(crate) primaries: Vec<Arc<Primary>>,
     /// First and last slot and the place of their primary; empty outside a
     /// Cluster.
     pub(super) ranges: Vec<(u16, u16, usize)>,
-    /// Whether it is a Cluster.
+    /// True for a Cluster.
     pub(crate) clustered: bool,
 }
 
@@ -121,7 +121,7 @@ impl Topology {
         self.primaries.get(range.2)
     }
 
-    /// Whether somebody else serves what was served before.
+    /// Returns true if slots that were served in `before` now have another primary.
     pub(super) fn differs_from(&self, before: &Self) -> bool {
         let address = |topology: &Self, slot| topology.of(slot).map(|primary| primary.address.clone());
         let moved = |slot| address(before, slot).is_some_and(|served| address(self, slot) != Some(served));

@@ -20,7 +20,7 @@ fn flow_id(number: u128) -> FlowId {
     FlowId::from_uuid(Uuid::from_u128(number))
 }
 
-/// What an execution waits for.
+/// Builds the record of an execution's waits.
 pub fn waits(number: u128, signal_count: u64) -> Record {
     let waits = Waits::new(ExecutionId::from_parts(1, Uuid::from_u128(number)));
     Record::Wait(WaitRecord::Waits(Arc::new(Waits { signal_count, ..waits })))
@@ -33,7 +33,7 @@ pub fn signal_bytes(number: u128, bytes: Vec<u8>) -> Record {
     Record::Wait(WaitRecord::SignalBytes(Arc::new(SignalBytes { key, bytes })))
 }
 
-/// What an idempotency key of signals stands for.
+/// Builds the record of a signal's idempotency key.
 pub fn signal_dedup(key: &str) -> Record {
     let key = SignalDedupKey { waitpoint_id: WaitpointId::from_uuid(Uuid::from_u128(7)), key: key.into() };
     let signal_id = SignalId::from_uuid(Uuid::from_u128(1));
@@ -84,7 +84,7 @@ pub fn summary(number: u128) -> Record {
     }))
 }
 
-/// What the cancellation of a flow still has to end.
+/// Builds the record of the members that a cancelled flow must still end.
 pub fn pending_cancels(number: u128) -> Record {
     let mut members = Ordinals::default();
     members.insert(3);

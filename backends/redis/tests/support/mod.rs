@@ -1,5 +1,4 @@
-//! How the tests of this crate come to a store: a prefix of its own, on every
-//! server the environment names.
+//! Gives each test a store under its own prefix, on every server that the environment names.
 
 #![allow(dead_code, reason = "every test file uses its own part of it")]
 

@@ -1,4 +1,4 @@
-//! What outside writers have left.
+//! Reads the inbox entries of outside writers.
 
 use super::{Column, page};
 use crate::SqliteBackend;

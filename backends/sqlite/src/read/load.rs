@@ -22,7 +22,7 @@ use uuid::Uuid;
 /// limit.
 const KEYS_MAX: usize = 4096;
 
-/// What a row of the answer is.
+/// The kind of a result row.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Execution,
@@ -37,7 +37,7 @@ impl Kind {
     pub(super) const ALL: [Self; 6] =
         [Self::Execution, Self::Attempt, Self::Idempotency, Self::Lane, Self::Blob, Self::Kept];
 
-    /// How many values name one row.
+    /// Returns the number of values that identify one row.
     pub(super) const fn columns(self) -> usize {
         match self {
             Self::Execution | Self::Lane | Self::Kept => 2,

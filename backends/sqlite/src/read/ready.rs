@@ -1,4 +1,4 @@
-//! What may be claimed.
+//! Reads the executions that are ready to be claimed.
 
 use super::{Column, execution, page};
 use crate::SqliteBackend;

@@ -1,4 +1,4 @@
-//! Rows of the blobs table.
+//! Writes the rows of the blobs table.
 
 use super::rows::In;
 use crate::texts::Shape;

@@ -1,4 +1,4 @@
-//! Rows of the events table.
+//! Appends rows to the events table.
 
 use super::rows::{EncodedEvent, In};
 use crate::texts::Shape;

@@ -1,4 +1,4 @@
-//! Rows of the executions table.
+//! Writes the rows of the executions table.
 
 use super::rows::{EncodedExecution, In};
 use crate::binds::Binds;

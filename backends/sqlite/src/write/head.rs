@@ -1,8 +1,7 @@
-//! The head of a commit.
+//! Advances the head of a commit and checks the ownership of its partitions.
 //!
-//! What a commit *advances* is one row, its node's. The partitions' own rows
-//! carry only (epoch, nonce) and are compared: a batch over a hundred
-//! partitions writes one head, not a hundred.
+//! The head is the node's row. The rows of partitions are only compared, by epoch and nonce. A batch thus
+//! writes one head, however many partitions it covers.
 
 use super::rows::number;
 use crate::binds::Binds;
@@ -104,8 +103,7 @@ fn bind_node(batch: &Batch, binds: &mut Binds) -> StoreResult<()> {
     Ok(())
 }
 
-/// What advances the head for a batch of so many parts, of which none may be
-/// refused.
+/// Returns SQL that advances the head, and rolls back if any of the parts would be refused.
 pub(super) fn expected_text(parts: usize) -> String {
     let none_elsewhere = NONE_ELSEWHERE.text(size_for(parts), "");
     format!("{}; {} WHERE changes() <> 1; {none_elsewhere}", head!(), unexpected!())

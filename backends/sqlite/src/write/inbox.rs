@@ -1,4 +1,4 @@
-//! Rows of the inbox table, which commits only take away.
+//! Deletes rows from the inbox table. Commits never insert there.
 
 use super::rows::In;
 use crate::texts::Shape;

@@ -1,4 +1,4 @@
-//! Rows of the table of kept records.
+//! Writes the rows of the table of kept records.
 
 use super::rows::In;
 use crate::texts::Shape;

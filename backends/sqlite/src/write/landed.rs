@@ -1,4 +1,4 @@
-//! Whether a batch whose outcome got lost was applied.
+//! Determines from the node's row which parts of a batch were applied, after an unknown outcome.
 
 use super::rows::number;
 use crate::SqliteBackend;
@@ -39,7 +39,7 @@ pub(crate) async fn landed(store: &SqliteBackend, batch: &Batch) -> StoreResult<
 }
 
 struct Landed {
-    /// How far the node's row is beyond the batch's place.
+    /// The lead of the node's sequence number over the batch's.
     steps: i64,
     parts: Vec<bool>,
 }

@@ -1,4 +1,8 @@
-//! Committing a batch.
+//! Commits batches to SQLite.
+//!
+//! # Model
+//!
+//! A batch is one transaction, sent in a few round trips to the writer's thread.
 //!
 //! ```text
 //!  trip 1   BEGIN IMMEDIATE; advance the node's head; find parts whose head differs
@@ -6,14 +10,19 @@
 //!  last     …; COMMIT
 //! ```
 //!
-//! A small batch goes in one trip ([`whole`]).
+//! A small batch of a recurring kind takes one trip ([`whole`]). Records are encoded before the writer is
+//! locked, so that encoding can overlap another write.
 //!
-//! A constraint that does not hold ends the transaction (`OR ROLLBACK`): the
-//! batch is over anyway, and SQLite is spared the journal that would undo the
-//! one statement.
+//! # Authority
 //!
-//! Records are encoded before the writer is taken, so that the next batch is
-//! prepared while this one is written.
+//! A node that is dead, unknown or out of sequence has all its parts refused. A part with a stale epoch or
+//! nonce is refused alone, and the others commit.
+//!
+//! # Failures
+//!
+//! A violated constraint rolls back the whole transaction (`OR ROLLBACK`), which saves SQLite the statement
+//! journal. A missing row that the engine expects also rolls it back, and is reported as corruption. The
+//! committer resolves an unknown outcome through `landed`.
 
 /// Ends the transaction of the program it stands in, if it gives a row.
 macro_rules! unexpected {

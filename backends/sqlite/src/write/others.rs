@@ -1,5 +1,4 @@
-//! Rows of the tables that few commits touch: attempts, idempotency keys and
-//! lanes.
+//! Writes the tables that few commits touch: attempts, idempotency keys and lanes.
 
 use super::rows::In;
 use crate::texts::Shape;

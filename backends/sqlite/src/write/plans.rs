@@ -1,4 +1,4 @@
-//! Every statement of a batch finds its rows by their keys.
+//! Tests that every statement of a batch finds its rows by key.
 
 use super::{blobs, events, executions, head, inbox, kept, others};
 use crate::plan::{plan, scans_a_table};

@@ -1,4 +1,4 @@
-//! What a batch writes, sorted by table and encoded.
+//! Encodes the changes of a batch and groups the rows by table.
 
 use super::{blobs, events, executions, inbox, kept, others};
 use crate::writer::{Step, Writer};
@@ -133,7 +133,7 @@ impl Rows {
         }
     }
 
-    /// How many rows there are, table by table.
+    /// Returns the row counts by table.
     pub(super) fn counts(&self) -> [usize; 15] {
         [
             self.updated.len(),

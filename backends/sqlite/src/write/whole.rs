@@ -1,12 +1,11 @@
-//! A small batch as one statement.
+//! Commits a small batch as one statement.
 //!
-//! A trip to the connection's thread and back costs about a tenth of what a
-//! durable commit does, and the thread tells of each statement of a trip by
-//! itself, which costs it as much as a row. So a kind of batch that keeps coming
-//! gets a program of its own: a trigger, run by an insert of all values into a
-//! view. Nobody looks between its statements; each says what it expects to
-//! find, and where one finds something else, nothing of the batch happens. The
-//! same batch is then sent trip by trip, which tells what it was.
+//! A round trip to the connection's thread costs about a tenth of a durable commit. The thread also reports
+//! each statement separately, which costs as much as a row. A recurring kind of batch therefore gets a
+//! *program*: a trigger, run by inserting all values into a view.
+//!
+//! The trigger checks the head, the ownership and the row counts itself. A mismatch rolls back the whole
+//! batch. The batch is then sent statement by statement, which identifies the cause.
 
 use super::head;
 use super::rows::Rows;

@@ -1,4 +1,4 @@
-//! The file as a whole: who may open it, and as what.
+//! Tests the conditions under which a file opens or is refused.
 
 mod served;
 #[path = "../support/mod.rs"]

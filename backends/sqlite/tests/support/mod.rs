@@ -1,4 +1,4 @@
-//! How the tests of this crate come to a store: a file in a folder of its own.
+//! Gives each test a store in its own folder.
 
 #![allow(dead_code, reason = "every test file uses its own part of it")]
 
