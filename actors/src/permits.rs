@@ -27,33 +27,11 @@ impl Permit {
     }
 }
 
-/// Which bound a command counts against.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Class {
-    /// None.
-    Free,
-    /// The reserve of lease holders.
-    Holder,
-    /// The bound of everybody else.
-    Outside,
-}
+pub use leasehold_operations::Class;
 
-/// The class of a command.
+/// Returns the class of a command, from the table of operations.
 pub fn class(command: &Command) -> Class {
-    match command {
-        Command::RenewLease(_) => Class::Free,
-        Command::CompleteExecution(_)
-        | Command::FailExecution(_)
-        | Command::UpdateProgress(_)
-        | Command::Delay(_)
-        | Command::WaitChildren(_)
-        | Command::CreateWaitpoint(_)
-        | Command::Suspend(_)
-        | Command::DeliverSignal(_)
-        | Command::DeliverApprovalSignal(_) => Class::Holder,
-        Command::CancelExecution(args) if args.source.is_worker() => Class::Holder,
-        _ => Class::Outside,
-    }
+    command.class()
 }
 
 /// A bound, and what is left of it.

@@ -1,11 +1,12 @@
 //! Defines the parts of a decision: changes to records, blobs, events and the reply.
 
-use crate::command::Reply;
 use crate::error::EngineError;
 use crate::event::Event;
 use crate::record::{Blob, BlobKey, Lease, Record, RecordKey};
 use crate::time::TimestampMs;
 use std::collections::HashMap;
+
+pub use crate::command::Decision;
 
 /// The inputs of a command other than records.
 #[derive(Clone, Copy, Debug)]
@@ -138,17 +139,4 @@ impl<E: Into<EngineError>> From<E> for Rejection {
     fn from(error: E) -> Self {
         Self { error: error.into(), keeps_changes: false }
     }
-}
-
-/// The outcome of a command: what to write, and what to say once it is
-/// written.
-#[derive(Clone, Debug)]
-pub struct Decision {
-    /// The changes to write.
-    pub changes: ChangeSet,
-    /// The reply or error for the caller.
-    pub outcome: Result<Reply, EngineError>,
-    /// The records the answer rests on. It must not leave before every
-    /// staged change to one of them is durable.
-    pub touched: Vec<RecordKey>,
 }

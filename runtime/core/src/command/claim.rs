@@ -5,8 +5,9 @@
 //! worker or out of this worker's reach is skipped without an error, so that
 //! the next candidate is tried.
 
+use super::Decide;
+use super::grants::reclaim_execution;
 use super::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
-use super::{Decide, reclaim_execution};
 use crate::capability::CapabilitySet;
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;

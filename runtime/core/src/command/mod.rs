@@ -10,8 +10,6 @@ mod block_execution;
 mod cancel_execution;
 mod change_priority;
 mod claim;
-mod claim_execution;
-mod claim_resumed_execution;
 mod close_waitpoint;
 mod complete_execution;
 mod create_execution;
@@ -25,21 +23,18 @@ mod fail_execution;
 mod fencing;
 pub mod flow;
 mod grants;
-mod issue_claim_grant;
-mod issue_grant_and_claim;
-mod issue_reclaim_grant;
 mod keyring;
 mod leasing;
-mod mark_lease_expired;
+mod mark_lease_expired_if_due;
 mod progress;
 mod promote_delayed;
 mod rebase;
-mod reclaim_execution;
 mod renew_lease;
 mod replay_execution;
 mod reschedule_execution;
 mod resume_execution;
 mod revoke_lease;
+mod rule;
 mod set_execution_tag;
 mod settle;
 mod store_renewal;
@@ -53,8 +48,6 @@ pub use block_execution::{AdmissionBlock, BlockExecution, BlockOutcome, UnblockE
 pub use cancel_execution::{CancelExecution, Cancelled};
 pub use change_priority::{ChangePriority, Changed};
 pub use claim::{Claim, ClaimOutcome, Skip};
-pub use claim_execution::ClaimExecution;
-pub use claim_resumed_execution::ClaimResumedExecution;
 pub use close_waitpoint::{CloseWaitpoint, CloseWaitpointOutcome, GiveUp};
 pub use complete_execution::{CompleteExecution, Completed};
 pub use create_execution::{CreateExecution, CreateOutcome, PAYLOAD_BYTES_MAX, PRIORITY_MAX};
@@ -69,16 +62,18 @@ pub use expire_execution::{ExpireExecution, ExpireOutcome, ExpirePhase};
 pub use expire_suspension::{ExpireSuspension, ExpireSuspensionOutcome};
 pub use fail_execution::{FailExecution, FailOutcome};
 pub use fencing::{FenceTriple, Source as CommandSource};
-pub use issue_claim_grant::{GrantIssued, IssueClaimGrant};
-pub use issue_grant_and_claim::{IssueGrantAndClaim, OPERATOR_IDENTITY};
-pub use issue_reclaim_grant::{IssueReclaimGrant, IssueReclaimOutcome};
+pub use grants::claim_execution::ClaimExecution;
+pub use grants::claim_resumed_execution::ClaimResumedExecution;
+pub use grants::issue_claim_grant::{GrantIssued, IssueClaimGrant};
+pub use grants::issue_grant_and_claim::{IssueGrantAndClaim, OPERATOR_IDENTITY};
+pub use grants::issue_reclaim_grant::{IssueReclaimGrant, IssueReclaimOutcome};
+pub use grants::reclaim_execution::{MAX_RECLAIMS_EXCEEDED, ReclaimExecution, ReclaimOutcome};
 pub use keyring::{KeyringCommand, KeyringReply, RotateWaitpointHmacSecret, SeedWaitpointHmacSecret};
 pub use leasing::ClaimedExecution;
-pub use mark_lease_expired::{MarkExpiredOutcome, MarkLeaseExpired};
+pub use mark_lease_expired_if_due::{MarkExpiredOutcome, MarkLeaseExpired};
 pub use progress::{ProgressUpdated, UpdateProgress};
 pub use promote_delayed::{PromoteDelayed, PromoteOutcome};
 pub use rebase::{Rebase, Rebased};
-pub use reclaim_execution::{MAX_RECLAIMS_EXCEEDED, ReclaimExecution, ReclaimOutcome};
 pub use renew_lease::{RenewLease, Renewed};
 pub use replay_execution::{ReplayExecution, Replayed};
 pub use reschedule_execution::{RescheduleExecution, Rescheduled};
@@ -92,13 +87,15 @@ pub use text::{DOCUMENT_BYTES_MAX, KIND_BYTES_MAX, REASON_BYTES_MAX};
 pub use wait_children::WaitChildren;
 pub use waiting::{BUFFERED_SIGNALS_MAX, OPEN_WAITPOINTS_MAX};
 
-use crate::decision::{ChangeSet, Context, Decision, Rejection};
+use crate::decision::{ChangeSet, Context};
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, FlowId};
 use crate::partition::PartitionConfig;
 use crate::record::{RecordKey, SuspendOutcome, WaitKey};
-use crate::view::{Need, Source, View};
+use crate::view::{Need, Source};
 use flow::{FlowCommand, FlowReply, FlowView, Halt, Limits, On, member_step};
+use leasehold_operations::{Class, Operation as Row, named};
+use rule::{Decide, Yields};
 
 /// An operation's arguments, with the answer it gives.
 pub trait Operation: Sized + Send + 'static {
@@ -115,26 +112,6 @@ pub trait Operation: Sized + Send + 'static {
     ///
     /// Gives the reply back when it belongs to another operation.
     fn outcome(reply: Reply) -> Result<Self::Outcome, Reply>;
-}
-
-/// The rule that decides an operation. Private to the core: the outside calls [`decide`].
-pub(crate) trait Decide: Operation {
-    /// The execution it is about.
-    fn execution_id(&self) -> ExecutionId;
-    /// Records it names besides that execution.
-    fn further_keys(&self) -> Vec<RecordKey> {
-        Vec::new()
-    }
-    /// Records of suspension it names.
-    fn wait_keys(&self) -> Vec<WaitKey> {
-        Vec::new()
-    }
-    /// Under what nothing is stored if its ids were minted for it.
-    fn minted(&self) -> Vec<RecordKey> {
-        Vec::new()
-    }
-    /// The rule.
-    fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Self::Outcome, Rejection>;
 }
 
 macro_rules! commands {
@@ -163,12 +140,12 @@ macro_rules! commands {
             /// The names of all operations on executions.
             pub const NAMES: &'static [&'static str] = &[$($wire),+];
 
-            /// The operation's name.
-            pub const fn name(&self) -> &'static str {
+            /// Returns its row in the table of operations.
+            pub const fn row(&self) -> &'static Row {
                 match self {
-                    $(Self::$name(_) => $wire,)+
-                    Self::Flow(command) => command.name(),
-                    Self::Keyring(command) => command.name(),
+                    $(Self::$name(_) => const { named($wire) },)+
+                    Self::Flow(command) => command.row(),
+                    Self::Keyring(command) => named(command.name()),
                 }
             }
 
@@ -207,16 +184,18 @@ macro_rules! commands {
 
             fn rule(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Reply, Halt> {
                 match self {
-                    $(Self::$name(args) => member_step::decide(args.execution_id(), view, on, |view| {
-                        args.decide(view, on.context).map(Reply::$name)
-                    }),)+
+                    $(Self::$name(args) => member_step::decide(&**args, view, on).map(Reply::$name),)+
                     Self::Flow(command) => command.rule(view, on).map(Reply::Flow),
                     Self::Keyring(command) => Ok(Reply::Keyring(command.decide(&mut view.view, on.context)?)),
                 }
             }
         }
 
-        $(impl Operation for $name {
+        $(impl Yields for $name {
+            type Outcome = $outcome;
+        }
+
+        impl Operation for $name {
             type Outcome = $outcome;
             const NAME: &'static str = $wire;
 
@@ -296,18 +275,27 @@ impl Subject {
 }
 
 impl Command {
+    /// Returns the operation's name.
+    pub const fn name(&self) -> &'static str {
+        self.row().name
+    }
+
+    /// Returns the bound that it counts against. A worker's cancellation is the operation `cancel`.
+    pub fn class(&self) -> Class {
+        match self {
+            Self::CancelExecution(args) if args.source.is_worker() => const { named("cancel").class },
+            command => command.row().class,
+        }
+    }
+
     /// Returns true if the command adds work. A full store refuses such commands, while running work may still end.
     pub const fn grows(&self) -> bool {
-        match self {
-            Self::CreateExecution(_) | Self::Admit(_) => true,
-            Self::Flow(command) => command.grows(),
-            _ => false,
-        }
+        self.row().grows
     }
 
     /// Returns true if the command mints tokens, for which its partition needs a key.
     pub const fn mints(&self) -> bool {
-        matches!(self, Self::CreateWaitpoint(_) | Self::Suspend(_))
+        self.row().mints
     }
 }
 
@@ -329,6 +317,19 @@ impl Verdict {
             Self::Needs(_) => None,
         }
     }
+}
+
+/// The outcome of a command: what to write, and what to say once it is
+/// written.
+#[derive(Clone, Debug)]
+pub struct Decision {
+    /// The changes to write.
+    pub changes: ChangeSet,
+    /// The reply or error for the caller.
+    pub outcome: Result<Reply, EngineError>,
+    /// The records the answer rests on. It must not leave before every
+    /// staged change to one of them is durable.
+    pub touched: Vec<RecordKey>,
 }
 
 /// Decides a command over the records in `source`.

@@ -1,6 +1,7 @@
 //! `replay_execution`: run an ended execution once more, whatever its
 //! outcome.
 
+use super::rule::InFlow;
 use super::{Decide, text};
 use crate::decision::{Context, Rejection};
 use crate::error::StateKind;
@@ -37,6 +38,8 @@ pub struct Replayed {
 }
 
 impl Decide for ReplayExecution {
+    const IN_FLOW: Option<InFlow<Replayed>> = Some(InFlow::Replay(|outcome| &mut outcome.public_state));
+
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

@@ -3,6 +3,7 @@
 
 use super::delay::Delayed;
 use super::fencing::{self, FenceTriple, OnLapse, Override, Source};
+use super::rule::InFlow;
 use super::{Decide, leasing};
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
@@ -24,6 +25,8 @@ pub struct WaitChildren {
 }
 
 impl Decide for WaitChildren {
+    const IN_FLOW: Option<InFlow<Delayed>> = Some(InFlow::AwaitDependencies(|outcome| &mut outcome.public_state));
+
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

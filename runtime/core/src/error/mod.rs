@@ -292,5 +292,11 @@ fn conflict(kind: &ConflictKind) -> String {
     labelled(kind.code(), kind.meaning(), detail)
 }
 
+impl From<crate::ids::IdError> for EngineError {
+    fn from(error: crate::ids::IdError) -> Self {
+        Self::invalid_input(error.to_string())
+    }
+}
+
 #[cfg(test)]
 mod tests;

@@ -3,7 +3,6 @@
 use thiserror::Error;
 
 use super::text::{serde_as_text, shown};
-use crate::error::EngineError;
 
 /// Why a text is not an identifier.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -16,12 +15,6 @@ pub enum IdError {
         /// The beginning of the refused text.
         text: String,
     },
-}
-
-impl From<IdError> for EngineError {
-    fn from(error: IdError) -> Self {
-        Self::invalid_input(error.to_string())
-    }
 }
 
 macro_rules! uuid_id {
@@ -153,6 +146,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
+    use crate::error::EngineError;
 
     const TEXT: &str = "6f1b2c3d-4e5f-4a6b-8c7d-9e0f1a2b3c4d";
 

@@ -8,14 +8,14 @@
 
 use super::add_execution_to_flow::check_home;
 use super::cascade::Cascade;
-use super::edges::{Counts, connect};
+use super::edges::{Counts, NewEdge, connect};
 use super::view::{FlowView, Halt, missing};
 use super::{DecideFlow, On, header, parking};
 use crate::command::text;
 use crate::command::{CreateExecution, CreateOutcome, Decide};
 use crate::error::{EngineError, StateKind};
 use crate::flow::{EdgeGroup, EdgeGroupPolicy, check_edges, check_nodes};
-use crate::ids::{EdgeId, ExecutionId, FlowId, Namespace};
+use crate::ids::{ExecutionId, FlowId, Namespace};
 use crate::record::RecordKey;
 use crate::record::flow::{Flow, FlowBuild, FlowKey, FlowSummary, Member, MemberPage, PAGE_MEMBERS, Work};
 use crate::time::TimestampMs;
@@ -38,19 +38,6 @@ pub struct NewNode {
     pub create: CreateExecution,
     /// Its join; all must succeed without one.
     pub policy: Option<EdgeGroupPolicy>,
-}
-
-/// A dependency of a declared flow.
-#[derive(Clone, Debug)]
-pub struct NewEdge {
-    /// Its identity.
-    pub edge_id: EdgeId,
-    /// The member that must succeed; from this part or an earlier one.
-    pub upstream: ExecutionId,
-    /// The member that waits for the upstream; from this part or an earlier one.
-    pub downstream: ExecutionId,
-    /// Not empty: the upstream's result becomes the downstream's payload.
-    pub data_passing_ref: Option<String>,
 }
 
 /// Arguments of `build_flow`.

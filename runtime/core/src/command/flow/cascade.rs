@@ -20,7 +20,7 @@
 
 use super::edges::{in_page, out_page, upstreams};
 use super::view::{FlowView, Halt};
-use super::{parking, passing, replay_flow};
+use super::{parking, passing, replay_step};
 use crate::command::cancel_execution::CancelExecution;
 use crate::command::{CommandSource, Decide, FenceTriple, leasing};
 use crate::decision::{Context, Rejection};
@@ -301,7 +301,7 @@ impl<'v, 'a> Cascade<'v, 'a> {
         self.need_members(&ahead)?;
         let mut done = 0;
         while done < ahead.len() && (done == 0 || self.has_room()) {
-            self.work.extend(replay_flow::step(self.view, self.context, self.flow_id, &replays, replays.steps[done])?);
+            self.work.extend(replay_step::step(self.view, self.context, self.flow_id, &replays, replays.steps[done])?);
             done += 1;
         }
         replays.steps.drain(..done);

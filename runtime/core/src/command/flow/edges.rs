@@ -1,14 +1,26 @@
 //! Adds dependencies to the graph and looks up those of a member.
 
-use super::build_flow::NewEdge;
 use super::view::{FlowView, Halt, missing};
 use crate::error::StateKind;
-use crate::ids::{ExecutionId, FlowId};
+use crate::ids::{EdgeId, ExecutionId, FlowId};
 use crate::record::flow::{Edge, FlowKey, InEdge, InPage, Listed, Member, OutEdge, OutPage};
 use crate::time::TimestampMs;
 use crate::view::Need;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+/// A dependency of a declared flow.
+#[derive(Clone, Debug)]
+pub struct NewEdge {
+    /// Its identity.
+    pub edge_id: EdgeId,
+    /// The member that must succeed; from this part or an earlier one.
+    pub upstream: ExecutionId,
+    /// The member that waits for the upstream; from this part or an earlier one.
+    pub downstream: ExecutionId,
+    /// Not empty: the upstream's result becomes the downstream's payload.
+    pub data_passing_ref: Option<String>,
+}
 
 /// When a dependency counts for what waits.
 #[derive(Clone, Copy, PartialEq, Eq)]

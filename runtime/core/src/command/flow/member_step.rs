@@ -5,7 +5,8 @@ use super::cascade::{self, Cascade};
 use super::edges::in_edges;
 use super::view::{FlowView, Halt};
 use super::{On, parking};
-use crate::command::{CommandSource, Delayed, Replayed, Reply};
+use crate::command::CommandSource;
+use crate::command::rule::{Decide, InFlow};
 use crate::decision::{Context, Rejection};
 use crate::error::StateKind;
 use crate::flow::{GroupState, NAMES_SHOWN, SlotState, name_list, replay_first};
@@ -13,28 +14,28 @@ use crate::ids::{ExecutionId, FlowId};
 use crate::record::Execution;
 use crate::record::flow::{FlowKey, Member, Work};
 use crate::state::{PublicState, TerminalOutcome};
-use crate::view::{Need, View};
+use crate::view::Need;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Decides a command on an execution by its own rule.
-pub(in crate::command) fn decide(
-    id: ExecutionId,
+pub(in crate::command) fn decide<C: Decide>(
+    command: &C,
     view: &mut FlowView<'_>,
     on: &On<'_>,
-    rule: impl FnOnce(&mut View<'_>) -> Result<Reply, Rejection>,
-) -> Result<Reply, Halt> {
+) -> Result<C::Outcome, Halt> {
+    let id = command.execution_id();
     let before = view.find_execution(id)?;
     let member_of = before.as_ref().and_then(|execution| execution.flow_id);
     if let (Some(execution), Some(flow_id)) = (&before, member_of) {
         cancel_first(view, on, execution, flow_id)?;
     }
-    let mut result = rule(&mut view.view);
+    let mut result = command.decide(&mut view.view, on.context);
     if let (Ok(reply), Some(execution), Some(flow_id)) = (&mut result, &before, member_of) {
-        match reply {
-            Reply::WaitChildren(delayed) => wait_for_dependencies(view, on, flow_id, delayed)?,
-            Reply::ReplayExecution(replayed) => replay(view, on, execution, flow_id, replayed)?,
-            _ => {}
+        match C::IN_FLOW {
+            Some(InFlow::AwaitDependencies(state)) => wait_for_dependencies(view, on, flow_id, id, state(reply))?,
+            Some(InFlow::Replay(state)) => replay(view, on, execution, flow_id, state(reply))?,
+            None => {}
         }
     }
     if result.as_ref().is_ok() || result.as_ref().is_err_and(|rejection| rejection.keeps_changes) {
@@ -70,15 +71,16 @@ fn wait_for_dependencies(
     view: &mut FlowView<'_>,
     on: &On<'_>,
     flow_id: FlowId,
-    reply: &mut Delayed,
+    id: ExecutionId,
+    state: &mut PublicState,
 ) -> Result<(), Halt> {
-    if !view.member(flow_id, reply.execution_id)?.inbound.is_waiting() {
+    if !view.member(flow_id, id)?.inbound.is_waiting() {
         return Ok(());
     }
-    let execution = view.execution(reply.execution_id)?;
+    let execution = view.execution(id)?;
     let detail = "waiting for child executions to complete".to_owned();
     parking::block(view, &execution, detail, on.context);
-    reply.public_state = PublicState::WaitingChildren;
+    *state = PublicState::WaitingChildren;
     Ok(())
 }
 
@@ -90,7 +92,7 @@ fn replay(
     on: &On<'_>,
     before: &Execution,
     flow_id: FlowId,
-    reply: &mut Replayed,
+    state: &mut PublicState,
 ) -> Result<(), Halt> {
     let flow = view.flow(flow_id)?;
     if flow.cancelled.is_some() {
@@ -104,7 +106,7 @@ fn replay(
     if !flow.sealed {
         let execution = view.execution(before.id)?;
         parking::block(view, &execution, NOT_SEALED.to_owned(), on.context);
-        reply.public_state = PublicState::WaitingChildren;
+        *state = PublicState::WaitingChildren;
         return Ok(());
     }
     if member.inbound.applied == 0 || member.inbound.state == GroupState::Satisfied {
@@ -119,7 +121,7 @@ fn replay(
     if running > 0 {
         let execution = view.execution(before.id)?;
         parking::block(view, &execution, format!("{running} dep(s) unsatisfied after replay"), on.context);
-        reply.public_state = PublicState::WaitingChildren;
+        *state = PublicState::WaitingChildren;
     }
     if let Some(next) = reopened.first() {
         let work = vec![Work::Recheck { downstream: before.id, next: *next }];

@@ -17,6 +17,7 @@ pub(super) mod member_step;
 mod parking;
 mod passing;
 mod replay_flow;
+mod replay_step;
 mod resolve_dependency;
 mod set_edge_group_policy;
 mod set_flow_tag;
@@ -26,13 +27,14 @@ mod view;
 
 pub use add_execution_to_flow::{AddExecutionToFlow, AddOutcome};
 pub use apply_dependency_to_child::{ApplyDependencyToChild, ApplyOutcome};
-pub use build_flow::{BuildFlow, BuildOutcome, NewEdge, NewNode, UNSEALED_MS_MAX};
+pub use build_flow::{BuildFlow, BuildOutcome, NewNode, UNSEALED_MS_MAX};
 pub use cancel_flow::{
     ALREADY_TERMINAL_MEMBER_CAP, AckCancelMember, CANCEL_GRACE_MS, CANCEL_WAIT_MS_MAX, CancelFlow, CancelFlowHeader,
     CancelFlowOutcome, CancelHeaderOutcome, CancelWait, CancelWaited, GRACE_MS_MAX, cancel_flow_outcome,
 };
 pub use cascade::Limits;
 pub use create_flow::{CreateFlow, CreateFlowOutcome};
+pub use edges::NewEdge;
 pub use eligibility::{EvaluateFlowEligibility, FlowEligibility, ProjectFlowSummary};
 pub use replay_flow::{ReplayFlow, ReplayFlowOutcome, ReplayedMember};
 pub use resolve_dependency::{AdvanceFlow, Advanced, CascadeCompletion, CascadeOutcome, ResolveDependency};
@@ -42,7 +44,7 @@ pub use sibling_cancel::{DrainOutcome, DrainSiblingCancelGroup, ReconcileOutcome
 pub use stage_dependency_edge::{StageDependencyEdge, Staged};
 pub use view::{FlowView, Halt};
 
-use super::{Command, Operation, Reply};
+use super::{Command, Operation, Reply, Row, Yields, named};
 use crate::decision::Context;
 use crate::flow::Resolution;
 use crate::ids::FlowId;
@@ -59,7 +61,7 @@ pub struct On<'c> {
 }
 
 /// The rule that decides an operation on a flow. Private to the core: the outside calls [`decide`](super::decide).
-pub(crate) trait DecideFlow: Operation {
+pub(crate) trait DecideFlow: Yields {
     /// The flow it is about.
     fn flow_id(&self) -> FlowId;
     /// Records it names besides those of the flow.
@@ -119,16 +121,9 @@ macro_rules! flow_commands {
                 match self { $(Self::$name(args) => args.minted()),+ }
             }
 
-            /// Returns true if the command adds to the graph.
-            pub(super) const fn grows(&self) -> bool {
-                matches!(
-                    self,
-                    Self::CreateFlow(_)
-                        | Self::AddExecutionToFlow(_)
-                        | Self::StageDependencyEdge(_)
-                        | Self::ApplyDependencyToChild(_)
-                        | Self::BuildFlow(_)
-                )
+            /// Returns its row in the table of operations.
+            pub(super) const fn row(&self) -> &'static Row {
+                match self { $(Self::$name(_) => const { named($wire) }),+ }
             }
 
             pub(super) fn rule(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<FlowReply, Halt> {
@@ -136,7 +131,11 @@ macro_rules! flow_commands {
             }
         }
 
-        $(impl Operation for $name {
+        $(impl Yields for $name {
+            type Outcome = $outcome;
+        }
+
+        impl Operation for $name {
             type Outcome = $outcome;
             const NAME: &'static str = $wire;
 

@@ -6,12 +6,11 @@
 use super::cascade::{Cascade, members_at};
 use super::edges::in_edges;
 use super::view::{FlowView, Halt};
-use super::{DecideFlow, On, parking};
-use crate::command::{Decide, ReplayExecution, text};
-use crate::decision::Context;
+use super::{DecideFlow, On};
+use crate::command::text;
 use crate::flow::Graph;
 use crate::ids::{ExecutionId, FlowId};
-use crate::record::flow::{Flow, FlowKey, ReplayStep, Replays, Work};
+use crate::record::flow::{Flow, FlowKey, Replays, Work};
 use crate::view::Need;
 use serde::Serialize;
 
@@ -89,38 +88,4 @@ fn graph(view: &mut FlowView<'_>, flow: &Flow) -> Result<Graph, Halt> {
         nodes.push((member, execution, edges));
     }
     Ok(Graph::new(nodes)?)
-}
-
-/// Carries out one step and returns the work that it leaves. Passes over a member that has moved on since planning.
-pub(super) fn step(
-    view: &mut FlowView<'_>,
-    context: &Context,
-    flow_id: FlowId,
-    replays: &Replays,
-    step: ReplayStep,
-) -> Result<Option<Work>, Halt> {
-    let execution_id = step.execution_id;
-    let mut member = (*view.member(flow_id, execution_id)?).clone();
-    let before = view.execution(execution_id)?;
-    if before.vector().is_terminal() {
-        if step.replay_count != Some(before.replay_count) {
-            return Ok(None);
-        }
-        let (requested_by, reason) = (replays.requested_by.clone(), replays.reason.clone());
-        ReplayExecution { execution_id, requested_by, reason }.decide(&mut view.view, context)?;
-        member.beneath = None;
-    } else if !before.vector().is_runnable() && !member.inbound.is_waiting() {
-        return Ok(None);
-    }
-    if step.resets_join {
-        member.inbound.reset();
-        member.last_dependency_update_at = context.now;
-        let execution = view.execution(execution_id)?;
-        if execution.vector().is_runnable() {
-            let detail = "waits for its dependencies after a replay".to_owned();
-            member.beneath = parking::block(view, &execution, detail, context).or(member.beneath);
-        }
-    }
-    view.put(member);
-    Ok(step.rechecks.then_some(Work::Recheck { downstream: execution_id, next: 0 }))
 }

@@ -1,8 +1,7 @@
 //! `stage_dependency_edge`: one more dependency of the graph. Nothing waits
 //! for it before it is applied.
 
-use super::build_flow::NewEdge;
-use super::edges::{Counts, connect, downstreams};
+use super::edges::{Counts, NewEdge, connect, downstreams};
 use super::view::{FlowView, Halt};
 use super::{DecideFlow, On};
 use crate::command::text;

@@ -1,8 +1,9 @@
 //! `issue_reclaim_grant`: promise an execution whose lease was lost to one
 //! worker for a short time.
 
-use super::{Decide, grants, reclaim_execution};
+use super::reclaim_execution;
 use crate::capability::CapabilitySet;
+use crate::command::{Decide, grants};
 use crate::decision::{Context, Rejection};
 use crate::error::StateKind;
 use crate::ids::{ExecutionId, LaneId, WorkerId, WorkerInstanceId};

@@ -1,7 +1,7 @@
 //! `claim_execution`: use a grant and start a new attempt.
 
-use super::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
-use super::{Decide, grants, text};
+use crate::command::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
+use crate::command::{Decide, grants, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, ContentionKind};
 use crate::handle::HandleKind;

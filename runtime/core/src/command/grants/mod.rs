@@ -1,4 +1,13 @@
 //! Issues and consumes grants, and records capability mismatches.
+//!
+//! The commands of the grant cycle claim in two steps. Fleets use `claim`, which takes one.
+
+pub(super) mod claim_execution;
+pub(super) mod claim_resumed_execution;
+pub(super) mod issue_claim_grant;
+pub(super) mod issue_grant_and_claim;
+pub(super) mod issue_reclaim_grant;
+pub(super) mod reclaim_execution;
 
 use super::text;
 use crate::capability::CapabilitySet;

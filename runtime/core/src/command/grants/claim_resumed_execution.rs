@@ -1,8 +1,8 @@
 //! `claim_resumed_execution`: use a grant and continue an interrupted
 //! attempt.
 
-use super::leasing::{self, ClaimedExecution, Grantee};
-use super::{Decide, grants};
+use crate::command::leasing::{self, ClaimedExecution, Grantee};
+use crate::command::{Decide, grants};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, EngineError};
 use crate::ids::{AttemptIndex, ExecutionId, LaneId, LeaseId, WorkerId, WorkerInstanceId};

@@ -1,8 +1,8 @@
 //! `issue_grant_and_claim`: an operator takes one execution, without regard
 //! to capabilities.
 
-use super::Decide;
-use super::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
+use crate::command::Decide;
+use crate::command::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, EngineError, StateKind};
 use crate::handle::HandleKind;

@@ -4,9 +4,9 @@
 //! An execution that kills its workers must not be reclaimed for ever: at the
 //! cap it ends as failed.
 
-use super::grants::{self, Standing};
-use super::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
-use super::{Decide, text};
+use crate::command::grants::{self, Standing};
+use crate::command::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
+use crate::command::{Decide, text};
 use crate::decision::{Context, Rejection};
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, ExecutionId, LeaseId, WorkerId, WorkerInstanceId};
@@ -122,7 +122,7 @@ impl Decide for ReclaimExecution {
 ///
 /// Issuing a grant and using it both ask here, so that the cap holds whichever
 /// comes first.
-pub(super) fn end_if_capped(
+pub(in crate::command) fn end_if_capped(
     view: &mut View<'_>,
     execution: &Execution,
     cap_argument: Option<u32>,

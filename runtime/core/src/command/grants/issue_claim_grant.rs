@@ -4,8 +4,8 @@
 //! The execution stays eligible and in its queue, so that a grant nobody uses
 //! heals by its expiry. One kind of grant serves fresh and resumed claims.
 
-use super::{Decide, grants};
 use crate::capability::CapabilitySet;
+use crate::command::{Decide, grants};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::ids::{ExecutionId, LaneId, WorkerId, WorkerInstanceId};

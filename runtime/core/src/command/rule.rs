@@ -1,0 +1,43 @@
+//! The traits that the file of a command implements.
+
+use crate::decision::{Context, Rejection};
+use crate::ids::ExecutionId;
+use crate::record::{RecordKey, WaitKey};
+use crate::state::PublicState;
+use crate::view::View;
+
+/// Ties a command to its outcome. The list of commands implements it.
+pub(crate) trait Yields {
+    type Outcome;
+}
+
+/// A step that a flow adds to a command on a member. The function selects the state in the outcome to correct.
+pub(crate) enum InFlow<O> {
+    /// Blocks the member while a dependency is open.
+    AwaitDependencies(fn(&mut O) -> &mut PublicState),
+    /// Reopens the member's join.
+    Replay(fn(&mut O) -> &mut PublicState),
+}
+
+/// The rule that decides an operation. Private to the core: the outside calls [`decide`](super::decide).
+pub(crate) trait Decide: Yields {
+    /// The step that its flow adds when it succeeds on a member.
+    const IN_FLOW: Option<InFlow<Self::Outcome>> = None;
+
+    /// The execution it is about.
+    fn execution_id(&self) -> ExecutionId;
+    /// Records it names besides that execution.
+    fn further_keys(&self) -> Vec<RecordKey> {
+        Vec::new()
+    }
+    /// Records of suspension it names.
+    fn wait_keys(&self) -> Vec<WaitKey> {
+        Vec::new()
+    }
+    /// Under what nothing is stored if its ids were minted for it.
+    fn minted(&self) -> Vec<RecordKey> {
+        Vec::new()
+    }
+    /// The rule.
+    fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Self::Outcome, Rejection>;
+}

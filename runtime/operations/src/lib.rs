@@ -1,0 +1,95 @@
+//! The table of operations: each is declared here once.
+//!
+//! Permits, capabilities, spans, routes, test coverage and `docs/operations.md` derive from it.
+//! [`all`] returns the rows as data. [`operations!`] and [`derived_operations!`] pass them to a macro.
+
+mod operation;
+mod table;
+
+pub use operation::{Class, Operation};
+
+macro_rules! rows {
+    ($($concern:ident { $($name:ident: $method:ident $path:literal [$($key:ident $(($value:expr))?),*];)* })*) => {
+        &[$($(
+            Operation::new(stringify!($concern), stringify!($name), stringify!($method), $path)$(.$key($($value)?))*,
+        )*)*]
+    };
+}
+
+macro_rules! derived_rows {
+    ($($(#[$about:meta])* $concern:ident: $trait:ident {
+        $($(#[$doc:meta])* $kind:ident $name:ident($args:ident) -> $outcome:ident:
+            $method:ident $path:literal $attributes:tt;)*
+    })*) => {
+        rows! { $($concern { $($name: $method $path $attributes;)* })* }
+    };
+}
+
+const WRITTEN: &[Operation] = operations!(rows);
+const DERIVED: &[Operation] = derived_operations!(derived_rows);
+
+/// Commands that only the engine sends.
+const INTERNAL: &[Operation] = &[
+    Operation::internal("settle").touches_flow(),
+    Operation::internal("store_renewal"),
+    Operation::internal("rebase"),
+    Operation::internal("admit").grows(),
+    Operation::internal("advance_flow").touches_flow(),
+    Operation::internal("build_flow").grows().touches_flow(),
+];
+
+/// Returns every operation of the contract, in the order of the table.
+pub fn all() -> impl Iterator<Item = &'static Operation> + Clone {
+    WRITTEN.iter().chain(DERIVED)
+}
+
+/// Returns the row of an operation or of an internal command.
+///
+/// # Panics
+///
+/// Panics for an unknown name. In a constant this is a compile error.
+pub const fn named(name: &str) -> &'static Operation {
+    match (find(WRITTEN, name), find(DERIVED, name), find(INTERNAL, name)) {
+        (Some(row), ..) | (_, Some(row), _) | (.., Some(row)) => row,
+        _ => panic!("the table of operations has no row of this name"),
+    }
+}
+
+const fn find(mut rows: &'static [Operation], name: &str) -> Option<&'static Operation> {
+    while let [row, rest @ ..] = rows {
+        // `==` on text is not available in constants.
+        if row.name.eq_ignore_ascii_case(name) {
+            return Some(row);
+        }
+        rows = rest;
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_finds_its_own_row() {
+        for row in all().chain(INTERNAL) {
+            assert_eq!(named(row.name), row);
+        }
+    }
+
+    #[test]
+    fn a_read_has_no_attribute_of_a_write() {
+        for row in all().filter(|row| row.reads) {
+            assert!(!(row.grows || row.mints || row.touches_flow), "{}", row.name);
+        }
+    }
+
+    #[test]
+    fn a_derived_operation_has_a_route_and_a_command_of_its_own() {
+        for row in DERIVED {
+            let same =
+                all().filter(|other| (other.method, other.path) == (row.method, row.path) || other.cli == row.cli);
+            assert_eq!(same.count(), 1, "{}", row.name);
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Refuses circles of imports between the files of a product crate.
+//!
+//! An import points to the file that defines the item, through any re-exports.
+//! A file may use items that its ancestor modules define: parent and child form one unit.
+
+use super::Finding;
+use super::imports::{Imports, Path};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+const PRODUCT: [&str; 3] = ["runtime/", "actors/", "backends/"];
+/// The longest chain of re-exports that is followed.
+const HOPS_MAX: u8 = 8;
+
+/// Imports that close a circle on purpose, as importer and imported. Each pair is one mechanism in two files.
+const KEPT: &[(&str, &str)] = &[];
+
+/// The files of the product by module path. The first segment is the crate's folder.
+#[derive(Default)]
+pub struct Modules<'p>(BTreeMap<Path, (&'p str, Imports)>);
+
+type Graph<'p> = BTreeMap<&'p str, BTreeSet<&'p str>>;
+
+impl<'p> Modules<'p> {
+    /// Adds a file if it is Rust source of the product. Returns a finding if it cannot be read.
+    pub fn add(&mut self, path: &'p str, text: &str) -> Option<Finding> {
+        let (folder, inner) = path.strip_suffix(".rs")?.split_once("/src/")?;
+        if inner == "main" || !PRODUCT.iter().any(|top| path.starts_with(top)) {
+            return None;
+        }
+        let segments = [folder].into_iter().chain(inner.split('/').filter(|part| !["lib", "mod"].contains(part)));
+        match Imports::read(text) {
+            Ok(imports) => {
+                self.0.insert(segments.map(str::to_owned).collect(), (path, imports));
+                None
+            }
+            Err(error) => Some(Finding::file(format!("is not Rust: {error}"))),
+        }
+    }
+
+    /// Returns the shortest circle through each file, once.
+    pub fn circles(&self) -> Vec<(&'p str, Finding)> {
+        let graph = self.graph();
+        let mut reported = BTreeSet::new();
+        let mut findings = Vec::new();
+        for &file in graph.keys() {
+            if let Some(circle) = circle_through(&graph, file).filter(|_| !reported.contains(file)) {
+                findings.push((file, Finding::file(format!("imports itself through {}", circle[1..].join(" -> ")))));
+                reported.extend(circle);
+            }
+        }
+        findings
+    }
+
+    fn graph(&self) -> Graph<'p> {
+        let edges = self.0.iter().map(|(module, (file, imports))| {
+            let targets = imports.used.iter().map(|path| self.definer(module.clone(), path, HOPS_MAX));
+            let files = targets.filter(|target| !module.starts_with(target)).map(|target| self.0[&target].0);
+            (*file, files.filter(|target| !KEPT.contains(&(file, target))).collect())
+        });
+        edges.collect()
+    }
+
+    /// Returns the module that defines what `path` names in `module`.
+    fn definer(&self, mut module: Path, path: &[String], hops: u8) -> Path {
+        for (at, segment) in path.iter().enumerate() {
+            let child = [&module[..], &path[at..=at]].concat();
+            match segment.as_str() {
+                "crate" => module.truncate(1),
+                "super" => module.truncate((module.len() - 1).max(1)),
+                "self" => {}
+                _ if self.0.contains_key(&child) => module = child,
+                _ => {
+                    return match self.0.get(&module).and_then(|(_, imports)| imports.bound.get(segment)) {
+                        Some(bound) if hops > 0 => self.definer(module, &[bound, &path[at + 1..]].concat(), hops - 1),
+                        _ => module,
+                    };
+                }
+            }
+        }
+        module
+    }
+}
+
+fn circle_through<'p>(graph: &Graph<'p>, start: &'p str) -> Option<Vec<&'p str>> {
+    let mut seen = BTreeSet::new();
+    let mut ways = VecDeque::from([vec![start]]);
+    while let Some(way) = ways.pop_front() {
+        for &next in &graph[way.last()?] {
+            if next == start {
+                return Some(way);
+            }
+            if seen.insert(next) {
+                ways.push_back([&way[..], &[next]].concat());
+            }
+        }
+    }
+    None
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Counts the circles of a crate in which `a` imports `b`.
+    fn circles_with(b: &str) -> usize {
+        let mut modules = Modules::default();
+        for (path, text) in [
+            ("actors/src/lib.rs", "pub use a::A as Renamed; pub struct Top(b::B);"),
+            ("actors/src/a/mod.rs", "use crate::b::B; pub use leaf::Leaf; pub struct A(B);"),
+            ("actors/src/a/leaf.rs", "pub struct Leaf;"),
+            ("actors/src/b.rs", b),
+        ] {
+            assert_eq!(modules.add(path, text), None);
+        }
+        modules.circles().len()
+    }
+
+    #[test]
+    fn a_circle_is_found_in_every_spelling() {
+        for b in ["use crate::a::A;", "use super::{Top, a::{self}};", "fn f(_: crate::a::A) {}", "use crate::Renamed;"] {
+            assert_eq!(circles_with(b), 1, "{b}");
+        }
+    }
+
+    #[test]
+    fn parents_leaves_tests_and_comments_close_no_circle() {
+        for b in ["use crate::Top;", "use crate::a::Leaf;", "#[cfg(test)] mod t { use crate::a::A; }", "//! [crate::a::A]"] {
+            assert_eq!(circles_with(b), 0, "{b}");
+        }
+    }
+}
