@@ -4,7 +4,8 @@
 //!
 //! * **any text**: no space at the end of a line;
 //! * **Rust** ([`rust`]): module doc first, at most 500 lines, no module named after nothing,
-//!   no waiting by the clock in tests;
+//!   no waiting by the clock in tests, no doc comment that opens as a question;
+//! * **the product's Rust** ([`circles`]): no circle of imports;
 //! * **Rust, SQL, Lua, TOML** ([`marks`]): no sign of unfinished work;
 //! * **SQL, Lua** ([`script`]): opened by a comment, migrations numbered;
 //! * **`Cargo.toml`** ([`manifest`]): the workspace's lints apply.
@@ -12,6 +13,8 @@
 //! Two rules can be waived beside the code, with the reason: `// tidy: long because ...` in
 //! the first twenty lines of a file, and `// tidy: sleep because ...` on the line or above it.
 
+mod circles;
+mod imports;
 mod manifest;
 mod marks;
 mod rust;
@@ -52,6 +55,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         output(&mut workspace.git(&["ls-files", "-z", "--cached", "--others", "--exclude-standard", "--deduplicate"]))?;
     let mut count = 0;
     let mut paths = Vec::new();
+    let mut modules = circles::Modules::default();
     for path in listed.split_terminator('\0') {
         let absolute = workspace.root().join(path);
         // A tracked file may be deleted in the working tree, and a path may be a link.
@@ -64,8 +68,9 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
             continue;
         };
         count += print(path, check(path, &text));
+        count += print(path, modules.add(path, &text).into_iter().collect());
     }
-    for (path, finding) in script::shared_migration_numbers(&paths) {
+    for (path, finding) in script::shared_migration_numbers(&paths).into_iter().chain(modules.circles()) {
         count += print(path, vec![finding]);
     }
     if count > 0 {

@@ -11,8 +11,15 @@ const PRODUCT: [&str; 3] = ["runtime/", "actors/", "backends/"];
 /// The longest chain of re-exports that is followed.
 const HOPS_MAX: u8 = 8;
 
-/// Imports that close a circle on purpose, as importer and imported. Each pair is one mechanism in two files.
-const KEPT: &[(&str, &str)] = &[];
+/// Imports that close a circle on purpose, as importer and imported file or folder.
+const KEPT: &[(&str, &str)] = &[
+    // Each of these three is one mechanism spread over several files.
+    ("backends/memory/src/inbox.rs", "backends/memory/src/data.rs"),
+    ("backends/sqlite/src/write/rows.rs", "backends/sqlite/src/write/"),
+    ("runtime/node/src/demo/check.rs", "runtime/node/src/demo/audit.rs"),
+    // Users match on `DependencyAlreadyExists(Box<Edge>)`, so the error keeps that type.
+    ("runtime/core/src/error/kinds.rs", "runtime/core/src/record/flow/edge.rs"),
+];
 
 /// The files of the product by module path. The first segment is the crate's folder.
 #[derive(Default)]
@@ -55,7 +62,10 @@ impl<'p> Modules<'p> {
         let edges = self.0.iter().map(|(module, (file, imports))| {
             let targets = imports.used.iter().map(|path| self.definer(module.clone(), path, HOPS_MAX));
             let files = targets.filter(|target| !module.starts_with(target)).map(|target| self.0[&target].0);
-            (*file, files.filter(|target| !KEPT.contains(&(file, target))).collect())
+            (
+                *file,
+                files.filter(|target| !KEPT.iter().any(|(from, to)| from == file && target.starts_with(to))).collect(),
+            )
         });
         edges.collect()
     }
@@ -117,14 +127,17 @@ mod tests {
 
     #[test]
     fn a_circle_is_found_in_every_spelling() {
-        for b in ["use crate::a::A;", "use super::{Top, a::{self}};", "fn f(_: crate::a::A) {}", "use crate::Renamed;"] {
+        for b in ["use crate::a::A;", "use super::{Top, a::{self}};", "fn f(_: crate::a::A) {}", "use crate::Renamed;"]
+        {
             assert_eq!(circles_with(b), 1, "{b}");
         }
     }
 
     #[test]
     fn parents_leaves_tests_and_comments_close_no_circle() {
-        for b in ["use crate::Top;", "use crate::a::Leaf;", "#[cfg(test)] mod t { use crate::a::A; }", "//! [crate::a::A]"] {
+        for b in
+            ["use crate::Top;", "use crate::a::Leaf;", "#[cfg(test)] mod t { use crate::a::A; }", "//! [crate::a::A]"]
+        {
             assert_eq!(circles_with(b), 0, "{b}");
         }
     }

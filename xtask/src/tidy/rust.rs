@@ -8,6 +8,8 @@ const WAIVER_LINES: usize = 20;
 /// Names that say nothing about what is in a module.
 const EMPTY_NAMES: [&str; 5] = ["common", "helpers", "misc", "util", "utils"];
 const SLEEP: &str = "sleep(";
+/// Words that make a question of a doc comment.
+const QUESTIONS: [&str; 5] = ["What", "Whether", "Who", "Where", "How"];
 
 /// Checks one file.
 pub fn check(path: &str, text: &str) -> Vec<Finding> {
@@ -16,6 +18,7 @@ pub fn check(path: &str, text: &str) -> Vec<Finding> {
         findings.push(Finding::file("does not begin with a module doc (`//!`)"));
     }
     findings.extend(length(text));
+    findings.extend(questions(text));
     findings.extend(names(path, text));
     if path.split('/').any(|part| part == "tests") {
         findings.extend(sleeps(text));
@@ -53,6 +56,20 @@ fn module_name(declaration: &str) -> Option<&str> {
     (words.next()? == "mod").then_some(name)
 }
 
+fn questions(text: &str) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut inside = false;
+    for (number, line) in numbered(text) {
+        let doc = ["///", "//!"].iter().find_map(|mark| line.trim_start().strip_prefix(mark));
+        let first = doc.and_then(|doc| doc.trim_start().split(|letter: char| !letter.is_alphabetic()).next());
+        if let Some(word) = first.filter(|word| !inside && QUESTIONS.contains(word)) {
+            findings.push(Finding::line(number, format!("a doc comment opens with `{word}`: write a statement")));
+        }
+        inside = doc.is_some();
+    }
+    findings
+}
+
 fn sleeps(text: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut above = "";
@@ -83,6 +100,12 @@ mod tests {
         assert!(check("a/src/lib.rs", "//! Doc.\n").is_empty());
         assert_eq!(lines(&check("a/src/lib.rs", "use std::fmt;\n//! Doc.\n")), [0]);
         assert_eq!(lines(&check("a/src/lib.rs", "")), [0]);
+    }
+
+    #[test]
+    fn a_doc_comment_opens_with_a_statement() {
+        let text = "//! What it is.\n\n    /// Who.\nfn a() {}\n/// Whole rows.\n/// Where none is, none.\n";
+        assert_eq!(lines(&questions(text)), [1, 3]);
     }
 
     #[test]
