@@ -1,6 +1,6 @@
 //! The reasons for which a request has no response.
 
-use crate::tls;
+use rustls::CertificateError;
 use std::error::Error as StdError;
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ impl Error {
             return Self::broken(error);
         }
         let cause = innermost(error);
-        cause.downcast_ref().map_or_else(|| Self::Connect(cause.to_string()), tls::explain)
+        cause.downcast_ref().map_or_else(|| Self::Connect(cause.to_string()), explain)
     }
 
     pub(crate) fn broken(error: &(dyn StdError + 'static)) -> Self {
@@ -65,4 +65,29 @@ fn innermost<'a>(error: &'a (dyn StdError + 'static)) -> &'a (dyn StdError + 'st
         Some(wrapped) => innermost(wrapped),
         None => error.source().map_or(error, innermost),
     }
+}
+
+/// Adds the remedy to a failed handshake.
+pub(crate) fn explain(error: &rustls::Error) -> Error {
+    use CertificateError::{
+        BadSignature, Expired, ExpiredContext, NotValidForName, NotValidForNameContext, NotValidYet,
+        NotValidYetContext, UnknownIssuer,
+    };
+    let advice = match error {
+        rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
+            "no trusted authority has signed the server's certificate; give its authority's certificate as the CA file"
+        }
+        rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => {
+            "the server's certificate is for another name; use that name in the address"
+        }
+        rustls::Error::InvalidCertificate(
+            Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. },
+        ) => "the server's certificate is not valid at this time; renew it, or set this machine's clock",
+        rustls::Error::InvalidCertificate(_) => {
+            "the server's certificate cannot be used; it needs version 3, CA:FALSE and a subjectAltName"
+        }
+        rustls::Error::InvalidMessage(_) => "the server does not speak TLS on this port; use http:// or another port",
+        _ => "the TLS handshake failed; the server must offer TLS 1.2 or 1.3 for this name",
+    };
+    Error::Tls { advice, detail: error.to_string() }
 }

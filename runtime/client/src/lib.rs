@@ -1,6 +1,8 @@
-//! The HTTP client that remote workers and the command line share.
+//! The engine of a server, for programs that only speak HTTP.
 //!
-//! A [`Client`] sends requests to one server over HTTP or HTTPS and reuses its
+//! [`HttpEngine`] implements every trait of [`contract::Engine`] over one or more addresses.
+//!
+//! A [`Client`] is one address. It sends requests to one server over HTTP or HTTPS and reuses its
 //! connections. Every wait has a deadline. The client follows no redirect and
 //! repeats no request that it has sent: only the caller knows if that is safe.
 //!
@@ -16,14 +18,20 @@
 //! ```
 
 mod address;
+mod call;
 mod client;
+mod engine;
 mod error;
 mod message;
+mod servers;
 mod tls;
 
 pub use address::encoded;
+pub use call::Call;
 pub use client::Client;
+pub use engine::HttpEngine;
 pub use error::Error;
 pub use hyper::{Method, StatusCode};
 pub use message::{DEADLINE_DEFAULT, Download, Request, Response};
 pub use tls::Authority;
+pub use {leasehold_contract as contract, leasehold_core as core, leasehold_wire as wire};

@@ -1,9 +1,9 @@
-//! Chooses the trusted certificates and explains failed handshakes.
+//! Chooses the trusted certificates.
 
-use crate::error::Error;
+use crate::error::{Error, explain};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::{CertificateError, ClientConfig, RootCertStore};
+use rustls::{ClientConfig, RootCertStore};
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -60,28 +60,4 @@ impl Authority {
         let builder = builder.with_safe_default_protocol_versions().map_err(|error| explain(&error))?;
         Ok(builder.with_root_certificates(self.0.clone()).with_no_client_auth())
     }
-}
-
-pub(crate) fn explain(error: &rustls::Error) -> Error {
-    use CertificateError::{
-        BadSignature, Expired, ExpiredContext, NotValidForName, NotValidForNameContext, NotValidYet,
-        NotValidYetContext, UnknownIssuer,
-    };
-    let advice = match error {
-        rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature) => {
-            "no trusted authority has signed the server's certificate; give its authority's certificate as the CA file"
-        }
-        rustls::Error::InvalidCertificate(NotValidForName | NotValidForNameContext { .. }) => {
-            "the server's certificate is for another name; use that name in the address"
-        }
-        rustls::Error::InvalidCertificate(
-            Expired | ExpiredContext { .. } | NotValidYet | NotValidYetContext { .. },
-        ) => "the server's certificate is not valid at this time; renew it, or set this machine's clock",
-        rustls::Error::InvalidCertificate(_) => {
-            "the server's certificate cannot be used; it needs version 3, CA:FALSE and a subjectAltName"
-        }
-        rustls::Error::InvalidMessage(_) => "the server does not speak TLS on this port; use http:// or another port",
-        _ => "the TLS handshake failed; the server must offer TLS 1.2 or 1.3 for this name",
-    };
-    Error::Tls { advice, detail: error.to_string() }
 }

@@ -104,13 +104,14 @@ pub struct ResumeToken {
 }
 
 /// Permission to reclaim one execution.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct ReclaimGrant {
     /// The execution.
     pub execution_id: ExecutionId,
     /// Its partition.
     pub partition_key: PartitionKey,
     /// The grant.
+    #[schema(value_type = String)]
     pub grant_key: GrantKey,
     /// When it is void.
     pub expires_at_ms: TimestampMs,
@@ -119,7 +120,8 @@ pub struct ReclaimGrant {
 }
 
 /// Answer of `issue_reclaim_grant`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[serde(tag = "status", rename_all = "snake_case")]
 pub enum ReclaimGrantOutcome {
     /// The worker may reclaim it.
     Granted(ReclaimGrant),

@@ -10,7 +10,7 @@ use leasehold_core::time::TimestampMs;
 use serde::Serialize;
 
 /// The progress that a worker reported last.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct ProgressView {
     /// 0 to 100.
     pub percent: Option<u8>,
@@ -21,7 +21,7 @@ pub struct ProgressView {
 }
 
 /// Answer of `read_execution_status`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct ExecutionStatus {
     /// The answer of `read_execution_info`.
     #[serde(flatten)]

@@ -15,7 +15,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 
 /// The live or last attempt.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct CurrentAttempt {
     /// Its id.
     pub attempt_id: AttemptId,
@@ -24,7 +24,7 @@ pub struct CurrentAttempt {
 }
 
 /// The lease of an active execution.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct CurrentLease {
     /// Its epoch.
     pub lease_epoch: LeaseEpoch,
@@ -41,7 +41,7 @@ pub struct CurrentLease {
 }
 
 /// Answer of `describe_execution`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct ExecutionSnapshot {
     /// The execution.
     pub execution_id: ExecutionId,
@@ -74,7 +74,7 @@ pub struct ExecutionSnapshot {
 }
 
 /// Answer of `read_execution_info`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct ExecutionInfo {
     /// The execution.
     pub execution_id: ExecutionId,
@@ -127,16 +127,17 @@ pub struct ExecutionPage {
 }
 
 /// A page of lanes, by name.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct LanePage {
     /// The lanes.
     pub lanes: Vec<LaneId>,
     /// The cursor of the next page; `None` on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<LaneId>,
 }
 
 /// One attempt, as listed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct AttemptView {
     /// Its id.
     pub attempt_id: AttemptId,
@@ -169,11 +170,12 @@ pub struct AttemptView {
 }
 
 /// A page of attempts of one execution, by index.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct AttemptPage {
     /// The attempts.
     pub attempts: Vec<AttemptView>,
     /// The last index seen, to go on after; none at the end.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<AttemptIndex>,
 }
 

@@ -22,6 +22,7 @@ pub mod invariant;
 pub mod partition;
 pub mod policy;
 pub mod record;
+mod schema;
 pub mod state;
 pub mod suspension;
 pub mod tags;

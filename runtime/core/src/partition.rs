@@ -214,7 +214,18 @@ impl fmt::Display for Partition {
 
 /// A hash tag as consumers see it: an opaque text they only hand back.
 #[derive(
-    Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode,
+    Clone,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    Serialize,
+    Deserialize,
+    bincode::Encode,
+    bincode::Decode,
+    utoipa::ToSchema,
 )]
 #[serde(transparent)]
 pub struct PartitionKey(String);

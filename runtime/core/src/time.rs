@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
     Deserialize,
     bincode::Encode,
     bincode::Decode,
+    utoipa::ToSchema,
 )]
 #[serde(transparent)]
 pub struct TimestampMs(pub i64);
@@ -46,6 +47,32 @@ impl TimestampMs {
 impl fmt::Display for TimestampMs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(&self.0, f)
+    }
+}
+
+/// An instant as RFC 3339 text, in UTC with milliseconds. Instants beyond the year 9999 are clamped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, utoipa::ToSchema)]
+#[schema(value_type = String, format = DateTime)]
+pub struct Rfc3339(pub TimestampMs);
+
+impl fmt::Display for Rfc3339 {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(TimestampMs(ms)) = *self;
+        let limit = if ms < 0 { jiff::Timestamp::MIN } else { jiff::Timestamp::MAX };
+        write!(f, "{:.3}", jiff::Timestamp::from_millisecond(ms).unwrap_or(limit))
+    }
+}
+
+impl Serialize for Rfc3339 {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+impl<'de> Deserialize<'de> for Rfc3339 {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let at: jiff::Timestamp = String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)?;
+        Ok(Self(TimestampMs(at.as_millisecond())))
     }
 }
 

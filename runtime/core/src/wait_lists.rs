@@ -54,7 +54,7 @@ pub fn observed_signals(waits: &Waits, attempt_index: AttemptIndex) -> Vec<Signa
 }
 
 /// A waitpoint as people see it. Its token is named, never shown.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct PendingWaitpointInfo {
     /// The waitpoint.
     pub waitpoint_id: WaitpointId,
@@ -67,8 +67,10 @@ pub struct PendingWaitpointInfo {
     /// When it was made.
     pub created_at: TimestampMs,
     /// When it became part of a suspension.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub activated_at: Option<TimestampMs>,
     /// When it runs out.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<TimestampMs>,
     /// The execution that owns the waitpoint.
     pub execution_id: ExecutionId,

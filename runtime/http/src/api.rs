@@ -11,6 +11,7 @@ use leasehold_core::error::EngineError;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::Runs;
 use leasehold_core::partition::PartitionConfig;
+use leasehold_wire::openapi::Endpoint;
 use std::ops::Deref;
 use std::sync::Arc;
 use tokio::sync::{Mutex, MutexGuard};
@@ -34,6 +35,7 @@ pub(crate) struct Shared {
     pub token: Option<Secret>,
     pub cors: Cors,
     pub extras: Extras,
+    pub endpoints: Vec<Endpoint>,
     /// Limits the log lines about failed requests.
     pub failures: Throttle,
     /// Locked while a backup is made or sent.
@@ -42,7 +44,7 @@ pub(crate) struct Shared {
 }
 
 impl Api {
-    pub fn new(engine: Arc<dyn Engine>, options: &HttpOptions, extras: Extras) -> Self {
+    pub fn new(engine: Arc<dyn Engine>, options: &HttpOptions, extras: Extras, endpoints: Vec<Endpoint>) -> Self {
         Self(Arc::new(Shared {
             engine,
             limits: options.limits,
@@ -55,6 +57,7 @@ impl Api {
             token: options.token.clone(),
             cors: options.cors.clone(),
             extras,
+            endpoints,
             failures: Throttle::default(),
             backups: Arc::default(),
             keys: Mutex::new(()),
@@ -74,11 +77,8 @@ impl Api {
 
     /// The store behind the engine, which is part of every handle.
     pub fn tag(&self) -> BackendTag {
-        const TAGS: [BackendTag; 4] =
-            [BackendTag::Valkey, BackendTag::Postgres, BackendTag::Sqlite, BackendTag::Memory];
-        let label = self.engine.backend_label();
         // A label that names no store can only make handles be refused.
-        TAGS.into_iter().find(|tag| tag.as_str() == label).unwrap_or(BackendTag::Memory)
+        BackendTag::parse(self.engine.backend_label()).unwrap_or(BackendTag::Memory)
     }
 }
 

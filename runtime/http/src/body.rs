@@ -156,4 +156,6 @@ fn unpack(headers: &HeaderMap, bytes: Vec<u8>, limit: usize) -> Result<Vec<u8>, 
 }
 
 #[cfg(test)]
+mod payload_tests;
+#[cfg(test)]
 mod tests;

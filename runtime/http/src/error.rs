@@ -16,76 +16,13 @@
 //! | `Unavailable`, `OutcomeUnknown`, `PartitionUnavailable` | 503 | the message |
 //! | anything else | 500 | the message |
 
-use crate::flows::Edge;
-use crate::ids::Named;
 use axum::Json;
 use axum::http::header::{CACHE_CONTROL, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use leasehold_contract::EdgeSnapshot;
-use leasehold_core::error::{ConflictKind, ContentionKind, EngineError, NotActive, StateKind, ValidationKind};
-use leasehold_core::ids::{AttemptId, LeaseEpoch};
-use leasehold_core::state::{LifecyclePhase, TerminalOutcome};
-use serde::Serialize;
-
-/// The envelope.
-#[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct Envelope {
-    error: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    code: Option<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    message: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    cause: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    kind: Option<&'static str>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    retryable: Option<bool>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    retry_after_ms: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    details: Option<Details>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    limit_bytes: Option<usize>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    route: Option<String>,
-}
-
-/// Details with which a caller distinguishes a repeat of its own call from another caller's.
-#[derive(Clone, Debug, Serialize)]
-#[serde(untagged)]
-enum Details {
-    /// The state of an execution that is not active.
-    NotActive(NotActiveDetails),
-    /// The dependency that is there.
-    Existing(Box<Edge>),
-    /// The execution that an idempotency key stands for.
-    Different {
-        #[serde(flatten)]
-        execution: Named,
-        differs: Vec<&'static str>,
-    },
-}
-
-#[derive(Clone, Debug, Serialize)]
-struct NotActiveDetails {
-    terminal_outcome: TerminalOutcome,
-    lease_epoch: LeaseEpoch,
-    lifecycle_phase: LifecyclePhase,
-    attempt_id: Option<AttemptId>,
-}
-
-impl From<&NotActive> for NotActiveDetails {
-    fn from(at: &NotActive) -> Self {
-        Self {
-            terminal_outcome: at.terminal_outcome,
-            lease_epoch: at.lease_epoch,
-            lifecycle_phase: at.lifecycle_phase,
-            attempt_id: at.attempt_id,
-        }
-    }
-}
+use leasehold_core::error::{ConflictKind, ContentionKind, EngineError, StateKind, ValidationKind};
+use leasehold_wire::{Details, Envelope, Facts, ItemError, Named};
 
 /// Why a request was not carried out, or why its outcome is unknown.
 #[derive(Clone, Debug)]
@@ -117,7 +54,7 @@ impl Refusal {
 
     /// Sets the code for programs and the message for people.
     pub fn explained(mut self, code: &'static str, message: String) -> Self {
-        self.0.envelope.code = Some(code);
+        self.0.envelope.code = Some(code.to_owned());
         self.0.envelope.message = Some(message);
         self
     }
@@ -138,7 +75,7 @@ impl Refusal {
             && let Some(cause) = trouble()
         {
             let envelope = &mut self.0.envelope;
-            envelope.error = format!("{}: {cause}", envelope.code.unwrap_or_default());
+            envelope.error = format!("{}: {cause}", envelope.code.as_deref().unwrap_or_default());
             envelope.message = Some(envelope.error.clone());
             envelope.cause = Some(cause);
         }
@@ -146,7 +83,7 @@ impl Refusal {
     }
 
     /// A create that differs from the execution its key or id stands for.
-    pub fn different(execution: Named, differs: Vec<&'static str>) -> Self {
+    pub fn different(execution: Named, differs: Vec<String>) -> Self {
         let detail =
             format!("the key or id belongs to an execution with another {}; use a new one", differs.join(", "));
         let mut refusal = Self::coded(StatusCode::CONFLICT, "idempotency_conflict", &detail);
@@ -157,7 +94,7 @@ impl Refusal {
     /// A request for which no connection is free.
     pub fn overloaded(detail: &str) -> Self {
         let mut refusal = Self::coded(StatusCode::SERVICE_UNAVAILABLE, "too_many_connections", detail);
-        refusal.0.envelope.kind = Some("resource_exhausted");
+        refusal.0.envelope.kind = Some("resource_exhausted".to_owned());
         refusal.0.envelope.retryable = Some(true);
         refusal.0.envelope.retry_after_ms = Some(1000);
         refusal
@@ -179,7 +116,7 @@ impl Refusal {
             StatusCode::PAYLOAD_TOO_LARGE,
             Envelope {
                 error: "payload_too_large".to_owned(),
-                code: Some("payload_too_large"),
+                code: Some("payload_too_large".to_owned()),
                 message: Some(format!("payload_too_large: the body may have {limit_bytes} bytes; {remedy}")),
                 limit_bytes: Some(limit_bytes),
                 route: Some(route),
@@ -199,7 +136,7 @@ impl Refusal {
             StatusCode::SERVICE_UNAVAILABLE,
             Envelope {
                 error: format!("unhealthy: {reason}"),
-                kind: Some("unhealthy"),
+                kind: Some("unhealthy".to_owned()),
                 retryable: Some(true),
                 ..Envelope::default()
             },
@@ -210,7 +147,12 @@ impl Refusal {
     pub fn late(reason: &str) -> Self {
         Self::new(
             StatusCode::GATEWAY_TIMEOUT,
-            Envelope { error: reason.to_owned(), kind: Some("timeout"), retryable: Some(true), ..Envelope::default() },
+            Envelope {
+                error: reason.to_owned(),
+                kind: Some("timeout".to_owned()),
+                retryable: Some(true),
+                ..Envelope::default()
+            },
         )
     }
 
@@ -226,24 +168,19 @@ impl Refusal {
     }
 
     /// Returns the code, if the refusal has one.
-    pub fn code(&self) -> Option<&'static str> {
-        self.0.envelope.code
+    pub fn code(&self) -> Option<&str> {
+        self.0.envelope.code.as_deref()
     }
 
     /// Returns the text for people.
     pub fn message(&self) -> &str {
         self.0.envelope.message.as_ref().unwrap_or(&self.0.envelope.error)
     }
+}
 
-    /// The envelope, to stand in a list.
-    pub fn into_envelope(self) -> Envelope {
-        self.0.envelope
-    }
-
-    /// The envelope's first word to programs.
-    #[cfg(test)]
-    pub fn error(&self) -> &str {
-        &self.0.envelope.error
+impl From<Refusal> for ItemError {
+    fn from(refusal: Refusal) -> Self {
+        Self { status: refusal.status().as_u16(), envelope: refusal.0.envelope }
     }
 }
 
@@ -256,7 +193,7 @@ impl From<EngineError> for Refusal {
             || status.is_server_error();
         let details = match root {
             EngineError::Contention { kind: ContentionKind::ExecutionNotActive(at) } => {
-                Some(Details::NotActive((&**at).into()))
+                Some(Details::NotActive((**at).clone()))
             }
             EngineError::Conflict { kind: ConflictKind::DependencyAlreadyExists(edge) } => {
                 Some(Details::Existing(Box::new(EdgeSnapshot::from(&**edge).into())))
@@ -265,12 +202,13 @@ impl From<EngineError> for Refusal {
         };
         let envelope = Envelope {
             error: name(root, status),
-            code: Some(error.code()),
+            code: Some(error.code().to_owned()),
             message: Some(error.to_string()),
-            kind: comes_back.then(|| kind(root)),
+            kind: comes_back.then(|| kind(root).to_owned()),
             retryable: comes_back.then(|| error.is_retryable()),
             retry_after_ms: error.retry_after_ms(),
             details,
+            facts: Facts::of(&error),
             ..Envelope::default()
         };
         let from_store = matches!(

@@ -14,7 +14,7 @@ fn admit(api: &Api, request: &Request) -> Result<(), Refusal> {
         Some(token) => auth::check(request, token)?,
         None => guard::check(request, &api.extras.hosts, &api.cors)?,
     }
-    query::refuse_unread(request)
+    query::refuse_unread(request, &api.endpoints)
 }
 
 pub(crate) async fn apply(State(api): State<Api>, request: Request, next: Next) -> Response {

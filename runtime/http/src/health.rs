@@ -4,21 +4,14 @@ use crate::api::Api;
 use crate::error::Refusal;
 use axum::Json;
 use axum::extract::State;
-use serde::Serialize;
-use serde_json::{Map, Value};
+use leasehold_wire::HealthAnswer;
+use serde_json::Map;
 use std::time::Duration;
 
 /// Time that the store and the node have to answer.
 const PING_MAX: Duration = Duration::from_secs(5);
 
-#[derive(Debug, Serialize)]
-pub(crate) struct Answer {
-    status: &'static str,
-    #[serde(flatten)]
-    details: Map<String, Value>,
-}
-
-pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<HealthAnswer>, Refusal> {
     // The node's reason comes first: it names the cause, a failed ping only the symptom.
     let node = tokio::time::timeout(PING_MAX, (api.health)()).await;
     node.unwrap_or_else(|_| Err("the node does not answer".to_owned()))
@@ -28,7 +21,7 @@ pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<Answer>, Refus
         Some(details) => details().await,
         None => Map::new(),
     };
-    Ok(Json(Answer { status: "ok", details }))
+    Ok(Json(HealthAnswer { status: "ok".to_owned(), details: details.into_iter().collect() }))
 }
 
 async fn ping(api: &Api) -> Result<(), Refusal> {

@@ -5,23 +5,8 @@ use crate::error::Refusal;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{AttemptId, ExecutionId, LeaseId, Namespace, SignalId};
 use leasehold_core::partition::PartitionFamily;
-use serde::Serialize;
 use std::fmt;
 use std::str::FromStr;
-
-/// An execution's id in both spellings, to be flattened into an answer.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Named {
-    execution_id: ExecutionId,
-    /// Has no braces, so shells and `curl` leave it alone.
-    id: String,
-}
-
-impl From<ExecutionId> for Named {
-    fn from(execution_id: ExecutionId) -> Self {
-        Self { execution_id, id: execution_id.plain() }
-    }
-}
 
 /// Reads a namespace or a lane; an absent one is `default`.
 pub(crate) fn or_default<T>(field: &str, text: Option<&str>) -> Result<T, Refusal>

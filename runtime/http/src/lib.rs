@@ -1,30 +1,25 @@
 //! The engine over HTTP and JSON.
 //!
 //! [`router`] puts an [`Engine`](leasehold_contract::Engine) behind `/v1`;
-//! [`serve()`] answers a listener with it until it is told to stop. Every
-//! endpoint is a file of its own: its request, its answer, its handler and its
-//! tests. What they share is named after what it is: the envelope of refusals
-//! (`error`), bodies and their limits (`body`), bytes (`bytes`),
-//! identifiers (`ids`), proofs of a lease (`lease`).
+//! [`serve()`] answers a listener with it until it is told to stop.
+//!
+//! The routes derive from the table of operations: a row names the module `concern::operation`,
+//! which has its handler and its tests. Requests and answers are the types of [`leasehold_wire`].
 //!
 //! # Conventions
 //!
 //! * Bytes are base64 strings in the standard alphabet, with padding. Payloads
 //!   and results may also be JSON (`payload`).
 //! * Unknown fields and query parameters are refused with the nearest known name.
-//! * An existing answer may gain fields, but never loses or changes one. Most
-//!   tag their outcome externally (`{"Created": {…}}`); states are snake_case.
-//! * A new answer has instants as RFC 3339 named `…_at`, durations named `…_ms`,
-//!   its outcome as `{"outcome": …}` and lists as `{"items": […], "next": …}`.
 //! * An execution id stands in the path in either of its spellings. A body
 //!   may repeat it and must then name the same execution.
 //! * A `now` in a request is accepted and not looked at: time is the store's.
 //! * Every refusal is the envelope `{error, kind?, retryable?, …}`.
 
+mod answer;
 mod api;
 mod auth;
 mod body;
-mod bytes;
 mod cors;
 mod error;
 mod executions;
@@ -38,18 +33,19 @@ mod lease;
 mod leases;
 mod listener;
 mod maintenance;
+mod operator;
 mod options;
 mod path;
-mod payload;
 mod query;
 mod reads;
 mod router;
+mod routes;
 mod secret;
 mod serve;
+mod signature;
 mod suspension;
 mod throttle;
-mod times;
-mod workers;
+mod work;
 
 #[cfg(test)]
 mod docs;

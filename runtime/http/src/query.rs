@@ -5,28 +5,9 @@ use crate::error::Refusal;
 use axum::extract::{FromRequestParts, MatchedPath, Request};
 use axum::http::Uri;
 use axum::http::request::Parts;
+use leasehold_wire::openapi::Endpoint;
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer};
-
-/// Routes whose `GET` extracts a [`Query`].
-const READS_WITH_QUERY: [&str; 13] = [
-    "/v1/admin/waitpoint-kids",
-    "/v1/executions",
-    "/v1/executions/{execution_id}/attempts",
-    "/v1/executions/{execution_id}/fields",
-    "/v1/executions/{execution_id}/pending-waitpoints",
-    "/v1/executions/{execution_id}/wait",
-    "/v1/expired-leases",
-    "/v1/flows",
-    "/v1/flows/{flow_id}/edges",
-    "/v1/flows/{flow_id}/members",
-    "/v1/lanes",
-    "/v1/partitions/{partition}/lanes/{lane_id}/eligible",
-    "/v1/suspended",
-];
-
-/// Routes whose `POST` extracts one.
-const CHANGES_WITH_QUERY: [&str; 1] = ["/v1/flows/{flow_id}/cancel"];
 
 /// The query, read into `T`.
 #[derive(Clone, Debug)]
@@ -55,16 +36,17 @@ fn read<T: DeserializeOwned>(uri: &Uri) -> Result<Query<T>, Refusal> {
 }
 
 /// Refuses parameters on a route that reads none.
-pub(crate) fn refuse_unread(request: &Request) -> Result<(), Refusal> {
+pub(crate) fn refuse_unread(request: &Request, endpoints: &[Endpoint]) -> Result<(), Refusal> {
     #[derive(Deserialize)]
     struct NoParameters {}
 
     let Some(route) = request.uri().query().and_then(|_| request.extensions().get::<MatchedPath>()) else {
         return Ok(());
     };
-    let readers: &[&str] = if request.method().is_safe() { &READS_WITH_QUERY } else { &CHANGES_WITH_QUERY };
+    let method = if request.method().is_safe() { "GET" } else { request.method().as_str() };
+    let mut readers = endpoints.iter().filter(|endpoint| endpoint.query.is_some() && endpoint.method == method);
     // An application may nest the router under a prefix.
-    if readers.iter().any(|reader| route.as_str().ends_with(reader)) {
+    if readers.any(|reader| route.as_str().ends_with(reader.path)) {
         return Ok(());
     }
     read::<NoParameters>(request.uri()).map(drop)

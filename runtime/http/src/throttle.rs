@@ -9,17 +9,17 @@ const QUIET: Duration = Duration::from_secs(60);
 
 /// Stores for each kind of warning the end of its quiet time and the repeats so far.
 #[derive(Debug, Default)]
-pub(crate) struct Throttle(Mutex<HashMap<&'static str, (Instant, u64)>>);
+pub(crate) struct Throttle(Mutex<HashMap<String, (Instant, u64)>>);
 
 impl Throttle {
     /// Returns the number of suppressed repeats if the warning is due, else counts it.
-    pub fn admit(&self, kind: &'static str) -> Option<u64> {
+    pub fn admit(&self, kind: &str) -> Option<u64> {
         self.admit_at(kind, Instant::now())
     }
 
-    fn admit_at(&self, kind: &'static str, now: Instant) -> Option<u64> {
+    fn admit_at(&self, kind: &str, now: Instant) -> Option<u64> {
         let mut kinds = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (due, repeats) = kinds.entry(kind).or_insert((now, 0));
+        let (due, repeats) = kinds.entry(kind.to_owned()).or_insert((now, 0));
         if now < *due {
             *repeats += 1;
             return None;

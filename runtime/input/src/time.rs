@@ -2,18 +2,19 @@
 
 use crate::{InputError, shown};
 use jiff::{Span, SpanRelativeTo, Timestamp};
-use leasehold_core::time::TimestampMs;
+use leasehold_core::time::{Rfc3339, TimestampMs};
 use serde::de::{Deserializer, Error, Visitor};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::time::Duration;
+use utoipa::openapi::schema::SchemaType;
+use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 
 const FORMS: &str = "milliseconds since 1970 or an RFC 3339 time with its offset, like 2027-01-05T09:00:00Z";
 
 /// Formats an instant in UTC with milliseconds. Instants beyond the year 9999 are clamped.
 pub fn rfc3339(at: TimestampMs) -> String {
-    let limit = if at.0 < 0 { Timestamp::MIN } else { Timestamp::MAX };
-    format!("{:.3}", Timestamp::from_millisecond(at.0).unwrap_or(limit))
+    Rfc3339(at).to_string()
 }
 
 /// Accepts milliseconds since 1970, unless the number is a date only in another unit.
@@ -73,6 +74,15 @@ impl<'de> Deserialize<'de> for Instant {
         deserializer.deserialize_any(NumberOrText).map(Self)
     }
 }
+
+impl utoipa::PartialSchema for Instant {
+    fn schema() -> RefOr<Schema> {
+        let forms = SchemaType::from_iter([Type::Integer, Type::Number, Type::String]);
+        ObjectBuilder::new().schema_type(forms).description(Some(FORMS)).into()
+    }
+}
+
+impl utoipa::ToSchema for Instant {}
 
 struct NumberOrText;
 

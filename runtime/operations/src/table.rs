@@ -56,7 +56,7 @@ macro_rules! operations {
                 deliver_signal: POST "/v1/executions/{execution_id}/signal" [holder, cli("signal")];
                 deliver_approval_signal: POST "/v1/executions/{execution_id}/approval-signal" [holder, cli("approve")];
                 resume_execution: POST "/v1/executions/{execution_id}/resume" [cli("resume")];
-                read_waitpoint_token: GET "/v1/executions/{execution_id}/waitpoints/{waitpoint_id}/token"
+                read_waitpoint_token: GET "/v1/partitions/{partition}/waitpoints/{waitpoint_id}/token"
                     [cli("waitpoint-token")];
                 list_pending_waitpoints: GET "/v1/executions/{execution_id}/pending-waitpoints" [cli("waitpoints")];
                 list_suspended: GET "/v1/suspended" [cli("suspended")];
@@ -133,7 +133,7 @@ macro_rules! operations {
             maintenance {
                 prepare: POST "/v1/admin/prepare" [repeatable];
                 ping: GET "/v1/ping" [];
-                shutdown_prepare: POST "/v1/admin/shutdown-prepare" [repeatable];
+                shutdown_prepare: POST "/v1/admin/shutdown-prepare" [];
                 server_time_ms: GET "/v1/time" [];
                 capabilities: GET "/v1/capabilities" [];
                 backend_label: GET "/v1/ping" [];

@@ -1,1 +1,54 @@
-//! The requests and answers of the HTTP API, shared by server and client.
+//! The requests and answers of the HTTP API, for the server and the client alike.
+//!
+//! * A request holds ids and words as text. The server parses them, so that a refusal names its field.
+//! * An answer is the contract's own type where their JSON is the same.
+//! * An existing answer may gain fields, but never loses or changes one. Most tag their outcome
+//!   externally (`{"Created": {…}}`); states are snake_case.
+//! * A new answer has instants as RFC 3339 named `…_at`, durations named `…_ms`, its outcome as
+//!   `{"outcome": …}` and lists as `{"items": […], "next": …}`.
+//! * A new field of a request is left out while unset, because an older server refuses unknown fields.
+
+#![expect(missing_docs, reason = "a field without a comment has the meaning of the contract's field of that name")]
+
+mod base64;
+mod condition;
+mod error;
+mod executions;
+mod flow_reads;
+mod flows;
+mod grants;
+mod intern;
+mod keys;
+mod lease;
+mod leases;
+mod maintenance;
+pub mod openapi;
+mod operator;
+mod payload;
+mod reads;
+mod signals;
+mod suspension;
+mod values;
+mod work;
+
+pub use self::base64::*;
+pub use self::condition::*;
+pub use self::error::*;
+pub use self::executions::*;
+pub use self::flow_reads::*;
+pub use self::flows::*;
+pub use self::grants::*;
+pub use self::intern::*;
+pub use self::keys::*;
+pub use self::lease::*;
+pub use self::leases::*;
+pub use self::maintenance::*;
+pub use self::operator::*;
+pub use self::payload::*;
+pub use self::reads::*;
+pub use self::signals::*;
+pub use self::suspension::*;
+pub use self::values::*;
+pub use self::work::*;
+
+pub use leasehold_input::Instant;

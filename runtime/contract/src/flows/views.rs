@@ -42,11 +42,12 @@ pub struct FlowSnapshot {
 }
 
 /// The join of one member.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct EdgeGroupSnapshot {
     /// The member that the join belongs to.
     pub downstream_execution_id: ExecutionId,
     /// The rule for how many upstreams must succeed before the member may run.
+    #[schema(value_type = leasehold_core::flow::PolicySpec)]
     pub policy: EdgeGroupPolicy,
     /// Dependencies the member waits for, resolved ones included.
     pub total_deps: u32,
@@ -114,7 +115,7 @@ pub enum EdgeDirection {
 }
 
 /// The state of a flow as lists show it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum FlowStatus {
     /// It has members at work or to come.
     Active,
@@ -153,7 +154,7 @@ impl From<PublicFlowState> for FlowStatus {
 }
 
 /// A flow in a list.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct FlowEntry {
     /// The flow.
     pub flow_id: FlowId,
@@ -164,16 +165,17 @@ pub struct FlowEntry {
 }
 
 /// A page of flows of one partition, by id.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct FlowPage {
     /// The flows.
     pub flows: Vec<FlowEntry>,
     /// The cursor of the next page; `None` on the last page.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<FlowId>,
 }
 
 /// A dependency as its downstream sees it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct InboundEdge {
     /// The dependency.
     pub edge_id: EdgeId,

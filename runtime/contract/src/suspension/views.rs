@@ -84,13 +84,14 @@ pub struct SuspensionView {
 }
 
 /// The time and cause of a suspension's end.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct ClosedView {
     /// When.
     pub at: TimestampMs,
     /// Why.
     pub reason: CloseReason,
     /// The trigger that resumed the execution regardless of its condition.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub resume_trigger: Option<ResumeTrigger>,
 }
 

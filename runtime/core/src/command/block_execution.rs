@@ -13,7 +13,8 @@ use crate::view::View;
 use std::sync::Arc;
 
 /// Why admission keeps an execution back.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "snake_case")]
 pub enum AdmissionBlock {
     /// A budget is used up.
     WaitingForBudget,
@@ -92,7 +93,7 @@ pub struct BlockExecution {
 }
 
 /// Answer of `block_execution_for_admission`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum BlockOutcome {
     /// It is out of the queue.
     Blocked {
@@ -144,7 +145,7 @@ pub struct UnblockExecution {
 }
 
 /// Answer of `unblock_execution`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Unblocked {
     /// The execution.
     pub execution_id: ExecutionId,

@@ -35,7 +35,7 @@ pub struct CancelExecution {
 }
 
 /// Answer of `cancel_execution`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Cancelled {
     /// The execution.
     pub execution_id: ExecutionId,

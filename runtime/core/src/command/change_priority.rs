@@ -22,7 +22,7 @@ pub struct ChangePriority {
 }
 
 /// Answer of `change_priority`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Changed {
     /// The execution.
     pub execution_id: ExecutionId,

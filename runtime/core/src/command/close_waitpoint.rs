@@ -33,7 +33,7 @@ pub struct CloseWaitpoint {
 }
 
 /// Answer of `close_waitpoint`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum CloseWaitpointOutcome {
     /// It is closed now.
     Closed,

@@ -31,7 +31,7 @@ pub struct CompleteExecution {
 }
 
 /// Answer of `complete_execution`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Completed {
     /// The execution.
     pub execution_id: ExecutionId,

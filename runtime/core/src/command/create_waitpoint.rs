@@ -35,11 +35,12 @@ pub struct CreateWaitpoint {
 }
 
 /// Answer of `create_waitpoint`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct PendingWaitpoint {
     /// The waitpoint.
     pub waitpoint_id: WaitpointId,
     /// The token that senders of signals must present.
+    #[serde(rename = "waitpoint_token")]
     pub hmac_token: WaitpointToken,
 }
 

@@ -27,7 +27,7 @@ pub struct Delay {
 }
 
 /// Answer of `delay` and `wait_children`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Delayed {
     /// The execution.
     pub execution_id: ExecutionId,

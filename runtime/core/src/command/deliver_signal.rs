@@ -87,7 +87,7 @@ pub struct DeliverSignal {
 }
 
 /// Answer of `deliver_signal` and `deliver_approval_signal`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum SignalOutcome {
     /// It was accepted.
     Accepted {

@@ -55,7 +55,7 @@ pub struct ExpireExecution {
 }
 
 /// Answer of `expire_execution`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum ExpireOutcome {
     /// The execution ended now, or its attempt did and a retry follows.
     Expired,

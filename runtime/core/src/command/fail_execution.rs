@@ -36,7 +36,7 @@ pub struct FailExecution {
 }
 
 /// Answer of `fail_execution`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum FailOutcome {
     /// Another attempt follows.
     RetryScheduled {

@@ -28,7 +28,7 @@ pub struct UpdateProgress {
 }
 
 /// Answer of `progress`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct ProgressUpdated {
     /// When it was noted.
     pub updated_at: TimestampMs,

@@ -19,7 +19,7 @@ pub struct PromoteDelayed {
 }
 
 /// Answer of `promote_delayed`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum PromoteOutcome {
     /// It is eligible now.
     Promoted,

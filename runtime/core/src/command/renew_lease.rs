@@ -24,7 +24,7 @@ pub struct RenewLease {
 }
 
 /// Answer of `renew_lease`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Renewed {
     /// The new expiry.
     pub expires_at: TimestampMs,

@@ -29,7 +29,7 @@ pub struct ReplayExecution {
 }
 
 /// Answer of `replay_execution`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Replayed {
     /// The execution.
     pub execution_id: ExecutionId,

@@ -24,7 +24,7 @@ pub struct ResumeExecution {
 }
 
 /// Answer of `resume_execution`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Resumed {
     /// Resumable, or delayed.
     pub public_state: PublicState,

@@ -23,7 +23,7 @@ pub struct SetExecutionTag {
 }
 
 /// Answer of `set_execution_tag`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct TagSet {
     /// The execution.
     pub execution_id: ExecutionId,

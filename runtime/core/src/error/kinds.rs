@@ -11,7 +11,7 @@ use crate::state::{LifecyclePhase, TerminalOutcome};
 
 /// The state of an execution that is not active. A worker uses it to distinguish its own finished call from another
 /// caller's.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct NotActive {
     /// The outcome, if the execution has ended.
     pub terminal_outcome: TerminalOutcome,
@@ -32,6 +32,15 @@ macro_rules! class_of {
     };
 }
 
+macro_rules! without_data {
+    ($kind:ident) => {
+        Some(Self::$kind)
+    };
+    ($kind:ident $data:ty) => {
+        None
+    };
+}
+
 macro_rules! code_table {
     ($(
         $(#[$meta:meta])*
@@ -49,6 +58,14 @@ macro_rules! code_table {
             }
 
             impl $group {
+                /// Returns the kind of a code, unless that kind carries data.
+                pub fn from_code(code: &str) -> Option<Self> {
+                    [$(without_data!($kind $($data)?),)+ $($(without_data!($xkind $($xdata)?),)+)?]
+                        .into_iter()
+                        .flatten()
+                        .find(|kind| kind.code() == code)
+                }
+
                 /// The code, snake_case.
                 pub const fn code(&self) -> &'static str {
                     match self {

@@ -3,7 +3,8 @@
 use crate::state::PublicState;
 
 /// The state of a flow as users see it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "snake_case")]
 pub enum PublicFlowState {
     /// Nothing runs, nothing is blocked, not everything has ended.
     Open,
@@ -52,6 +53,11 @@ pub struct StateCounts {
 const _: () = assert!(PublicState::ALL.len() == 12, "one counter per public state");
 
 impl StateCounts {
+    /// Builds the counts from the number of members in each state.
+    pub fn from_fn(count: impl Fn(PublicState) -> u32) -> Self {
+        Self { counts: std::array::from_fn(|index| count(PublicState::ALL[index])) }
+    }
+
     /// Returns the number of members in one state.
     pub const fn of(&self, state: PublicState) -> u32 {
         self.counts[state as usize]

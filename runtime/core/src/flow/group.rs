@@ -37,7 +37,21 @@ impl Bucket {
 }
 
 /// The state of the join.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    Hash,
+    bincode::Encode,
+    bincode::Decode,
+    serde::Serialize,
+    serde::Deserialize,
+    utoipa::ToSchema,
+)]
+#[serde(rename_all = "snake_case")]
 pub enum GroupState {
     /// It has not fired.
     #[default]
@@ -63,7 +77,8 @@ impl GroupState {
 }
 
 /// The state of one dependency in a group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "snake_case")]
 pub enum SlotState {
     /// The graph has it, the execution does not wait for it yet.
     Staged,
@@ -80,7 +95,7 @@ impl SlotState {
 }
 
 /// The effect of an upstream's end on a group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum Resolution {
     /// The dependency had been resolved before; nothing changed.
     AlreadyResolved,

@@ -103,7 +103,7 @@ impl EdgeGroupPolicy {
 }
 
 /// A policy as a caller writes it, not yet checked.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, utoipa::ToSchema)]
 pub struct PolicySpec {
     /// `all_of`, `any_of`, `quorum` or `always`.
     pub kind: String,
@@ -147,5 +147,17 @@ impl PolicySpec {
         self.on_satisfied.as_deref().and_then(OnSatisfied::parse).ok_or_else(|| {
             EngineError::invalid_input("on_satisfied required for any_of/quorum: cancel_remaining | let_run")
         })
+    }
+}
+
+impl Serialize for EdgeGroupPolicy {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.spec().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for EdgeGroupPolicy {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        PolicySpec::deserialize(deserializer)?.check().map_err(serde::de::Error::custom)
     }
 }

@@ -53,6 +53,19 @@ impl BackendTag {
         }
     }
 
+    /// Reads the spelling of [`Self::as_str`].
+    pub fn parse(label: &str) -> Option<Self> {
+        (1..=u8::MAX).map_while(Self::from_byte).find(|tag| tag.as_str() == label)
+    }
+
+    /// Returns the store that the bytes of a handle name.
+    pub const fn of_handle(opaque: &[u8]) -> Option<Self> {
+        match opaque {
+            [MAGIC_V2, WIRE_VERSION, tag, ..] => Self::from_byte(*tag),
+            _ => None,
+        }
+    }
+
     const fn from_byte(byte: u8) -> Option<Self> {
         match byte {
             1 => Some(Self::Valkey),
@@ -65,7 +78,9 @@ impl BackendTag {
 }
 
 /// The way in which the lease was obtained.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode, utoipa::ToSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum HandleKind {
     /// A new attempt.

@@ -29,6 +29,7 @@ macro_rules! counter {
             Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
             bincode::Encode, bincode::Decode,
         )]
+        #[derive(utoipa::ToSchema)]
         #[serde(transparent)]
         pub struct $name(pub $number);
 
@@ -58,7 +59,9 @@ counter!(
 );
 
 /// The proof that a caller still holds a lease. All three values must be current.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode, utoipa::ToSchema,
+)]
 pub struct LeaseFence {
     /// The lease.
     pub lease_id: LeaseId,

@@ -58,6 +58,8 @@ where
 /// Serde as a bare string for a type with `Display` and `FromStr`.
 macro_rules! serde_as_text {
     ($name:ident, $expecting:literal) => {
+        crate::schema::described!($name, text($expecting));
+
         impl serde::Serialize for $name {
             fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
                 serializer.collect_str(self)

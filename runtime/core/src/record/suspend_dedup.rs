@@ -8,7 +8,17 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// A waitpoint of a suspension with its token, for whoever may hand it out.
-#[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone,
+    Debug,
+    PartialEq,
+    Eq,
+    bincode::Encode,
+    bincode::Decode,
+    serde::Serialize,
+    serde::Deserialize,
+    utoipa::ToSchema,
+)]
 pub struct IssuedWaitpoint {
     /// Which one.
     pub waitpoint_id: WaitpointId,
@@ -19,11 +29,22 @@ pub struct IssuedWaitpoint {
 }
 
 /// The details that a suspend returns to its worker.
-#[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone,
+    Debug,
+    PartialEq,
+    Eq,
+    bincode::Encode,
+    bincode::Decode,
+    serde::Serialize,
+    serde::Deserialize,
+    utoipa::ToSchema,
+)]
 pub struct SuspendDetails {
     /// The suspension.
     pub suspension_id: SuspensionId,
     /// The first waitpoint.
+    #[serde(flatten)]
     pub primary: IssuedWaitpoint,
     /// The others.
     pub additional_waitpoints: Vec<IssuedWaitpoint>,

@@ -172,7 +172,7 @@ wire_enum!(
 );
 
 /// The options for resuming the execution. Only the delay has an effect; the rest is kept and given back.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode, utoipa::ToSchema)]
 #[serde(default)]
 pub struct ResumePolicy {
     /// The state that a resumed execution enters.

@@ -13,6 +13,8 @@ macro_rules! wire_enum {
             $($(#[$vmeta])* #[serde(rename = $wire)] $variant,)+
         }
 
+        crate::schema::described!($name, one_of(&[$($wire),+]));
+
         impl $name {
             /// Every value, in declaration order.
             pub const ALL: &'static [Self] = &[$(Self::$variant),+];

@@ -104,7 +104,7 @@ pub enum Park {
 ///
 /// Every value of this type is a legal combination: for example, only an active execution is leased, and only a
 /// terminal one has an outcome. The public label is computed from the dimensions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, bincode::Encode)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, bincode::Encode, utoipa::ToSchema)]
 pub struct StateVector {
     lifecycle_phase: LifecyclePhase,
     ownership_state: OwnershipState,
@@ -428,6 +428,25 @@ impl StateVector {
                 | (EligibilityState::BlockedByOperator, B::PausedByOperator)
                 | (EligibilityState::BlockedByLaneState, B::PausedByPolicy)
         )
+    }
+}
+
+/// Reads the dimensions without checking them.
+#[derive(serde::Deserialize)]
+#[serde(remote = "StateVector")]
+struct Unchecked {
+    lifecycle_phase: LifecyclePhase,
+    ownership_state: OwnershipState,
+    eligibility_state: EligibilityState,
+    blocking_reason: BlockingReason,
+    terminal_outcome: TerminalOutcome,
+    attempt_state: AttemptState,
+}
+
+impl<'de> serde::Deserialize<'de> for StateVector {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let vector = Unchecked::deserialize(deserializer)?;
+        vector.check().map(|()| vector).map_err(serde::de::Error::custom)
     }
 }
 

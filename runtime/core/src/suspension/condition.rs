@@ -26,7 +26,7 @@ pub enum ResumeCondition {
 }
 
 /// Which signals count.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode, utoipa::ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SignalMatcher {
     /// Those of exactly this name, byte for byte.
@@ -69,7 +69,9 @@ pub enum CompositeBody {
 }
 
 /// The property in which signals must differ to be counted separately.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode, utoipa::ToSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum CountKind {
     /// The waitpoint that was signalled.

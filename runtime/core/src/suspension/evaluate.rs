@@ -60,7 +60,9 @@ fn matches(node: &ResumeCondition, signal: &Heard<'_>) -> bool {
 }
 
 /// The effect of a delivered signal.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, bincode::Encode, bincode::Decode, utoipa::ToSchema,
+)]
 #[serde(rename_all = "snake_case")]
 pub enum SignalEffect {
     /// The condition holds through it.

@@ -46,7 +46,7 @@ pub struct Keyring {
 }
 
 /// Answer of `seed_waitpoint_hmac_secret`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum Seeded {
     /// The key is the current one now.
     Seeded {
@@ -63,7 +63,8 @@ pub enum Seeded {
 }
 
 /// Answer of `rotate_waitpoint_hmac_secret_all`, for one partition.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[serde(tag = "outcome", rename_all = "snake_case")]
 pub enum Rotated {
     /// Another key is current now.
     Rotated {
@@ -82,7 +83,7 @@ pub enum Rotated {
 }
 
 /// A key that verifies tokens for a while.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct VerifyingKid {
     /// Its id.
     pub kid: Arc<str>,
@@ -91,9 +92,10 @@ pub struct VerifyingKid {
 }
 
 /// Answer of `list_waitpoint_hmac_kids`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Kids {
     /// The key that mints.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub current_kid: Option<Arc<str>>,
     /// The others that still verify, by id.
     pub verifying: Vec<VerifyingKid>,

@@ -27,7 +27,7 @@ const DIGEST_CHARS: usize = 40;
 const FINGERPRINT_CHARS: usize = 16;
 
 /// A token, as minted or as presented. A presented one may be any text.
-#[derive(Clone, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode)]
+#[derive(Clone, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode, utoipa::ToSchema)]
 #[serde(transparent)]
 pub struct WaitpointToken(Box<str>);
 

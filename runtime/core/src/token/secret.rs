@@ -93,8 +93,8 @@ impl SecretHex {
         Self(text.into())
     }
 
-    /// The digits.
-    pub(crate) fn reveal(&self) -> &str {
+    /// Returns the digits, to store or send them. They belong in no message.
+    pub fn reveal(&self) -> &str {
         &self.0
     }
 }

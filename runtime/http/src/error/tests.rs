@@ -1,15 +1,38 @@
 //! The envelope, row by row of its table.
 
 use super::*;
-use leasehold_core::error::{BackendErrorKind, BugKind, ConflictKind, Entity};
-use leasehold_core::ids::{EdgeId, ExecutionId, FlowId};
+use leasehold_core::error::{BackendErrorKind, BugKind, ConflictKind, Entity, NotActive};
+use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, LeaseEpoch};
 use leasehold_core::record::flow::Edge;
+use leasehold_core::state::{LifecyclePhase, TerminalOutcome};
 use leasehold_core::time::TimestampMs;
 use serde_json::{Value, json};
 
+/// Returns the status and the envelope of an error, and checks that they decode to the same error.
 fn told(error: impl Into<EngineError>) -> (u16, Value) {
-    let refusal = Refusal::from(error.into());
-    (refusal.status().as_u16(), serde_json::to_value(&refusal.0.envelope).unwrap())
+    let error = error.into();
+    let refusal = Refusal::from(error.clone());
+    let (status, body) = (refusal.status().as_u16(), json!(refusal.0.envelope));
+    assert_eq!(serde_json::from_value::<Envelope>(body.clone()).unwrap().into_error(status, "other"), error);
+    (status, body)
+}
+
+#[test]
+fn every_code_without_data_decodes_to_its_error() {
+    let mut with_data = Vec::new();
+    for &(code, _) in EngineError::ALL_CODES {
+        let errors = [
+            Entity::from_code(code).map(EngineError::not_found),
+            ValidationKind::from_code(code).map(|kind| EngineError::validation(kind, kind.meaning())),
+            BugKind::from_code(code).map(|kind| EngineError::bug(kind, ": a: b")),
+            ContentionKind::from_code(code).map(Into::into),
+            ConflictKind::from_code(code).map(Into::into),
+            StateKind::from_code(code).map(Into::into),
+        ];
+        with_data.extend(errors.iter().all(Option::is_none).then_some(code));
+        errors.into_iter().flatten().for_each(|error| assert_eq!(told(error).1["code"], code));
+    }
+    assert_eq!(with_data, ["execution_not_active", "rotation_conflict", "dependency_already_exists"]);
 }
 
 #[test]
@@ -64,7 +87,7 @@ fn dependency() -> Edge {
         flow_id: FlowId::new(),
         upstream: member(),
         downstream: member(),
-        slot: 0,
+        slot: 3,
         data_passing_ref: None,
         created_at: TimestampMs(5),
     }
@@ -171,6 +194,7 @@ fn trouble_of_the_machinery_has_a_kind_and_says_whether_to_come_back() {
         (transport(BackendErrorKind::BusyLoading), 500, "busy_loading", true),
         (transport(BackendErrorKind::Auth), 500, "auth", false),
         (EngineError::bug(BugKind::Panic, "oops"), 500, "bug", false),
+        (EngineError::StreamDisconnected { cursor: vec![0, 255] }, 500, "stream_disconnected", false),
         (EngineError::StreamBackpressure, 500, "stream_backpressure", false),
         (EngineError::Unavailable { op: "claim" }.with_context("claiming"), 503, "unavailable", false),
     ] {

@@ -7,61 +7,35 @@
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
-use crate::bytes::Base64;
 use crate::error::Refusal;
-use crate::lease::{Fence, Proof};
+use crate::lease::Proof;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::CancelExecution;
 use leasehold_core::command::CommandSource;
-use leasehold_core::ids::ExecutionId;
-use leasehold_core::state::PublicState;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{CancelExecutionAnswer, CancelExecutionRequest, Fence};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    reason: String,
-    #[serde(default)]
-    source: String,
-    #[serde(default)]
-    handle: Option<Base64>,
-    #[serde(default)]
-    fence: Option<Fence>,
-    #[serde(default)]
-    lease_id: Option<String>,
-    #[serde(default)]
-    lease_epoch: Option<u64>,
-    #[serde(default)]
-    attempt_id: Option<String>,
-}
+impl Requested for CancelExecutionRequest {}
 
-impl Requested for Request {}
-
-impl Request {
-    /// The fence, where the request has it in either place.
-    fn fence(&mut self) -> Option<Fence> {
-        let beside =
-            Fence { lease_id: self.lease_id.take(), lease_epoch: self.lease_epoch, attempt_id: self.attempt_id.take() };
-        self.fence.take().or_else(|| (!beside.is_empty()).then_some(beside))
-    }
-}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Cancelled { execution_id: ExecutionId, public_state: PublicState },
+/// The fence, where the request has it in either place.
+fn fence(request: &mut CancelExecutionRequest) -> Option<Fence> {
+    let beside = Fence {
+        lease_id: request.lease_id.take(),
+        lease_epoch: request.lease_epoch,
+        attempt_id: request.attempt_id.take(),
+    };
+    let is_given = beside.lease_id.is_some() || beside.lease_epoch.is_some() || beside.attempt_id.is_some();
+    request.fence.take().or_else(|| is_given.then_some(beside))
 }
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(mut request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(mut request): Body<CancelExecutionRequest>,
+) -> Result<Json<CancelExecutionAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
-    let fence = request.fence();
+    let fence = fence(&mut request);
     let cancelled = match api.proof(execution_id, request.handle, fence.as_ref())? {
         Proof::Handle(held) => api.engine.cancel(&held.handle, request.reason).await?,
         Proof::Fence(fence) => {
@@ -70,7 +44,7 @@ pub(crate) async fn handle(
             api.engine.cancel_execution(cancel).await?
         }
     };
-    Ok(Json(Answer::Cancelled { execution_id: cancelled.execution_id, public_state: cancelled.public_state }))
+    Ok(Json(cancelled.into()))
 }
 
 #[cfg(test)]

@@ -9,37 +9,18 @@ use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::ChangePriority;
-use leasehold_core::ids::ExecutionId;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{ChangePriorityAnswer, ChangePriorityRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(alias = "priority")]
-    new_priority: i64,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Changed {
-        execution_id: ExecutionId,
-        /// As stored, within 0 to 9000.
-        priority: i32,
-    },
-}
+impl Requested for ChangePriorityRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<ChangePriorityRequest>,
+) -> Result<Json<ChangePriorityAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let change = ChangePriority { execution_id, new_priority: ids::priority("new_priority", request.new_priority)? };
-    let changed = api.engine.change_priority(change).await?;
-    Ok(Json(Answer::Changed { execution_id: changed.execution_id, priority: changed.priority }))
+    Ok(Json(api.engine.change_priority(change).await?.into()))
 }
 
 #[cfg(test)]

@@ -8,52 +8,28 @@
 use super::create_execution;
 use crate::api::Api;
 use crate::body::{Body, Requested};
-use crate::error::{Envelope, Refusal};
+use crate::error::Refusal;
 use crate::options::BodyLimits;
 use axum::Json;
 use axum::extract::State;
 use futures::StreamExt;
 use leasehold_contract::BULK_MAX;
 use leasehold_core::error::EngineError;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{CreateExecutionsAnswer, CreateExecutionsRequest, CreatedItem};
 
 /// Duplicates that are compared with the store at once.
 const COMPARISONS_MAX: usize = 16;
 
-/// Executions to create.
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    executions: Vec<create_execution::Request>,
-}
-
-impl Requested for Request {
+impl Requested for CreateExecutionsRequest {
     fn limit(limits: &BodyLimits) -> usize {
         limits.bulk
     }
 }
 
-/// The result for one item.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) enum Answer {
-    /// It was refused.
-    Error {
-        /// The status it would have had by itself.
-        status: u16,
-        #[serde(flatten)]
-        envelope: Box<Envelope>,
-    },
-    /// It was created, or it existed.
-    #[serde(untagged)]
-    Accepted(create_execution::Answer),
-}
-
-impl From<Refusal> for Answer {
-    fn from(refusal: Refusal) -> Self {
-        Self::Error { status: refusal.status().as_u16(), envelope: Box::new(refusal.into_envelope()) }
-    }
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Body(request): Body<Request>) -> Result<Json<Vec<Answer>>, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Body(request): Body<CreateExecutionsRequest>,
+) -> Result<Json<CreateExecutionsAnswer>, Refusal> {
     if request.executions.len() > BULK_MAX {
         let count = request.executions.len();
         return Err(Refusal::invalid_input(format!("executions: {count}, at most {BULK_MAX}")));
@@ -61,7 +37,7 @@ pub(crate) async fn handle(State(api): State<Api>, Body(request): Body<Request>)
     let mut commands = Vec::with_capacity(request.executions.len());
     let mut items = Vec::with_capacity(request.executions.len());
     for item in request.executions {
-        items.push(item.command(&api).await.map(|(command, repeatable)| {
+        items.push(create_execution::command(item, &api).await.map(|(command, repeatable)| {
             commands.push(command);
             repeatable
         }));
@@ -76,8 +52,9 @@ pub(crate) async fn handle(State(api): State<Api>, Body(request): Body<Request>)
             repeatable.answer(api, outcome?).await
         }
     });
-    let listed = |answer: Result<_, _>| answer.map_or_else(|refusal| api.with_cause(refusal).into(), Answer::Accepted);
-    Ok(Json(answers.buffered(COMPARISONS_MAX).map(listed).collect().await))
+    let refused = |refusal| CreatedItem::Refused { error: Box::new(api.with_cause(refusal).into()) };
+    let listed = |answer: Result<_, _>| answer.map_or_else(refused, CreatedItem::Accepted);
+    Ok(Json(CreateExecutionsAnswer(answers.buffered(COMPARISONS_MAX).map(listed).collect().await)))
 }
 
 #[cfg(test)]

@@ -7,46 +7,21 @@ use crate::error::Refusal;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::{ExpireExecution, ExpireOutcome, ExpirePhase};
-use leasehold_core::ids::AttemptIndex;
-use serde::{Deserialize, Serialize};
+use leasehold_contract::{ExpireExecution, ExpirePhase};
+use leasehold_wire::{ExpireExecutionAnswer, ExpireExecutionRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    phase: String,
-    #[serde(default)]
-    attempt_index: Option<AttemptIndex>,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Expired,
-    AlreadyTerminal,
-    NotFoundCleaned,
-    NotYetDue,
-    NotArmed,
-}
+impl Requested for ExpireExecutionRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<ExpireExecutionRequest>,
+) -> Result<Json<ExpireExecutionAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let phase = ExpirePhase::parse(&request.phase)
         .ok_or_else(|| Refusal::invalid_input("phase: attempt_timeout or execution_deadline"))?;
     let expire = ExpireExecution { execution_id, phase, attempt_index: request.attempt_index };
-    Ok(Json(match api.engine.expire_execution(expire).await? {
-        ExpireOutcome::Expired => Answer::Expired,
-        ExpireOutcome::AlreadyTerminal => Answer::AlreadyTerminal,
-        ExpireOutcome::NotFoundCleaned => Answer::NotFoundCleaned,
-        ExpireOutcome::NotYetDue => Answer::NotYetDue,
-        ExpireOutcome::NotArmed => Answer::NotArmed,
-    }))
+    Ok(Json(api.engine.expire_execution(expire).await?))
 }
 
 #[cfg(test)]

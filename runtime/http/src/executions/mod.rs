@@ -9,5 +9,7 @@ pub(crate) mod get_execution_tag;
 pub(crate) mod progress;
 pub(crate) mod promote_delayed;
 pub(crate) mod replay_execution;
-pub(crate) mod reschedule_execution;
 pub(crate) mod set_execution_tag;
+
+// Operations that share the route of another.
+pub(crate) use cancel_execution as cancel;

@@ -2,35 +2,13 @@
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
-use crate::bytes::Base64;
 use crate::error::Refusal;
-use crate::lease::Fence;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
-use leasehold_core::time::TimestampMs;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{ProgressAnswer, ProgressRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    handle: Option<Base64>,
-    #[serde(default)]
-    fence: Option<Fence>,
-    #[serde(default)]
-    percent: Option<i64>,
-    #[serde(default)]
-    message: Option<String>,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    ProgressUpdated { updated_at: TimestampMs },
-}
+impl Requested for ProgressRequest {}
 
 fn percent(given: i64) -> Result<u8, Refusal> {
     u8::try_from(given).map_err(|_| Refusal::invalid_input(format!("percent: {given}, from 0 to 100")))
@@ -39,14 +17,13 @@ fn percent(given: i64) -> Result<u8, Refusal> {
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<ProgressRequest>,
+) -> Result<Json<ProgressAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let proof = api.proof(execution_id, request.handle, request.fence.as_ref())?;
     let handle = api.handle_of(execution_id, proof)?;
     let percent = request.percent.map(percent).transpose()?;
-    let updated = api.engine.progress(&handle, percent, request.message).await?;
-    Ok(Json(Answer::ProgressUpdated { updated_at: updated.updated_at }))
+    Ok(Json(api.engine.progress(&handle, percent, request.message).await?.into()))
 }
 
 #[cfg(test)]

@@ -11,49 +11,26 @@ use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::{PromoteDelayed, PromoteOutcome, RescheduleExecution};
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use leasehold_wire::{PromoteDelayedAnswer, PromoteDelayedRequest};
 
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    /// Only `true` has an effect; a time is ignored, as in every request.
-    #[serde(default)]
-    now: Value,
-}
-
-impl Requested for Request {
+impl Requested for PromoteDelayedRequest {
     fn when_empty() -> Option<Self> {
         Some(Self::default())
     }
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Promoted,
-    NotYetDue,
-    NotFoundCleaned,
-    NotRunnableCleaned,
-    NotDelayedCleaned,
-}
-
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<PromoteDelayedRequest>,
+) -> Result<Json<PromoteDelayedAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     Ok(Json(match api.engine.promote_delayed(PromoteDelayed { execution_id }).await? {
-        PromoteOutcome::Promoted => Answer::Promoted,
         PromoteOutcome::NotYetDue if request.now == true => {
             api.engine.reschedule_execution(RescheduleExecution { execution_id, delay_until: None }).await?;
-            Answer::Promoted
+            PromoteOutcome::Promoted
         }
-        PromoteOutcome::NotYetDue => Answer::NotYetDue,
-        PromoteOutcome::NotFoundCleaned => Answer::NotFoundCleaned,
-        PromoteOutcome::NotRunnableCleaned => Answer::NotRunnableCleaned,
-        PromoteOutcome::NotDelayedCleaned => Answer::NotDelayedCleaned,
+        outcome => outcome,
     }))
 }
 

@@ -8,40 +8,22 @@ use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::ReplayExecution;
-use leasehold_core::ids::ExecutionId;
-use leasehold_core::state::PublicState;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{ReplayExecutionAnswer, ReplayExecutionRequest};
 
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    requested_by: Option<String>,
-    #[serde(default)]
-    reason: Option<String>,
-}
-
-impl Requested for Request {
+impl Requested for ReplayExecutionRequest {
     fn when_empty() -> Option<Self> {
         Some(Self::default())
     }
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Replayed { execution_id: ExecutionId, public_state: PublicState },
-}
-
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<ReplayExecutionRequest>,
+) -> Result<Json<ReplayExecutionAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let replay = ReplayExecution { execution_id, requested_by: request.requested_by, reason: request.reason };
-    let replayed = api.engine.replay_execution(replay).await?;
-    Ok(Json(Answer::Replayed { execution_id: replayed.execution_id, public_state: replayed.public_state }))
+    Ok(Json(api.engine.replay_execution(replay).await?.into()))
 }
 
 #[cfg(test)]

@@ -7,33 +7,19 @@ use crate::path::{Segments, Target};
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::SetExecutionTag;
-use leasehold_core::ids::ExecutionId;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{SetExecutionTagAnswer, SetExecutionTagRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    value: String,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    TagSet { execution_id: ExecutionId },
-}
+impl Requested for SetExecutionTagRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
     Segments((_, key)): Segments<(String, String)>,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<SetExecutionTagRequest>,
+) -> Result<Json<SetExecutionTagAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let tag = SetExecutionTag { execution_id, key, value: request.value };
-    let set = api.engine.set_execution_tag(tag).await?;
-    Ok(Json(Answer::TagSet { execution_id: set.execution_id }))
+    Ok(Json(api.engine.set_execution_tag(tag).await?.into()))
 }
 
 #[cfg(test)]

@@ -6,16 +6,16 @@ use crate::body::NoBody;
 use crate::error::Refusal;
 use crate::path::{FlowTarget, Target};
 use axum::extract::State;
-use axum::http::StatusCode;
+use axum::response::NoContent;
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     FlowTarget(flow_id): FlowTarget,
     Target(execution_id): Target,
     _: NoBody,
-) -> Result<StatusCode, Refusal> {
+) -> Result<NoContent, Refusal> {
     api.engine.ack_cancel_member(flow_id, execution_id).await?;
-    Ok(StatusCode::NO_CONTENT)
+    Ok(NoContent)
 }
 
 #[cfg(test)]

@@ -10,39 +10,19 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use leasehold_contract::AddOutcome;
-use leasehold_core::ids::ExecutionId;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{AddExecutionToFlowAnswer, AddExecutionToFlowRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    flow_id: Option<String>,
-    execution_id: String,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Added { execution_id: ExecutionId, new_node_count: u32 },
-    AlreadyMember { execution_id: ExecutionId, node_count: u32 },
-}
+impl Requested for AddExecutionToFlowRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: FlowTarget,
-    Body(request): Body<Request>,
-) -> Result<(StatusCode, Json<Answer>), Refusal> {
+    Body(request): Body<AddExecutionToFlowRequest>,
+) -> Result<(StatusCode, Json<AddExecutionToFlowAnswer>), Refusal> {
     let flow_id = target.agreeing(request.flow_id.as_deref())?;
     let execution_id = ids::parse("execution_id", &request.execution_id)?;
-    Ok(match api.engine.add_execution_to_flow(flow_id, execution_id).await? {
-        AddOutcome::Added { execution_id, new_node_count } => {
-            (StatusCode::CREATED, Json(Answer::Added { execution_id, new_node_count }))
-        }
-        AddOutcome::AlreadyMember { execution_id, node_count } => {
-            (StatusCode::OK, Json(Answer::AlreadyMember { execution_id, node_count }))
-        }
-    })
+    let outcome = api.engine.add_execution_to_flow(flow_id, execution_id).await?;
+    Ok((if matches!(outcome, AddOutcome::Added { .. }) { StatusCode::CREATED } else { StatusCode::OK }, Json(outcome)))
 }
 
 #[cfg(test)]

@@ -9,39 +9,16 @@ use crate::ids;
 use crate::path::FlowTarget;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::{ApplyDependencyToChild, ApplyOutcome};
-use serde::{Deserialize, Serialize};
+use leasehold_contract::ApplyDependencyToChild;
+use leasehold_wire::{ApplyDependencyToChildAnswer, ApplyDependencyToChildRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    flow_id: Option<String>,
-    edge_id: String,
-    upstream_execution_id: String,
-    downstream_execution_id: String,
-    #[serde(default)]
-    dependency_kind: Option<String>,
-    #[serde(default)]
-    data_passing_ref: Option<String>,
-    graph_revision: u64,
-    /// Has no effect; lets a caller stage and apply with one object.
-    #[serde(default, rename = "expected_graph_revision")]
-    _expected_graph_revision: Option<u64>,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Applied { unsatisfied_count: u32 },
-    AlreadyApplied,
-}
+impl Requested for ApplyDependencyToChildRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: FlowTarget,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<ApplyDependencyToChildRequest>,
+) -> Result<Json<ApplyDependencyToChildAnswer>, Refusal> {
     let apply = ApplyDependencyToChild {
         flow_id: target.agreeing(request.flow_id.as_deref())?,
         edge_id: ids::parse("edge_id", &request.edge_id)?,
@@ -51,10 +28,7 @@ pub(crate) async fn handle(
         dependency_kind: dependency_kind(request.dependency_kind),
         data_passing_ref: request.data_passing_ref,
     };
-    Ok(Json(match api.engine.apply_dependency_to_child(apply).await? {
-        ApplyOutcome::Applied { unsatisfied_count } => Answer::Applied { unsatisfied_count },
-        ApplyOutcome::AlreadyApplied => Answer::AlreadyApplied,
-    }))
+    Ok(Json(api.engine.apply_dependency_to_child(apply).await?))
 }
 
 #[cfg(test)]

@@ -12,93 +12,27 @@ use crate::path::FlowTarget;
 use crate::query::Query;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::{CancelFlow, CancelFlowOutcome, CancelWait};
+use leasehold_contract::{CancelFlow, CancelWait};
 use leasehold_core::command::flow::CANCEL_WAIT_MS_MAX;
-use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::flow::CancellationPolicy;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{CancelFlowAnswer, CancelFlowQuery, CancelFlowRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Waiting {
-    #[serde(default)]
-    wait: Option<String>,
-    #[serde(default)]
-    wait_ms: Option<u64>,
-}
-
-impl Waiting {
-    fn wait(&self) -> Result<CancelWait, Refusal> {
-        let indefinite = match self.wait.as_deref() {
-            Some("true" | "1") => true,
-            None | Some("false" | "0") => false,
-            Some(other) => {
-                return Err(Refusal::invalid_input(format!(
-                    "wait: {} is neither true nor false",
-                    other.escape_debug()
-                )));
-            }
-        };
-        Ok(match self.wait_ms {
-            Some(ms) => CancelWait::Timeout(ids::within("wait_ms", ms, 0, CANCEL_WAIT_MS_MAX)?),
-            None if indefinite => CancelWait::Indefinite,
-            None => CancelWait::NoWait,
-        })
-    }
-}
-
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    flow_id: Option<String>,
-    #[serde(default)]
-    reason: String,
-    #[serde(default)]
-    cancellation_policy: Option<String>,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) enum Answer {
-    Cancelled {
-        cancellation_policy: &'static str,
-        member_execution_ids: Vec<ExecutionId>,
-    },
-    CancellationScheduled {
-        cancellation_policy: &'static str,
-        member_count: u32,
-        member_execution_ids: Vec<ExecutionId>,
-    },
-    PartiallyCancelled {
-        cancellation_policy: &'static str,
-        member_execution_ids: Vec<ExecutionId>,
-        failed_member_execution_ids: Vec<ExecutionId>,
-    },
-}
-
-impl From<CancelFlowOutcome> for Answer {
-    fn from(outcome: CancelFlowOutcome) -> Self {
-        match outcome {
-            CancelFlowOutcome::Cancelled { cancellation_policy, members } => {
-                Self::Cancelled { cancellation_policy: cancellation_policy.as_str(), member_execution_ids: members }
-            }
-            CancelFlowOutcome::CancellationScheduled { cancellation_policy, member_count, members } => {
-                Self::CancellationScheduled {
-                    cancellation_policy: cancellation_policy.as_str(),
-                    member_count,
-                    member_execution_ids: members,
-                }
-            }
-            CancelFlowOutcome::PartiallyCancelled { cancellation_policy, members, failed_members } => {
-                Self::PartiallyCancelled {
-                    cancellation_policy: cancellation_policy.as_str(),
-                    member_execution_ids: members,
-                    failed_member_execution_ids: failed_members,
-                }
-            }
+fn wait(request: &CancelFlowQuery) -> Result<CancelWait, Refusal> {
+    let indefinite = match request.wait.as_deref() {
+        Some("true" | "1") => true,
+        None | Some("false" | "0") => false,
+        Some(other) => {
+            return Err(Refusal::invalid_input(format!("wait: {} is neither true nor false", other.escape_debug())));
         }
-    }
+    };
+    Ok(match request.wait_ms {
+        Some(ms) => CancelWait::Timeout(ids::within("wait_ms", ms, 0, CANCEL_WAIT_MS_MAX)?),
+        None if indefinite => CancelWait::Indefinite,
+        None => CancelWait::NoWait,
+    })
 }
+
+impl Requested for CancelFlowRequest {}
 
 /// The policy of a request; all members unless it says otherwise.
 pub(super) fn policy(given: Option<&str>) -> Result<CancellationPolicy, Refusal> {
@@ -108,15 +42,15 @@ pub(super) fn policy(given: Option<&str>) -> Result<CancellationPolicy, Refusal>
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: FlowTarget,
-    Query(waiting): Query<Waiting>,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Query(waiting): Query<CancelFlowQuery>,
+    Body(request): Body<CancelFlowRequest>,
+) -> Result<Json<CancelFlowAnswer>, Refusal> {
     let cancel = CancelFlow {
         flow_id: target.agreeing(request.flow_id.as_deref())?,
         reason: request.reason,
         cancellation_policy: policy(request.cancellation_policy.as_deref())?,
     };
-    Ok(Json(api.engine.cancel_flow(cancel, waiting.wait()?).await?.into()))
+    Ok(Json(api.engine.cancel_flow(cancel, wait(&waiting)?).await?))
 }
 
 #[cfg(test)]

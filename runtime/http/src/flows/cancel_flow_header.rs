@@ -8,65 +8,24 @@ use crate::error::Refusal;
 use crate::path::FlowTarget;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::{CancelFlowHeader, CancelHeaderOutcome};
+use leasehold_contract::CancelFlowHeader;
 use leasehold_core::command::flow::CANCEL_GRACE_MS;
-use leasehold_core::ids::ExecutionId;
-use leasehold_core::record::flow::CancellationPolicy;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{CancelFlowHeaderAnswer, CancelFlowHeaderRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    flow_id: Option<String>,
-    #[serde(default)]
-    reason: String,
-    #[serde(default)]
-    cancellation_policy: Option<String>,
-    #[serde(default)]
-    grace_ms: Option<u64>,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) enum Answer {
-    Cancelled {
-        cancellation_policy: &'static str,
-        member_execution_ids: Vec<ExecutionId>,
-        selected_execution_ids: Vec<ExecutionId>,
-    },
-    AlreadyTerminal {
-        stored_cancellation_policy: Option<&'static str>,
-        stored_cancel_reason: Option<String>,
-        member_execution_ids: Vec<ExecutionId>,
-    },
-}
+impl Requested for CancelFlowHeaderRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: FlowTarget,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<CancelFlowHeaderRequest>,
+) -> Result<Json<CancelFlowHeaderAnswer>, Refusal> {
     let cancel = CancelFlowHeader {
         flow_id: target.agreeing(request.flow_id.as_deref())?,
         reason: request.reason,
         cancellation_policy: policy(request.cancellation_policy.as_deref())?,
         grace_ms: request.grace_ms.unwrap_or(CANCEL_GRACE_MS),
     };
-    Ok(Json(match api.engine.cancel_flow_header(cancel).await? {
-        CancelHeaderOutcome::Cancelled { cancellation_policy, members, selected } => Answer::Cancelled {
-            cancellation_policy: cancellation_policy.as_str(),
-            member_execution_ids: members,
-            selected_execution_ids: selected,
-        },
-        CancelHeaderOutcome::AlreadyTerminal { stored_cancellation_policy, stored_cancel_reason, members } => {
-            Answer::AlreadyTerminal {
-                stored_cancellation_policy: stored_cancellation_policy.map(CancellationPolicy::as_str),
-                stored_cancel_reason,
-                member_execution_ids: members,
-            }
-        }
-    }))
+    Ok(Json(api.engine.cancel_flow_header(cancel).await?))
 }
 
 #[cfg(test)]

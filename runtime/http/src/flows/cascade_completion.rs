@@ -10,45 +10,27 @@ use crate::ids;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{CascadeCompletionAnswer, CascadeCompletionRequest};
 
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    flow_id: Option<String>,
-}
-
-impl Requested for Request {
+impl Requested for CascadeCompletionRequest {
     fn when_empty() -> Option<Self> {
         Some(Self::default())
     }
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Answer {
-    resolved: u32,
-    cascaded_children: u32,
-    synchronous: bool,
-}
-
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<CascadeCompletionRequest>,
+) -> Result<Json<CascadeCompletionAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let flow_id = match ids::parse_optional("flow_id", request.flow_id.as_deref())? {
         Some(flow_id) => Some(flow_id),
+        None if request.without_flow => None,
         None => api.engine.resolve_execution_flow_id(execution_id).await?,
     };
     let cascade = api.engine.cascade_completion(execution_id, flow_id).await?;
-    Ok(Json(Answer {
-        resolved: cascade.resolved,
-        cascaded_children: cascade.cascaded_children,
-        synchronous: cascade.synchronous,
-    }))
+    Ok(Json(cascade))
 }
 
 #[cfg(test)]

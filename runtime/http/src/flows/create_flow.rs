@@ -1,8 +1,9 @@
 //! `POST /v1/flows`: a new flow (201), or the one that exists (200). Its id is
 //! minted where it is left out; then a repeat makes another flow. With
-//! `members` or `edges` it is a whole one, see [`super::submit_flow`].
+//! `members` or `edges` it is a whole one, see [`submit_flow`].
 
-use super::submit_flow::{self, Edge, Member};
+mod submit_flow;
+
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
@@ -12,59 +13,18 @@ use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
 use leasehold_contract::{CreateFlowOutcome, SubmitFlowOutcome};
-use leasehold_core::ids::{ExecutionId, FlowId};
-use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use leasehold_wire::{CreateFlowAnswer, CreateFlowRequest, CreatedFlow};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    flow_id: Option<String>,
-    #[serde(alias = "kind")]
-    flow_kind: String,
-    #[serde(default)]
-    namespace: Option<String>,
-    #[serde(default)]
-    members: Option<Vec<Member>>,
-    #[serde(default)]
-    edges: Option<Vec<Edge>>,
-}
-
-impl Requested for Request {
+impl Requested for CreateFlowRequest {
     fn limit(limits: &BodyLimits) -> usize {
         limits.flow
     }
 }
 
-/// The counts and members of a flow submitted as a whole.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Whole {
-    node_count: u32,
-    edge_count: u32,
-    /// The execution of each member.
-    members: BTreeMap<String, ExecutionId>,
-    /// The same in the spelling without braces.
-    ids: BTreeMap<String, String>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Told {
-    flow_id: FlowId,
-    #[serde(flatten)]
-    whole: Option<Whole>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) enum Answer {
-    Created(Told),
-    Submitted(Told),
-    AlreadySatisfied(Told),
-}
-
 pub(crate) async fn handle(
     State(api): State<Api>,
-    Body(request): Body<Request>,
-) -> Result<(StatusCode, Json<Answer>), Refusal> {
+    Body(request): Body<CreateFlowRequest>,
+) -> Result<(StatusCode, Json<CreateFlowAnswer>), Refusal> {
     let given = ids::parse_optional("flow_id", request.flow_id.as_deref())?;
     let flow_id = match given {
         Some(id) => id,
@@ -75,26 +35,26 @@ pub(crate) async fn handle(
         let (members, edges) = (request.members.unwrap_or_default(), request.edges.unwrap_or_default());
         let done = submit_flow::submit(&api, flow_id, request.flow_kind, namespace, members, edges).await?;
         let ids = done.members.iter().map(|(name, id)| (name.clone(), id.plain())).collect();
-        let told = |node_count, edge_count| Told {
+        let told = |node_count, edge_count| CreatedFlow {
             flow_id,
-            whole: Some(Whole { node_count, edge_count, members: done.members, ids }),
+            node_count: Some(node_count),
+            edge_count: Some(edge_count),
+            members: Some(done.members),
+            ids: Some(ids),
         };
         return Ok(match done.outcome {
             SubmitFlowOutcome::Submitted { node_count, edge_count } => {
-                (StatusCode::CREATED, Json(Answer::Submitted(told(node_count, edge_count))))
+                (StatusCode::CREATED, Json(CreateFlowAnswer::Submitted(told(node_count, edge_count))))
             }
             SubmitFlowOutcome::AlreadySatisfied { node_count, edge_count } => {
-                (StatusCode::OK, Json(Answer::AlreadySatisfied(told(node_count, edge_count))))
+                (StatusCode::OK, Json(CreateFlowAnswer::AlreadySatisfied(told(node_count, edge_count))))
             }
         });
     }
+    let flow = CreatedFlow { flow_id, node_count: None, edge_count: None, members: None, ids: None };
     Ok(match api.engine.create_flow(flow_id, request.flow_kind, namespace).await? {
-        CreateFlowOutcome::Created { flow_id } => {
-            (StatusCode::CREATED, Json(Answer::Created(Told { flow_id, whole: None })))
-        }
-        CreateFlowOutcome::AlreadySatisfied { flow_id } => {
-            (StatusCode::OK, Json(Answer::AlreadySatisfied(Told { flow_id, whole: None })))
-        }
+        CreateFlowOutcome::Created { .. } => (StatusCode::CREATED, Json(CreateFlowAnswer::Created(flow))),
+        CreateFlowOutcome::AlreadySatisfied { .. } => (StatusCode::OK, Json(CreateFlowAnswer::AlreadySatisfied(flow))),
     })
 }
 

@@ -1,25 +1,21 @@
 //! `GET /v1/flows/{flow_id}/edges/{edge_id}`: one dependency.
 
-use super::views::Edge;
 use crate::api::Api;
 use crate::error::Refusal;
 use crate::path::{EdgeTarget, FlowTarget};
 use axum::Json;
 use axum::extract::State;
 use leasehold_core::error::{EngineError, Entity};
-use serde::Serialize;
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer(Edge);
+use leasehold_wire::EdgeView;
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     FlowTarget(flow_id): FlowTarget,
     EdgeTarget(edge_id): EdgeTarget,
-) -> Result<Json<Answer>, Refusal> {
+) -> Result<Json<EdgeView>, Refusal> {
     let edge = api.engine.describe_edge(flow_id, edge_id).await?;
     let edge = edge.ok_or_else(|| EngineError::not_found(Entity::Edge))?;
-    Ok(Json(Answer(edge.into())))
+    Ok(Json(edge.into()))
 }
 
 #[cfg(test)]

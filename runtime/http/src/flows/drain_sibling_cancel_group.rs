@@ -8,21 +8,16 @@ use crate::error::Refusal;
 use crate::path::{FlowTarget, Target};
 use axum::Json;
 use axum::extract::State;
-use serde::Serialize;
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Answer {
-    outcome: &'static str,
-}
+use leasehold_wire::DrainSiblingCancelGroupAnswer;
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     FlowTarget(flow_id): FlowTarget,
     Target(downstream): Target,
     _: NoBody,
-) -> Result<Json<Answer>, Refusal> {
+) -> Result<Json<DrainSiblingCancelGroupAnswer>, Refusal> {
     let outcome = api.engine.drain_sibling_cancel_group(flow_id, downstream).await?;
-    Ok(Json(Answer { outcome: outcome.as_str() }))
+    Ok(Json(DrainSiblingCancelGroupAnswer { outcome }))
 }
 
 #[cfg(test)]

@@ -6,16 +6,14 @@ use crate::error::Refusal;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
-use serde::Serialize;
+use leasehold_wire::EvaluateFlowEligibilityAnswer;
 
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Answer {
-    status: &'static str,
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Target(execution_id): Target) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Target(execution_id): Target,
+) -> Result<Json<EvaluateFlowEligibilityAnswer>, Refusal> {
     let eligibility = api.engine.evaluate_flow_eligibility(execution_id).await?;
-    Ok(Json(Answer { status: eligibility.as_str() }))
+    Ok(Json(EvaluateFlowEligibilityAnswer { status: eligibility }))
 }
 
 #[cfg(test)]

@@ -7,21 +7,15 @@ use crate::path::{FlowTarget, Segments};
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use serde::Serialize;
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    key: String,
-    value: String,
-}
+use leasehold_wire::TagAnswer;
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     FlowTarget(flow_id): FlowTarget,
     Segments((_, key)): Segments<(String, String)>,
-) -> Result<Json<Answer>, Refusal> {
+) -> Result<Json<TagAnswer>, Refusal> {
     match api.engine.get_flow_tag(flow_id, &key).await? {
-        Some(value) => Ok(Json(Answer { key, value })),
+        Some(value) => Ok(Json(TagAnswer { key, value })),
         None => Err(Refusal::plain(StatusCode::NOT_FOUND, "tag_not_found")),
     }
 }

@@ -1,7 +1,6 @@
 //! `GET /v1/flows/{flow_id}/edges?outgoing|incoming`: the dependencies that
 //! leave or enter the member that is named, by id.
 
-use super::views::Edge;
 use crate::api::Api;
 use crate::error::Refusal;
 use crate::ids;
@@ -10,33 +9,20 @@ use crate::query::Query;
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::EdgeDirection;
-use serde::{Deserialize, Serialize};
-
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    outgoing: Option<String>,
-    #[serde(default)]
-    incoming: Option<String>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    edges: Vec<Edge>,
-}
+use leasehold_wire::{ListEdgesAnswer, ListEdgesQuery};
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     FlowTarget(flow_id): FlowTarget,
-    Query(request): Query<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Query(request): Query<ListEdgesQuery>,
+) -> Result<Json<ListEdgesAnswer>, Refusal> {
     let direction = match (&request.outgoing, &request.incoming) {
         (Some(id), None) => EdgeDirection::Outgoing(ids::parse("outgoing", id)?),
         (None, Some(id)) => EdgeDirection::Incoming(ids::parse("incoming", id)?),
         _ => return Err(Refusal::invalid_input("outgoing and incoming: give one of them")),
     };
     let edges = api.engine.list_edges(flow_id, direction).await?;
-    Ok(Json(Answer { edges: edges.into_iter().map(Into::into).collect() }))
+    Ok(Json(ListEdgesAnswer { edges: edges.into_iter().map(Into::into).collect() }))
 }
 
 #[cfg(test)]

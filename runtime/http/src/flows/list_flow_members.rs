@@ -2,96 +2,26 @@
 //! which they joined, each with what comes before it. At most 1000 at once,
 //! fewer where members have many dependencies.
 
-use super::views::{Group, slot};
 use crate::api::Api;
 use crate::error::Refusal;
-use crate::ids::Named;
 use crate::path::FlowTarget;
 use crate::query::Query;
 use crate::reads::PAGE_DEFAULT;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::{InboundEdge, MemberStatus};
-use leasehold_core::ids::{EdgeId, ExecutionId, LaneId};
-use leasehold_core::state::PublicState;
-use serde::{Deserialize, Serialize};
-
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    cursor: Option<u32>,
-    #[serde(default)]
-    limit: Option<usize>,
-}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-struct Inbound {
-    edge_id: EdgeId,
-    upstream_execution_id: ExecutionId,
-    state: &'static str,
-    passes_data: bool,
-}
-
-impl From<&InboundEdge> for Inbound {
-    fn from(edge: &InboundEdge) -> Self {
-        Self {
-            edge_id: edge.edge_id,
-            upstream_execution_id: edge.upstream_execution_id,
-            state: slot(edge.state),
-            passes_data: edge.passes_data,
-        }
-    }
-}
-
-#[derive(Clone, Debug, Serialize)]
-struct Member {
-    #[serde(flatten)]
-    execution: Named,
-    ordinal: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    name: Option<String>,
-    execution_kind: String,
-    lane_id: LaneId,
-    public_state: PublicState,
-    /// The cause of its wait or of its bad end.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    reason: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    edge_group: Option<Group>,
-    inbound: Vec<Inbound>,
-}
-
-impl From<MemberStatus> for Member {
-    fn from(MemberStatus { member, reason, .. }: MemberStatus) -> Self {
-        Self {
-            execution: member.execution_id.into(),
-            ordinal: member.ordinal,
-            name: member.name,
-            execution_kind: member.execution_kind,
-            lane_id: member.lane_id,
-            public_state: member.public_state,
-            reason,
-            edge_group: member.edge_group.map(Into::into),
-            inbound: member.inbound.iter().map(Into::into).collect(),
-        }
-    }
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    members: Vec<Member>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_cursor: Option<u32>,
-}
+use leasehold_wire::{ListFlowMembersAnswer, ListFlowMembersQuery};
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     FlowTarget(flow_id): FlowTarget,
-    Query(request): Query<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Query(request): Query<ListFlowMembersQuery>,
+) -> Result<Json<ListFlowMembersAnswer>, Refusal> {
     let limit = request.limit.unwrap_or(PAGE_DEFAULT);
     let page = api.engine.list_member_statuses(flow_id, request.cursor, limit).await?;
-    Ok(Json(Answer { members: page.members.into_iter().map(Into::into).collect(), next_cursor: page.next_cursor }))
+    Ok(Json(ListFlowMembersAnswer {
+        members: page.members.into_iter().map(Into::into).collect(),
+        next_cursor: page.next_cursor,
+    }))
 }
 
 #[cfg(test)]

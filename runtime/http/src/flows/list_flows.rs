@@ -9,49 +9,20 @@ use crate::query::Query;
 use crate::reads::PAGE_DEFAULT;
 use axum::Json;
 use axum::extract::State;
-use axum::response::{IntoResponse, Response};
-use leasehold_core::ids::FlowId;
 use leasehold_core::partition::Partition;
-use leasehold_core::time::TimestampMs;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{ListFlowsAnswer, ListFlowsQuery};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    partition: Option<u16>,
-    #[serde(default)]
-    cursor: Option<String>,
-    #[serde(default)]
-    limit: Option<usize>,
-}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-struct Entry {
-    flow_id: FlowId,
-    created_at: TimestampMs,
-    status: &'static str,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    flows: Vec<Entry>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_cursor: Option<FlowId>,
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Query(request): Query<Request>) -> Result<Response, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Query(request): Query<ListFlowsQuery>,
+) -> Result<Json<ListFlowsAnswer>, Refusal> {
     let cursor = ids::parse_optional("cursor", request.cursor.as_deref())?;
     let limit = request.limit.unwrap_or(PAGE_DEFAULT);
     let Some(partition) = request.partition else {
-        return Ok(Json(super::list_recent_flows::answer(&api, cursor, limit).await?).into_response());
+        return Ok(Json(ListFlowsAnswer::Recent(super::list_recent_flows::answer(&api, cursor, limit).await?)));
     };
     let page = api.engine.list_flows(Partition::flow(partition), cursor, limit).await?;
-    let flows = page.flows.iter().map(|flow| Entry {
-        flow_id: flow.flow_id,
-        created_at: flow.created_at,
-        status: flow.status.as_str(),
-    });
-    Ok(Json(Answer { flows: flows.collect(), next_cursor: page.next_cursor }).into_response())
+    Ok(Json(ListFlowsAnswer::OfPartition(page)))
 }
 
 #[cfg(test)]

@@ -2,37 +2,21 @@
 
 use crate::api::Api;
 use crate::error::Refusal;
-use crate::times::Rfc3339;
-use leasehold_core::ids::{FlowId, Namespace};
-use serde::Serialize;
+use leasehold_core::ids::FlowId;
+use leasehold_core::time::Rfc3339;
+use leasehold_wire::{ListRecentFlowsAnswer, RecentFlowView};
 
-#[derive(Clone, Debug, Serialize)]
-struct Item {
-    flow_id: FlowId,
-    flow_kind: String,
-    namespace: Namespace,
-    public_flow_state: &'static str,
-    node_count: u32,
-    created_at: Rfc3339,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(super) struct Answer {
-    items: Vec<Item>,
-    next: Option<FlowId>,
-}
-
-pub(super) async fn answer(api: &Api, cursor: Option<FlowId>, limit: usize) -> Result<Answer, Refusal> {
+pub(super) async fn answer(api: &Api, cursor: Option<FlowId>, limit: usize) -> Result<ListRecentFlowsAnswer, Refusal> {
     let page = api.engine.list_recent_flows(cursor, limit).await?;
-    let items = page.flows.into_iter().map(|flow| Item {
+    let items = page.flows.into_iter().map(|flow| RecentFlowView {
         flow_id: flow.flow_id,
         flow_kind: flow.flow_kind,
         namespace: flow.namespace,
-        public_flow_state: flow.public_flow_state.as_str(),
+        public_flow_state: flow.public_flow_state,
         node_count: flow.node_count,
         created_at: Rfc3339(flow.created_at),
     });
-    Ok(Answer { items: items.collect(), next: page.next_cursor })
+    Ok(ListRecentFlowsAnswer { items: items.collect(), next: page.next_cursor })
 }
 
 #[cfg(test)]

@@ -15,19 +15,17 @@ pub(crate) mod get_flow_tag;
 pub(crate) mod list_edges;
 pub(crate) mod list_flow_members;
 pub(crate) mod list_flows;
-mod list_recent_flows;
+pub(crate) mod list_recent_flows;
 pub(crate) mod project_flow_summary;
 pub(crate) mod reconcile_sibling_cancel_group;
-pub(crate) mod replay_flow;
 pub(crate) mod resolve_dependency;
 pub(crate) mod resolve_execution_flow_id;
 pub(crate) mod set_edge_group_policy;
 pub(crate) mod set_flow_tag;
 pub(crate) mod stage_dependency_edge;
-mod submit_flow;
-mod views;
 
-pub(crate) use views::Edge;
+// Operations that share the route of another.
+pub(crate) use create_flow as submit_flow;
 
 use leasehold_core::flow::SUCCESS_ONLY;
 

@@ -7,19 +7,14 @@ use crate::error::Refusal;
 use crate::path::FlowTarget;
 use axum::Json;
 use axum::extract::State;
-use serde::Serialize;
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Answer {
-    projected: bool,
-}
+use leasehold_wire::ProjectFlowSummaryAnswer;
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     FlowTarget(flow_id): FlowTarget,
     _: NoBody,
-) -> Result<Json<Answer>, Refusal> {
-    Ok(Json(Answer { projected: api.engine.project_flow_summary(flow_id).await? }))
+) -> Result<Json<ProjectFlowSummaryAnswer>, Refusal> {
+    Ok(Json(ProjectFlowSummaryAnswer { projected: api.engine.project_flow_summary(flow_id).await? }))
 }
 
 #[cfg(test)]

@@ -9,29 +9,10 @@ use crate::path::{EdgeTarget, FlowTarget};
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::ResolveDependency;
-use leasehold_core::flow::Resolution;
 use leasehold_core::state::TerminalOutcome;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{ResolveDependencyAnswer, ResolveDependencyRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    flow_id: Option<String>,
-    upstream_execution_id: String,
-    downstream_execution_id: String,
-    upstream_outcome: String,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    AlreadyResolved,
-    AlreadyFired,
-    Pending,
-    Satisfied,
-    Impossible,
-}
+impl Requested for ResolveDependencyRequest {}
 
 /// Parses the outcome of an upstream. `failure` is an older word for `failed`.
 fn outcome(text: &str) -> Result<TerminalOutcome, Refusal> {
@@ -44,8 +25,8 @@ pub(crate) async fn handle(
     State(api): State<Api>,
     target: FlowTarget,
     EdgeTarget(edge_id): EdgeTarget,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<ResolveDependencyRequest>,
+) -> Result<Json<ResolveDependencyAnswer>, Refusal> {
     let resolve = ResolveDependency {
         flow_id: target.agreeing(request.flow_id.as_deref())?,
         edge_id,
@@ -53,13 +34,7 @@ pub(crate) async fn handle(
         upstream_execution_id: ids::parse("upstream_execution_id", &request.upstream_execution_id)?,
         upstream_outcome: outcome(&request.upstream_outcome)?,
     };
-    Ok(Json(match api.engine.resolve_dependency(resolve).await? {
-        Resolution::AlreadyResolved => Answer::AlreadyResolved,
-        Resolution::AlreadyFired => Answer::AlreadyFired,
-        Resolution::Pending => Answer::Pending,
-        Resolution::Satisfied => Answer::Satisfied,
-        Resolution::Impossible => Answer::Impossible,
-    }))
+    Ok(Json(api.engine.resolve_dependency(resolve).await?))
 }
 
 #[cfg(test)]

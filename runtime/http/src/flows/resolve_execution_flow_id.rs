@@ -6,16 +6,13 @@ use crate::error::Refusal;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
-use leasehold_core::ids::FlowId;
-use serde::Serialize;
+use leasehold_wire::ResolveExecutionFlowIdAnswer;
 
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Answer {
-    flow_id: Option<FlowId>,
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Target(execution_id): Target) -> Result<Json<Answer>, Refusal> {
-    Ok(Json(Answer { flow_id: api.engine.resolve_execution_flow_id(execution_id).await? }))
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Target(execution_id): Target,
+) -> Result<Json<ResolveExecutionFlowIdAnswer>, Refusal> {
+    Ok(Json(ResolveExecutionFlowIdAnswer { flow_id: api.engine.resolve_execution_flow_id(execution_id).await? }))
 }
 
 #[cfg(test)]

@@ -7,35 +7,19 @@ use crate::error::Refusal;
 use crate::path::{FlowTarget, Target};
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::{SetEdgeGroupPolicy, SetPolicyOutcome};
-use leasehold_core::flow::PolicySpec;
-use serde::{Deserialize, Serialize};
+use leasehold_contract::SetEdgeGroupPolicy;
+use leasehold_wire::{SetEdgeGroupPolicyAnswer, SetEdgeGroupPolicyRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-#[serde(transparent)]
-pub(crate) struct Request {
-    policy: PolicySpec,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Set,
-    AlreadySet,
-}
+impl Requested for SetEdgeGroupPolicyRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     FlowTarget(flow_id): FlowTarget,
     Target(downstream_execution_id): Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
-    let set = SetEdgeGroupPolicy { flow_id, downstream_execution_id, policy: request.policy };
-    Ok(Json(match api.engine.set_edge_group_policy(set).await? {
-        SetPolicyOutcome::Set => Answer::Set,
-        SetPolicyOutcome::AlreadySet => Answer::AlreadySet,
-    }))
+    Body(request): Body<SetEdgeGroupPolicyRequest>,
+) -> Result<Json<SetEdgeGroupPolicyAnswer>, Refusal> {
+    let set = SetEdgeGroupPolicy { flow_id, downstream_execution_id, policy: request };
+    Ok(Json(api.engine.set_edge_group_policy(set).await?))
 }
 
 #[cfg(test)]

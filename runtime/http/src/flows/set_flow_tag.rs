@@ -7,32 +7,18 @@ use crate::path::{FlowTarget, Segments};
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::SetFlowTag;
-use leasehold_core::ids::FlowId;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{SetFlowTagAnswer, SetFlowTagRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    flow_id: Option<String>,
-    value: String,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    TagSet { flow_id: FlowId },
-}
+impl Requested for SetFlowTagRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: FlowTarget,
     Segments((_, key)): Segments<(String, String)>,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<SetFlowTagRequest>,
+) -> Result<Json<SetFlowTagAnswer>, Refusal> {
     let flow_id = target.agreeing(request.flow_id.as_deref())?;
-    let set = api.engine.set_flow_tag(SetFlowTag { flow_id, key, value: request.value }).await?;
-    Ok(Json(Answer::TagSet { flow_id: set.flow_id }))
+    Ok(Json(api.engine.set_flow_tag(SetFlowTag { flow_id, key, value: request.value }).await?.into()))
 }
 
 #[cfg(test)]

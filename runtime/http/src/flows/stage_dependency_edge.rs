@@ -2,48 +2,23 @@
 //! nothing back before it is applied. Its id is minted where it is left out.
 
 use super::dependency_kind;
+use crate::answer::Created;
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
 use crate::ids;
 use crate::path::FlowTarget;
-use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
 use leasehold_contract::StageDependencyEdge;
-use leasehold_core::ids::EdgeId;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{StageDependencyEdgeAnswer, StageDependencyEdgeRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    flow_id: Option<String>,
-    #[serde(default)]
-    edge_id: Option<String>,
-    upstream_execution_id: String,
-    downstream_execution_id: String,
-    #[serde(default)]
-    dependency_kind: Option<String>,
-    #[serde(default)]
-    data_passing_ref: Option<String>,
-    expected_graph_revision: u64,
-    /// Has no effect; lets a caller stage and apply with one object.
-    #[serde(default, rename = "graph_revision")]
-    _graph_revision: Option<u64>,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Staged { edge_id: EdgeId, new_graph_revision: u64 },
-}
+impl Requested for StageDependencyEdgeRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: FlowTarget,
-    Body(request): Body<Request>,
-) -> Result<(StatusCode, Json<Answer>), Refusal> {
+    Body(request): Body<StageDependencyEdgeRequest>,
+) -> Result<Created<StageDependencyEdgeAnswer>, Refusal> {
     let given = ids::parse_optional("edge_id", request.edge_id.as_deref())?;
     let stage = StageDependencyEdge {
         flow_id: target.agreeing(request.flow_id.as_deref())?,
@@ -55,8 +30,7 @@ pub(crate) async fn handle(
         expected_graph_revision: request.expected_graph_revision,
     };
     let staged = api.engine.stage_dependency_edge(stage).await?;
-    let answer = Answer::Staged { edge_id: staged.edge_id, new_graph_revision: staged.new_graph_revision };
-    Ok((StatusCode::CREATED, Json(answer)))
+    Ok(Created(staged.into()))
 }
 
 #[cfg(test)]

@@ -7,42 +7,19 @@
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
-use crate::bytes::Base64;
 use crate::error::Refusal;
-use crate::lease::{self, Fence, Proof};
+use crate::lease;
+use crate::lease::Proof;
 use crate::options::BodyLimits;
 use crate::path::Target;
-use crate::payload::JsonPayload;
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::{CommandSource, CompleteExecution};
 use leasehold_core::command::PAYLOAD_BYTES_MAX;
 use leasehold_core::error::{EngineError, ValidationKind};
-use leasehold_core::ids::{AttemptIndex, ExecutionId};
-use leasehold_core::state::PublicState;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{CompleteAnswer, CompleteRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    handle: Option<Base64>,
-    #[serde(default)]
-    fence: Option<Fence>,
-    #[serde(default)]
-    attempt_index: Option<AttemptIndex>,
-    #[serde(default)]
-    result_payload: Option<Base64>,
-    #[serde(default, alias = "result_json")]
-    result: JsonPayload,
-    #[serde(default)]
-    result_encoding: Option<String>,
-    #[serde(default)]
-    source: Option<String>,
-}
-
-impl Requested for Request {
+impl Requested for CompleteRequest {
     const WHEN_TOO_LARGE: &str = "store the result elsewhere and complete with a reference to it, \
         or fail with the class `permanent`; otherwise the lease lapses and the work runs again";
 
@@ -51,24 +28,22 @@ impl Requested for Request {
     }
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Completed { execution_id: ExecutionId, public_state: PublicState },
-}
-
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<CompleteRequest>,
+) -> Result<Json<CompleteAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let proof = api.proof(execution_id, request.handle, request.fence.as_ref())?;
     let result =
         request.result.or_base64(request.result_payload, request.result_encoding, ["result", "result_payload"])?;
     let result_payload = result.bytes;
     if let Some(bytes) = result_payload.as_ref().filter(|bytes| bytes.len() > PAYLOAD_BYTES_MAX) {
-        let detail =
-            format!("result of {} bytes, at most {PAYLOAD_BYTES_MAX}; {}", bytes.len(), Request::WHEN_TOO_LARGE);
+        let detail = format!(
+            "result of {} bytes, at most {PAYLOAD_BYTES_MAX}; {}",
+            bytes.len(),
+            CompleteRequest::WHEN_TOO_LARGE
+        );
         return Err(EngineError::validation(ValidationKind::PayloadTooLarge, detail).into());
     }
     let completed = match (proof, result.encoding) {
@@ -86,7 +61,7 @@ pub(crate) async fn handle(
             api.engine.complete_execution(complete).await?
         }
     };
-    Ok(Json(Answer::Completed { execution_id: completed.execution_id, public_state: completed.public_state }))
+    Ok(Json(completed.into()))
 }
 
 #[cfg(test)]

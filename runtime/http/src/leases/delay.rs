@@ -3,46 +3,23 @@
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
-use crate::bytes::Base64;
 use crate::error::Refusal;
-use crate::lease::Fence;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
-use leasehold_core::ids::ExecutionId;
-use leasehold_core::state::PublicState;
-use leasehold_input::Instant;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{DelayAnswer, DelayRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    handle: Option<Base64>,
-    #[serde(default)]
-    fence: Option<Fence>,
-    delay_until: Instant,
-}
-
-impl Requested for Request {}
-
-/// Also the answer of `wait-children`.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Delayed { execution_id: ExecutionId, public_state: PublicState },
-}
+impl Requested for DelayRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<DelayRequest>,
+) -> Result<Json<DelayAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let proof = api.proof(execution_id, request.handle, request.fence.as_ref())?;
     let handle = api.handle_of(execution_id, proof)?;
-    let delayed = api.engine.delay(&handle, request.delay_until.into()).await?;
-    Ok(Json(Answer::Delayed { execution_id: delayed.execution_id, public_state: delayed.public_state }))
+    Ok(Json(api.engine.delay(&handle, request.delay_until.into()).await?.into()))
 }
 
 #[cfg(test)]

@@ -7,9 +7,9 @@
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
-use crate::bytes::Base64;
 use crate::error::Refusal;
-use crate::lease::{self, Fence, Held, Proof};
+use crate::lease;
+use crate::lease::{Held, Proof};
 use crate::options::BodyLimits;
 use crate::path::Target;
 use axum::Json;
@@ -17,83 +17,14 @@ use axum::extract::State;
 use bytes::Bytes;
 use leasehold_contract::{CommandSource, FailExecution, FailOutcome, FailureReason};
 use leasehold_core::backoff::FailureClass;
-use leasehold_core::ids::{AttemptIndex, ExecutionId};
-use leasehold_core::time::TimestampMs;
-use serde::de::{Deserializer, Error, Visitor};
-use serde::{Deserialize, Serialize};
-use std::fmt;
+use leasehold_core::ids::ExecutionId;
+use leasehold_wire::{FailAnswer, FailRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    handle: Option<Base64>,
-    #[serde(default)]
-    fence: Option<Fence>,
-    #[serde(default)]
-    attempt_index: Option<AttemptIndex>,
-    #[serde(default, deserialize_with = "any_text")]
-    failure_reason: String,
-    #[serde(default, deserialize_with = "any_text")]
-    failure_category: String,
-    #[serde(default)]
-    failure_class: Option<String>,
-    #[serde(default)]
-    retry_policy_json: Option<String>,
-    #[serde(default)]
-    source: Option<String>,
-}
-
-impl Requested for Request {
+impl Requested for FailRequest {
     const WHEN_TOO_LARGE: &str = "shorten `failure_reason`";
 
     fn limit(limits: &BodyLimits) -> usize {
         limits.bulk.max(limits.other)
-    }
-}
-
-/// Reads the text of an exception, which may be null, invalid UTF-8, or cut within a surrogate pair.
-fn any_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    struct Lossy;
-
-    impl<'de> Visitor<'de> for Lossy {
-        type Value = String;
-
-        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-            f.write_str("a string")
-        }
-
-        fn visit_none<E: Error>(self) -> Result<String, E> {
-            Ok(String::new())
-        }
-
-        fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<String, D::Error> {
-            deserializer.deserialize_bytes(self)
-        }
-
-        fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<String, E> {
-            Ok(String::from_utf8_lossy(bytes).into_owned())
-        }
-    }
-
-    deserializer.deserialize_option(Lossy)
-}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    RetryScheduled { delay_until: TimestampMs, next_attempt_index: AttemptIndex },
-    TerminalFailed,
-}
-
-impl From<FailOutcome> for Answer {
-    fn from(outcome: FailOutcome) -> Self {
-        match outcome {
-            FailOutcome::RetryScheduled { delay_until, next_attempt_index } => {
-                Self::RetryScheduled { delay_until, next_attempt_index }
-            }
-            FailOutcome::TerminalFailed => Self::TerminalFailed,
-        }
     }
 }
 
@@ -102,39 +33,42 @@ fn class(text: &str) -> Result<FailureClass, Refusal> {
         .ok_or_else(|| Refusal::invalid_input("failure_class: transient, permanent, infra_crash, timeout or cancelled"))
 }
 
-impl Request {
-    async fn by_handle(self, api: &Api, held: &Held, class: Option<FailureClass>) -> Result<FailOutcome, Refusal> {
-        let class = class.ok_or_else(|| Refusal::missing("failure_class"))?;
-        let category = self.failure_category;
-        if self.retry_policy_json.is_none() {
-            let detail = (!category.is_empty()).then(|| Bytes::from(category));
-            let reason = FailureReason { message: self.failure_reason, detail };
-            return Ok(api.engine.fail(&held.handle, reason, class).await?);
-        }
-        // A handle has no room for a policy; its fence says as much.
-        let fail = FailExecution {
-            execution_id: held.payload.execution_id,
-            fence: held.payload.fence().into(),
-            attempt_index: Some(held.payload.attempt_index),
-            failure_reason: self.failure_reason,
-            failure_category: if category.is_empty() { class.as_str().to_owned() } else { category },
-            failure_class: Some(class),
-            retry_policy_json: self.retry_policy_json,
-            source: CommandSource::LeaseHolder,
-        };
-        Ok(api.engine.fail_execution(fail).await?)
+async fn by_handle(
+    request: FailRequest,
+    api: &Api,
+    held: &Held,
+    class: Option<FailureClass>,
+) -> Result<FailOutcome, Refusal> {
+    let class = class.ok_or_else(|| Refusal::missing("failure_class"))?;
+    let category = request.failure_category;
+    if request.retry_policy_json.is_none() {
+        let detail = (!category.is_empty()).then(|| Bytes::from(category));
+        let reason = FailureReason { message: request.failure_reason, detail };
+        return Ok(api.engine.fail(&held.handle, reason, class).await?);
     }
+    // A handle has no room for a policy; its fence says as much.
+    let fail = FailExecution {
+        execution_id: held.payload.execution_id,
+        fence: held.payload.fence().into(),
+        attempt_index: Some(held.payload.attempt_index),
+        failure_reason: request.failure_reason,
+        failure_category: if category.is_empty() { class.as_str().to_owned() } else { category },
+        failure_class: Some(class),
+        retry_policy_json: request.retry_policy_json,
+        source: CommandSource::LeaseHolder,
+    };
+    Ok(api.engine.fail_execution(fail).await?)
 }
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(mut request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(mut request): Body<FailRequest>,
+) -> Result<Json<FailAnswer>, Refusal> {
     let execution_id: ExecutionId = target.agreeing(request.execution_id.as_deref())?;
     let failure_class = request.failure_class.as_deref().map(class).transpose()?;
     let outcome = match api.proof(execution_id, request.handle.take(), request.fence.as_ref())? {
-        Proof::Handle(held) => request.by_handle(&api, &held, failure_class).await?,
+        Proof::Handle(held) => by_handle(request, &api, &held, failure_class).await?,
         Proof::Fence(fence) => {
             let fail = FailExecution {
                 execution_id,
@@ -149,7 +83,7 @@ pub(crate) async fn handle(
             api.engine.fail_execution(fail).await?
         }
     };
-    Ok(Json(outcome.into()))
+    Ok(Json(outcome))
 }
 
 #[cfg(test)]

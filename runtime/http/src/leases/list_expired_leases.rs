@@ -3,78 +3,24 @@
 
 use crate::api::Api;
 use crate::error::Refusal;
-use crate::ids::{self, Named};
+use crate::ids;
 use crate::query::Query;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::{ExpiredLeaseEntry, ListExpiredLeases};
-use leasehold_core::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseId, WorkerInstanceId};
-use leasehold_core::time::TimestampMs;
-use leasehold_input::Instant;
-use serde::{Deserialize, Serialize};
+use leasehold_contract::ListExpiredLeases;
+use leasehold_wire::{ListExpiredLeasesAnswer, ListExpiredLeasesQuery};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    as_of: Option<Instant>,
-    #[serde(default)]
-    cursor: Option<String>,
-    #[serde(default)]
-    limit: Option<usize>,
-    #[serde(default)]
-    namespace: Option<String>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-struct Entry {
-    #[serde(flatten)]
-    execution: Named,
-    lease_id: LeaseId,
-    lease_epoch: LeaseEpoch,
-    worker_instance_id: WorkerInstanceId,
-    expires_at: TimestampMs,
-    attempt_index: AttemptIndex,
-}
-
-impl From<ExpiredLeaseEntry> for Entry {
-    fn from(entry: ExpiredLeaseEntry) -> Self {
-        Self {
-            execution: entry.execution_id.into(),
-            lease_id: entry.lease_id,
-            lease_epoch: entry.lease_epoch,
-            worker_instance_id: entry.worker_instance_id,
-            expires_at: entry.expires_at,
-            attempt_index: entry.attempt_index,
-        }
-    }
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    entries: Vec<Entry>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_cursor: Option<String>,
-}
-
-/// A place in the list: the expiry in ms, a colon, the execution.
-fn read_cursor(text: &str) -> Result<(TimestampMs, ExecutionId), Refusal> {
-    let (at, id) =
-        text.split_once(':').ok_or_else(|| Refusal::invalid_input("cursor: not one that a page has given"))?;
-    Ok((TimestampMs(ids::parse("cursor", at)?), ids::parse("cursor", id)?))
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Query(request): Query<Request>) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Query(request): Query<ListExpiredLeasesQuery>,
+) -> Result<Json<ListExpiredLeasesAnswer>, Refusal> {
     let list = ListExpiredLeases {
         as_of: request.as_of.map(Into::into),
-        after: request.cursor.as_deref().map(read_cursor).transpose()?,
+        after: request.cursor.as_deref().map(leasehold_wire::read_lease_cursor).transpose()?,
         limit: request.limit,
         namespace: ids::parse_optional("namespace", request.namespace.as_deref())?,
     };
-    let page = api.engine.list_expired_leases(list).await?;
-    Ok(Json(Answer {
-        entries: page.entries.into_iter().map(Entry::from).collect(),
-        next_cursor: page.next.map(|(at, id)| format!("{at}:{id}")),
-    }))
+    Ok(Json(api.engine.list_expired_leases(list).await?.into()))
 }
 
 #[cfg(test)]

@@ -1,23 +1,22 @@
 //! Grants, claims of named executions, leases and what ends them.
 
-pub(crate) mod block_execution;
-pub(crate) mod claim_execution;
-pub(crate) mod claim_from_resume_grant;
-pub(crate) mod claim_resumed_execution;
+pub(crate) mod block_execution_for_admission;
+pub(crate) mod claim;
 pub(crate) mod complete;
 pub(crate) mod delay;
 pub(crate) mod fail;
-pub(crate) mod issue_claim_grant;
-pub(crate) mod issue_grant_and_claim;
-pub(crate) mod issue_reclaim_grant;
+mod grants;
 pub(crate) mod list_expired_leases;
-pub(crate) mod mark_lease_expired;
-pub(crate) mod reclaim_execution;
+pub(crate) mod mark_lease_expired_if_due;
 pub(crate) mod renew;
 pub(crate) mod revoke_lease;
-pub(crate) mod scan_eligible_executions;
 pub(crate) mod unblock_execution;
 pub(crate) mod wait_children;
 
-/// The longest a grant may last, in milliseconds.
-pub(crate) const GRANT_TTL_MS_MAX: u64 = 60_000;
+pub(crate) use grants::*;
+
+// Operations that share the route of another.
+pub(crate) use {
+    block_execution_for_admission as block_route, complete as complete_execution, fail as fail_execution,
+    renew as renew_lease,
+};

@@ -4,43 +4,21 @@
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
-use crate::bytes::Base64;
 use crate::error::Refusal;
-use crate::lease::{Fence, Proof};
+use crate::lease::Proof;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::RenewLease;
-use leasehold_core::ids::{AttemptIndex, LeaseEpoch};
-use leasehold_core::time::TimestampMs;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{RenewAnswer, RenewRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    handle: Option<Base64>,
-    #[serde(default)]
-    fence: Option<Fence>,
-    #[serde(default)]
-    attempt_index: Option<AttemptIndex>,
-    #[serde(default)]
-    lease_ttl_ms: Option<u64>,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Renewed { expires_at: TimestampMs, lease_epoch: LeaseEpoch },
-}
+impl Requested for RenewRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<RenewRequest>,
+) -> Result<Json<RenewAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let renewed = match (api.proof(execution_id, request.handle, request.fence.as_ref())?, request.lease_ttl_ms) {
         (Proof::Handle(held), None) => api.engine.renew(&held.handle).await?,
@@ -54,7 +32,7 @@ pub(crate) async fn handle(
             api.engine.renew_lease(RenewLease { execution_id, attempt_index, fence, lease_ttl_ms }).await?
         }
     };
-    Ok(Json(Answer::Renewed { expires_at: renewed.expires_at, lease_epoch: renewed.lease_epoch }))
+    Ok(Json(renewed.into()))
 }
 
 #[cfg(test)]

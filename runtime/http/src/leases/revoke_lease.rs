@@ -9,42 +9,22 @@ use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::{RevokeLease, RevokeOutcome};
-use leasehold_core::ids::{LeaseEpoch, LeaseId};
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{RevokeLeaseAnswer, RevokeLeaseRequest};
 
 /// The reason unless the caller gives one.
 const REASON_DEFAULT: &str = "operator_revoke";
 
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    expected_lease_id: Option<String>,
-    /// The worker process that must hold the lease; empty matches any.
-    #[serde(default)]
-    worker_instance_id: String,
-    #[serde(default)]
-    reason: Option<String>,
-}
-
-impl Requested for Request {
+impl Requested for RevokeLeaseRequest {
     fn when_empty() -> Option<Self> {
         Some(Self::default())
     }
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Revoked { lease_id: LeaseId, lease_epoch: LeaseEpoch },
-    AlreadySatisfied { reason: &'static str },
-}
-
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<RevokeLeaseRequest>,
+) -> Result<Json<RevokeLeaseAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let instance = Some(request.worker_instance_id.as_str()).filter(|instance| !instance.is_empty());
     let revoke = RevokeLease {
@@ -54,8 +34,8 @@ pub(crate) async fn handle(
         reason: request.reason.unwrap_or_else(|| REASON_DEFAULT.to_owned()),
     };
     Ok(Json(match api.engine.revoke_lease(revoke).await? {
-        RevokeOutcome::Revoked { lease_id, lease_epoch } => Answer::Revoked { lease_id, lease_epoch },
-        RevokeOutcome::AlreadySatisfied { reason } => Answer::AlreadySatisfied { reason },
+        RevokeOutcome::Revoked { lease_id, lease_epoch } => RevokeLeaseAnswer::Revoked { lease_id, lease_epoch },
+        RevokeOutcome::AlreadySatisfied { reason } => RevokeLeaseAnswer::AlreadySatisfied { reason: reason.to_owned() },
     }))
 }
 

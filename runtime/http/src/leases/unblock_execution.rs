@@ -9,28 +9,13 @@ use axum::Json;
 use axum::extract::State;
 use leasehold_contract::UnblockExecution;
 use leasehold_core::error::{EngineError, ValidationKind};
-use leasehold_core::ids::ExecutionId;
-use leasehold_core::state::{BlockingReason, PublicState};
-use serde::{Deserialize, Serialize};
+use leasehold_core::state::BlockingReason;
+use leasehold_wire::{UnblockExecutionAnswer, UnblockExecutionRequest};
 
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    /// Refused when it was put aside for another reason.
-    #[serde(default)]
-    expected_reason: Option<String>,
-}
-
-impl Requested for Request {
+impl Requested for UnblockExecutionRequest {
     fn when_empty() -> Option<Self> {
         Some(Self::default())
     }
-}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Unblocked { execution_id: ExecutionId, public_state: PublicState },
 }
 
 fn reason(text: &str) -> Result<BlockingReason, EngineError> {
@@ -43,12 +28,11 @@ fn reason(text: &str) -> Result<BlockingReason, EngineError> {
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<UnblockExecutionRequest>,
+) -> Result<Json<UnblockExecutionAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let expected_reason = request.expected_reason.as_deref().map(reason).transpose()?;
-    let unblocked = api.engine.unblock_execution(UnblockExecution { execution_id, expected_reason }).await?;
-    Ok(Json(Answer::Unblocked { execution_id: unblocked.execution_id, public_state: unblocked.public_state }))
+    Ok(Json(api.engine.unblock_execution(UnblockExecution { execution_id, expected_reason }).await?.into()))
 }
 
 #[cfg(test)]

@@ -1,39 +1,25 @@
 //! `POST /v1/executions/{execution_id}/wait-children`: give the lease back
 //! until the children have ended.
 
-use super::delay::Answer;
 use crate::api::Api;
 use crate::body::{Body, Requested};
-use crate::bytes::Base64;
 use crate::error::Refusal;
-use crate::lease::Fence;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
-use serde::Deserialize;
+use leasehold_wire::{DelayAnswer, LeaseRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    handle: Option<Base64>,
-    #[serde(default)]
-    fence: Option<Fence>,
-}
-
-impl Requested for Request {}
+impl Requested for LeaseRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<LeaseRequest>,
+) -> Result<Json<DelayAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let proof = api.proof(execution_id, request.handle, request.fence.as_ref())?;
     let handle = api.handle_of(execution_id, proof)?;
-    let waiting = api.engine.wait_children(&handle).await?;
-    Ok(Json(Answer::Delayed { execution_id: waiting.execution_id, public_state: waiting.public_state }))
+    Ok(Json(api.engine.wait_children(&handle).await?.into()))
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek};
 use tokio::sync::OwnedMutexGuard;
 
+pub(crate) const MEDIA: &str = "application/vnd.sqlite3";
 const CHUNK_BYTES: u64 = 256 << 10;
 
 /// A copy being sent. Each takes the store's size on disk, so only one exists at a time.
@@ -52,7 +53,7 @@ pub(crate) async fn handle(State(api): State<Api>, _: NoBody) -> Result<Response
         let Some(rest) = rest else { return Ok(None) };
         tokio::task::spawn_blocking(|| rest.next()).await?.map(Some)
     });
-    let headers = [(CONTENT_TYPE, "application/vnd.sqlite3"), (CACHE_CONTROL, "no-store")];
+    let headers = [(CONTENT_TYPE, MEDIA), (CACHE_CONTROL, "no-store")];
     Ok((headers, [(CONTENT_LENGTH, length)], Body::from_stream(chunks)).into_response())
 }
 

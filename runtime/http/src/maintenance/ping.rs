@@ -4,16 +4,11 @@ use crate::api::Api;
 use crate::error::Refusal;
 use axum::Json;
 use axum::extract::State;
-use serde::Serialize;
+use leasehold_wire::PingAnswer;
 
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Answer {
-    backend: &'static str,
-}
-
-pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<PingAnswer>, Refusal> {
     api.engine.ping().await?;
-    Ok(Json(Answer { backend: api.engine.backend_label() }))
+    Ok(Json(PingAnswer { backend: api.engine.backend_label().to_owned() }))
 }
 
 #[cfg(test)]

@@ -6,20 +6,10 @@ use crate::body::NoBody;
 use crate::error::Refusal;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::Prepared;
-use serde::Serialize;
+use leasehold_wire::PrepareAnswer;
 
-#[derive(Clone, Debug, Serialize)]
-pub(crate) enum Answer {
-    NoOp,
-    Applied { description: String },
-}
-
-pub(crate) async fn handle(State(api): State<Api>, _: NoBody) -> Result<Json<Answer>, Refusal> {
-    Ok(Json(match api.engine.prepare().await? {
-        Prepared::NoOp => Answer::NoOp,
-        Prepared::Applied { description } => Answer::Applied { description },
-    }))
+pub(crate) async fn handle(State(api): State<Api>, _: NoBody) -> Result<Json<PrepareAnswer>, Refusal> {
+    Ok(Json(api.engine.prepare().await?))
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crate::error::Refusal;
 use crate::ids;
 use axum::Json;
 use axum::extract::State;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{ShutdownPrepareAnswer, ShutdownPrepareRequest};
 use std::time::Duration;
 
 /// The default time to wait for work in progress.
@@ -17,27 +17,19 @@ const GRACE_DEFAULT_MS: u64 = 15_000;
 /// The longest that is waited.
 const GRACE_MAX_MS: u64 = 60_000;
 
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    grace_ms: Option<u64>,
-}
-
-impl Requested for Request {
+impl Requested for ShutdownPrepareRequest {
     fn when_empty() -> Option<Self> {
         Some(Self::default())
     }
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Ok,
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Body(request): Body<Request>) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Body(request): Body<ShutdownPrepareRequest>,
+) -> Result<Json<ShutdownPrepareAnswer>, Refusal> {
     let grace_ms = ids::within("grace_ms", request.grace_ms.unwrap_or(GRACE_DEFAULT_MS), 0, GRACE_MAX_MS)?;
     api.engine.shutdown_prepare(Duration::from_millis(grace_ms)).await?;
-    Ok(Json(Answer::Ok))
+    Ok(Json(ShutdownPrepareAnswer::Ok))
 }
 
 #[cfg(test)]

@@ -4,26 +4,23 @@
 use crate::api::Api;
 use crate::error::Refusal;
 use crate::path::Target;
-use crate::times::Times;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::ExecutionSnapshot;
 use leasehold_core::error::EngineError;
-use serde::Serialize;
+use leasehold_core::time::Rfc3339;
+use leasehold_wire::{DescribeExecutionAnswer, Times};
 
-#[derive(Debug, Serialize)]
-pub(crate) struct Answer {
-    #[serde(flatten)]
-    snapshot: ExecutionSnapshot,
-    id: String,
-    times: Times<2>,
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Target(execution_id): Target) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Target(execution_id): Target,
+) -> Result<Json<DescribeExecutionAnswer>, Refusal> {
     let snapshot = api.engine.describe_execution(execution_id).await?.ok_or_else(EngineError::execution_not_found)?;
-    let times =
-        Times([("created_at", Some(snapshot.created_at)), ("last_mutation_at", Some(snapshot.last_mutation_at))]);
-    Ok(Json(Answer { snapshot, id: execution_id.plain(), times }))
+    let times = Times {
+        created_at: Some(Rfc3339(snapshot.created_at)),
+        last_mutation_at: Some(Rfc3339(snapshot.last_mutation_at)),
+        ..Times::default()
+    };
+    Ok(Json(DescribeExecutionAnswer { snapshot, id: execution_id.plain(), times }))
 }
 
 #[cfg(test)]

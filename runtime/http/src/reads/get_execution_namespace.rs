@@ -6,17 +6,14 @@ use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
 use leasehold_core::error::EngineError;
-use leasehold_core::ids::Namespace;
-use serde::Serialize;
+use leasehold_wire::GetExecutionNamespaceAnswer;
 
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    namespace: Namespace,
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Target(execution_id): Target) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Target(execution_id): Target,
+) -> Result<Json<GetExecutionNamespaceAnswer>, Refusal> {
     let namespace = api.engine.get_execution_namespace(execution_id).await?;
-    Ok(Json(Answer { namespace: namespace.ok_or_else(EngineError::execution_not_found)? }))
+    Ok(Json(GetExecutionNamespaceAnswer { namespace: namespace.ok_or_else(EngineError::execution_not_found)? }))
 }
 
 #[cfg(test)]

@@ -1,20 +1,16 @@
 //! `GET /v1/executions/{execution_id}/result`: the result as it was given,
 //! byte by byte; 404 when none is stored.
 
+use crate::answer::Octets;
 use crate::api::Api;
 use crate::error::Refusal;
 use crate::path::Target;
 use axum::extract::State;
 use axum::http::StatusCode;
-use axum::http::header::{CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
-use axum::response::IntoResponse;
 
-pub(crate) async fn handle(State(api): State<Api>, Target(execution_id): Target) -> Result<impl IntoResponse, Refusal> {
-    match api.engine.get_execution_result(execution_id).await? {
-        // Whatever a worker stored must not be run by a browser that guesses.
-        Some(bytes) => Ok(([(CONTENT_TYPE, "application/octet-stream"), (X_CONTENT_TYPE_OPTIONS, "nosniff")], bytes)),
-        None => Err(Refusal::plain(StatusCode::NOT_FOUND, "result_not_found")),
-    }
+pub(crate) async fn handle(State(api): State<Api>, Target(execution_id): Target) -> Result<Octets, Refusal> {
+    let result = api.engine.get_execution_result(execution_id).await?;
+    result.map(Octets).ok_or_else(|| Refusal::plain(StatusCode::NOT_FOUND, "result_not_found"))
 }
 
 #[cfg(test)]

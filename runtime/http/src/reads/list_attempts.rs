@@ -9,34 +9,18 @@ use crate::path::Target;
 use crate::query::Query;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::AttemptView;
 use leasehold_core::ids::AttemptIndex;
-use serde::{Deserialize, Serialize};
-
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    cursor: Option<String>,
-    #[serde(default)]
-    limit: Option<usize>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    attempts: Vec<AttemptView>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_cursor: Option<AttemptIndex>,
-}
+use leasehold_wire::{ListAttemptsAnswer, PageQuery};
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     Target(execution_id): Target,
-    Query(request): Query<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Query(request): Query<PageQuery>,
+) -> Result<Json<ListAttemptsAnswer>, Refusal> {
     let cursor = ids::parse_optional::<u32>("cursor", request.cursor.as_deref())?.map(AttemptIndex);
     let limit = request.limit.unwrap_or(PAGE_DEFAULT);
     let page = api.engine.list_attempts(execution_id, cursor, limit).await?;
-    Ok(Json(Answer { attempts: page.attempts, next_cursor: page.next_cursor }))
+    Ok(Json(page))
 }
 
 #[cfg(test)]

@@ -10,32 +10,17 @@ use axum::Json;
 use axum::extract::State;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{ListExecutionsAnswer, PartitionPageQuery};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    partition: u16,
-    #[serde(default)]
-    cursor: Option<String>,
-    #[serde(default)]
-    limit: Option<usize>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    executions: Vec<ExecutionId>,
-    /// The same in the spelling without braces.
-    ids: Vec<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_cursor: Option<ExecutionId>,
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Query(request): Query<Request>) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Query(request): Query<PartitionPageQuery>,
+) -> Result<Json<ListExecutionsAnswer>, Refusal> {
     let cursor = ids::parse_optional("cursor", request.cursor.as_deref())?;
     let limit = request.limit.unwrap_or(PAGE_DEFAULT);
     let page = api.engine.list_executions(Partition::flow(request.partition), cursor, limit).await?;
     let ids = page.executions.iter().map(ExecutionId::plain).collect();
-    Ok(Json(Answer { executions: page.executions, ids, next_cursor: page.next_cursor }))
+    Ok(Json(ListExecutionsAnswer { executions: page.executions, ids, next_cursor: page.next_cursor }))
 }
 
 #[cfg(test)]

@@ -8,28 +8,15 @@ use crate::ids;
 use crate::query::Query;
 use axum::Json;
 use axum::extract::State;
-use leasehold_core::ids::LaneId;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{ListLanesAnswer, PageQuery};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    cursor: Option<String>,
-    #[serde(default)]
-    limit: Option<usize>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    lanes: Vec<LaneId>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_cursor: Option<LaneId>,
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Query(request): Query<Request>) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Query(request): Query<PageQuery>,
+) -> Result<Json<ListLanesAnswer>, Refusal> {
     let cursor = ids::parse_optional("cursor", request.cursor.as_deref())?;
     let page = api.engine.list_lanes(cursor, request.limit.unwrap_or(PAGE_DEFAULT)).await?;
-    Ok(Json(Answer { lanes: page.lanes, next_cursor: page.next_cursor }))
+    Ok(Json(page))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Reads of executions, attempts and lanes, and waiting for an end.
+//! Reads of executions, attempts and lanes.
 
 pub(crate) mod describe_execution;
 pub(crate) mod get_execution_namespace;
@@ -12,7 +12,6 @@ pub(crate) mod read_execution_context;
 pub(crate) mod read_execution_info;
 pub(crate) mod read_execution_state;
 pub(crate) mod read_total_attempt_count;
-pub(crate) mod wait_terminal;
 
 /// Entries of a page unless the caller says otherwise.
 pub(crate) const PAGE_DEFAULT: usize = 50;

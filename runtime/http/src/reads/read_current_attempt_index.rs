@@ -6,17 +6,14 @@ use crate::error::Refusal;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
-use leasehold_core::ids::AttemptIndex;
-use serde::Serialize;
+use leasehold_wire::ReadCurrentAttemptIndexAnswer;
 
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Answer {
-    current_attempt_index: AttemptIndex,
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Target(execution_id): Target) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Target(execution_id): Target,
+) -> Result<Json<ReadCurrentAttemptIndexAnswer>, Refusal> {
     let current_attempt_index = api.engine.read_current_attempt_index(execution_id).await?;
-    Ok(Json(Answer { current_attempt_index }))
+    Ok(Json(ReadCurrentAttemptIndexAnswer { current_attempt_index }))
 }
 
 #[cfg(test)]

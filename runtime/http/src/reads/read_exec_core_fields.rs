@@ -8,25 +8,16 @@ use crate::query::Query;
 use axum::Json;
 use axum::extract::State;
 use leasehold_core::partition::Partition;
-use serde::Deserialize;
-use std::collections::BTreeMap;
-
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    names: String,
-    /// The execution's own, if it is given.
-    #[serde(default)]
-    partition: Option<u16>,
-}
+use leasehold_wire::{ReadExecCoreFieldsAnswer, ReadExecCoreFieldsQuery};
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     Target(execution_id): Target,
-    Query(request): Query<Request>,
-) -> Result<Json<BTreeMap<String, Option<String>>>, Refusal> {
+    Query(request): Query<ReadExecCoreFieldsQuery>,
+) -> Result<Json<ReadExecCoreFieldsAnswer>, Refusal> {
     let names: Vec<String> = request.names.split(',').filter(|name| !name.is_empty()).map(str::to_owned).collect();
     let partition = request.partition.map_or(execution_id.home(), Partition::flow);
-    Ok(Json(api.engine.read_exec_core_fields(partition, execution_id, &names).await?))
+    Ok(Json(ReadExecCoreFieldsAnswer(api.engine.read_exec_core_fields(partition, execution_id, &names).await?)))
 }
 
 #[cfg(test)]

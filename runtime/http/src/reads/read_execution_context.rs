@@ -1,29 +1,19 @@
 //! `GET /v1/executions/{execution_id}/context`: payload, kind and tags.
 
 use crate::api::Api;
-use crate::bytes::Base64;
 use crate::error::Refusal;
 use crate::path::Target;
-use crate::payload;
 use axum::Json;
 use axum::extract::State;
-use serde::Serialize;
-use serde_json::value::RawValue;
-use std::collections::BTreeMap;
+use leasehold_wire::{ReadExecutionContextAnswer, as_json};
 
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    input_payload: Base64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    payload_json: Option<Box<RawValue>>,
-    execution_kind: String,
-    tags: BTreeMap<String, String>,
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Target(execution_id): Target) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Target(execution_id): Target,
+) -> Result<Json<ReadExecutionContextAnswer>, Refusal> {
     let context = api.engine.read_execution_context(execution_id).await?;
-    Ok(Json(Answer {
-        payload_json: payload::as_json(&context.input_payload).map(RawValue::to_owned),
+    Ok(Json(ReadExecutionContextAnswer {
+        payload_json: as_json(&context.input_payload),
         input_payload: context.input_payload.into(),
         execution_kind: context.execution_kind,
         tags: context.tags,

@@ -4,29 +4,25 @@
 use crate::api::Api;
 use crate::error::Refusal;
 use crate::path::Target;
-use crate::times::Times;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::ExecutionStatus;
 use leasehold_core::error::EngineError;
-use serde::Serialize;
+use leasehold_core::time::Rfc3339;
+use leasehold_wire::{ReadExecutionInfoAnswer, Times};
 
-#[derive(Debug, Serialize)]
-pub(crate) struct Answer {
-    #[serde(flatten)]
-    status: ExecutionStatus,
-    times: Times<4>,
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Target(execution_id): Target) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Target(execution_id): Target,
+) -> Result<Json<ReadExecutionInfoAnswer>, Refusal> {
     let status = api.engine.read_execution_status(execution_id).await?.ok_or_else(EngineError::execution_not_found)?;
-    let times = Times([
-        ("created_at", Some(status.created_at_ms)),
-        ("due_at", status.delay_until),
-        ("started_at", status.started_at_ms),
-        ("completed_at", status.completed_at_ms),
-    ]);
-    Ok(Json(Answer { status, times }))
+    let times = Times {
+        created_at: Some(Rfc3339(status.created_at_ms)),
+        due_at: status.delay_until.map(Rfc3339),
+        started_at: status.started_at_ms.map(Rfc3339),
+        completed_at: status.completed_at_ms.map(Rfc3339),
+        ..Times::default()
+    };
+    Ok(Json(ReadExecutionInfoAnswer { status, times }))
 }
 
 #[cfg(test)]

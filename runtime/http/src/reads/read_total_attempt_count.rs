@@ -6,16 +6,14 @@ use crate::error::Refusal;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
-use serde::Serialize;
+use leasehold_wire::ReadTotalAttemptCountAnswer;
 
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Answer {
-    total_attempt_count: u32,
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Target(execution_id): Target) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Target(execution_id): Target,
+) -> Result<Json<ReadTotalAttemptCountAnswer>, Refusal> {
     let total_attempt_count = api.engine.read_total_attempt_count(execution_id).await?;
-    Ok(Json(Answer { total_attempt_count }))
+    Ok(Json(ReadTotalAttemptCountAnswer { total_attempt_count }))
 }
 
 #[cfg(test)]

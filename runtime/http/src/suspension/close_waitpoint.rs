@@ -9,44 +9,21 @@ use crate::ids;
 use crate::path::{Segments, Target};
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::{CloseWaitpoint, CloseWaitpointOutcome, GiveUp};
-use serde::{Deserialize, Serialize};
+use leasehold_contract::{CloseWaitpoint, GiveUp};
+use leasehold_wire::{Because, CloseWaitpointAnswer, CloseWaitpointRequest};
 
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum Because {
-    #[default]
-    Abandonment,
-    Expiry,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    because: Because,
-}
-
-impl Requested for Request {
+impl Requested for CloseWaitpointRequest {
     fn when_empty() -> Option<Self> {
         Some(Self::default())
     }
-}
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Closed,
-    AlreadyClosed,
-    NotYetDue,
 }
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
     Segments((_, waitpoint_id)): Segments<(String, String)>,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<CloseWaitpointRequest>,
+) -> Result<Json<CloseWaitpointAnswer>, Refusal> {
     let close = CloseWaitpoint {
         execution_id: target.agreeing(request.execution_id.as_deref())?,
         waitpoint_id: ids::parse("waitpoint_id", &waitpoint_id)?,
@@ -55,11 +32,7 @@ pub(crate) async fn handle(
             Because::Expiry => GiveUp::Expiry,
         },
     };
-    Ok(Json(match api.engine.close_waitpoint(close).await? {
-        CloseWaitpointOutcome::Closed => Answer::Closed,
-        CloseWaitpointOutcome::AlreadyClosed => Answer::AlreadyClosed,
-        CloseWaitpointOutcome::NotYetDue => Answer::NotYetDue,
-    }))
+    Ok(Json(api.engine.close_waitpoint(close).await?))
 }
 
 #[cfg(test)]

@@ -1,50 +1,26 @@
 //! `POST /v1/executions/{execution_id}/waitpoints`: make a waitpoint before
 //! suspending, so that its token can be handed out first.
 
-use super::unstored;
+use crate::answer::{Created, Unstored};
 use crate::api::Api;
 use crate::body::{Body, Requested};
-use crate::bytes::Base64;
 use crate::error::Refusal;
-use crate::lease::Fence;
 use crate::path::Target;
 use axum::extract::State;
-use axum::http::StatusCode;
-use axum::response::Response;
-use leasehold_core::ids::WaitpointId;
-use leasehold_core::token::WaitpointToken;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{CreateWaitpointAnswer, CreateWaitpointRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    handle: Option<Base64>,
-    #[serde(default)]
-    fence: Option<Fence>,
-    waitpoint_key: String,
-    expires_in_ms: u64,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Debug, Serialize)]
-enum Answer {
-    Created { waitpoint_id: WaitpointId, waitpoint_token: WaitpointToken },
-}
+impl Requested for CreateWaitpointRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Response, Refusal> {
+    Body(request): Body<CreateWaitpointRequest>,
+) -> Result<Unstored<Created<CreateWaitpointAnswer>>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let proof = api.proof(execution_id, request.handle, request.fence.as_ref())?;
     let handle = api.handle_of_attempt(execution_id, proof).await?;
     let pending = api.engine.create_waitpoint(&handle, request.waitpoint_key, request.expires_in_ms).await?;
-    let answer = Answer::Created { waitpoint_id: pending.waitpoint_id, waitpoint_token: pending.hmac_token };
-    Ok(unstored(StatusCode::CREATED, answer))
+    Ok(Unstored(Created(pending.into())))
 }
 
 #[cfg(test)]

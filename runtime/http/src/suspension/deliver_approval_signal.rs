@@ -2,7 +2,6 @@
 //! somebody whom the caller has authenticated; no token is asked for. Without
 //! a lane the execution's own stands for it.
 
-use super::deliver_signal::Answer;
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
@@ -13,34 +12,15 @@ use axum::extract::State;
 use leasehold_contract::DeliverApprovalSignal;
 use leasehold_core::command::{DEFAULT_MAX_SIGNALS_PER_EXECUTION, DEFAULT_SIGNAL_DEDUP_TTL_MS};
 use leasehold_core::error::EngineError;
-use serde::Deserialize;
+use leasehold_wire::{DeliverApprovalSignalRequest, DeliverSignalAnswer};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    lane_id: Option<String>,
-    waitpoint_id: String,
-    #[serde(default)]
-    signal_id: Option<String>,
-    signal_name: String,
-    idempotency_suffix: String,
-    #[serde(default)]
-    source_identity: String,
-    #[serde(default)]
-    signal_dedup_ttl_ms: Option<u64>,
-    #[serde(default)]
-    max_signals_per_execution: Option<u64>,
-}
-
-impl Requested for Request {}
+impl Requested for DeliverApprovalSignalRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<DeliverApprovalSignalRequest>,
+) -> Result<Json<DeliverSignalAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let lane_id = match &request.lane_id {
         Some(text) => ids::parse("lane_id", text)?,
@@ -60,7 +40,7 @@ pub(crate) async fn handle(
         signal_dedup_ttl_ms: request.signal_dedup_ttl_ms.unwrap_or(DEFAULT_SIGNAL_DEDUP_TTL_MS),
         max_signals_per_execution: request.max_signals_per_execution.unwrap_or(DEFAULT_MAX_SIGNALS_PER_EXECUTION),
     };
-    Ok(Json(api.engine.deliver_approval_signal(signal).await?.into()))
+    Ok(Json(api.engine.deliver_approval_signal(signal).await?))
 }
 
 #[cfg(test)]

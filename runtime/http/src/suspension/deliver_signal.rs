@@ -7,88 +7,27 @@
 
 use crate::api::Api;
 use crate::body::{Body, Requested};
-use crate::bytes::Base64;
 use crate::error::Refusal;
 use crate::ids;
 use crate::options::BodyLimits;
 use crate::path::Target;
-use crate::payload::JsonPayload;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::{DeliverSignal, SignalOutcome};
+use leasehold_contract::DeliverSignal;
 use leasehold_core::command::{
     DEFAULT_MAX_SIGNALS_PER_EXECUTION, DEFAULT_SIGNAL_DEDUP_TTL_MS, DEFAULT_SIGNAL_ENCODING,
 };
-use leasehold_core::ids::SignalId;
 use leasehold_core::token::WaitpointToken;
-use leasehold_input::Instant;
-use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use leasehold_wire::{Base64, DeliverSignalAnswer, DeliverSignalRequest};
+use serde::Deserialize;
 use serde_json::value::RawValue;
 
 /// The default target scope of a signal.
 const SCOPE_DEFAULT: &str = "waitpoint";
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    waitpoint_id: String,
-    #[serde(default)]
-    signal_id: Option<String>,
-    signal_name: String,
-    #[serde(default)]
-    signal_category: String,
-    #[serde(default)]
-    source_type: String,
-    #[serde(default)]
-    source_identity: String,
-    #[serde(default)]
-    target_scope: Option<String>,
-    #[serde(default)]
-    waitpoint_token: Option<WaitpointToken>,
-    #[serde(default)]
-    payload: Option<Box<RawValue>>,
-    #[serde(default)]
-    payload_json: JsonPayload,
-    #[serde(default)]
-    payload_encoding: Option<String>,
-    #[serde(default)]
-    correlation_id: Option<String>,
-    #[serde(default)]
-    idempotency_key: Option<String>,
-    #[serde(default)]
-    created_at: Option<Instant>,
-    #[serde(default)]
-    dedup_ttl_ms: Option<u64>,
-    #[serde(default)]
-    resume_delay_ms: u64,
-    #[serde(default)]
-    max_signals_per_execution: Option<u64>,
-    /// Part of the wire protocol, without effect.
-    #[serde(default, rename = "signal_maxlen")]
-    _signal_maxlen: Value,
-}
-
-impl Requested for Request {
+impl Requested for DeliverSignalRequest {
     fn limit(limits: &BodyLimits) -> usize {
         limits.signal
-    }
-}
-
-/// Also the answer of `approval-signal`.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Accepted { signal_id: SignalId, effect: &'static str },
-    Duplicate { existing_signal_id: SignalId },
-}
-
-impl From<SignalOutcome> for Answer {
-    fn from(outcome: SignalOutcome) -> Self {
-        match outcome {
-            SignalOutcome::Accepted { signal_id, effect } => Self::Accepted { signal_id, effect: effect.as_str() },
-            SignalOutcome::Duplicate { existing_signal_id } => Self::Duplicate { existing_signal_id },
-        }
     }
 }
 
@@ -103,8 +42,8 @@ fn bytes_of(payload: &RawValue) -> Result<Base64, Refusal> {
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<DeliverSignalRequest>,
+) -> Result<Json<DeliverSignalAnswer>, Refusal> {
     let bytes = request.payload.as_deref().map(bytes_of).transpose()?;
     let payload = request.payload_json.or_base64(bytes, request.payload_encoding, ["payload_json", "payload"])?;
     let signal = DeliverSignal {
@@ -126,7 +65,7 @@ pub(crate) async fn handle(
         max_signals_per_execution: request.max_signals_per_execution.unwrap_or(DEFAULT_MAX_SIGNALS_PER_EXECUTION),
         waitpoint_token: request.waitpoint_token.unwrap_or_else(|| WaitpointToken::new("")),
     };
-    Ok(Json(api.engine.deliver_signal(signal).await?.into()))
+    Ok(Json(api.engine.deliver_signal(signal).await?))
 }
 
 #[cfg(test)]

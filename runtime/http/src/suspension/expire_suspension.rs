@@ -8,20 +8,15 @@ use crate::error::Refusal;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
-use serde::Serialize;
-
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct Answer {
-    outcome: &'static str,
-}
+use leasehold_wire::ExpireSuspensionAnswer;
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     Target(execution_id): Target,
     _: NoBody,
-) -> Result<Json<Answer>, Refusal> {
+) -> Result<Json<ExpireSuspensionAnswer>, Refusal> {
     let outcome = api.engine.expire_suspension(execution_id).await?;
-    Ok(Json(Answer { outcome: outcome.as_str() }))
+    Ok(Json(ExpireSuspensionAnswer { outcome: outcome.as_str().to_owned() }))
 }
 
 #[cfg(test)]

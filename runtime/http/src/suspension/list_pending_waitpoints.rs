@@ -10,70 +10,17 @@ use crate::query::Query;
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::ListPendingWaitpoints;
-use leasehold_core::ids::{ExecutionId, WaitpointId};
-use leasehold_core::record::WaitpointState;
-use leasehold_core::time::TimestampMs;
-use leasehold_core::wait_lists::PendingWaitpointInfo;
-use serde::{Deserialize, Serialize};
-
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    after: Option<String>,
-    #[serde(default)]
-    limit: Option<usize>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-struct Entry {
-    waitpoint_id: WaitpointId,
-    waitpoint_key: String,
-    state: WaitpointState,
-    required_signal_names: Vec<String>,
-    created_at: TimestampMs,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    activated_at: Option<TimestampMs>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    expires_at: Option<TimestampMs>,
-    execution_id: ExecutionId,
-    token_kid: String,
-    token_fingerprint: String,
-}
-
-impl From<PendingWaitpointInfo> for Entry {
-    fn from(info: PendingWaitpointInfo) -> Self {
-        Self {
-            waitpoint_id: info.waitpoint_id,
-            waitpoint_key: info.waitpoint_key,
-            state: info.state,
-            required_signal_names: info.required_signal_names,
-            created_at: info.created_at,
-            activated_at: info.activated_at,
-            expires_at: info.expires_at,
-            execution_id: info.execution_id,
-            token_kid: info.token_kid,
-            token_fingerprint: info.token_fingerprint,
-        }
-    }
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    waitpoints: Vec<Entry>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_cursor: Option<WaitpointId>,
-}
+use leasehold_wire::{ListPendingWaitpointsAnswer, ListPendingWaitpointsQuery};
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     Target(execution_id): Target,
-    Query(request): Query<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Query(request): Query<ListPendingWaitpointsQuery>,
+) -> Result<Json<ListPendingWaitpointsAnswer>, Refusal> {
     let after = ids::parse_optional("after", request.after.as_deref())?;
     let list = ListPendingWaitpoints { execution_id, after, limit: request.limit };
     let page = api.engine.list_pending_waitpoints(list).await?;
-    let waitpoints = page.entries.into_iter().map(Into::into).collect();
-    Ok(Json(Answer { waitpoints, next_cursor: page.next_cursor }))
+    Ok(Json(ListPendingWaitpointsAnswer { waitpoints: page.entries, next_cursor: page.next_cursor }))
 }
 
 #[cfg(test)]

@@ -4,59 +4,24 @@
 
 use crate::api::Api;
 use crate::error::Refusal;
-use crate::ids::{self, Named};
 use crate::query::Query;
 use crate::reads::PAGE_DEFAULT;
 use axum::Json;
 use axum::extract::State;
 use leasehold_core::partition::Partition;
-use leasehold_core::time::TimestampMs;
-use leasehold_core::wait_lists::SuspendedCursor;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{ListSuspendedAnswer, PartitionPageQuery};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    partition: u16,
-    #[serde(default)]
-    cursor: Option<String>,
-    #[serde(default)]
-    limit: Option<usize>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-struct Entry {
-    #[serde(flatten)]
-    execution: Named,
-    suspended_at_ms: TimestampMs,
-    reason: String,
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    entries: Vec<Entry>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    next_cursor: Option<String>,
-}
-
-/// A place in the list: time and execution, with a comma between.
-fn cursor(text: &str) -> Result<SuspendedCursor, Refusal> {
-    let malformed = || Refusal::invalid_input(format!("cursor: {} is none", text.escape_debug()));
-    let (at, id) = text.split_once(',').ok_or_else(malformed)?;
-    let suspended_at_ms = TimestampMs(at.parse().map_err(|_| malformed())?);
-    Ok(SuspendedCursor { suspended_at_ms, execution_id: ids::parse("cursor", id)? })
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Query(request): Query<Request>) -> Result<Json<Answer>, Refusal> {
-    let after = request.cursor.as_deref().map(cursor).transpose()?;
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Query(request): Query<PartitionPageQuery>,
+) -> Result<Json<ListSuspendedAnswer>, Refusal> {
+    let after = request.cursor.as_deref().map(leasehold_wire::read_suspended_cursor).transpose()?;
     let limit = request.limit.unwrap_or(PAGE_DEFAULT);
     let page = api.engine.list_suspended(Partition::flow(request.partition), after, limit).await?;
-    let entries = page.entries.into_iter().map(|info| Entry {
-        execution: info.execution_id.into(),
-        suspended_at_ms: info.suspended_at_ms,
-        reason: info.reason.to_string(),
-    });
-    let next_cursor = page.next_cursor.map(|next| format!("{},{}", next.suspended_at_ms, next.execution_id));
-    Ok(Json(Answer { entries: entries.collect(), next_cursor }))
+    Ok(Json(ListSuspendedAnswer {
+        entries: page.entries.into_iter().map(Into::into).collect(),
+        next_cursor: page.next_cursor.map(leasehold_wire::suspended_cursor),
+    }))
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
 //! Suspending executions, sending them signals, and the key ring.
 
 pub(crate) mod close_waitpoint;
-mod condition;
 pub(crate) mod create_waitpoint;
 pub(crate) mod deliver_approval_signal;
 pub(crate) mod deliver_signal;
@@ -17,27 +16,14 @@ pub(crate) mod rotate_waitpoint_hmac_secret_all;
 pub(crate) mod seed_waitpoint_hmac_secret;
 pub(crate) mod suspend;
 
+// Operations that share the route of another.
+pub(crate) use suspend as suspend_by_triple;
+
 use crate::api::Api;
 use crate::error::Refusal;
 use crate::lease::Proof;
-use axum::Json;
-use axum::http::StatusCode;
-use axum::http::header::CACHE_CONTROL;
-use axum::response::{IntoResponse, Response};
 use leasehold_core::handle::{Handle, HandleKind};
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::token::SecretHex;
-use serde::{Deserialize, Deserializer, Serialize};
-
-/// An answer that carries a token: nobody on the way may keep it.
-fn unstored(status: StatusCode, answer: impl Serialize) -> Response {
-    (status, [(CACHE_CONTROL, "no-store")], Json(answer)).into_response()
-}
-
-/// Reads a secret so that no request shows it.
-fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SecretHex, D::Error> {
-    String::deserialize(deserializer).map(SecretHex::new)
-}
 
 impl Api {
     /// A handle for operations that look at the attempt as well. A fence does

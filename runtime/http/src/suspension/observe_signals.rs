@@ -2,80 +2,23 @@
 //! attempt, for the worker that goes on with it.
 
 use crate::api::Api;
-use crate::body::{Body, Requested};
-use crate::bytes::Base64;
+use crate::body::Body;
 use crate::error::Refusal;
-use crate::lease::Fence;
 use crate::path::Target;
-use crate::payload;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::ResumeSignal;
-use leasehold_core::ids::SignalId;
-use leasehold_core::time::TimestampMs;
-use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
-
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    handle: Option<Base64>,
-    #[serde(default)]
-    fence: Option<Fence>,
-}
-
-impl Requested for Request {}
-
-/// A signal with what it carries.
-#[derive(Clone, Debug, Serialize)]
-pub(super) struct Signal {
-    signal_id: SignalId,
-    signal_name: String,
-    signal_category: String,
-    source_type: String,
-    source_identity: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    correlation_id: Option<String>,
-    accepted_at: TimestampMs,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    payload: Option<Base64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    payload_json: Option<Box<RawValue>>,
-}
-
-impl From<ResumeSignal> for Signal {
-    fn from(signal: ResumeSignal) -> Self {
-        Self {
-            signal_id: signal.signal_id,
-            signal_name: signal.signal_name,
-            signal_category: signal.signal_category,
-            source_type: signal.source_type,
-            source_identity: signal.source_identity,
-            correlation_id: signal.correlation_id,
-            accepted_at: signal.accepted_at,
-            payload_json: signal.payload.as_deref().and_then(payload::as_json).map(RawValue::to_owned),
-            payload: signal.payload.map(Into::into),
-        }
-    }
-}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    signals: Vec<Signal>,
-}
+use leasehold_wire::{LeaseRequest, ObserveSignalsAnswer};
 
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<LeaseRequest>,
+) -> Result<Json<ObserveSignalsAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let proof = api.proof(execution_id, request.handle, request.fence.as_ref())?;
     let handle = api.handle_of_attempt(execution_id, proof).await?;
     let signals = api.engine.observe_signals(&handle).await?;
-    Ok(Json(Answer { signals: signals.into_iter().map(Into::into).collect() }))
+    Ok(Json(ObserveSignalsAnswer { signals: signals.into_iter().map(Into::into).collect() }))
 }
 
 #[cfg(test)]

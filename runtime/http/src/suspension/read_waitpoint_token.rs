@@ -1,28 +1,33 @@
-//! `GET /v1/executions/{execution_id}/waitpoints/{waitpoint_id}/token`: the
+//! `GET /v1/partitions/{partition}/waitpoints/{waitpoint_id}/token`: the
 //! token of a waitpoint, for a trusted caller.
 
-use super::unstored;
+use crate::answer::Unstored;
 use crate::api::Api;
 use crate::error::Refusal;
 use crate::ids;
 use crate::path::{Segments, Target};
+use axum::Json;
 use axum::extract::State;
-use axum::http::StatusCode;
-use axum::response::Response;
 use leasehold_core::error::{EngineError, Entity};
-use leasehold_core::token::WaitpointToken;
-use serde::Serialize;
-
-#[derive(Clone, Debug, Serialize)]
-struct Answer {
-    token: WaitpointToken,
-}
+use leasehold_core::partition::Partition;
+use leasehold_wire::{ReadWaitpointTokenAnswer, TokenAnswer};
 
 pub(crate) async fn handle(
     State(api): State<Api>,
+    Segments((partition, waitpoint_id)): Segments<(u16, String)>,
+) -> Result<Unstored<Json<ReadWaitpointTokenAnswer>>, Refusal> {
+    let waitpoint_id = ids::parse("waitpoint_id", &waitpoint_id)?;
+    let read = api.engine.read_waitpoint_token(Partition::flow(partition), waitpoint_id).await?;
+    let read = read.ok_or(EngineError::not_found(Entity::Waitpoint))?;
+    Ok(Unstored(Json(ReadWaitpointTokenAnswer { execution_id: read.execution_id, token: read.token })))
+}
+
+/// Answers the route that names the execution instead of its partition.
+pub(crate) async fn of_execution(
+    State(api): State<Api>,
     Target(execution_id): Target,
     Segments((_, waitpoint_id)): Segments<(String, String)>,
-) -> Result<Response, Refusal> {
+) -> Result<Unstored<Json<TokenAnswer>>, Refusal> {
     let waitpoint_id = ids::parse("waitpoint_id", &waitpoint_id)?;
     let missing = || EngineError::not_found(Entity::Waitpoint);
     if execution_id.partition() >= api.partitions.num_flow_partitions {
@@ -30,7 +35,7 @@ pub(crate) async fn handle(
     }
     let read = api.engine.read_waitpoint_token(execution_id.home(), waitpoint_id).await?;
     let read = read.filter(|read| read.execution_id == execution_id).ok_or_else(missing)?;
-    Ok(unstored(StatusCode::OK, Answer { token: read.token }))
+    Ok(Unstored(Json(TokenAnswer { token: read.token })))
 }
 
 #[cfg(test)]

@@ -9,42 +9,25 @@ use axum::Json;
 use axum::extract::State;
 use leasehold_contract::ResumeExecution;
 use leasehold_core::record::ResumeTrigger;
-use leasehold_core::state::PublicState;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{ResumeExecutionAnswer, ResumeExecutionRequest};
 
-#[derive(Clone, Debug, Default, Deserialize)]
-pub(crate) struct Request {
-    #[serde(default)]
-    execution_id: Option<String>,
-    #[serde(default)]
-    trigger_type: Option<String>,
-    #[serde(default)]
-    resume_delay_ms: u64,
-}
-
-impl Requested for Request {
+impl Requested for ResumeExecutionRequest {
     fn when_empty() -> Option<Self> {
         Some(Self::default())
     }
 }
 
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) enum Answer {
-    Resumed { public_state: PublicState },
-}
-
 pub(crate) async fn handle(
     State(api): State<Api>,
     target: Target,
-    Body(request): Body<Request>,
-) -> Result<Json<Answer>, Refusal> {
+    Body(request): Body<ResumeExecutionRequest>,
+) -> Result<Json<ResumeExecutionAnswer>, Refusal> {
     let execution_id = target.agreeing(request.execution_id.as_deref())?;
     let given = request.trigger_type.as_deref().unwrap_or(ResumeTrigger::Signal.as_str());
     let unknown = || Refusal::invalid_input(format!("trigger_type: {} is none", given.escape_debug()));
     let trigger = ResumeTrigger::parse(given).ok_or_else(unknown)?;
     let resume = ResumeExecution { execution_id, trigger, resume_delay_ms: request.resume_delay_ms };
-    let resumed = api.engine.resume_execution(resume).await?;
-    Ok(Json(Answer::Resumed { public_state: resumed.public_state }))
+    Ok(Json(api.engine.resume_execution(resume).await?.into()))
 }
 
 #[cfg(test)]

@@ -4,43 +4,34 @@
 //!
 //! One rotation at a time (429 for the others), within 120 s (504 beyond,
 //! and repeating is safe). Partitions that failed are named; the answer is a
-//! refusal only when all did.
+//! refusal only when all did, and never with `per_partition`.
 
-use super::secret;
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use leasehold_contract::{RotateHmacSecret, SecretHex};
-use serde::{Deserialize, Serialize};
+use leasehold_contract::{PartitionRotation, RotateHmacSecret};
+use leasehold_wire::{RotateWaitpointHmacSecretAllAnswer, RotateWaitpointHmacSecretAllRequest, RotationView};
 use std::time::Duration;
 
 /// The time limit of a rotation.
 const LONGEST: Duration = Duration::from_secs(120);
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    new_kid: String,
-    #[serde(deserialize_with = "secret")]
-    new_secret_hex: SecretHex,
-    #[serde(default)]
-    grace_ms: Option<u64>,
+impl Requested for RotateWaitpointHmacSecretAllRequest {}
+
+fn view(PartitionRotation { partition, result }: PartitionRotation) -> RotationView {
+    match result {
+        Ok(result) => RotationView::Accepted { partition, result },
+        Err(error) => RotationView::Refused { partition, error: Box::new(Refusal::from(error).into()) },
+    }
 }
 
-impl Requested for Request {}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct Answer {
-    /// The number of partitions that now mint with the key.
-    rotated: u16,
-    /// The others.
-    failed: Vec<u16>,
-    new_kid: String,
-}
-
-pub(crate) async fn handle(State(api): State<Api>, Body(request): Body<Request>) -> Result<Json<Answer>, Refusal> {
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Body(request): Body<RotateWaitpointHmacSecretAllRequest>,
+) -> Result<Json<RotateWaitpointHmacSecretAllAnswer>, Refusal> {
     let _alone = api.keys_alone()?;
     let new_kid = request.new_kid;
     let rotate = RotateHmacSecret {
@@ -51,7 +42,8 @@ pub(crate) async fn handle(State(api): State<Api>, Body(request): Body<Request>)
     let late = |_| Refusal::late("the rotation took longer than 120 s; repeating it is safe");
     let rotated = tokio::time::timeout(LONGEST, api.engine.rotate_waitpoint_hmac_secret_all(rotate));
     let outcomes = rotated.await.map_err(late)??;
-    let mut answer = Answer { rotated: 0, failed: Vec::new(), new_kid };
+    let partitions = if request.per_partition { outcomes.iter().cloned().map(view).collect() } else { Vec::new() };
+    let mut answer = RotateWaitpointHmacSecretAllAnswer { rotated: 0, failed: Vec::new(), new_kid, partitions };
     let mut first = None;
     for outcome in outcomes {
         match outcome.result {
@@ -63,7 +55,7 @@ pub(crate) async fn handle(State(api): State<Api>, Body(request): Body<Request>)
             }
         }
     }
-    match first {
+    match first.filter(|_| !request.per_partition) {
         Some(error) if answer.rotated == 0 && error.is_retryable() => Err(error.into()),
         Some(error) if answer.rotated == 0 => Err(Refusal::from(error).with_status(StatusCode::BAD_REQUEST)),
         _ => Ok(Json(answer)),

@@ -1,44 +1,26 @@
 //! `POST /v1/admin/seed-waitpoint-secret`: install the first key of waitpoint
 //! tokens in every partition.
 
-use super::secret;
 use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
-use leasehold_contract::{SecretHex, SeedHmacSecret};
+use leasehold_contract::SeedHmacSecret;
 use leasehold_core::token::Seeded;
-use serde::{Deserialize, Serialize};
+use leasehold_wire::{SeedWaitpointHmacSecretAnswer, SeedWaitpointHmacSecretRequest};
 
-#[derive(Clone, Debug, Deserialize)]
-pub(crate) struct Request {
-    kid: String,
-    #[serde(deserialize_with = "secret")]
-    secret_hex: SecretHex,
-}
-
-impl Requested for Request {}
-
-#[derive(Clone, Debug, Serialize)]
-pub(crate) enum Answer {
-    Seeded { kid: String },
-    AlreadySeeded { kid: String, same_secret: bool },
-}
+impl Requested for SeedWaitpointHmacSecretRequest {}
 
 pub(crate) async fn handle(
     State(api): State<Api>,
-    Body(request): Body<Request>,
-) -> Result<(StatusCode, Json<Answer>), Refusal> {
+    Body(request): Body<SeedWaitpointHmacSecretRequest>,
+) -> Result<(StatusCode, Json<SeedWaitpointHmacSecretAnswer>), Refusal> {
     let _alone = api.keys_alone()?;
     let seed = SeedHmacSecret { kid: request.kid, secret_hex: request.secret_hex };
-    Ok(match api.engine.seed_waitpoint_hmac_secret(seed).await? {
-        Seeded::Seeded { kid } => (StatusCode::CREATED, Json(Answer::Seeded { kid: kid.to_string() })),
-        Seeded::AlreadySeeded { kid, same_secret } => {
-            (StatusCode::OK, Json(Answer::AlreadySeeded { kid: kid.to_string(), same_secret }))
-        }
-    })
+    let seeded = api.engine.seed_waitpoint_hmac_secret(seed).await?;
+    Ok((if matches!(seeded, Seeded::Seeded { .. }) { StatusCode::CREATED } else { StatusCode::OK }, Json(seeded)))
 }
 
 #[cfg(test)]

@@ -25,7 +25,7 @@ pub struct AddExecutionToFlow {
 }
 
 /// Answer of `add_execution_to_flow`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum AddOutcome {
     /// It is a member now.
     Added {

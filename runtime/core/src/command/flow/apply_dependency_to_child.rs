@@ -42,7 +42,7 @@ pub struct ApplyDependencyToChild {
 }
 
 /// Answer of `apply_dependency_to_child`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum ApplyOutcome {
     /// It waits.
     Applied {

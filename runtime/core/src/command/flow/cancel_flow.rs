@@ -57,15 +57,17 @@ pub struct CancelFlow {
 }
 
 /// Answer of `cancel_flow_header` and of the step behind `cancel_flow`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum CancelHeaderOutcome {
     /// The flow is cancelled now.
     Cancelled {
         /// The policy that selects the members to cancel.
         cancellation_policy: CancellationPolicy,
         /// All members, in the order in which they joined.
+        #[serde(rename = "member_execution_ids")]
         members: Vec<ExecutionId>,
         /// Those the policy selects, in the same order.
+        #[serde(rename = "selected_execution_ids")]
         selected: Vec<ExecutionId>,
     },
     /// It was cancelled before, and stays cancelled as it was.
@@ -75,6 +77,7 @@ pub enum CancelHeaderOutcome {
         /// Why it was cancelled.
         stored_cancel_reason: Option<String>,
         /// Members, at most [`ALREADY_TERMINAL_MEMBER_CAP`].
+        #[serde(rename = "member_execution_ids")]
         members: Vec<ExecutionId>,
     },
 }
@@ -245,13 +248,14 @@ pub enum CancelWaited {
 }
 
 /// Answer of `cancel_flow`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum CancelFlowOutcome {
     /// Nothing is left to do.
     Cancelled {
         /// The policy that selects the members to cancel.
         cancellation_policy: CancellationPolicy,
         /// Members.
+        #[serde(rename = "member_execution_ids")]
         members: Vec<ExecutionId>,
     },
     /// Members are being ended.
@@ -261,6 +265,7 @@ pub enum CancelFlowOutcome {
         /// The number of members.
         member_count: u32,
         /// Members.
+        #[serde(rename = "member_execution_ids")]
         members: Vec<ExecutionId>,
     },
     /// Some could not be ended.
@@ -268,8 +273,10 @@ pub enum CancelFlowOutcome {
         /// The policy that selects the members to cancel.
         cancellation_policy: CancellationPolicy,
         /// Members.
+        #[serde(rename = "member_execution_ids")]
         members: Vec<ExecutionId>,
         /// Those, in the order of the members.
+        #[serde(rename = "failed_member_execution_ids")]
         failed_members: Vec<ExecutionId>,
     },
 }

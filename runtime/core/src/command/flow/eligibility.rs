@@ -17,7 +17,8 @@ pub struct EvaluateFlowEligibility {
 }
 
 /// Answer of `evaluate_flow_eligibility`: the first that holds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "snake_case")]
 pub enum FlowEligibility {
     /// There is no such execution.
     NotFound,

@@ -73,7 +73,7 @@ pub struct CascadeCompletion {
 }
 
 /// Answer of `cascade_completion`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct CascadeOutcome {
     /// Dependencies acted on by this call.
     pub resolved: u32,

@@ -22,7 +22,7 @@ pub struct SetEdgeGroupPolicy {
 }
 
 /// Answer of `set_edge_group_policy`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub enum SetPolicyOutcome {
     /// It is in force.
     Set,

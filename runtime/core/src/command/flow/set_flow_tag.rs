@@ -22,7 +22,7 @@ pub struct SetFlowTag {
 }
 
 /// Answer of `set_flow_tag`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct FlowTagSet {
     /// The flow.
     pub flow_id: FlowId,

@@ -20,7 +20,8 @@ pub struct DrainSiblingCancelGroup {
 }
 
 /// Answer of `drain_sibling_cancel_group`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "snake_case")]
 pub enum DrainOutcome {
     /// The list is gone.
     Drained,
@@ -70,7 +71,8 @@ pub struct ReconcileSiblingCancelGroup {
 }
 
 /// Answer of `reconcile_sibling_cancel_group`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "snake_case")]
 pub enum ReconcileOutcome {
     /// There is no list, or members on it have not ended.
     NoOp,

@@ -38,7 +38,7 @@ pub struct StageDependencyEdge {
 }
 
 /// Answer of `stage_dependency_edge`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct Staged {
     /// The dependency.
     pub edge_id: EdgeId,

@@ -42,11 +42,12 @@ pub struct IssueClaimGrant {
 }
 
 /// Answer of `issue_claim_grant`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
 pub struct GrantIssued {
     /// The execution.
     pub execution_id: ExecutionId,
     /// The last millisecond in which the grant may be used.
+    #[serde(rename = "expires_at_ms")]
     pub expires_at: TimestampMs,
 }
 

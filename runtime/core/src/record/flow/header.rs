@@ -8,7 +8,20 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Which members the cancellation of a flow ends.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    Hash,
+    bincode::Encode,
+    bincode::Decode,
+    serde::Serialize,
+    serde::Deserialize,
+    utoipa::ToSchema,
+)]
+#[serde(rename_all = "snake_case")]
 pub enum CancellationPolicy {
     /// Every one that has not ended.
     CancelAll,

@@ -1,0 +1,141 @@
+//! Builds one request from a route and its arguments.
+
+use crate::address::encoded;
+use crate::message::Request;
+use bytes::Bytes;
+use hyper::Method;
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_operations::Operation;
+use serde::Serialize;
+use serde_json::Value;
+use std::fmt;
+use std::fmt::Display;
+use std::time::Duration;
+
+/// One call of [`HttpEngine::call`](crate::HttpEngine::call). Arguments that cannot be sent are refused there.
+#[derive(Clone)]
+#[must_use]
+pub struct Call {
+    pub(crate) name: &'static str,
+    pub(crate) reads: bool,
+    pub(crate) repeatable: bool,
+    pub(crate) optional: bool,
+    /// Goes to the first address only.
+    pub(crate) is_for_one_node: bool,
+    method: Method,
+    path: String,
+    body: Option<Bytes>,
+    wait: Duration,
+    fault: Option<String>,
+}
+
+impl Call {
+    /// Calls a row of the table. `parameters` fill its path, in order.
+    pub fn new(row: &Operation, parameters: &[&(dyn Display + Sync)]) -> Self {
+        let method = row.method.parse().expect("a row with a route has an HTTP method");
+        Self { reads: row.reads, repeatable: row.repeatable, ..Self::route(row.name, method, row.path, parameters) }
+    }
+
+    /// Calls a route outside the table. It counts as a write that is not repeatable.
+    pub fn route(name: &'static str, method: Method, pattern: &str, parameters: &[&(dyn Display + Sync)]) -> Self {
+        let (mut path, mut fault, mut parameters) = (String::new(), None, parameters.iter());
+        let mut parts = pattern.split(['{', '}']);
+        while let Some(literal) = parts.next() {
+            path.push_str(literal);
+            let Some(parameter) = parts.next() else { break };
+            match parameters.next().map(ToString::to_string).filter(|text| !text.is_empty()) {
+                Some(text) => path.push_str(&encoded(&text)),
+                None => fault = Some(format!("{parameter}: empty")),
+            }
+        }
+        Self {
+            name,
+            reads: false,
+            repeatable: false,
+            optional: false,
+            is_for_one_node: false,
+            method,
+            path,
+            body: None,
+            wait: Duration::ZERO,
+            fault,
+        }
+    }
+
+    /// Sets the body.
+    pub fn json(self, body: &impl Serialize) -> Self {
+        match serde_json::to_vec(body) {
+            Ok(body) => Self { body: Some(body.into()), ..self },
+            Err(error) => Self { fault: Some(format!("body: {error}")), ..self },
+        }
+    }
+
+    /// Adds the fields of a struct as the query, except those that are `None`.
+    pub fn query(mut self, query: &impl Serialize) -> Self {
+        let Ok(Value::Object(fields)) = serde_json::to_value(query) else {
+            return Self { fault: Some("query: not an object".to_owned()), ..self };
+        };
+        for (name, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
+            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            let separator = if self.path.contains('?') { "&" } else { "?" };
+            self.path.extend([separator, &encoded(name), "=", &encoded(&text)]);
+        }
+        self
+    }
+
+    /// Overrides the row where the arguments decide if a repeat is safe.
+    pub fn repeatable(self, repeatable: bool) -> Self {
+        Self { repeatable, ..self }
+    }
+
+    /// Extends the deadline by the time for which the server may hold the request.
+    pub fn waiting(self, wait: Duration) -> Self {
+        Self { wait, ..self }
+    }
+
+    /// Reads the server's "not found" as `null`.
+    pub fn optional(self) -> Self {
+        Self { optional: true, ..self }
+    }
+
+    pub(crate) fn for_one_node(self) -> Self {
+        Self { is_for_one_node: true, ..self }
+    }
+
+    pub(crate) fn request(&self, deadline: Duration) -> EngineResult<Request<'_>> {
+        if let Some(fault) = &self.fault {
+            return Err(EngineError::invalid_input(fault));
+        }
+        Ok(Request {
+            method: self.method.clone(),
+            path: &self.path,
+            json: self.body.clone(),
+            deadline: deadline.saturating_add(self.wait),
+        })
+    }
+}
+
+/// Leaves out the body, which may hold secrets.
+impl fmt::Debug for Call {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Call").field("method", &self.method).field("path", &self.path).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_stays_text_in_path_and_query() {
+        let call = Call::route("x", Method::GET, "/a/{b}/c/{d}", &[&"../{d}?", &7]);
+        let call = call.query(&serde_json::json!({"e": "&f=+ #", "g": null, "h": 1}));
+        assert_eq!(call.path, "/a/..%2F%7Bd%7D%3F/c/7?e=%26f%3D%2B%20%23&h=1");
+    }
+
+    #[test]
+    fn an_empty_parameter_is_refused_because_it_would_select_another_route() {
+        let call = Call::route("x", Method::GET, "/a/{b}", &[&""]);
+        assert_eq!(call.request(Duration::ZERO).unwrap_err(), EngineError::invalid_input("b: empty"));
+    }
+}

@@ -1,0 +1,38 @@
+//! Implements [`Maintenance`] over HTTP.
+
+use super::HttpEngine;
+use async_trait::async_trait;
+use leasehold_contract::{Capabilities, EngineResult, Maintenance, Prepared};
+use leasehold_core::time::TimestampMs;
+use leasehold_wire::{PingAnswer, ServerTimeMsAnswer, ShutdownPrepareAnswer, ShutdownPrepareRequest, intern, millis};
+use std::time::Duration;
+
+#[async_trait]
+impl Maintenance for HttpEngine {
+    async fn prepare(&self) -> EngineResult<Prepared> {
+        self.call(call!(prepare)).await
+    }
+
+    async fn ping(&self) -> EngineResult<()> {
+        let answer: PingAnswer = self.call(call!(ping)).await?;
+        self.known().identity.family = intern(&answer.backend);
+        Ok(())
+    }
+
+    async fn shutdown_prepare(&self, grace: Duration) -> EngineResult<()> {
+        let call = call!(shutdown_prepare).json(&ShutdownPrepareRequest { grace_ms: Some(millis(grace)) });
+        self.call(call.waiting(grace).for_one_node()).await.map(|ShutdownPrepareAnswer::Ok| ())
+    }
+
+    async fn server_time_ms(&self) -> EngineResult<TimestampMs> {
+        Ok(self.call::<ServerTimeMsAnswer>(call!(server_time_ms)).await?.server_time_ms)
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        self.known().clone()
+    }
+
+    fn backend_label(&self) -> &'static str {
+        self.known().identity.family
+    }
+}

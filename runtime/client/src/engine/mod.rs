@@ -1,0 +1,117 @@
+//! Implements the traits of the contract over HTTP, one file for each trait.
+
+/// Starts the call of an operation, with the parameters of its path.
+macro_rules! call {
+    ($operation:ident $(, $parameter:expr)*) => {
+        crate::call::Call::new(const { leasehold_operations::named(stringify!($operation)) }, &[$(&$parameter),*])
+    };
+}
+
+mod executions;
+mod flows;
+mod leases;
+mod maintenance;
+mod operator;
+mod reads;
+mod suspension;
+mod work;
+
+use crate::call::Call;
+use crate::client::Client;
+use crate::servers::Servers;
+use leasehold_contract::{Capabilities, EngineError, EngineResult, Handle, Identity, Supports, Version};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::{Partition, PartitionFamily};
+use leasehold_wire::{Base64, CapabilitiesAnswer, unreadable};
+use serde::de::DeserializeOwned;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+const DEADLINE: Duration = Duration::from_secs(30);
+
+/// The engine of a server. Clones share their connections.
+///
+/// A call goes on to the next address if nothing was sent, or if the call is safe to repeat.
+/// It tries each address once and never pauses; further retries are the caller's.
+///
+/// # Errors
+///
+/// The engine's errors arrive unchanged. The way to the server adds these:
+///
+/// | cause | code |
+/// |---|---|
+/// | no connection, a failed TLS handshake, an unanswered read, an unreadable answer | `transport` |
+/// | an unanswered write, or a proxy's 5xx | `outcome_unknown` |
+/// | a refused token or host name | `unauthorized` |
+/// | a body over the server's limit | `payload_too_large` |
+/// | a route that the server lacks | `unavailable` |
+#[derive(Clone, Debug)]
+pub struct HttpEngine {
+    servers: Arc<Servers>,
+    deadline: Duration,
+    /// Serves the two methods of the contract that cannot wait for an answer.
+    known: Arc<Mutex<Capabilities>>,
+}
+
+impl HttpEngine {
+    /// Creates an engine without sending anything.
+    pub fn new(client: Client) -> Self {
+        let identity = Identity { family: "unknown", version: Version { major: 0, minor: 0, patch: 0 } };
+        let known = Arc::new(Mutex::new(Capabilities { identity, supports: Supports::new() }));
+        Self { servers: Arc::new(Servers::new(vec![client])), deadline: DEADLINE, known }
+    }
+
+    /// Adds the address of another server on the same store.
+    pub fn or(self, other: Client) -> Self {
+        let clients = self.servers.clients.iter().cloned().chain([other]).collect();
+        Self { servers: Arc::new(Servers::new(clients)), ..self }
+    }
+
+    /// Sets the time that one address has to answer; 30 s by default. The wait that a call asks for is added.
+    pub fn deadline(self, deadline: Duration) -> Self {
+        Self { deadline, ..self }
+    }
+
+    /// Fetches the values of `capabilities` and `backend_label`.
+    ///
+    /// Before that, no operation is listed. The label is `unknown` until a ping or a task names the store.
+    pub async fn connect(&self) -> EngineResult<()> {
+        let answer: CapabilitiesAnswer = self.call(call!(capabilities)).await?;
+        *self.known() = answer.into();
+        Ok(())
+    }
+
+    /// Sends a call and reads its answer. An answer without content reads as `null`.
+    pub async fn call<A: DeserializeOwned>(&self, call: Call) -> EngineResult<A> {
+        let body = self.servers.send(&call, self.deadline).await?;
+        // The parser's message would repeat values, and an answer may hold tokens.
+        serde_json::from_slice(body.as_deref().unwrap_or(b"null"))
+            .map_err(|error| unreadable(format!("not an answer of {} at column {}", call.name, error.column())))
+    }
+
+    /// Returns the number of requests that wait for their answer.
+    pub fn requests_in_flight(&self) -> usize {
+        self.servers.in_flight()
+    }
+
+    fn known(&self) -> MutexGuard<'_, Capabilities> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Returns the execution of a handle, and the handle as a request carries it.
+fn held(handle: &Handle) -> EngineResult<(ExecutionId, Option<Base64>)> {
+    Ok((handle.decode(handle.backend)?.execution_id, Some(handle.opaque.clone().into())))
+}
+
+/// Returns the number by which routes name a partition of executions.
+fn number(partition: Partition) -> EngineResult<u16> {
+    if matches!(partition.family, PartitionFamily::Flow | PartitionFamily::Execution) {
+        return Ok(partition.index);
+    }
+    Err(EngineError::invalid_input(format!("partition {partition} holds no executions")))
+}
+
+fn text(value: Option<impl ToString>) -> Option<String> {
+    value.map(|value| value.to_string())
+}

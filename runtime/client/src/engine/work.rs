@@ -1,0 +1,51 @@
+//! Implements [`Work`] over HTTP.
+
+use super::HttpEngine;
+use crate::call::Call;
+use async_trait::async_trait;
+use hyper::Method;
+use leasehold_contract::{EngineError, EngineResult, PollTasks, Task, Work};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::state::PublicState;
+use leasehold_wire::{PollTasksAnswer, PollTasksRequest, WAIT_MAX_MS, WaitTerminalAnswer, WaitTerminalQuery, millis};
+use std::time::Duration;
+
+#[async_trait]
+impl Work for HttpEngine {
+    async fn poll_tasks(&self, args: PollTasks) -> EngineResult<Vec<Task>> {
+        let (worker, wait) = (args.worker_id.clone(), args.max_wait);
+        let request = PollTasksRequest::from(args);
+        let send = |call: Call| self.call(call.json(&request).repeatable(request.request_id.is_some()).waiting(wait));
+        let answer = match send(call!(poll_tasks, worker)).await {
+            // An older server has only the alias.
+            Err(EngineError::Unavailable { op }) => {
+                send(Call::route(op, Method::POST, "/v1/workers/{worker_id}/claim", &[&worker])).await
+            }
+            answer => answer,
+        };
+        self.tasks(answer?)
+    }
+
+    async fn wait_terminal(&self, execution_id: ExecutionId, max_wait: Duration) -> EngineResult<Option<PublicState>> {
+        let mut left_ms = millis(max_wait);
+        loop {
+            let wait_ms = left_ms.min(WAIT_MAX_MS);
+            left_ms -= wait_ms;
+            let call = call!(wait_terminal, execution_id).query(&WaitTerminalQuery { timeout_ms: Some(wait_ms) });
+            let ended: Option<WaitTerminalAnswer> = self.call(call.waiting(Duration::from_millis(wait_ms))).await?;
+            if ended.is_some() || left_ms == 0 {
+                return Ok(ended.map(|answer| answer.public_state));
+            }
+        }
+    }
+}
+
+impl HttpEngine {
+    /// Returns the tasks of an answer, and notes the store that their handles name.
+    pub(crate) fn tasks(&self, answer: PollTasksAnswer) -> EngineResult<Vec<Task>> {
+        if let Some(task) = answer.tasks.first() {
+            self.known().identity.family = task.lease.to_handle()?.backend.as_str();
+        }
+        answer.tasks.into_iter().map(TryInto::try_into).collect()
+    }
+}

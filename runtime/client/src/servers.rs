@@ -1,0 +1,109 @@
+//! Chooses the address of a call, and decides if the call may go on to the next one.
+
+use crate::call::Call;
+use crate::client::Client;
+use crate::error::Error;
+use crate::message::Response;
+use bytes::Bytes;
+use hyper::StatusCode;
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::error::BackendErrorKind;
+use leasehold_wire::Envelope;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+/// The addresses of one engine; at least one.
+#[derive(Debug)]
+pub(crate) struct Servers {
+    pub clients: Vec<Client>,
+    /// The address that calls try first. It moves on when that address fails.
+    preferred: AtomicUsize,
+    /// Has one more owner for each call under way.
+    in_flight: Arc<()>,
+}
+
+impl Servers {
+    pub fn new(clients: Vec<Client>) -> Self {
+        Self { clients, preferred: AtomicUsize::new(0), in_flight: Arc::default() }
+    }
+
+    pub fn in_flight(&self) -> usize {
+        Arc::strong_count(&self.in_flight) - 1
+    }
+
+    /// Tries each address at most once. Returns the body of the answer, or `None` if the server has nothing.
+    pub async fn send(&self, call: &Call, deadline: Duration) -> EngineResult<Option<Bytes>> {
+        let _in_flight = self.in_flight.clone();
+        let first = if call.is_for_one_node { 0 } else { self.preferred.load(Ordering::Relaxed) };
+        let (mut index, mut unknown) = (first, None);
+        loop {
+            let client = &self.clients[index];
+            let (error, was_sent) = match client.send(call.request(deadline)?).await {
+                Ok(response) => match read(call, response) {
+                    Err(error) if is_of_the_address(&error) => (error, true),
+                    // This address did not judge the call, so an earlier try may still have taken effect.
+                    Err(error) if error.is_retryable() || matches!(error.code(), "unauthorized" | "unavailable") => {
+                        return Err(unknown.unwrap_or(error));
+                    }
+                    answer => return answer,
+                },
+                Err(error @ Error::Url { .. }) => return Err(EngineError::invalid_input(error.to_string())),
+                Err(error) => unanswered(call, client, &error),
+            };
+            if matches!(error, EngineError::OutcomeUnknown { .. }) {
+                unknown = Some(error.clone());
+            }
+            index = (index + 1) % self.clients.len();
+            self.preferred.store(index, Ordering::Relaxed);
+            if index == first || call.is_for_one_node || (was_sent && !call.repeatable) {
+                return Err(unknown.unwrap_or(error));
+            }
+        }
+    }
+}
+
+/// Returns true if another address may answer better.
+fn is_of_the_address(error: &EngineError) -> bool {
+    matches!(
+        error.root(),
+        EngineError::Transport { .. }
+            | EngineError::OutcomeUnknown { .. }
+            | EngineError::PartitionUnavailable { .. }
+            | EngineError::ResourceExhausted { pool: "draining" | "server", .. }
+    )
+}
+
+fn read(call: &Call, Response { status, bytes }: Response) -> EngineResult<Option<Bytes>> {
+    if status.is_success() {
+        return Ok((status != StatusCode::NO_CONTENT).then_some(bytes));
+    }
+    // A proxy's own page is not repeated: it may echo the request's headers.
+    let foreign =
+        |_| Envelope { error: status.canonical_reason().unwrap_or_default().to_owned(), ..Envelope::default() };
+    let envelope: Envelope = serde_json::from_slice(&bytes).unwrap_or_else(foreign);
+    let names_a_thing = envelope.error.ends_with("_not_found") && !envelope.error.contains(' ');
+    if call.optional && status == StatusCode::NOT_FOUND && names_a_thing {
+        return Ok(None);
+    }
+    if let Some(cause) = &envelope.cause {
+        tracing::debug!(op = call.name, ?cause, "the server's store is in trouble");
+    }
+    Err(envelope.into_error(status.as_u16(), call.name))
+}
+
+/// Returns the error of a call without a response, and true if the request may have arrived.
+fn unanswered(call: &Call, client: &Client, error: &Error) -> (EngineError, bool) {
+    let (kind, was_sent) = match error {
+        Error::Connect(_) => (BackendErrorKind::Transport, false),
+        Error::Tls { .. } | Error::Token | Error::Authority(_) | Error::Url { .. } => (BackendErrorKind::Auth, false),
+        Error::Broken(_) => (BackendErrorKind::Transport, true),
+        Error::Late(_) => (BackendErrorKind::Timeout, true),
+        Error::TooLarge(_) => (BackendErrorKind::Protocol, true),
+    };
+    tracing::debug!(op = call.name, url = client.url(), %error, "a request got no answer");
+    if was_sent && !call.reads {
+        return (EngineError::OutcomeUnknown { op: call.name }, true);
+    }
+    (EngineError::Transport { backend: "http", kind, message: format!("{}: {error}", client.url()) }, was_sent)
+}

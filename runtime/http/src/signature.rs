@@ -1,0 +1,112 @@
+//! Describes an endpoint by the signature of its handler, so that the document cannot depart from the code.
+
+use crate::answer::{Created, Maybe, Octets, Unstored};
+use crate::api::Api;
+use crate::body::{Body, NoBody, Requested};
+use crate::error::Refusal;
+use crate::path::{EdgeTarget, FlowTarget, Segments, Target};
+use crate::query::Query;
+use crate::serve::Closing;
+use axum::extract::State;
+use axum::http::StatusCode;
+use axum::response::NoContent;
+use axum::{Extension, Json};
+use leasehold_wire::openapi::{Content, Endpoint, Shape};
+use utoipa::ToSchema;
+
+/// An argument or the result of a handler.
+pub(crate) trait Part {
+    fn describe(_endpoint: &mut Endpoint) {}
+}
+
+impl Part for State<Api> {}
+impl Part for Option<Extension<Closing>> {}
+impl Part for NoBody {}
+impl Part for Target {}
+impl Part for FlowTarget {}
+impl Part for EdgeTarget {}
+impl<T> Part for Segments<T> {}
+
+impl<T: ToSchema> Part for Query<T> {
+    fn describe(endpoint: &mut Endpoint) {
+        endpoint.query = Some(Shape::of::<T>());
+    }
+}
+
+impl<T: Requested + ToSchema> Part for Body<T> {
+    fn describe(endpoint: &mut Endpoint) {
+        endpoint.body = Some(Shape::of::<T>());
+        endpoint.is_body_required = T::when_empty().is_none();
+    }
+}
+
+impl<T: ToSchema> Part for Json<T> {
+    fn describe(endpoint: &mut Endpoint) {
+        endpoint.answers.push((200, Content::Json(Shape::of::<T>())));
+    }
+}
+
+impl<T: ToSchema> Part for Created<T> {
+    fn describe(endpoint: &mut Endpoint) {
+        endpoint.answers.push((201, Content::Json(Shape::of::<T>())));
+    }
+}
+
+/// A handler that chooses its status answers 201 for something new, and else 200.
+impl<T: ToSchema> Part for (StatusCode, Json<T>) {
+    fn describe(endpoint: &mut Endpoint) {
+        Json::<T>::describe(endpoint);
+        Created::<T>::describe(endpoint);
+    }
+}
+
+impl Part for NoContent {
+    fn describe(endpoint: &mut Endpoint) {
+        endpoint.answers.push((204, Content::Empty));
+    }
+}
+
+impl<T: ToSchema> Part for Maybe<T> {
+    fn describe(endpoint: &mut Endpoint) {
+        Json::<T>::describe(endpoint);
+        NoContent::describe(endpoint);
+    }
+}
+
+impl Part for Octets {
+    fn describe(endpoint: &mut Endpoint) {
+        endpoint.answers.push((200, Content::Media(Self::MEDIA)));
+    }
+}
+
+impl<A: Part> Part for Unstored<A> {
+    fn describe(endpoint: &mut Endpoint) {
+        A::describe(endpoint);
+    }
+}
+
+impl<A: Part> Part for Result<A, Refusal> {
+    fn describe(endpoint: &mut Endpoint) {
+        A::describe(endpoint);
+    }
+}
+
+/// A handler with the arguments `A`.
+pub(crate) trait Signature<A> {
+    /// Adds the handler's types to the endpoint.
+    fn described(&self, endpoint: Endpoint) -> Endpoint;
+}
+
+macro_rules! signatures {
+    ($(($($argument:ident),+))+) => {$(
+        impl<F: Fn($($argument),+) -> R, R: Future<Output: Part>, $($argument: Part),+> Signature<($($argument,)+)> for F {
+            fn described(&self, mut endpoint: Endpoint) -> Endpoint {
+                $($argument::describe(&mut endpoint);)+
+                R::Output::describe(&mut endpoint);
+                endpoint
+            }
+        }
+    )+};
+}
+
+signatures! { (A) (A, B) (A, B, C) (A, B, C, D) }

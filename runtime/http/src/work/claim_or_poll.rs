@@ -1,0 +1,71 @@
+//! `POST /v1/workers/{worker_id}/claim`: an alias of two operations.
+//!
+//! With `credits` the worker says how many executions it can take, and is
+//! given them ([`poll_tasks`]); with `grant_ttl_ms` it is promised one
+//! execution, which it then claims ([`claim_for_worker`]).
+
+use super::poll_tasks;
+use crate::answer::Maybe;
+use crate::api::Api;
+use crate::body::{Body, Requested};
+use crate::error::Refusal;
+use crate::leases::claim_for_worker;
+use crate::path::Segments;
+use crate::serve::Closing;
+use axum::Extension;
+use axum::extract::State;
+use leasehold_wire::{ClaimForWorkerRequest, ClaimOrPollAnswer, ClaimOrPollRequest, PollTasksRequest};
+
+impl Requested for ClaimOrPollRequest {}
+
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Segments(worker_id): Segments<String>,
+    closing: Option<Extension<Closing>>,
+    Body(request): Body<ClaimOrPollRequest>,
+) -> Result<Maybe<ClaimOrPollAnswer>, Refusal> {
+    let ClaimOrPollRequest { worker_instance_id, capabilities, max_wait_ms, request_id, payload_json, .. } = request;
+    match (request.credits, request.grant_ttl_ms) {
+        (Some(credits), None) => {
+            let lanes = request.lanes.ok_or_else(|| Refusal::missing("lanes"))?;
+            let lease_ttl_ms = request.lease_ttl_ms.ok_or_else(|| Refusal::missing("lease_ttl_ms"))?;
+            let poll = PollTasksRequest {
+                worker_instance_id,
+                lanes,
+                capabilities,
+                credits,
+                lease_ttl_ms,
+                max_wait_ms,
+                request_id,
+                payload_json,
+            };
+            Ok(Maybe(Some(ClaimOrPollAnswer::Tasks(poll_tasks::answer(&api, &worker_id, poll, closing).await?))))
+        }
+        (None, Some(grant_ttl_ms)) => {
+            let lane_id = request.lane_id.ok_or_else(|| Refusal::missing("lane_id"))?;
+            let claim = ClaimForWorkerRequest { worker_instance_id, lane_id, capabilities, grant_ttl_ms };
+            let Maybe(grant) = claim_for_worker::handle(State(api), Segments(worker_id), Body(claim)).await?;
+            Ok(Maybe(grant.map(ClaimOrPollAnswer::Grant)))
+        }
+        _ => Err(Refusal::invalid_input("give either credits, to be given tasks, or grant_ttl_ms, for a grant")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{Harness, json};
+    use axum::http::{Method, StatusCode};
+
+    #[tokio::test]
+    async fn the_form_must_be_clear() {
+        let api = Harness::new().await;
+        for body in [
+            json!({"worker_instance_id": "w-1"}),
+            json!({"worker_instance_id": "w-1", "credits": 1, "grant_ttl_ms": 1}),
+        ] {
+            let answer = api.send(Method::POST, "/v1/workers/w/claim", Some(body)).await;
+            assert_eq!(answer.status, StatusCode::BAD_REQUEST);
+            assert!(answer.error().starts_with("invalid_input: give either credits"), "{}", answer.body);
+        }
+    }
+}

@@ -1,0 +1,65 @@
+//! A resume condition that refuses unknown members.
+//!
+//! The engine's type ignores them: a mistyped `matcher` would let every signal count.
+
+use leasehold_core::suspension::{CompositeBody, CountKind, ResumeCondition, SignalMatcher};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The condition that resumes an execution.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Condition {
+    Single { waitpoint_key: String, matcher: SignalMatcher },
+    OperatorOnly,
+    TimeoutOnly,
+    Composite(Composite),
+}
+
+/// A condition over several signals.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
+pub enum Composite {
+    AllOf {
+        #[schema(no_recursion)]
+        members: Vec<Condition>,
+    },
+    Count {
+        n: u32,
+        count_kind: CountKind,
+        matcher: Option<SignalMatcher>,
+        waitpoints: Vec<String>,
+    },
+}
+
+impl From<Condition> for ResumeCondition {
+    fn from(condition: Condition) -> Self {
+        match condition {
+            Condition::Single { waitpoint_key, matcher } => Self::Single { waitpoint_key, matcher },
+            Condition::OperatorOnly => Self::OperatorOnly,
+            Condition::TimeoutOnly => Self::TimeoutOnly,
+            Condition::Composite(Composite::AllOf { members }) => {
+                Self::Composite(CompositeBody::AllOf { members: members.into_iter().map(Self::from).collect() })
+            }
+            Condition::Composite(Composite::Count { n, count_kind, matcher, waitpoints }) => {
+                Self::Composite(CompositeBody::Count { n, count_kind, matcher, waitpoints })
+            }
+        }
+    }
+}
+
+impl From<ResumeCondition> for Condition {
+    fn from(condition: ResumeCondition) -> Self {
+        match condition {
+            ResumeCondition::Single { waitpoint_key, matcher } => Self::Single { waitpoint_key, matcher },
+            ResumeCondition::OperatorOnly => Self::OperatorOnly,
+            ResumeCondition::TimeoutOnly => Self::TimeoutOnly,
+            ResumeCondition::Composite(CompositeBody::AllOf { members }) => {
+                Self::Composite(Composite::AllOf { members: members.into_iter().map(Self::from).collect() })
+            }
+            ResumeCondition::Composite(CompositeBody::Count { n, count_kind, matcher, waitpoints }) => {
+                Self::Composite(Composite::Count { n, count_kind, matcher, waitpoints })
+            }
+        }
+    }
+}

@@ -1,0 +1,224 @@
+//! The envelope of every refusal, and the way back from it to the engine's error.
+
+use crate::base64::Base64;
+use crate::flow_reads::EdgeView;
+use crate::intern::intern;
+use crate::values::Named;
+use leasehold_contract::EngineError;
+use leasehold_core::error::{
+    BackendErrorKind, BugKind, ConflictKind, ContentionKind, Entity, NotActive, StateKind, ValidationKind,
+};
+use leasehold_core::record::flow::Edge;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A refusal. Programs read `code` where it is present, and show `message`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Envelope {
+    pub error: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub code: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retryable: Option<bool>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub retry_after_ms: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub details: Option<Details>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limit_bytes: Option<usize>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub route: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub facts: Option<Facts>,
+}
+
+/// Details with which a caller distinguishes a repeat of its own call from another caller's.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(untagged)]
+pub enum Details {
+    /// The state of an execution that is not active.
+    NotActive(NotActive),
+    /// The dependency that is there.
+    Existing(Box<EdgeView>),
+    /// The execution that an idempotency key stands for.
+    Different {
+        #[serde(flatten)]
+        execution: Named,
+        differs: Vec<String>,
+    },
+}
+
+/// The values of an error that its message has only as prose.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Facts {
+    /// The operation, pool, store, key or flow that the error names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    /// The limit, elapsed milliseconds, partition or slot that the error names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub number: Option<u64>,
+    /// The store's own words.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reported: Option<String>,
+    /// The place at which a stream can be resumed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cursor: Option<Base64>,
+    /// The activities during which the error arose, innermost first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub contexts: Vec<String>,
+}
+
+impl Facts {
+    /// Returns the facts of an error, if it has any.
+    pub fn of(error: &EngineError) -> Option<Self> {
+        let named = |subject: &str, number| Self { subject: Some(subject.to_owned()), number, ..Self::default() };
+        let numbered = |number| Self { number: Some(number), ..Self::default() };
+        Some(match error {
+            EngineError::Conflict { kind: ConflictKind::RotationConflict(kid) } => named(kid, None),
+            EngineError::Conflict { kind: ConflictKind::AlreadyMemberOfDifferentFlow(id) } => {
+                named(&id.to_string(), None)
+            }
+            EngineError::Conflict { kind: ConflictKind::DependencyAlreadyExists(edge) } => numbered(edge.slot.into()),
+            EngineError::Transport { backend, message, .. } => {
+                Self { reported: Some(message.clone()), ..named(backend, None) }
+            }
+            EngineError::Unavailable { op } | EngineError::OutcomeUnknown { op } => named(op, None),
+            EngineError::ResourceExhausted { pool, max, .. } => named(pool, Some(*max)),
+            EngineError::Timeout { op, elapsed_ms } => named(op, Some(*elapsed_ms)),
+            EngineError::StreamDisconnected { cursor } => {
+                Self { cursor: Some(cursor.clone().into()), ..Self::default() }
+            }
+            EngineError::PartitionUnavailable { partition, .. } => numbered((*partition).into()),
+            EngineError::Contextual { source, context } => {
+                let mut facts = Self::of(source).unwrap_or_default();
+                facts.contexts.push(context.clone());
+                facts
+            }
+            EngineError::NotFound { .. }
+            | EngineError::Validation { .. }
+            | EngineError::Contention { .. }
+            | EngineError::Conflict { .. }
+            | EngineError::State { .. }
+            | EngineError::Bug { .. }
+            | EngineError::StreamBackpressure => return None,
+        })
+    }
+}
+
+impl Envelope {
+    /// Returns the error that the engine gave. A refusal of the HTTP layer or of a proxy becomes the nearest error.
+    pub fn into_error(mut self, status: u16, op: &'static str) -> EngineError {
+        let facts = self.facts.take().unwrap_or_default();
+        let root = self.of_engine(status, op, &facts).unwrap_or_else(|| self.of_status(status, op));
+        facts
+            .contexts
+            .into_iter()
+            .fold(root, |source, context| EngineError::Contextual { source: Box::new(source), context })
+    }
+
+    fn text(&self) -> &str {
+        self.message.as_deref().unwrap_or(&self.error)
+    }
+
+    /// Returns the detail of a message of the form `code: meaning: detail`.
+    fn detail<'a>(&'a self, code: &str, meaning: &str) -> &'a str {
+        let without = |text: &'a str, label| {
+            text.strip_prefix(label).map_or(text, |rest| rest.strip_prefix(": ").unwrap_or(rest))
+        };
+        without(without(self.text(), code), meaning)
+    }
+
+    fn of_engine(&self, status: u16, op: &'static str, facts: &Facts) -> Option<EngineError> {
+        // An older server sends no facts. Its errors keep their code and class.
+        let subject = |otherwise| facts.subject.as_deref().map_or(otherwise, intern);
+        let (number, retry_after_ms) = (facts.number.unwrap_or(0), self.retry_after_ms);
+        Some(match (self.code.as_deref()?, &self.details) {
+            ("transport", _) => EngineError::Transport {
+                backend: subject("store"),
+                kind: serde_json::from_value(self.kind.as_deref()?.into()).ok()?,
+                message: facts.reported.as_deref().unwrap_or(self.text()).to_owned(),
+            },
+            ("unavailable", _) => EngineError::Unavailable { op: subject(op) },
+            ("outcome_unknown", _) => EngineError::OutcomeUnknown { op: subject(op) },
+            ("timeout", _) => EngineError::Timeout { op: subject(op), elapsed_ms: number },
+            ("resource_exhausted" | "too_many_connections", _) => {
+                EngineError::ResourceExhausted { pool: subject("server"), max: number, retry_after_ms }
+            }
+            ("partition_unavailable", _) => EngineError::PartitionUnavailable {
+                partition: number.try_into().ok()?,
+                retry_after_ms: retry_after_ms?,
+            },
+            ("stream_disconnected", _) => {
+                EngineError::StreamDisconnected { cursor: facts.cursor.clone()?.decoded("cursor").ok()?.into() }
+            }
+            ("stream_backpressure", _) => EngineError::StreamBackpressure,
+            ("rotation_conflict", _) => ConflictKind::RotationConflict(facts.subject.clone()?).into(),
+            ("already_member_of_different_flow", _) => {
+                ConflictKind::AlreadyMemberOfDifferentFlow(facts.subject.as_deref()?.parse().ok()?).into()
+            }
+            ("execution_not_active", Some(Details::NotActive(at))) => {
+                ContentionKind::ExecutionNotActive(Box::new(at.clone())).into()
+            }
+            ("dependency_already_exists", Some(Details::Existing(edge))) => {
+                let edge = Edge {
+                    edge_id: edge.edge_id,
+                    flow_id: edge.flow_id,
+                    upstream: edge.upstream_execution_id,
+                    downstream: edge.downstream_execution_id,
+                    slot: number.try_into().ok()?,
+                    data_passing_ref: edge.data_passing_ref.clone(),
+                    created_at: edge.created_at,
+                };
+                ConflictKind::DependencyAlreadyExists(Box::new(edge)).into()
+            }
+            // `waitpoint_not_found` is also a kind of contention; the status tells them apart.
+            (code, _) if status == 404 => EngineError::not_found(Entity::from_code(code)?),
+            (code, _) => ValidationKind::from_code(code)
+                .map(|kind| EngineError::validation(kind, self.detail(code, kind.meaning())))
+                .or_else(|| StateKind::from_code(code).map(Into::into))
+                .or_else(|| ContentionKind::from_code(code).map(Into::into))
+                .or_else(|| ConflictKind::from_code(code).map(Into::into))
+                .or_else(|| {
+                    BugKind::from_code(code).map(|kind| EngineError::bug(kind, self.detail(code, kind.meaning())))
+                })?,
+        })
+    }
+
+    fn of_status(&self, status: u16, op: &'static str) -> EngineError {
+        let transport =
+            |kind| EngineError::Transport { backend: "http", kind, message: format!("{status} {}", self.text()) };
+        match status {
+            401 | 403 => EngineError::validation(ValidationKind::Unauthorized, self.text()),
+            404 | 405 if self.error.starts_with("no route") || self.error.starts_with("method not allowed") => {
+                EngineError::Unavailable { op }
+            }
+            408 => transport(BackendErrorKind::Timeout),
+            413 => EngineError::validation(ValidationKind::PayloadTooLarge, self.text()),
+            429 => EngineError::ResourceExhausted { pool: "server", max: 0, retry_after_ms: self.retry_after_ms },
+            500.. => EngineError::OutcomeUnknown { op },
+            _ => transport(BackendErrorKind::Protocol),
+        }
+    }
+}
+
+/// The refusal of one item of a list.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ItemError {
+    /// The status that it would have had by itself.
+    pub status: u16,
+    #[serde(flatten)]
+    pub envelope: Envelope,
+}
+
+impl ItemError {
+    /// Decodes like [`Envelope::into_error`].
+    pub fn into_error(self, op: &'static str) -> EngineError {
+        self.envelope.into_error(self.status, op)
+    }
+}

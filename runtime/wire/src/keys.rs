@@ -1,0 +1,100 @@
+//! Requests and answers about the keys that sign waitpoint tokens.
+
+use crate::error::ItemError;
+use leasehold_contract::{PartitionRotation, RotateHmacSecret, SecretHex, SeedHmacSecret};
+use leasehold_core::token::{Kids, Rotated, Seeded};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use utoipa::ToSchema;
+
+/// Reads a secret so that no request shows it.
+fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SecretHex, D::Error> {
+    String::deserialize(deserializer).map(SecretHex::new)
+}
+
+fn reveal<S: Serializer>(secret: &SecretHex, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(secret.reveal())
+}
+
+/// The request of `seed_waitpoint_hmac_secret`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct SeedWaitpointHmacSecretRequest {
+    pub kid: String,
+    #[serde(serialize_with = "reveal", deserialize_with = "secret")]
+    #[schema(value_type = String, format = Password)]
+    pub secret_hex: SecretHex,
+}
+
+impl From<SeedHmacSecret> for SeedWaitpointHmacSecretRequest {
+    fn from(args: SeedHmacSecret) -> Self {
+        Self { kid: args.kid, secret_hex: args.secret_hex }
+    }
+}
+
+/// The answer of `seed_waitpoint_hmac_secret`.
+pub type SeedWaitpointHmacSecretAnswer = Seeded;
+
+/// The request of `rotate_waitpoint_hmac_secret_all`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RotateWaitpointHmacSecretAllRequest {
+    pub new_kid: String,
+    #[serde(serialize_with = "reveal", deserialize_with = "secret")]
+    #[schema(value_type = String, format = Password)]
+    pub new_secret_hex: SecretHex,
+    pub grace_ms: Option<u64>,
+    /// Lists the result of each partition, also if all have failed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub per_partition: bool,
+}
+
+impl From<RotateHmacSecret> for RotateWaitpointHmacSecretAllRequest {
+    fn from(args: RotateHmacSecret) -> Self {
+        Self {
+            new_kid: args.new_kid,
+            new_secret_hex: args.new_secret_hex,
+            grace_ms: Some(args.grace_ms),
+            per_partition: true,
+        }
+    }
+}
+
+/// The answer of `rotate_waitpoint_hmac_secret_all`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RotateWaitpointHmacSecretAllAnswer {
+    /// The number of partitions that now mint with the key.
+    pub rotated: u16,
+    /// The others.
+    pub failed: Vec<u16>,
+    pub new_kid: String,
+    /// Present with `per_partition`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub partitions: Vec<RotationView>,
+}
+
+/// The result of a rotation in one partition.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(untagged)]
+pub enum RotationView {
+    Accepted { partition: u16, result: Rotated },
+    Refused { partition: u16, error: Box<ItemError> },
+}
+
+impl From<RotationView> for PartitionRotation {
+    fn from(view: RotationView) -> Self {
+        match view {
+            RotationView::Accepted { partition, result } => Self { partition, result: Ok(result) },
+            RotationView::Refused { partition, error } => {
+                Self { partition, result: Err(error.into_error("rotate_waitpoint_hmac_secret_all")) }
+            }
+        }
+    }
+}
+
+/// The query of `list_waitpoint_hmac_kids`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ListWaitpointHmacKidsQuery {
+    #[serde(default)]
+    pub partition: u16,
+}
+
+/// The answer of `list_waitpoint_hmac_kids`.
+pub type ListWaitpointHmacKidsAnswer = Kids;

@@ -1,0 +1,76 @@
+//! Requests and answers about the engine as a whole.
+
+use crate::intern::intern;
+use leasehold_contract::{Capabilities, Identity, Prepared, Version};
+use leasehold_core::time::TimestampMs;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use utoipa::ToSchema;
+
+/// The answer of `prepare`.
+pub type PrepareAnswer = Prepared;
+
+/// The answer of `ping`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct PingAnswer {
+    pub backend: String,
+}
+
+/// The answer of `server_time_ms`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ServerTimeMsAnswer {
+    pub server_time_ms: TimestampMs,
+}
+
+/// The request of `shutdown_prepare`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ShutdownPrepareRequest {
+    pub grace_ms: Option<u64>,
+}
+
+/// The answer of `shutdown_prepare`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub enum ShutdownPrepareAnswer {
+    Ok,
+}
+
+/// The store and the version of an engine.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct IdentityView {
+    pub family: String,
+    pub version: Version,
+}
+
+/// The answer of `capabilities`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CapabilitiesAnswer {
+    pub identity: IdentityView,
+    pub supports: BTreeMap<String, bool>,
+}
+
+impl From<Capabilities> for CapabilitiesAnswer {
+    fn from(Capabilities { identity, supports }: Capabilities) -> Self {
+        Self {
+            identity: IdentityView { family: identity.family.to_owned(), version: identity.version },
+            supports: supports.into_iter().map(|(name, offered)| (name.to_owned(), offered)).collect(),
+        }
+    }
+}
+
+impl From<CapabilitiesAnswer> for Capabilities {
+    fn from(CapabilitiesAnswer { identity, supports }: CapabilitiesAnswer) -> Self {
+        Self {
+            identity: Identity { family: intern(&identity.family), version: identity.version },
+            supports: supports.into_iter().map(|(name, offered)| (intern(&name), offered)).collect(),
+        }
+    }
+}
+
+/// The answer of a healthy node, with the details that it adds.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct HealthAnswer {
+    pub status: String,
+    #[serde(flatten)]
+    pub details: BTreeMap<String, Value>,
+}

@@ -1,0 +1,105 @@
+//! Queries and answers of the reads of executions, attempts and lanes.
+
+use crate::base64::Base64;
+use crate::values::Times;
+use leasehold_contract::{
+    AttemptPage, EngineError, EngineResult, ExecutionContext, ExecutionPage, ExecutionSnapshot, ExecutionStatus,
+    LanePage,
+};
+use leasehold_core::ids::{AttemptIndex, ExecutionId, Namespace};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+use utoipa::ToSchema;
+
+/// The answer of `describe_execution`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct DescribeExecutionAnswer {
+    #[serde(flatten)]
+    pub snapshot: ExecutionSnapshot,
+    pub id: String,
+    pub times: Times,
+}
+
+/// The answer of `read_execution_info`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReadExecutionInfoAnswer {
+    #[serde(flatten)]
+    pub status: ExecutionStatus,
+    pub times: Times,
+}
+
+/// The answer of `read_execution_context`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReadExecutionContextAnswer {
+    pub input_payload: Base64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    pub payload_json: Option<Box<RawValue>>,
+    pub execution_kind: String,
+    pub tags: BTreeMap<String, String>,
+}
+
+impl TryFrom<ReadExecutionContextAnswer> for ExecutionContext {
+    type Error = EngineError;
+
+    fn try_from(context: ReadExecutionContextAnswer) -> EngineResult<Self> {
+        Ok(Self {
+            input_payload: context.input_payload.decoded("input_payload")?,
+            execution_kind: context.execution_kind,
+            tags: context.tags,
+        })
+    }
+}
+
+/// The answer of `get_execution_namespace`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct GetExecutionNamespaceAnswer {
+    pub namespace: Namespace,
+}
+
+/// The answer of `read_current_attempt_index`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReadCurrentAttemptIndexAnswer {
+    pub current_attempt_index: AttemptIndex,
+}
+
+/// The answer of `read_total_attempt_count`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReadTotalAttemptCountAnswer {
+    pub total_attempt_count: u32,
+}
+
+/// The answer of `list_executions`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ListExecutionsAnswer {
+    pub executions: Vec<ExecutionId>,
+    /// The same in the spelling without braces.
+    pub ids: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_cursor: Option<ExecutionId>,
+}
+
+impl From<ListExecutionsAnswer> for ExecutionPage {
+    fn from(page: ListExecutionsAnswer) -> Self {
+        Self { executions: page.executions, next_cursor: page.next_cursor }
+    }
+}
+
+/// The query of `read_exec_core_fields`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ReadExecCoreFieldsQuery {
+    pub names: String,
+    /// The execution's own, if it is given.
+    pub partition: Option<u16>,
+}
+
+/// The answer of `read_exec_core_fields`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReadExecCoreFieldsAnswer(pub BTreeMap<String, Option<String>>);
+
+/// The answer of `list_lanes`.
+pub type ListLanesAnswer = LanePage;
+
+/// The answer of `list_attempts`.
+pub type ListAttemptsAnswer = AttemptPage;

@@ -1,0 +1,106 @@
+//! Values that the requests and answers of several concerns share.
+
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::error::BackendErrorKind;
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::time::{Rfc3339, TimestampMs};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use utoipa::ToSchema;
+
+/// An execution's id in both spellings, to be flattened into an answer.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct Named {
+    pub execution_id: ExecutionId,
+    /// Has no braces, so shells and `curl` leave it alone.
+    #[serde(default)]
+    #[schema(required)]
+    pub id: String,
+}
+
+impl From<ExecutionId> for Named {
+    fn from(execution_id: ExecutionId) -> Self {
+        Self { execution_id, id: execution_id.plain() }
+    }
+}
+
+/// The instants of an answer as RFC 3339, where its own `…_at` fields are milliseconds.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Times {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub created_at: Option<Rfc3339>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub due_at: Option<Rfc3339>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub started_at: Option<Rfc3339>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub completed_at: Option<Rfc3339>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_mutation_at: Option<Rfc3339>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cancelled_at: Option<Rfc3339>,
+}
+
+/// The query of a list.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct PageQuery {
+    pub cursor: Option<String>,
+    pub limit: Option<usize>,
+}
+
+/// The query of a list of one partition.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct PartitionPageQuery {
+    pub partition: u16,
+    pub cursor: Option<String>,
+    pub limit: Option<usize>,
+}
+
+/// One tag.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct TagAnswer {
+    pub key: String,
+    pub value: String,
+}
+
+/// Returns a duration in whole milliseconds.
+pub fn millis(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Refuses an answer that breaks the protocol.
+pub fn unreadable(cause: impl std::fmt::Display) -> EngineError {
+    let message = format!("the answer cannot be read: {cause}");
+    EngineError::Transport { backend: "http", kind: BackendErrorKind::Protocol, message }
+}
+
+/// Declares an answer that wraps a result of the contract in its one outcome, like `{"Completed": {…}}`.
+macro_rules! tagged {
+    ($answer:ident: $outcome:ident($result:ident)) => {
+        /// An answer with one possible outcome.
+        #[derive(Clone, Debug, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+        pub enum $answer {
+            $outcome($result),
+        }
+
+        impl From<$result> for $answer {
+            fn from(result: $result) -> Self {
+                Self::$outcome(result)
+            }
+        }
+
+        impl From<$answer> for $result {
+            fn from($answer::$outcome(result): $answer) -> Self {
+                result
+            }
+        }
+    };
+}
+
+pub(crate) use tagged;
+
+/// Reads a cursor that consists of a time and an execution.
+pub(crate) fn read_cursor(text: &str, separator: char) -> EngineResult<(TimestampMs, ExecutionId)> {
+    let place = text.split_once(separator).and_then(|(at, id)| Some((TimestampMs(at.parse().ok()?), id.parse().ok()?)));
+    place.ok_or_else(|| EngineError::invalid_input("cursor: not one that a page has given"))
+}

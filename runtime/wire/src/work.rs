@@ -1,0 +1,155 @@
+//! Requests and answers that hand out tasks and wait for their end.
+
+use crate::base64::Base64;
+use crate::grants::ClaimForWorkerAnswer;
+use crate::lease::LeaseView;
+use crate::payload::as_json;
+use crate::values::millis;
+use leasehold_contract::{EngineError, EngineResult, PollTasks, Task};
+use leasehold_core::handle::BackendTag;
+use leasehold_core::ids::{ExecutionId, Namespace};
+use leasehold_core::state::PublicState;
+use leasehold_core::time::TimestampMs;
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// The request of `poll_tasks`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct PollTasksRequest {
+    pub worker_instance_id: String,
+    pub lanes: Vec<String>,
+    #[serde(default)]
+    pub capabilities: Vec<String>,
+    /// The number of tasks that the worker can start now.
+    pub credits: u32,
+    pub lease_ttl_ms: u64,
+    /// At most 60,000; the default is 30,000.
+    pub max_wait_ms: Option<u64>,
+    /// A UUID. A repeat with the same one returns the same tasks.
+    pub request_id: Option<String>,
+    /// False leaves the JSON form of payloads out of the answer.
+    pub payload_json: Option<bool>,
+}
+
+impl From<PollTasks> for PollTasksRequest {
+    fn from(args: PollTasks) -> Self {
+        Self {
+            worker_instance_id: args.worker_instance_id.to_string(),
+            lanes: args.lanes.iter().map(ToString::to_string).collect(),
+            capabilities: args.capabilities.iter().map(str::to_owned).collect(),
+            credits: args.credits,
+            lease_ttl_ms: args.lease_ttl_ms,
+            max_wait_ms: Some(millis(args.max_wait)),
+            request_id: args.request_id.as_ref().map(ToString::to_string),
+            payload_json: Some(false),
+        }
+    }
+}
+
+/// A task with all a worker needs.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct TaskView {
+    #[serde(flatten)]
+    pub lease: LeaseView,
+    pub namespace: Namespace,
+    pub execution_kind: Arc<str>,
+    pub payload: Base64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    pub payload_json: Option<Box<RawValue>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub payload_encoding: Option<Arc<str>>,
+    pub tags: Arc<BTreeMap<String, String>>,
+    pub priority: i32,
+    pub created_at: TimestampMs,
+    pub retry_count: u32,
+    pub lease_reclaim_count: u32,
+}
+
+impl TaskView {
+    /// Shows a task of the store `tag`. `with_json` adds the JSON form of its payload.
+    pub fn new(task: Task, tag: BackendTag, with_json: bool) -> Self {
+        Self {
+            lease: LeaseView::new(&task.claimed, task.claimed.handle(tag)),
+            namespace: task.namespace,
+            execution_kind: task.execution_kind,
+            payload_json: with_json.then(|| as_json(&task.payload)).flatten(),
+            payload: task.payload.into(),
+            payload_encoding: task.payload_encoding,
+            tags: task.tags,
+            priority: task.priority,
+            created_at: task.created_at,
+            retry_count: task.retry_count,
+            lease_reclaim_count: task.lease_reclaim_count,
+        }
+    }
+}
+
+impl TryFrom<TaskView> for Task {
+    type Error = EngineError;
+
+    fn try_from(task: TaskView) -> EngineResult<Self> {
+        Ok(Self {
+            claimed: task.lease.try_into()?,
+            namespace: task.namespace,
+            execution_kind: task.execution_kind,
+            payload: task.payload.decoded("payload")?,
+            payload_encoding: task.payload_encoding,
+            tags: task.tags,
+            priority: task.priority,
+            created_at: task.created_at,
+            retry_count: task.retry_count,
+            lease_reclaim_count: task.lease_reclaim_count,
+        })
+    }
+}
+
+/// The answer of `poll_tasks`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct PollTasksAnswer {
+    pub tasks: Vec<TaskView>,
+}
+
+/// The request of `poll_tasks` if it has `credits`, or of `claim_for_worker` if it has `grant_ttl_ms`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ClaimOrPollRequest {
+    pub worker_instance_id: String,
+    #[serde(default)]
+    pub capabilities: Vec<String>,
+    pub credits: Option<u32>,
+    pub lanes: Option<Vec<String>>,
+    pub lease_ttl_ms: Option<u64>,
+    pub max_wait_ms: Option<u64>,
+    pub request_id: Option<String>,
+    /// False leaves the JSON form of payloads out of the answer.
+    pub payload_json: Option<bool>,
+    pub lane_id: Option<String>,
+    pub grant_ttl_ms: Option<u64>,
+}
+
+/// The answer of the operation that the request selects.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(untagged)]
+pub enum ClaimOrPollAnswer {
+    Tasks(PollTasksAnswer),
+    Grant(ClaimForWorkerAnswer),
+}
+
+/// The longest wait of one `wait_terminal` request.
+pub const WAIT_MAX_MS: u64 = 60_000;
+
+/// The query of `wait_terminal`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct WaitTerminalQuery {
+    pub timeout_ms: Option<u64>,
+}
+
+/// The answer of `wait_terminal`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct WaitTerminalAnswer {
+    pub execution_id: ExecutionId,
+    pub public_state: PublicState,
+}
