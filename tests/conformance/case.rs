@@ -4,6 +4,7 @@
 //! `LEASEHOLD_CONFORMANCE_DIR` names, from which `cargo xtask conformance`
 //! learns what was proved; without the variable nothing is written.
 
+use crate::purity;
 use leasehold_contract::EngineResult;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
@@ -22,11 +23,13 @@ const DIRECTORY_VARIABLE: &str = "LEASEHOLD_CONFORMANCE_DIR";
 /// A case that has not ended by then waits for something that never comes.
 const TIME_LIMIT: Duration = Duration::from_secs(60);
 
-/// The names a case runs under.
-#[derive(Clone, Copy, Debug)]
-pub struct Name {
-    pub operation: &'static str,
-    pub case: &'static str,
+/// A case as [`cases`](crate::suite::cases) lists it.
+pub struct Listed {
+    /// `conformance::<concern>::<operation>::<case>`.
+    pub path: &'static str,
+    /// The mark that limits its targets; empty for none.
+    pub mark: &'static str,
+    pub body: Body,
 }
 
 /// The context passed to each case.
@@ -54,6 +57,7 @@ impl Case {
     #[track_caller]
     pub fn code<T: Debug>(&self, result: EngineResult<T>, code: &str) -> EngineError {
         let error = meets(result, code);
+        purity::refused();
         self.codes.lock().unwrap_or_else(PoisonError::into_inner).insert(error.code());
         error
     }
@@ -123,31 +127,40 @@ pub type Body = for<'a> fn(&'a mut Case) -> Pin<Box<dyn Future<Output = ()> + 'a
 
 /// Runs a case on a target, checks what it has left in the store, and leaves
 /// its record.
-pub fn run(target: Target, options: &Options, name: Name, body: Body) {
+pub fn run(target: Target, listed: &Listed) {
+    let mut options = if listed.path.contains("::automatic::") { Options::automatic() } else { Options::default() };
+    let pure = listed.mark == "pure";
+    options.auditor = pure.then_some(purity::audit);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let codes = runtime.block_on(async {
         let limited = tokio::time::timeout(TIME_LIMIT, async {
-            let harness = harness::start(target, options.clone()).await;
+            let harness = harness::start(target, options).await;
             let mut case = Case { harness, codes: Mutex::default() };
-            body(&mut case).await;
+            (listed.body)(&mut case).await;
             let Case { harness, codes } = case;
             harness.finish().await;
             codes.into_inner().unwrap_or_else(PoisonError::into_inner)
         });
         limited.await.expect("the case ends in time")
     });
+    if pure {
+        purity::check(&codes);
+    }
     if let Some(directory) = std::env::var_os(DIRECTORY_VARIABLE) {
-        leave_record(Path::new(&directory), target, name, &codes);
+        leave_record(Path::new(&directory), target, listed, &codes);
     }
 }
 
-fn leave_record(directory: &Path, target: Target, name: Name, codes: &BTreeSet<&'static str>) {
+fn leave_record(directory: &Path, target: Target, listed: &Listed, codes: &BTreeSet<&'static str>) {
+    let path: Vec<_> = listed.path.split("::").collect();
+    let [_, _, operation, case] = path[..] else { panic!("{path:?} is not listed in <concern>/<operation>.rs") };
     let record = serde_json::json!({
-        "operation": name.operation,
+        "operation": operation,
         "target": target.as_str(),
-        "case": name.case,
+        "case": case,
+        "mark": listed.mark,
         "codes": codes,
     });
-    let file = format!("{}.{}.{}.jsonl", target.as_str(), name.operation, name.case);
+    let file = format!("{}.{operation}.{case}.jsonl", target.as_str());
     std::fs::write(directory.join(file), format!("{record}\n")).expect("the record of the case is written");
 }

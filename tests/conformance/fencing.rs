@@ -144,6 +144,8 @@ macro_rules! under_lease {
         pub async fn a_lapse_is_marked_although_the_call_fails(case: &mut Case) {
             crate::fencing::overdue(case, call, true).await;
         }
+
+        crate::suite::cases! { a_lapse_is_marked_although_the_call_fails }
     };
     (reports) => {
         crate::fencing::under_lease!(@common);
@@ -151,6 +153,8 @@ macro_rules! under_lease {
         pub async fn a_lapse_is_reported_and_not_marked(case: &mut Case) {
             crate::fencing::overdue(case, call, false).await;
         }
+
+        crate::suite::cases! { #[pure] a_lapse_is_reported_and_not_marked }
     };
     (@common) => {
         pub async fn an_unknown_execution_is_not_found(case: &mut Case) {
@@ -187,6 +191,18 @@ macro_rules! under_lease {
 
         pub async fn a_lease_is_live_to_its_last_millisecond(case: &mut Case) {
             crate::fencing::last_moment(case, call).await;
+        }
+
+        crate::suite::cases! {
+            an_unknown_execution_is_not_found
+            #[pure] an_execution_given_back_is_not_active
+            #[pure] an_execution_that_expired_is_not_active
+            #[pure] a_revoked_lease_is_refused_whatever_the_fence
+            #[pure] a_marked_lapse_is_refused_whatever_the_fence
+            every_part_of_the_fence_counts
+            #[pure] the_holder_before_a_reclaim_is_stale
+            the_holder_before_a_resume_is_stale
+            a_lease_is_live_to_its_last_millisecond
         }
     };
 }

@@ -69,6 +69,11 @@ macro_rules! handle_form {
         pub async fn an_unreadable_handle_is_refused(case: &mut Case) {
             crate::handles::unreadable(case, with_handle).await;
         }
+
+        crate::suite::cases! {
+            a_handle_of_another_backend_is_refused
+            #[pure] an_unreadable_handle_is_refused
+        }
     };
 }
 

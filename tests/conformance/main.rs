@@ -2,7 +2,7 @@
 //!
 //! A case is written against the traits of the contract and looks into the
 //! store only to see what an operation has left there. Each is one test per
-//! target, named `<target>::<concern>::<operation>::<case>`. After each case
+//! target, named `<concern>::<operation>::<case>::<target>`. After each case
 //! the checker reads the whole store.
 //!
 //! The concern `automatic` holds the cases in which timers fire by
@@ -13,10 +13,12 @@ mod case;
 mod executions;
 mod fencing;
 mod flows;
+mod grants;
 mod handles;
 mod leases;
 mod maintenance;
 mod operator;
+mod purity;
 mod reads;
 mod signals;
 mod states;
@@ -24,28 +26,13 @@ mod suite;
 mod suspension;
 mod work;
 
-/// All cases on each target.
-macro_rules! targets {
-    ($($name:ident = $target:path;)+) => {
-        $(mod $name {
-            crate::executions::cases!($target);
-            crate::leases::cases!($target);
-            crate::suspension::cases!($target);
-            crate::reads::cases!($target);
-            crate::work::cases!($target);
-            crate::flows::cases!($target);
-            crate::operator::cases!($target);
-            crate::automatic::cases!($target);
-            crate::maintenance::cases!($target);
-        })+
+/// Declares the file `<concern>/<operation>.rs` of each derived operation.
+macro_rules! modules {
+    ($($(#[$about:meta])* $concern:ident: $trait:ident {
+        $($(#[$doc:meta])* $kind:ident $name:ident $args:tt -> $outcome:ident: $method:ident $path:literal $more:tt;)*
+    })*) => {
+        $(mod $concern { $(mod $name;)* })*
     };
 }
 
-targets! {
-    memory = leasehold_tests::harness::Target::Memory;
-    sqlite = leasehold_tests::harness::Target::Sqlite;
-    postgres = leasehold_tests::harness::Target::Postgres;
-    redis = leasehold_tests::harness::Target::Redis;
-    valkey = leasehold_tests::harness::Target::Valkey;
-    valkey_cluster = leasehold_tests::harness::Target::ValkeyCluster;
-}
+leasehold_operations::derived_operations!(modules);

@@ -1,64 +1,53 @@
-//! Generates tests from the conformance cases.
-//!
-//! A concern lists the cases of its operations, and every target makes a test
-//! of each. A case that is not listed is dead code, which the compiler
-//! reports.
+//! Generates a test for each case and target.
 
-/// Makes tests of the cases of a concern: for each operation, those of the
-/// module of its name. `@lease_marks`, `@lease_reports` and `@handle` stand
-/// for the cases that [`under_lease`](crate::fencing::under_lease) and
-/// [`handle_form`](crate::handles::handle_form) make.
-macro_rules! tests {
-    ($target:expr, $options:expr, $concern:ident { $($operation:ident $cases:tt)+ }) => {
-        mod $concern {
-            $(mod $operation {
-                crate::suite::tests_of! { ($target, $options, $concern, $operation) $cases }
-            })+
-        }
+/// Lists the cases of the file's operation. A case that is not listed is dead code, which the compiler reports.
+///
+/// ```text
+/// crate::suite::cases! {
+///     codes [execution_not_found invalid_input]
+///     a_case_for_all_targets
+///     #[pure] a_refusal_that_no_store_can_change
+///     #[in_process] a_case_that_needs_the_engine_in_this_process
+/// }
+/// ```
+///
+/// `codes` names the error codes that the operation's cases reach, no more and no fewer.
+/// `cargo xtask conformance` and `cargo xtask operations` read it from the source.
+macro_rules! cases {
+    (codes [$($code:ident)*] $($cases:tt)*) => {
+        crate::suite::cases! { $($cases)* }
+    };
+    ($($(#[$mark:ident])? $case:ident)*) => {
+        $(mod $case {
+            static CASE: crate::case::Listed = crate::case::Listed {
+                path: module_path!(),
+                mark: stringify!($($mark)?),
+                body: |case| Box::pin(super::$case(case)),
+            };
+
+            crate::suite::targets!($($mark)?);
+        })*
     };
 }
 
-/// Makes tests of the cases of one operation, one after the other.
-macro_rules! tests_of {
-    ($of:tt {}) => {};
-    ($of:tt { @lease_marks $($rest:tt)* }) => {
-        crate::suite::tests_of! { $of { @lease a_lapse_is_marked_although_the_call_fails $($rest)* } }
+/// Generates the tests of a case with the given mark.
+macro_rules! targets {
+    (pure) => {
+        crate::suite::targets!(memory = Memory);
     };
-    ($of:tt { @lease_reports $($rest:tt)* }) => {
-        crate::suite::tests_of! { $of { @lease a_lapse_is_reported_and_not_marked $($rest)* } }
+    (in_process) => {
+        crate::suite::targets!(memory = Memory, sqlite = Sqlite, postgres = Postgres);
+        crate::suite::targets!(redis = Redis, valkey = Valkey, valkey_cluster = ValkeyCluster);
     };
-    ($of:tt { @lease $($rest:tt)* }) => {
-        crate::suite::tests_of! { $of {
-            an_unknown_execution_is_not_found
-            an_execution_given_back_is_not_active
-            an_execution_that_expired_is_not_active
-            a_revoked_lease_is_refused_whatever_the_fence
-            a_marked_lapse_is_refused_whatever_the_fence
-            every_part_of_the_fence_counts
-            the_holder_before_a_reclaim_is_stale
-            the_holder_before_a_resume_is_stale
-            a_lease_is_live_to_its_last_millisecond
-            $($rest)*
-        } }
+    () => {
+        crate::suite::targets!(in_process);
     };
-    ($of:tt { @handle $($rest:tt)* }) => {
-        crate::suite::tests_of! { $of {
-            a_handle_of_another_backend_is_refused
-            an_unreadable_handle_is_refused
-            $($rest)*
-        } }
-    };
-    (($target:expr, $options:expr, $concern:ident, $operation:ident) { $case:ident $($rest:tt)* }) => {
-        #[test]
-        fn $case() {
-            let name = crate::case::Name { operation: stringify!($operation), case: stringify!($case) };
-            crate::case::run($target, &$options, name, |case| {
-                Box::pin(crate::$concern::$operation::$case(case))
-            });
-        }
-
-        crate::suite::tests_of! { ($target, $options, $concern, $operation) { $($rest)* } }
+    ($($name:ident = $target:ident),+) => {
+        $(#[test]
+        fn $name() {
+            crate::case::run(leasehold_tests::harness::Target::$target, &CASE);
+        })+
     };
 }
 
-pub(crate) use {tests, tests_of};
+pub(crate) use {cases, targets};

@@ -1,21 +1,15 @@
 //! `cargo xtask conformance`: which operations are proved on which targets, and which error
 //! codes their cases reach.
 //!
-//! Three sources are laid side by side:
+//! The [`report`] compares the table of operations with three sources:
 //!
-//! * what **should** run: the tests that nextest lists in the `conformance` test of
-//!   `leasehold-tests`, named `<target>::<concern>::<operation>::<case>` ([`listing`]);
-//! * what **did** run: a line of JSON for each finished case, in files below the directory that
-//!   `LEASEHOLD_CONFORMANCE_DIR` names ([`records`]);
-//! * which codes must be **reached**: `tests/conformance/expected_codes.txt` ([`codes`]).
-//!
-//! A case that is listed and has no record is skipped, and so is one that another target has
-//! and this one lacks. A skip or an expected code that a target never reaches fails the
-//! command ([`report`]). `docs/operations.md` is the same account as a page; `--write` renews it,
-//! and a run whose account is another one than the page's fails.
+//! * the tests that nextest lists, named `<concern>::<operation>::<case>::<target>` ([`listing`]);
+//! * a line of JSON for each case that passed, below `LEASEHOLD_CONFORMANCE_DIR` ([`records`]);
+//! * the error codes that the file of each operation declares ([`codes`]).
 
 mod codes;
 mod listing;
+pub mod page;
 mod records;
 mod report;
 
@@ -31,8 +25,6 @@ use crate::{services, tools};
 use report::Report;
 
 const DIRECTORY_VARIABLE: &str = "LEASEHOLD_CONFORMANCE_DIR";
-const EXPECTED_CODES: &str = "tests/conformance/expected_codes.txt";
-const PAGE: &str = "docs/operations.md";
 const PACKAGE_SELECTION: [&str; 4] = ["--package", "leasehold-tests", "--test", "conformance"];
 const WORKSPACE_SELECTION: [&str; 3] = ["--workspace", "--filterset", "binary_id(leasehold-tests::conformance)"];
 
@@ -69,8 +61,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let report = assemble(workspace, &PACKAGE_SELECTION)?;
     report.print(json);
     tests.and(report.verdict())?;
-    let page = workspace.root().join(PAGE);
-    if write { fs::write(&page, report.page()).during(page.display()) } else { check_page(workspace, &report) }
+    if write { page::write(workspace, &[]) } else { Ok(()) }
 }
 
 /// Empties the directory of records and makes a test run write into it.
@@ -91,16 +82,7 @@ pub fn record(workspace: &Workspace, command: &mut Command) -> Outcome {
 pub fn check_workspace(workspace: &Workspace) -> Outcome {
     let report = assemble(workspace, &WORKSPACE_SELECTION)?;
     report.print(false);
-    report.verdict()?;
-    check_page(workspace, &report)
-}
-
-fn check_page(workspace: &Workspace, report: &Report) -> Outcome {
-    let page = workspace.root().join(PAGE);
-    if fs::read_to_string(&page).during(page.display())? == report.page() {
-        return Ok(());
-    }
-    Err(Failure::new(format!("{PAGE} is not what ran; `cargo xtask conformance --write` renews it")))
+    report.verdict()
 }
 
 fn directory(workspace: &Workspace) -> PathBuf {
@@ -114,7 +96,6 @@ fn assemble(workspace: &Workspace, selection: &[&str]) -> Outcome<Report> {
     command.args(selection);
     let listed = listing::parse(&output(&mut command)?)?;
     let recorded = records::read(&directory(workspace))?;
-    let path = workspace.root().join(EXPECTED_CODES);
-    let expected = codes::parse(&fs::read_to_string(&path).during(path.display())?)?;
+    let expected = codes::read(workspace.root())?;
     Ok(Report::new(&listed, &recorded, &expected))
 }

@@ -36,6 +36,7 @@ usage: cargo xtask <command>
   ci fast                    formatting, lints, tidiness, dependencies, tests of the core
   test                       every test: unit, conformance, doc, simulation, process kills
   conformance [--json]       the conformance cases, by operation and target
+  operations                 writes docs/operations.md
   differential --programs N [--from S] [--targets A,B]
                              the same programs on every store and on the memory model
   sim --seeds N [--from S]   the seeded simulation
@@ -76,6 +77,7 @@ fn dispatch(args: &[String]) -> Outcome {
         "ci" => ci::run(&workspace, rest),
         "test" => test::run(&workspace, rest),
         "conformance" => conformance::run(&workspace, rest),
+        "operations" => conformance::page::write(&workspace, rest),
         "differential" => differential::run(&workspace, rest),
         "sim" => sim::run(&workspace, rest),
         "kills" => kills::run(&workspace, rest),

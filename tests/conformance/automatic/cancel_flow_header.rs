@@ -74,3 +74,11 @@ pub async fn a_grace_that_ends_while_no_engine_runs_is_made_up_for(case: &mut Ca
     case.pass(5).await;
     assert_eq!(outcome(case, one).await, TerminalOutcome::Cancelled);
 }
+
+crate::suite::cases! {
+    the_engine_ends_them_when_the_grace_is_over
+    who_is_acknowledged_too_early_is_ended_all_the_same
+    without_grace_it_ends_them_at_once
+    the_grace_goes_on_under_the_next_engine
+    a_grace_that_ends_while_no_engine_runs_is_made_up_for
+}

@@ -89,3 +89,14 @@ pub async fn what_waits_is_offered_by_the_next_engine(case: &mut Case) {
     let tasks = case.engine.poll_tasks(case.poll()).await.unwrap();
     assert_eq!(tasks[0].claimed.execution_id, id);
 }
+
+crate::suite::cases! {
+    a_delayed_execution_wakes_at_its_time
+    delays_wake_one_after_the_other
+    a_delay_that_passes_while_no_engine_runs_is_made_up_for
+    a_delay_goes_on_under_the_next_engine
+    past_its_deadline_a_waiting_execution_ends
+    a_deadline_that_passes_while_no_engine_runs_is_made_up_for
+    a_storm_of_deadlines_leaves_nobody_behind
+    what_waits_is_offered_by_the_next_engine
+}

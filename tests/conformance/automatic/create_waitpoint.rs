@@ -101,3 +101,12 @@ pub async fn many_run_out_at_once(case: &mut Case) {
     let waits = case.waits(id).await;
     assert_eq!((waits.open_waitpoints.len(), waits.expiries.len()), (0, 0));
 }
+
+crate::suite::cases! {
+    an_unused_waitpoint_closes_by_itself_at_its_time
+    one_that_is_used_does_not_run_out
+    it_runs_out_beside_a_suspension_and_after_a_lost_lease
+    it_runs_out_while_the_lease_is_renewed_from_memory
+    a_waitpoint_that_ran_out_while_no_engine_ran_is_closed
+    many_run_out_at_once
+}

@@ -23,3 +23,8 @@ pub async fn a_time_that_has_passed_wakes_it_at_once(case: &mut Case) {
     let tasks = soon(case, case.engine.poll_tasks(case.poll())).await;
     assert_eq!(tasks.unwrap()[0].claimed.execution_id, held.execution.execution_id);
 }
+
+crate::suite::cases! {
+    the_attempt_goes_on_when_its_time_has_come
+    a_time_that_has_passed_wakes_it_at_once
+}

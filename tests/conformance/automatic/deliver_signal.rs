@@ -59,3 +59,10 @@ pub async fn a_suspended_execution_is_offered_to_nobody(case: &mut Case) {
     assert!(tasks.unwrap().is_empty());
     assert_eq!(case.engine.read_execution_state(waiting.id).await, Ok(Some(PublicState::Suspended)));
 }
+
+crate::suite::cases! {
+    whoever_polls_is_given_the_resumed_execution
+    a_resume_delay_ends_by_itself_and_not_before
+    a_resume_delay_goes_on_under_the_next_engine
+    a_suspended_execution_is_offered_to_nobody
+}

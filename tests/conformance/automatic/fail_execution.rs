@@ -44,3 +44,9 @@ pub async fn a_retry_that_falls_due_while_no_engine_runs_is_made_up_for(case: &m
     let task = soon(case, case.engine.poll_tasks(case.poll())).await.unwrap().remove(0);
     assert_eq!((task.claimed.execution_id, task.claimed.attempt_type), (id, AttemptType::Retry));
 }
+
+crate::suite::cases! {
+    a_retry_comes_when_its_backoff_is_over
+    every_retry_waits_longer_until_none_is_left
+    a_retry_that_falls_due_while_no_engine_runs_is_made_up_for
+}

@@ -29,3 +29,9 @@ pub async fn an_unused_reclaim_grant_heals_too(case: &mut Case) {
     let task = tasks.unwrap().remove(0);
     assert_eq!((task.claimed.execution_id, task.lease_reclaim_count), (id, 1));
 }
+
+crate::suite::cases! {
+    an_unused_promise_heals_by_its_expiry
+    an_unused_promise_heals_under_the_next_engine
+    an_unused_reclaim_grant_heals_too
+}

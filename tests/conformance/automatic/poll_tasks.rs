@@ -48,3 +48,8 @@ pub async fn credits_are_not_lost_with_a_partition(case: &mut Case) {
         case.kill().await;
     }
 }
+
+crate::suite::cases! {
+    what_a_poll_that_hung_up_was_to_get_goes_to_the_next
+    credits_are_not_lost_with_a_partition
+}

@@ -100,3 +100,14 @@ pub async fn a_dead_reclaimer_is_no_better_than_a_dead_worker(case: &mut Case) {
         assert_eq!((task.claimed.execution_id, task.claimed.lease_epoch.0), (id, number + 1));
     }
 }
+
+crate::suite::cases! {
+    a_dead_workers_execution_goes_to_the_next_who_polls
+    a_lapse_is_marked_on_time_though_nobody_asks
+    up_to_the_cap_and_then_it_fails
+    a_revoked_execution_is_offered_at_once
+    a_worker_that_lacks_something_is_not_offered_it
+    a_lost_execution_is_offered_by_the_next_engine_too
+    urgent_work_goes_before_lost_work_of_lower_rank
+    a_dead_reclaimer_is_no_better_than_a_dead_worker
+}

@@ -92,3 +92,14 @@ pub async fn a_holder_goes_on_renewing_with_the_next_engine(case: &mut Case) {
     assert_eq!(case.vector(held.execution_id).await, LEASED);
     case.engine.complete_execution(completion(&held)).await.unwrap();
 }
+
+crate::suite::cases! {
+    renewals_keep_a_lease_alive
+    without_more_renewals_it_lapses_when_the_last_one_ends
+    an_early_renewal_is_stored_by_half_its_time
+    a_promise_outlives_the_engine_that_gave_it
+    an_inherited_lease_lapses_one_time_to_live_after_what_was_stored
+    takeover_after_takeover_keeps_nobody_alive
+    a_lease_that_ended_while_no_engine_ran_is_found_lapsed
+    a_holder_goes_on_renewing_with_the_next_engine
+}

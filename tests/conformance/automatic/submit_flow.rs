@@ -53,3 +53,10 @@ pub async fn what_is_sealed_is_not_given_up(case: &mut Case) {
     case.pass(1000).await;
     assert!(header(case, spec.flow_id).await.cancelled.is_none());
 }
+
+crate::suite::cases! {
+    what_is_not_sealed_in_time_is_given_up
+    its_time_goes_on_under_the_next_engine
+    its_time_that_ends_while_no_engine_runs_is_made_up_for
+    what_is_sealed_is_not_given_up
+}

@@ -171,3 +171,18 @@ pub async fn nothing_happens_while_nothing_is_due(case: &mut Case) {
     case.pass(1000 * 86_400_000).await;
     assert_eq!(case.record(waiting.id).await, before);
 }
+
+crate::suite::cases! {
+    the_deadline_ends_the_execution_at_its_time
+    the_deadline_lets_it_go_on_and_leaves_a_signal
+    the_deadline_hands_it_to_an_operator_once
+    a_signal_in_time_stops_the_deadline
+    the_deadline_of_the_next_suspension_is_its_own
+    a_deadline_in_the_past_acts_at_once
+    a_deadline_that_passes_while_no_engine_runs_is_made_up_for
+    a_deadline_goes_on_under_the_next_engine
+    the_executions_deadline_ends_it_while_it_is_suspended
+    the_attempts_time_stands_still_while_it_is_suspended
+    a_storm_of_deadlines_leaves_nobody_behind
+    nothing_happens_while_nothing_is_due
+}

@@ -10,3 +10,7 @@ pub async fn without_children_it_is_handed_out_again(case: &mut Case) {
     assert_eq!((again.execution_id, again.kind), (held.execution.execution_id, HandleKind::Resumed));
     assert_eq!(again.attempt_id, held.execution.attempt_id);
 }
+
+crate::suite::cases! {
+    without_children_it_is_handed_out_again
+}

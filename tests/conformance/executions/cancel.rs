@@ -82,3 +82,18 @@ pub async fn a_reason_no_store_can_keep_is_refused(case: &mut Case) {
         case.refused(held.execution.execution_id, call, "invalid_input").await;
     }
 }
+
+crate::suite::cases! {
+    codes [
+        corruption execution_not_active execution_not_found handle_from_other_backend invalid_input lease_revoked
+        stale_lease
+    ]
+    the_execution_ends_as_cancelled_by_its_worker
+    a_repeat_finds_it_cancelled
+    a_lapse_is_no_obstacle_until_somebody_reclaims
+    #[pure] every_part_of_the_fence_counts
+    #[pure] a_revoked_lease_is_refused
+    #[pure] what_ended_or_was_given_back_is_not_active
+    an_unknown_execution_is_not_found
+    #[pure] a_reason_no_store_can_keep_is_refused
+}

@@ -242,3 +242,30 @@ pub async fn texts_no_store_can_keep_are_refused(case: &mut Case) {
         case.refused(id, case.engine.cancel_execution(odd), "invalid_input").await;
     }
 }
+
+crate::suite::cases! {
+    codes [
+        execution_not_active execution_not_found fence_required invalid_input lease_revoked partial_fence_triple
+        stale_lease
+    ]
+    a_waiting_execution_ends_as_cancelled
+    what_never_ran_ends_wherever_it_waits
+    a_running_attempt_ends_with_it
+    a_lost_lease_is_no_obstacle
+    an_interrupted_attempt_ends_with_it
+    an_attempt_that_failed_stays_failed
+    a_repeat_finds_it_cancelled
+    #[pure] what_ended_otherwise_is_not_active
+    an_unknown_execution_is_not_found
+    an_operator_is_not_held_up_by_a_wrong_fence
+    a_worker_cancels_what_it_holds
+    a_worker_cancels_even_after_a_lapse
+    #[pure] a_worker_needs_its_whole_fence
+    #[pure] a_worker_whose_lease_was_revoked_cancels_nothing
+    #[pure] a_worker_cancels_nothing_it_gave_back
+    others_cancel_live_and_revoked_work_without_a_fence
+    a_fence_restricts_others_to_that_lease
+    a_cascade_is_told_as_one
+    without_a_name_the_execution_itself_is_named
+    #[pure] texts_no_store_can_keep_are_refused
+}

@@ -79,3 +79,15 @@ pub async fn a_delayed_execution_keeps_its_time_and_takes_the_priority(case: &mu
         assert_eq!((case.record(id).await.priority, case.timer(id).await), (7, Some(case.now().plus(500))));
     }
 }
+
+crate::suite::cases! {
+    codes [execution_not_eligible execution_not_found]
+    a_delayed_execution_keeps_its_time_and_takes_the_priority
+    it_is_scored_anew_and_told
+    the_queue_follows
+    priorities_are_clamped
+    the_same_priority_is_fine_and_nothing_changes
+    an_interrupted_execution_that_is_eligible_moves_too
+    #[pure] what_is_not_eligible_keeps_its_priority
+    an_unknown_execution_is_not_found
+}

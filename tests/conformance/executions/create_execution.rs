@@ -221,3 +221,43 @@ pub async fn an_engine_that_is_going_down_takes_none(case: &mut Case) {
     let error = case.refused(args.execution_id, call, "partition_unavailable").await;
     assert!(error.is_retryable());
 }
+
+crate::suite::cases! {
+    codes [
+        invalid_capabilities invalid_input invalid_policy_json invalid_tag_key partition_unavailable payload_too_large
+    ]
+    a_key_lasts_until_its_execution_has_ended
+    a_new_execution_waits_for_a_worker
+    its_record_starts_empty
+    a_time_to_come_delays_it
+    a_time_that_has_come_delays_nothing
+    the_delay_is_the_arguments_or_the_policys
+    priorities_are_clamped
+    the_priority_of_the_policy_is_not_looked_at
+    the_deadline_is_the_arguments_or_the_policys
+    an_id_makes_no_second_execution
+    an_id_stays_taken_when_its_execution_has_ended
+    payloads_are_opaque_bytes
+    texts_no_store_can_keep_are_refused
+    #[pure] a_partition_there_is_not_holds_nothing
+    what_was_acknowledged_survives_a_crash
+    #[pure] an_engine_that_is_going_down_takes_none
+    a_key_makes_no_second_execution
+    a_key_counts_in_its_namespace_and_partition
+    an_empty_key_is_none
+    a_key_lasts_a_day
+    the_policy_says_how_long_a_key_lasts
+    a_window_of_zero_remembers_nothing
+    a_key_outlives_its_execution_and_the_engine
+    the_key_goes_before_the_id
+    of_two_at_once_one_is_created
+    #[pure] a_policy_that_is_none_is_refused
+    requirements_that_are_none_are_refused
+    the_ceilings_of_requirements_are_inclusive
+    requirements_are_a_sorted_set
+    unknown_fields_of_a_policy_are_ignored
+    tag_keys_follow_the_grammar
+    tags_are_limited
+    a_duplicate_is_found_before_its_policy_is_read
+    a_refused_create_leaves_neither_key_nor_lane
+}

@@ -100,3 +100,17 @@ pub async fn an_engine_that_is_going_down_takes_none(case: &mut Case) {
         assert_eq!(case.find_record(item.execution_id).await, None);
     }
 }
+
+crate::suite::cases! {
+    codes [
+        invalid_capabilities invalid_input invalid_policy_json invalid_tag_key partition_unavailable payload_too_large
+    ]
+    outcomes_come_in_the_order_of_the_items
+    what_was_created_survives_a_crash
+    an_item_that_is_refused_fails_alone
+    items_of_one_call_are_duplicates_of_each_other
+    a_repeat_of_the_call_finds_only_duplicates
+    nothing_gives_nothing
+    a_call_takes_a_thousand_items_and_no_more
+    #[pure] an_engine_that_is_going_down_takes_none
+}

@@ -164,3 +164,17 @@ pub async fn an_unknown_execution_is_an_answer(case: &mut Case) {
         assert_eq!(left_alone(case, args).await, ExpireOutcome::NotFoundCleaned);
     }
 }
+
+crate::suite::cases! {
+    past_its_deadline_a_waiting_execution_ends
+    past_its_deadline_it_ends_wherever_it_waits
+    past_its_deadline_a_running_execution_ends_and_is_not_retried
+    an_attempt_over_its_time_ends_the_execution
+    a_lapsed_lease_does_not_stop_the_clocks
+    a_revocation_stops_the_attempts_clock_and_not_the_deadline
+    a_clock_is_due_when_its_time_is_reached_and_not_before
+    a_clock_that_does_not_run_ends_nothing
+    a_timeout_ends_only_the_attempt_it_was_armed_for
+    what_has_ended_stays_as_it_ended
+    an_unknown_execution_is_an_answer
+}

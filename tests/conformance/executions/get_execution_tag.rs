@@ -19,3 +19,8 @@ pub async fn without_tag_or_execution_there_is_none(case: &mut Case) {
     assert_eq!(case.engine.get_execution_tag(case.id(), "a.b").await, Ok(None));
     assert_eq!(case.engine.get_execution_tag(case.id_in(case.partitions()), "a.b").await, Ok(None));
 }
+
+crate::suite::cases! {
+    a_tag_is_read_as_it_was_set
+    without_tag_or_execution_there_is_none
+}

@@ -83,3 +83,16 @@ pub async fn progress_outlives_a_crash(case: &mut Case) {
     assert_eq!((record.progress.percent, record.progress.message.as_deref()), (Some(40), Some("halfway")));
     case.engine.progress(&held.handle, Some(41), None).await.expect("the lease is still in force");
 }
+
+crate::suite::cases! {
+    codes [
+        corruption execution_not_active execution_not_found handle_from_other_backend invalid_input lease_expired
+        lease_revoked stale_lease
+    ]
+    what_is_given_is_noted_and_the_rest_left
+    nothing_but_the_progress_changes
+    progress_may_go_back
+    #[pure] more_than_all_is_refused
+    #[pure] a_message_no_store_can_keep_is_refused
+    progress_outlives_a_crash
+}

@@ -80,3 +80,12 @@ pub async fn a_delay_outlives_the_engine(case: &mut Case) {
     case.advance(1000);
     case.promote(id).await;
 }
+
+crate::suite::cases! {
+    it_goes_where_its_creation_puts_it
+    which_attempt_comes_next_is_kept
+    it_is_due_when_its_time_is_reached_and_not_before
+    a_repeat_finds_it_not_delayed
+    what_is_not_delayed_is_left_alone
+    a_delay_outlives_the_engine
+}

@@ -187,3 +187,23 @@ pub async fn waiting_after_a_replay_is_not_waiting_for_the_first_time(case: &mut
     let record = case.record(id).await;
     assert!(record.started_at.is_some(), "it started once and for all");
 }
+
+crate::suite::cases! {
+    codes [
+        execution_not_found execution_not_terminal flow_already_terminal invalid_dependency invalid_input
+        max_replays_exhausted
+    ]
+    it_is_eligible_again_whatever_its_outcome
+    who_asks_and_why_is_kept_for_the_next_attempt
+    the_next_attempt_is_a_new_one
+    what_never_ran_is_replayed_too
+    the_old_result_is_gone_large_or_small
+    retries_and_reclaims_begin_anew
+    only_a_deadline_to_come_is_armed_again
+    #[pure] what_has_not_ended_is_not_replayed
+    a_repeat_finds_it_not_terminal
+    replays_are_limited_by_the_policy_or_to_ten
+    an_unknown_execution_is_not_found
+    #[pure] texts_no_store_can_keep_are_refused
+    waiting_after_a_replay_is_not_waiting_for_the_first_time
+}

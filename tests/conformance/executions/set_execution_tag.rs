@@ -79,3 +79,15 @@ pub async fn tags_set_at_once_are_all_kept(case: &mut Case) {
     }
     assert_eq!(case.record(id).await.tags.len(), 3);
 }
+
+crate::suite::cases! {
+    codes [execution_not_found invalid_input invalid_tag_key]
+    a_tag_is_added_and_overwritten
+    the_same_value_changes_nothing
+    an_ended_or_running_execution_is_tagged_too
+    keys_follow_the_grammar
+    values_are_limited
+    an_execution_has_64_tags_at_most
+    an_unknown_execution_is_not_found
+    tags_set_at_once_are_all_kept
+}

@@ -49,3 +49,9 @@ pub async fn what_is_not_on_the_list_is_fine(case: &mut Case) {
         assert_eq!(unheard(case, healthy, case.engine.ack_cancel_member(flow, id)).await, Ok(()));
     }
 }
+
+crate::suite::cases! {
+    it_is_taken_off_the_list
+    who_has_not_ended_stays_on_the_list
+    what_is_not_on_the_list_is_fine
+}

@@ -117,3 +117,16 @@ pub async fn of_two_at_once_each_is_counted(case: &mut Case) {
     counted.sort_unstable();
     assert_eq!(counted, [1, 2]);
 }
+
+crate::suite::cases! {
+    codes [already_member_of_different_flow execution_not_found flow_already_terminal flow_not_found invalid_input]
+    a_member_is_listed_counted_and_stamped
+    a_repeat_finds_the_member
+    whoever_runs_or_has_ended_may_join
+    #[pure] an_execution_elsewhere_is_refused_first_of_all
+    an_unknown_flow_is_not_found
+    #[pure] a_cancelled_flow_takes_nobody
+    an_unknown_execution_is_not_found
+    #[pure] a_member_of_another_flow_stays_there
+    of_two_at_once_each_is_counted
+}

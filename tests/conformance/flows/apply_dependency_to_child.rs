@@ -250,3 +250,24 @@ pub async fn a_child_that_was_retried_waits_with_its_next_attempt(case: &mut Cas
     succeed(case, up).await;
     assert_eq!(case.vector(down).await, eligible("pending_replay_attempt"));
 }
+
+crate::suite::cases! {
+    codes [
+        edge_group_already_fired execution_already_in_flow execution_not_found flow_already_terminal invalid_dependency
+        invalid_input
+    ]
+    the_child_waits_for_it
+    a_repeat_finds_it_applied
+    checks_come_in_their_order
+    what_differs_from_the_staged_is_refused
+    #[pure] a_cancelled_flow_applies_nothing
+    a_group_that_fired_takes_no_more
+    an_upstream_that_has_ended_resolves_it_at_once
+    a_group_is_not_judged_before_it_is_whole
+    the_last_apply_lets_a_lost_group_be_judged
+    a_running_child_is_not_stopped
+    a_suspended_child_is_not_stopped
+    a_promise_is_taken_back
+    what_held_the_child_before_holds_it_again
+    a_child_that_was_retried_waits_with_its_next_attempt
+}

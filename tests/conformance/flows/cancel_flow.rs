@@ -306,3 +306,26 @@ pub async fn the_suspended_end_with_all_and_not_with_the_pending(case: &mut Case
         }
     }
 }
+
+crate::suite::cases! {
+    codes [flow_not_found invalid_input timeout]
+    all_that_have_not_ended_end
+    the_pending_end_and_the_running_finish
+    members_are_left_alone_where_only_the_flow_is_cancelled
+    nobody_waits_unless_asked_to
+    with_nothing_to_end_it_is_done_at_once
+    a_repeat_is_told_what_is_stored
+    a_repeat_names_a_thousand_members_at_most
+    an_unknown_flow_is_not_found
+    #[pure] reasons_no_store_can_keep_are_refused
+    a_wait_that_is_over_leaves_the_cancellation_standing
+    an_indefinite_wait_ends_after_five_minutes
+    a_wait_lasts_until_the_last_has_ended
+    what_is_selected_makes_no_step_before_it_ends
+    a_crash_between_two_steps_leaves_nobody_behind
+    the_lost_are_cancelled_and_not_skipped
+    a_running_upstream_that_finishes_resolves_nothing_cancelled
+    what_ended_badly_stays_as_it_ended
+    after_a_header_it_is_a_repeat
+    the_suspended_end_with_all_and_not_with_the_pending
+}

@@ -118,3 +118,13 @@ pub async fn after_a_cancellation_it_is_a_repeat(case: &mut Case) {
     };
     assert_eq!(again, Ok(expected));
 }
+
+crate::suite::cases! {
+    codes [flow_not_found invalid_grace_ms invalid_input]
+    the_selected_are_noted_and_left_to_others
+    a_repeat_is_told_what_is_stored
+    checks_come_in_their_order
+    what_is_selected_is_ended_when_it_would_move
+    the_caller_ends_and_acknowledges
+    after_a_cancellation_it_is_a_repeat
+}

@@ -50,3 +50,11 @@ pub async fn it_outlives_a_crash(case: &mut Case) {
     let again = case.engine.create_flow(id, "deploy".to_owned(), Namespace::new("tenant")).await;
     assert_eq!(again, Ok(CreateFlowOutcome::AlreadySatisfied { flow_id: id }));
 }
+
+crate::suite::cases! {
+    codes [invalid_input]
+    a_new_flow_is_empty_and_open
+    a_repeat_finds_it_whatever_it_says
+    kinds_no_store_can_keep_are_refused
+    it_outlives_a_crash
+}

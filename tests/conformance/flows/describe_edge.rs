@@ -44,3 +44,8 @@ pub async fn what_is_not_there_is_none(case: &mut Case) {
     assert_eq!(case.engine.describe_edge(flow, edge_id(case)).await, Ok(None));
     assert_eq!(case.engine.describe_edge(flow_id(case), staged.edge_id).await, Ok(None));
 }
+
+crate::suite::cases! {
+    it_is_shown_as_it_was_staged
+    what_is_not_there_is_none
+}

@@ -110,3 +110,11 @@ pub async fn a_large_flow_is_shown_whole(case: &mut Case) {
 pub async fn an_unknown_flow_is_none(case: &mut Case) {
     assert_eq!(case.engine.describe_flow(flow_id(case)).await, Ok(None));
 }
+
+crate::suite::cases! {
+    it_shows_everything_there_is
+    a_cancellation_is_shown
+    only_members_with_dependencies_have_a_join
+    a_large_flow_is_shown_whole
+    an_unknown_flow_is_none
+}

@@ -42,3 +42,9 @@ pub async fn what_is_not_there_is_drained(case: &mut Case) {
         assert_eq!(unheard(case, known, drain).await, Ok(DrainOutcome::AlreadyDrained));
     }
 }
+
+crate::suite::cases! {
+    the_engine_has_drained_it_already
+    who_is_still_on_the_list_is_not_cancelled
+    what_is_not_there_is_drained
+}

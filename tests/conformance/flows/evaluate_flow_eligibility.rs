@@ -69,3 +69,12 @@ pub async fn a_replayed_member_is_judged_anew(case: &mut Case) {
     case.engine.replay_execution(act::replay(join.child)).await.unwrap();
     assert_eq!(judged(case, join.flow, join.child).await, FlowEligibility::BlockedByDependencies);
 }
+
+crate::suite::cases! {
+    what_is_not_there_is_not_found
+    what_depends_on_nothing_is_eligible
+    open_dependencies_block
+    one_of_any_is_enough
+    what_runs_or_has_ended_is_not_runnable
+    a_replayed_member_is_judged_anew
+}

@@ -20,3 +20,8 @@ pub async fn without_tag_or_flow_there_is_none(case: &mut Case) {
         assert_eq!(case.engine.get_flow_tag(flow, key).await, Ok(None));
     }
 }
+
+crate::suite::cases! {
+    a_tag_is_read_as_it_was_set
+    without_tag_or_flow_there_is_none
+}

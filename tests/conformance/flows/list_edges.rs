@@ -62,3 +62,9 @@ pub async fn without_a_member_there_are_none(case: &mut Case) {
         assert_eq!(case.engine.list_edges(flow, Incoming(id)).await, Ok(vec![]));
     }
 }
+
+crate::suite::cases! {
+    each_side_is_listed_by_id
+    more_than_a_page_is_listed_whole
+    without_a_member_there_are_none
+}

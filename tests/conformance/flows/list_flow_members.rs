@@ -108,3 +108,12 @@ pub async fn an_empty_flow_has_none_and_an_unknown_one_is_not_found(case: &mut C
     link(case, empty, up, down).await;
     assert_eq!(all(case, empty).await.len(), 2);
 }
+
+crate::suite::cases! {
+    codes [flow_not_found]
+    each_is_shown_with_what_comes_before_it
+    what_is_lost_is_shown_as_lost
+    declared_members_have_names
+    pages_follow_one_another
+    an_empty_flow_has_none_and_an_unknown_one_is_not_found
+}

@@ -88,3 +88,11 @@ pub async fn strange_places_are_refused(case: &mut Case) {
     assert_eq!(page.flows, []);
     meets(case.engine.list_flows(Partition::flow(4), None, 10).await, "invalid_input");
 }
+
+crate::suite::cases! {
+    codes [invalid_input]
+    each_says_what_it_is_doing
+    pages_follow_one_another
+    each_partition_lists_its_own
+    strange_places_are_refused
+}

@@ -84,3 +84,11 @@ pub async fn every_member_is_counted_however_many(case: &mut Case) {
     assert_eq!(snapshot.public_flow_state, Failed);
     assert_eq!(shown(&snapshot.counts), [(PublicState::Failed, 1), (PublicState::Skipped, 300)]);
 }
+
+crate::suite::cases! {
+    there_is_nothing_without_members
+    the_state_follows_the_members
+    a_replay_opens_it_again
+    one_bad_end_makes_it_failed
+    every_member_is_counted_however_many
+}

@@ -45,3 +45,9 @@ pub async fn what_is_not_there_needs_nothing(case: &mut Case) {
         assert_eq!(unheard(case, known, call).await, Ok(ReconcileOutcome::NoOp));
     }
 }
+
+crate::suite::cases! {
+    the_engine_has_left_nothing
+    while_somebody_has_not_ended_it_stays
+    what_is_not_there_needs_nothing
+}

@@ -161,3 +161,15 @@ pub async fn replays_of_a_skipped_member_are_limited_too(case: &mut Case) {
     }
     refused(case, flow, case.engine.replay_execution(act::replay(down)), "max_replays_exhausted").await;
 }
+
+crate::suite::cases! {
+    an_ended_member_is_eligible_again
+    a_skipped_member_waits_anew
+    what_succeeded_before_still_counts
+    a_member_is_not_replayed_before_what_it_needs
+    a_chain_is_replayed_from_its_top
+    the_rechecks_of_a_large_join_outlive_a_crash
+    a_replayed_upstream_resolves_nothing_a_second_time
+    #[pure] in_a_cancelled_flow_nothing_is_replayed
+    replays_of_a_skipped_member_are_limited_too
+}

@@ -108,3 +108,12 @@ pub async fn what_is_not_applied_is_refused(case: &mut Case) {
     let unended = ResolveDependency { upstream_outcome: TerminalOutcome::None, ..args };
     refused(case, flow, case.engine.resolve_dependency(unended), "invalid_input").await;
 }
+
+crate::suite::cases! {
+    codes [invalid_dependency invalid_input]
+    a_join_fires_once_as_its_policy_says
+    an_end_that_comes_later_finds_it_resolved
+    what_the_end_did_is_not_done_again
+    a_child_that_runs_goes_on
+    what_is_not_applied_is_refused
+}

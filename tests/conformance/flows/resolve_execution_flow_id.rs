@@ -23,3 +23,8 @@ pub async fn without_a_flow_or_an_execution_there_is_none(case: &mut Case) {
         assert_eq!(case.engine.resolve_execution_flow_id(id).await, Ok(None));
     }
 }
+
+crate::suite::cases! {
+    a_member_names_its_flow_for_life
+    without_a_flow_or_an_execution_there_is_none
+}

@@ -90,3 +90,12 @@ pub async fn once_a_dependency_is_staged_it_stands(case: &mut Case) {
     // Where dependencies leave, nothing is fixed.
     case.engine.set_edge_group_policy(setting(flow, up, all_of())).await.unwrap();
 }
+
+crate::suite::cases! {
+    codes [execution_not_in_flow flow_not_found invalid_input]
+    it_is_kept_with_the_member
+    the_same_policy_is_set_already
+    #[pure] policies_that_are_none_are_refused
+    checks_come_in_their_order
+    once_a_dependency_is_staged_it_stands
+}

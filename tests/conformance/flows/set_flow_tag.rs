@@ -62,3 +62,12 @@ pub async fn values_and_their_number_are_limited(case: &mut Case) {
     refused(case, flow, case.engine.set_flow_tag(tag(flow, "tag.more", "v")), "invalid_input").await;
     case.engine.set_flow_tag(tag(flow, "tag.n3", "changed")).await.unwrap();
 }
+
+crate::suite::cases! {
+    codes [flow_not_found invalid_input invalid_tag_key]
+    a_tag_is_added_and_overwritten
+    the_same_value_changes_nothing
+    a_cancelled_flow_is_tagged_too
+    keys_follow_the_grammar_before_anything_else
+    values_and_their_number_are_limited
+}

@@ -193,3 +193,23 @@ pub async fn it_outlives_a_crash(case: &mut Case) {
     let edges = contents(case, flow).await.edges;
     assert!(edges.contains_key(&first.edge_id) && edges.contains_key(&second.edge_id));
 }
+
+crate::suite::cases! {
+    codes [
+        cycle_detected dependency_already_exists execution_not_in_flow flow_already_terminal flow_not_found
+        invalid_input not_runnable self_referencing_edge stale_graph_revision
+    ]
+    it_is_in_the_graph_and_holds_nothing_back
+    two_may_have_the_same_ends
+    an_empty_reference_is_none
+    #[pure] texts_and_kinds_come_before_everything
+    checks_come_in_their_order
+    a_repeat_finds_the_revision_stale
+    of_two_at_the_same_revision_one_is_staged
+    no_path_may_lead_back
+    a_staged_dependency_counts_as_a_path
+    a_search_that_finds_no_end_counts_as_a_cycle
+    a_member_may_have_more_than_a_page_on_either_side
+    an_ended_upstream_is_fine
+    it_outlives_a_crash
+}

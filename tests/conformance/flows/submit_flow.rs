@@ -335,3 +335,27 @@ pub async fn a_flow_of_another_kind_under_its_id_is_no_build(case: &mut Case) {
     assert!(error.to_string().ends_with("another flow has it"), "{error}");
     assert!(matches!(kept(case, FlowKey::Flow(flow)).await, Some(FlowRecord::Flow(_))));
 }
+
+crate::suite::cases! {
+    codes [
+        cycle_detected flow_already_terminal invalid_input invalid_policy_json invalid_tag_key payload_too_large
+        self_referencing_edge
+    ]
+    a_declared_flow_exists_and_runs
+    #[pure] a_flow_that_can_never_complete_is_refused
+    a_member_takes_all_results_by_name
+    a_repeat_finds_it_as_it_was_submitted
+    another_flow_does_not_take_its_id
+    a_large_flow_is_built_in_parts
+    payloads_too_many_for_one_part_are_built_too
+    what_is_not_sealed_does_not_run
+    a_flow_under_construction_takes_nothing_else
+    a_repeat_goes_on_where_the_first_call_stopped
+    two_who_submit_it_at_once_build_one_flow
+    a_flow_that_is_cancelled_under_construction_is_not_finished
+    what_cannot_become_a_flow_leaves_nothing
+    #[pure] a_flow_has_its_limits
+    it_grows_like_any_other
+    a_node_keeps_what_else_holds_it
+    #[pure] a_flow_of_another_kind_under_its_id_is_no_build
+}

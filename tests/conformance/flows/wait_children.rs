@@ -116,3 +116,13 @@ pub async fn a_second_wait_waits_for_nothing_new(case: &mut Case) {
     case.engine.wait_children(&held.handle).await.unwrap();
     assert_eq!(case.vector(join.child).await, eligible("attempt_interrupted"));
 }
+
+crate::suite::cases! {
+    the_attempt_goes_on_when_the_join_fires
+    a_join_that_fired_keeps_nobody
+    without_a_dependency_nobody_waits
+    a_lost_join_skips_the_one_that_waits
+    one_that_waits_may_come_to_wait_for_more
+    the_others_of_a_race_are_cancelled_under_it
+    a_second_wait_waits_for_nothing_new
+}

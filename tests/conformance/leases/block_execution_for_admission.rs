@@ -89,3 +89,14 @@ pub async fn a_detail_no_store_can_keep_is_refused(case: &mut Case) {
         case.refused(id, case.engine.block_execution_for_admission(odd), "invalid_input").await;
     }
 }
+
+crate::suite::cases! {
+    codes [execution_not_active execution_not_eligible execution_not_found grant_already_exists invalid_input]
+    each_reason_has_its_state_its_queue_and_its_label
+    which_attempt_comes_next_is_kept
+    an_unknown_execution_is_not_found
+    #[pure] an_ended_execution_is_not_active
+    #[pure] only_the_eligible_are_blocked
+    a_promise_to_a_worker_is_kept
+    #[pure] a_detail_no_store_can_keep_is_refused
+}

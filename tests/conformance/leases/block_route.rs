@@ -50,3 +50,13 @@ pub async fn a_detail_no_store_can_keep_is_refused(case: &mut Case) {
         case.refused(id, case.engine.block_route(id, Some(detail)), "invalid_input").await;
     }
 }
+
+crate::suite::cases! {
+    codes [execution_not_active execution_not_eligible execution_not_found grant_already_exists invalid_input]
+    it_waits_for_a_capable_worker
+    a_detail_may_be_missing
+    a_repeat_finds_it_blocked
+    an_unknown_execution_is_not_found
+    #[pure] what_ended_runs_or_is_promised_stays_where_it_is
+    #[pure] a_detail_no_store_can_keep_is_refused
+}

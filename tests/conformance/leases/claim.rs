@@ -187,3 +187,22 @@ pub async fn an_engine_that_is_going_down_gives_none(case: &mut Case) {
     let waiting = ClaimPolicy { max_wait_ms: Some(60_000), ..case.policy() };
     case.refused(id, claim(case, &waiting), "resource_exhausted").await;
 }
+
+crate::suite::cases! {
+    codes [invalid_input resource_exhausted]
+    the_best_execution_is_leased_to_the_worker
+    without_work_none_is_given
+    priority_goes_before_age
+    work_is_found_in_every_partition
+    heads_the_worker_cannot_do_block_nothing
+    an_interrupted_attempt_is_continued
+    a_retry_starts_a_new_attempt
+    workers_at_once_get_different_work
+    a_repeated_request_is_given_the_same_lease
+    a_request_is_its_workers_own
+    a_request_whose_lease_has_ended_takes_new_work
+    one_who_waits_is_given_what_comes
+    one_who_waits_in_vain_is_told_so
+    #[pure] arguments_out_of_bounds_are_refused
+    #[pure] an_engine_that_is_going_down_gives_none
+}

@@ -69,3 +69,16 @@ pub async fn the_kind_of_a_handle_carries_no_authority(case: &mut Case) {
         case.engine.complete(&handle, None).await.unwrap();
     }
 }
+
+crate::suite::cases! {
+    codes [
+        corruption execution_not_active execution_not_found handle_from_other_backend lease_expired lease_revoked
+        payload_too_large stale_lease
+    ]
+    a_worker_ends_its_execution_with_a_result
+    an_empty_result_is_not_none
+    a_repeat_is_recognised_and_changes_nothing
+    #[pure] an_execution_that_ended_otherwise_is_not_active
+    #[pure] a_result_over_the_limit_is_refused
+    the_kind_of_a_handle_carries_no_authority
+}

@@ -209,3 +209,27 @@ pub async fn of_two_at_once_the_second_is_a_repeat(case: &mut Case) {
     assert_eq!(first.unwrap(), second.unwrap());
     assert_eq!(case.story(held.execution_id).await, ["acquired 1", "released 1 completed", "completed success"]);
 }
+
+crate::suite::cases! {
+    codes [
+        execution_not_active execution_not_found fence_required invalid_input lease_expired lease_revoked
+        partial_fence_triple payload_too_large stale_lease
+    ]
+    the_execution_ends_and_its_lease_with_it
+    the_deadline_no_longer_matters
+    results_are_kept_as_they_are
+    how_a_result_is_encoded_is_kept_with_it
+    #[pure] a_result_over_the_limit_is_refused
+    #[pure] an_encoding_no_store_can_keep_is_refused
+    a_repeat_by_the_same_holder_is_recognised
+    a_repeat_is_recognised_after_a_restart
+    #[pure] a_completed_execution_tells_others_how_it_ended
+    a_repeat_is_not_recognised_once_a_replay_began
+    #[pure] a_failed_execution_is_not_completed_by_a_repeat
+    an_operator_completes_without_a_fence
+    an_operator_gets_past_neither_revocation_nor_lapse
+    #[pure] only_an_operator_does_without_a_fence
+    a_part_of_a_fence_is_refused_before_anything_else_is_looked_at
+    another_attempt_index_is_stale
+    of_two_at_once_the_second_is_a_repeat
+}

@@ -93,3 +93,15 @@ pub async fn an_attempt_may_be_delayed_again_and_again(case: &mut Case) {
     }
     assert_eq!(case.engine.read_total_attempt_count(id).await, Ok(1));
 }
+
+crate::suite::cases! {
+    codes [
+        corruption execution_not_active execution_not_found handle_from_other_backend lease_expired lease_revoked
+        stale_lease
+    ]
+    the_lease_is_given_back_and_the_attempt_kept
+    a_time_that_has_passed_is_due_at_once
+    what_is_left_of_the_attempts_time_is_kept_and_the_deadline_too
+    a_repeat_finds_the_lease_gone
+    an_attempt_may_be_delayed_again_and_again
+}

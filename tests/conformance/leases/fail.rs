@@ -109,3 +109,17 @@ pub async fn a_failure_is_taken_whatever_its_text(case: &mut Case) {
     let reason = FailureReason { message: "\0".repeat(4097), detail: Some(Bytes::from(vec![b'd'; 257])) };
     assert_eq!(case.engine.fail(&held.handle, reason, FailureClass::Transient).await, Ok(FailOutcome::TerminalFailed));
 }
+
+crate::suite::cases! {
+    codes [
+        corruption execution_not_active execution_not_found handle_from_other_backend lease_expired lease_revoked
+        stale_lease
+    ]
+    the_stored_policy_grants_a_retry
+    without_a_policy_it_fails_for_good
+    permanent_and_cancelled_failures_are_final
+    a_readable_detail_is_the_category_and_else_the_class
+    categories_of_the_policy_are_compared_with_it
+    a_repeat_is_told_the_same
+    a_failure_is_taken_whatever_its_text
+}

@@ -277,3 +277,27 @@ pub async fn texts_no_store_can_keep_are_cut_and_cleaned(case: &mut Case) {
         assert!(category.len() <= 256 && !category.contains('\0'));
     }
 }
+
+crate::suite::cases! {
+    codes [
+        execution_not_active execution_not_found fence_required lease_expired lease_revoked partial_fence_triple
+        stale_lease
+    ]
+    a_retry_is_scheduled_behind_its_backoff
+    without_a_policy_the_execution_fails_for_good
+    retries_end_when_they_are_used_up
+    backoff_follows_the_policy
+    jitter_shortens_and_varies
+    the_class_may_rule_a_retry_out
+    only_named_categories_are_retried
+    a_policy_of_the_call_goes_before_the_stored_one
+    the_deadline_outlives_the_attempt_and_its_timeout_does_not
+    a_repeat_is_told_the_scheduled_retry
+    a_repeat_is_told_the_final_failure
+    the_next_attempt_ends_the_memory_of_the_last
+    #[pure] giving_the_lease_back_is_not_taken_for_a_failure
+    an_operator_fails_it_without_a_fence
+    #[pure] only_an_operator_does_without_a_fence
+    #[pure] another_attempt_index_is_stale
+    texts_no_store_can_keep_are_cut_and_cleaned
+}

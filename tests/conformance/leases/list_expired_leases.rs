@@ -127,3 +127,14 @@ pub async fn only_the_namespace_asked_for_is_listed(case: &mut Case) {
         assert_eq!(listed(case, ListExpiredLeases { namespace, ..Default::default() }).await, expected);
     }
 }
+
+crate::suite::cases! {
+    a_lease_is_listed_once_it_has_run_out_marked_or_not
+    what_was_revoked_released_or_reclaimed_is_not_listed
+    a_renewal_that_is_only_promised_counts
+    entries_come_by_expiry_then_by_execution_over_all_partitions
+    pages_follow_each_other_without_gap_or_repeat
+    a_limit_of_zero_gives_an_empty_page
+    any_time_may_be_asked_about
+    only_the_namespace_asked_for_is_listed
+}

@@ -69,3 +69,11 @@ pub async fn what_has_no_lease_to_mark_is_left_alone(case: &mut Case) {
     assert_eq!(satisfied(case, ended).await, "not_active");
     assert_eq!(satisfied(case, case.revoked().await.execution.execution_id).await, "already_revoked");
 }
+
+crate::suite::cases! {
+    a_lease_that_ran_out_is_marked_and_can_be_reclaimed
+    a_lease_is_due_when_its_time_is_reached_and_not_before
+    a_renewal_that_is_only_promised_counts
+    a_repeat_finds_it_marked
+    what_has_no_lease_to_mark_is_left_alone
+}

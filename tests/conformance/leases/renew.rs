@@ -46,3 +46,13 @@ pub async fn a_handle_that_asks_for_no_time_or_for_ever_is_refused(case: &mut Ca
         case.refused(held.execution_id, call(case, &odd), "invalid_input").await;
     }
 }
+
+crate::suite::cases! {
+    codes [
+        corruption execution_not_active execution_not_found handle_from_other_backend invalid_input lease_expired
+        lease_revoked stale_lease
+    ]
+    the_handle_says_for_how_long
+    the_same_handle_renews_again_and_again
+    #[pure] a_handle_that_asks_for_no_time_or_for_ever_is_refused
+}

@@ -120,3 +120,19 @@ pub async fn a_lease_lasts_from_a_millisecond_to_24_days(case: &mut Case) {
         case.refused(held.execution_id, case.engine.renew_lease(odd), "invalid_input").await;
     }
 }
+
+crate::suite::cases! {
+    codes [
+        execution_not_active execution_not_found fence_required invalid_input lease_expired lease_revoked
+        partial_fence_triple stale_lease
+    ]
+    the_expiry_moves_and_ids_and_epoch_stay
+    a_renewal_may_shorten_the_lease
+    a_changed_time_to_live_is_stored_at_once
+    renewals_repeat
+    an_early_renewal_is_answered_before_it_is_stored
+    early_renewals_promise_one_time_to_live_beyond_what_is_stored
+    #[pure] another_attempt_index_is_stale
+    #[pure] nobody_renews_without_a_whole_fence
+    #[pure] a_lease_lasts_from_a_millisecond_to_24_days
+}

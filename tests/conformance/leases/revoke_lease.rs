@@ -84,3 +84,15 @@ pub async fn the_new_lease_after_a_reclaim_can_be_revoked_too(case: &mut Case) {
     let outcome = case.engine.revoke_lease(revocation(again.execution_id)).await.unwrap();
     assert_eq!(outcome, RevokeOutcome::Revoked { lease_id: again.lease_id, lease_epoch: LeaseEpoch(2) });
 }
+
+crate::suite::cases! {
+    codes [execution_not_active execution_not_found invalid_input stale_lease]
+    the_worker_loses_its_lease_and_the_execution_can_be_reclaimed
+    a_lease_that_is_lost_already_needs_no_revoking
+    an_unknown_execution_is_not_found
+    #[pure] what_is_not_active_has_no_lease_to_revoke
+    another_lease_than_expected_is_stale
+    another_process_than_named_keeps_its_lease
+    #[pure] a_reason_no_store_can_keep_is_refused
+    the_new_lease_after_a_reclaim_can_be_revoked_too
+}

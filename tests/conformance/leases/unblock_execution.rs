@@ -74,3 +74,14 @@ pub async fn what_was_unblocked_can_be_claimed(case: &mut Case) {
     case.engine.unblock_execution(unblock(id)).await.unwrap();
     case.lease(id).await;
 }
+
+crate::suite::cases! {
+    codes [execution_not_eligible execution_not_found]
+    it_goes_back_to_its_old_place_whatever_the_reason
+    an_interrupted_attempt_is_due_to_go_on
+    another_reason_than_expected_is_refused
+    #[pure] what_admission_does_not_block_is_not_unblocked
+    a_repeat_finds_it_eligible
+    an_unknown_execution_is_not_found
+    what_was_unblocked_can_be_claimed
+}

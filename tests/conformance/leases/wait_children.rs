@@ -53,3 +53,13 @@ pub async fn a_repeat_finds_the_lease_gone(case: &mut Case) {
     let again = case.engine.wait_children(&held.handle);
     case.refused(held.execution.execution_id, again, "execution_not_active").await;
 }
+
+crate::suite::cases! {
+    codes [
+        corruption execution_not_active execution_not_found handle_from_other_backend lease_expired lease_revoked
+        stale_lease
+    ]
+    without_children_the_attempt_is_due_to_go_on_at_once
+    what_is_left_of_the_attempts_time_is_kept
+    a_repeat_finds_the_lease_gone
+}

@@ -14,3 +14,7 @@ pub async fn it_names_the_store(case: &mut Case) {
     assert_eq!(case.engine.capabilities().identity.family, label);
     assert_eq!(case.leased().await.handle.backend.as_str(), label);
 }
+
+crate::suite::cases! {
+    it_names_the_store
+}

@@ -7,3 +7,7 @@ pub async fn a_running_engine_answers(case: &mut Case) {
     case.restart().await;
     assert_eq!(case.engine.ping().await, Ok(()));
 }
+
+crate::suite::cases! {
+    a_running_engine_answers
+}

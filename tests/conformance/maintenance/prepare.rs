@@ -17,3 +17,8 @@ pub async fn a_store_stays_prepared(case: &mut Case) {
     assert_eq!(case.engine.prepare().await, Ok(Prepared::NoOp));
     assert!(case.find_record(id).await.is_some());
 }
+
+crate::suite::cases! {
+    on_a_running_engine_there_is_nothing_left_to_do
+    a_store_stays_prepared
+}

@@ -42,3 +42,10 @@ pub async fn it_does_not_go_back_over_a_restart(case: &mut Case) {
     case.restart().await;
     assert_eq!(case.engine.server_time_ms().await, Ok(case.now()), "beyond a second the store's clock counts");
 }
+
+crate::suite::cases! {
+    it_is_the_time_of_the_store
+    it_never_goes_back
+    a_step_of_the_machines_clock_ends_no_lease
+    it_does_not_go_back_over_a_restart
+}

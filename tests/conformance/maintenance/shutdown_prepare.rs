@@ -61,3 +61,12 @@ pub async fn an_engine_started_anew_takes_work(case: &mut Case) {
     case.restart().await;
     case.lease(id).await;
 }
+
+crate::suite::cases! {
+    codes [timeout]
+    an_idle_engine_is_ready_at_once
+    holders_end_their_work_and_nobody_begins_any
+    what_is_under_way_is_waited_for
+    beyond_its_grace_nothing_is_waited_for
+    an_engine_started_anew_takes_work
+}

@@ -21,3 +21,8 @@ pub async fn each_difference_is_named(case: &mut Case) {
     }
     case.code(case.engine.compare_execution(case.id(), &same()).await, "execution_not_found");
 }
+
+crate::suite::cases! {
+    codes [execution_not_found]
+    each_difference_is_named
+}

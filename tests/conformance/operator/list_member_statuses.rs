@@ -19,3 +19,8 @@ pub async fn reasons_name_failures_and_upstreams(case: &mut Case) {
     assert_eq!(reasons().await, ["", "broken pipe", "no longer wanted", "needs 6, 7"]);
     case.code(case.engine.list_member_statuses(flow_id(case), None, 1).await, "flow_not_found");
 }
+
+crate::suite::cases! {
+    codes [flow_not_found]
+    reasons_name_failures_and_upstreams
+}

@@ -33,3 +33,9 @@ pub async fn a_race_that_was_won_is_completed_in_every_view(case: &mut Case) {
     assert_eq!(case.engine.describe_flow(flow).await.unwrap().unwrap().public_flow_state, PublicFlowState::Completed);
     assert_eq!(case.engine.list_flows(ids[0].home(), None, 1).await.unwrap().flows[0].status, FlowStatus::Completed);
 }
+
+crate::suite::cases! {
+    codes [invalid_input]
+    pages_go_back_in_time
+    a_race_that_was_won_is_completed_in_every_view
+}

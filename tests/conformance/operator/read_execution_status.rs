@@ -54,3 +54,9 @@ pub async fn ten_reclaims_in_a_row_are_the_limit_and_the_reason_names_it(case: &
         held = case.lease(id).await;
     }
 }
+
+crate::suite::cases! {
+    a_delay_says_until_when
+    progress_and_failure_show_until_a_replay
+    ten_reclaims_in_a_row_are_the_limit_and_the_reason_names_it
+}

@@ -111,3 +111,16 @@ pub async fn a_refusal_names_the_member_and_changes_nothing(case: &mut Case) {
     refused(case, flow, case.engine.replay_flow(args(flow, None)), "flow_already_terminal").await;
     case.code(case.engine.replay_flow(args(flow_id(case), None)).await, "flow_not_found");
 }
+
+crate::suite::cases! {
+    codes [
+        execution_not_terminal flow_already_terminal flow_not_found invalid_dependency invalid_input
+        max_replays_exhausted
+    ]
+    the_failed_member_and_the_skipped_ones_run_again
+    a_flow_stays_failed_while_a_skipped_member_is_missing
+    from_a_member_all_after_it_runs_with_the_new_result
+    a_member_that_always_runs_waits_for_the_new_outcome
+    a_replay_of_many_commits_outlives_a_crash
+    a_refusal_names_the_member_and_changes_nothing
+}

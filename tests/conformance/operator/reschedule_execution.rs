@@ -37,3 +37,10 @@ pub async fn work_that_is_taken_or_unknown_is_refused(case: &mut Case) {
         case.refused(execution_id, case.engine.reschedule_execution(args), code).await;
     }
 }
+
+crate::suite::cases! {
+    codes [execution_not_eligible execution_not_found grant_already_exists]
+    a_time_moves_both_ways
+    without_a_time_it_is_eligible_at_once
+    work_that_is_taken_or_unknown_is_refused
+}

@@ -107,3 +107,15 @@ pub async fn an_unknown_execution_gives_none(case: &mut Case) {
     assert_eq!(case.engine.describe_execution(case.id()).await, Ok(None));
     assert_eq!(case.engine.describe_execution(case.id_in(case.partitions())).await, Ok(None));
 }
+
+crate::suite::cases! {
+    a_waiting_execution_has_neither_attempt_nor_lease
+    a_running_execution_shows_its_attempt_and_lease
+    a_renewal_shows_at_once_stored_or_not
+    a_lost_lease_shows_until_it_is_replaced
+    a_block_shows_its_reason_and_detail
+    an_empty_detail_shows_as_none
+    an_ended_execution_shows_its_last_attempt_and_no_lease
+    before_a_retry_there_is_no_current_attempt
+    an_unknown_execution_gives_none
+}

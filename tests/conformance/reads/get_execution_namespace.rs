@@ -13,3 +13,8 @@ pub async fn it_is_the_one_it_was_created_in(case: &mut Case) {
 pub async fn an_unknown_execution_gives_none(case: &mut Case) {
     assert_eq!(case.engine.get_execution_namespace(case.id()).await, Ok(None));
 }
+
+crate::suite::cases! {
+    it_is_the_one_it_was_created_in
+    an_unknown_execution_gives_none
+}

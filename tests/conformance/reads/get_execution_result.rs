@@ -36,3 +36,9 @@ pub async fn without_one_there_is_none(case: &mut Case) {
         assert_eq!(case.engine.get_execution_result(id).await, Ok(None));
     }
 }
+
+crate::suite::cases! {
+    a_result_is_read_as_it_was_given
+    a_result_outlives_the_engine
+    without_one_there_is_none
+}

@@ -123,3 +123,14 @@ pub async fn an_unknown_execution_is_not_found(case: &mut Case) {
     case.code(case.engine.list_attempts(case.id(), None, 10).await, "execution_not_found");
     case.code(case.engine.list_attempts(case.id_in(u16::MAX), None, 10).await, "execution_not_found");
 }
+
+crate::suite::cases! {
+    codes [execution_not_found]
+    a_running_attempt_shows_its_lease_and_worker
+    an_attempt_shows_its_interruptions_and_its_end
+    each_attempt_tells_why_it_exists
+    pages_follow_each_other_without_gap_or_repeat
+    without_attempts_the_page_is_empty
+    a_limit_of_zero_gives_an_empty_page
+    an_unknown_execution_is_not_found
+}

@@ -85,3 +85,13 @@ pub async fn a_place_outside_the_partition_is_refused(case: &mut Case) {
         case.code(case.engine.list_executions(partition, None, 10).await, "invalid_input");
     }
 }
+
+crate::suite::cases! {
+    codes [invalid_input]
+    all_of_a_partition_are_listed_whatever_their_state
+    pages_follow_each_other_without_gap_or_repeat
+    a_cursor_needs_no_execution_behind_it
+    a_limit_of_zero_gives_an_empty_page
+    a_page_holds_a_thousand_at_most
+    #[pure] a_place_outside_the_partition_is_refused
+}

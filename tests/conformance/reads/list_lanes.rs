@@ -56,3 +56,10 @@ pub async fn a_limit_of_zero_gives_an_empty_page(case: &mut Case) {
     used_in(case, 1, "mail").await;
     assert_eq!(case.engine.list_lanes(None, 0).await, Ok(LanePage::default()));
 }
+
+crate::suite::cases! {
+    a_lane_is_listed_from_its_first_submission_on
+    a_lane_of_many_partitions_is_listed_once
+    pages_follow_each_other_byte_by_byte
+    a_limit_of_zero_gives_an_empty_page
+}

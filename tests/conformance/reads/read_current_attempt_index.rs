@@ -29,3 +29,10 @@ pub async fn an_unknown_execution_is_not_found(case: &mut Case) {
     case.code(case.engine.read_current_attempt_index(case.id()).await, "execution_not_found");
     case.code(case.engine.read_current_attempt_index(case.id_in(u16::MAX)).await, "execution_not_found");
 }
+
+crate::suite::cases! {
+    codes [execution_not_found]
+    it_points_to_the_live_or_last_attempt
+    it_follows_each_new_attempt
+    an_unknown_execution_is_not_found
+}

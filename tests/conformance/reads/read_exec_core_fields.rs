@@ -213,3 +213,17 @@ pub async fn a_read_takes_64_names_and_no_more(case: &mut Case) {
     case.code(case.engine.read_exec_core_fields(id.home(), id, &names).await, "invalid_input");
     assert_eq!(case.engine.read_exec_core_fields(id.home(), id, &names[..64]).await.unwrap().len(), 64);
 }
+
+crate::suite::cases! {
+    codes [invalid_input]
+    a_new_execution_shows_what_it_was_created_with
+    what_is_unset_or_unknown_is_none
+    a_running_execution_shows_its_attempt_and_lease
+    a_renewal_that_is_only_promised_shows
+    a_lost_lease_shows_how_it_was_lost
+    what_is_to_come_and_what_has_been_show
+    an_unknown_execution_has_no_fields
+    no_names_give_no_fields
+    a_partition_that_is_not_its_own_is_refused
+    a_read_takes_64_names_and_no_more
+}

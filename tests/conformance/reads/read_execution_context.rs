@@ -35,3 +35,10 @@ pub async fn an_unknown_execution_is_invalid_input(case: &mut Case) {
     case.code(case.engine.read_execution_context(case.id()).await, "invalid_input");
     case.code(case.engine.read_execution_context(case.id_in(u16::MAX)).await, "invalid_input");
 }
+
+crate::suite::cases! {
+    codes [invalid_input]
+    payload_kind_and_tags_come_together
+    the_payload_stays_through_the_whole_life
+    an_unknown_execution_is_invalid_input
+}

@@ -59,3 +59,11 @@ pub async fn a_block_shows_its_detail(case: &mut Case) {
 pub async fn an_unknown_execution_gives_none(case: &mut Case) {
     assert_eq!(case.engine.read_execution_info(case.id()).await, Ok(None));
 }
+
+crate::suite::cases! {
+    a_new_execution_shows_what_it_was_created_with
+    start_and_end_show_once_they_have_been
+    the_index_is_that_of_the_last_attempt
+    a_block_shows_its_detail
+    an_unknown_execution_gives_none
+}

@@ -33,3 +33,8 @@ pub async fn an_unknown_execution_gives_none(case: &mut Case) {
     assert_eq!(case.engine.read_execution_state(case.id()).await, Ok(None));
     assert_eq!(case.engine.read_execution_state(case.id_in(u16::MAX)).await, Ok(None));
 }
+
+crate::suite::cases! {
+    each_state_has_its_label
+    an_unknown_execution_gives_none
+}

@@ -29,3 +29,10 @@ pub async fn an_unknown_execution_is_not_found(case: &mut Case) {
     case.code(case.engine.read_total_attempt_count(case.id()).await, "execution_not_found");
     case.code(case.engine.read_total_attempt_count(case.id_in(u16::MAX)).await, "execution_not_found");
 }
+
+crate::suite::cases! {
+    codes [execution_not_found]
+    it_counts_attempts_and_not_leases
+    it_is_the_index_of_the_next_attempt
+    an_unknown_execution_is_not_found
+}

@@ -95,3 +95,12 @@ pub async fn of_two_at_once_one_closes(case: &mut Case) {
     let both = tokio::join!(close(), close());
     assert_eq!(both, (Ok(CloseWaitpointOutcome::Closed), Ok(CloseWaitpointOutcome::AlreadyClosed)));
 }
+
+crate::suite::cases! {
+    codes [waitpoint_not_found waitpoint_not_pending]
+    an_abandoned_waitpoint_takes_nothing_any_more
+    one_whose_time_is_out_closes_and_not_before
+    one_that_is_part_of_a_suspension_stays_open
+    a_missing_waitpoint_is_not_found
+    of_two_at_once_one_closes
+}

@@ -192,3 +192,21 @@ pub async fn it_stays_when_the_lease_is_lost_or_given_back(case: &mut Case) {
     assert_eq!(case.deliver(case.signal_early(id, &pending)).await, "buffered_for_pending_waitpoint");
     assert_eq!(case.waitpoint(id, pending.waitpoint_id).await.state, WaitpointState::Pending);
 }
+
+crate::suite::cases! {
+    codes [
+        corruption execution_not_active execution_not_found handle_from_other_backend hmac_secret_not_initialized
+        invalid_input lease_expired lease_revoked stale_lease
+    ]
+    it_is_pending_and_the_execution_goes_on
+    each_call_makes_another_one
+    it_outlives_the_engine
+    it_may_stay_pending_for_ever
+    #[pure] another_attempt_index_is_stale
+    a_key_no_store_can_keep_is_refused
+    a_thousand_and_24_may_be_open
+    without_a_key_no_token_is_minted
+    the_first_token_makes_the_first_key
+    an_end_by_any_door_closes_it
+    it_stays_when_the_lease_is_lost_or_given_back
+}

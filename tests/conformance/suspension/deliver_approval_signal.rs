@@ -217,3 +217,22 @@ pub async fn texts_no_store_can_keep_are_refused(case: &mut Case) {
         DeliverApprovalSignal { signal_name: longest.clone(), idempotency_suffix: longest, ..of(case, &waiting) };
     assert_eq!(accepted(case, args).await, "resume_condition_satisfied");
 }
+
+crate::suite::cases! {
+    codes [
+        execution_not_found invalid_input signal_limit_exceeded target_not_signalable waitpoint_closed
+        waitpoint_not_found
+    ]
+    it_resumes_without_the_caller_knowing_the_token
+    each_answer_is_a_key_of_its_own
+    who_answers_counts_as_a_source
+    it_stays_a_duplicate_after_the_resume
+    a_pending_waitpoint_keeps_it
+    the_resume_delay_is_the_policys
+    checks_run_in_their_order
+    the_waitpoint_of_another_execution_is_refused
+    who_takes_no_signals_says_so
+    an_execution_accepts_so_many_signals_in_its_life
+    it_needs_no_key_that_still_verifies
+    texts_no_store_can_keep_are_refused
+}

@@ -322,3 +322,59 @@ pub async fn a_pending_waitpoint_beside_an_open_suspension_keeps_signals(case: &
     assert_eq!(case.deliver(case.signal_early(id, &pending)).await, "buffered_for_pending_waitpoint");
     assert_eq!(case.story(id).await, ["acquired 1", "released 1 suspend"], "a kept signal is not told");
 }
+
+crate::suite::cases! {
+    codes [
+        execution_not_found hmac_secret_not_initialized invalid_input invalid_token missing_token payload_too_large
+        signal_limit_exceeded target_not_signalable token_expired waitpoint_closed
+    ]
+    what_it_waits_for_lets_the_execution_go_on
+    the_signal_is_kept_as_it_was_sent
+    what_does_not_resume_is_kept_and_counted
+    every_waitpoint_of_the_suspension_closes
+    the_delay_is_the_signals_or_else_the_policys
+    a_delay_beyond_time_is_for_ever
+    a_resume_cancels_the_deadline
+    the_same_attempt_goes_on_once_under_the_next_epoch
+    a_poll_takes_the_resumed_execution
+    an_unknown_execution_is_not_found
+    who_takes_no_signals_says_so
+    an_execution_accepts_so_many_signals_in_its_life
+    payloads_are_opaque_bytes_up_to_64_kib
+    texts_no_store_can_keep_are_refused
+    names_of_the_engines_own_are_refused
+    a_pending_waitpoint_beside_an_open_suspension_keeps_signals
+    a_pending_waitpoint_keeps_it_for_later
+    a_repeat_to_a_pending_waitpoint_is_a_duplicate
+    a_closed_one_keeps_nothing
+    a_pending_waitpoint_keeps_a_thousand_and_24
+    a_single_condition_takes_any_signal_or_those_of_a_name
+    all_members_must_hold
+    members_may_be_composite_themselves
+    any_of_them_is_a_count_of_one
+    waitpoints_are_counted_once_each
+    signals_are_counted_one_by_one
+    senders_are_counted_once_each
+    a_waitpoint_no_node_names_is_not_part_of_it
+    matched_signals_are_counted_apart
+    operators_and_deadlines_hear_no_signals
+    progress_outlives_the_engine
+    before_and_after_the_suspend_count_alike
+    a_repeat_is_a_duplicate_also_after_the_resume
+    a_key_lasts_its_time_and_while_its_waitpoint_is_open
+    without_a_key_the_id_makes_a_duplicate
+    a_key_without_time_to_live_is_ignored
+    keys_and_ids_belong_to_their_waitpoint
+    a_duplicate_needs_a_token_too
+    of_many_at_once_one_resumes
+    of_many_with_one_key_at_once_one_is_accepted
+    a_token_is_that_of_its_waitpoint_in_every_letter
+    the_token_of_another_execution_opens_nothing
+    without_a_token_nothing_is_revealed
+    a_refused_token_leaves_a_mark
+    a_flood_of_refused_tokens_leaves_one_mark_a_second
+    a_key_verifies_through_its_grace_and_not_after
+    the_key_in_use_never_expires
+    tokens_are_minted_as_specified
+    without_a_key_no_token_verifies
+}

@@ -240,3 +240,19 @@ pub async fn a_pending_waitpoint_goes_with_the_execution_and_stays_with_the_livi
         assert_eq!(case.waitpoint(waiting.id, pending.waitpoint_id).await.state, state, "{behavior}");
     }
 }
+
+crate::suite::cases! {
+    it_may_fail_the_execution
+    it_may_cancel_the_execution
+    it_may_expire_the_execution
+    no_retry_follows_a_suspension_that_failed
+    it_may_let_the_execution_go_on_and_says_so_by_a_signal
+    an_automatic_resume_knows_no_delay
+    it_may_hand_the_execution_to_an_operator
+    a_deadline_is_due_when_its_time_is_reached_and_not_before
+    without_a_deadline_nothing_is_due
+    what_is_not_suspended_is_left_alone
+    an_unknown_execution_is_an_answer
+    of_two_at_once_one_acts
+    a_pending_waitpoint_goes_with_the_execution_and_stays_with_the_living
+}

@@ -144,3 +144,14 @@ pub async fn an_unknown_execution_is_not_found(case: &mut Case) {
         case.refused(id, case.engine.list_pending_waitpoints(list(id)), "execution_not_found").await;
     }
 }
+
+crate::suite::cases! {
+    codes [execution_not_found]
+    open_waitpoints_are_shown_without_their_tokens
+    the_names_that_count_are_shown
+    only_open_ones_are_shown
+    those_of_others_are_not_shown
+    pages_follow_each_other_by_id
+    a_page_has_a_hundred_unless_asked_and_a_thousand_at_most
+    an_unknown_execution_is_not_found
+}

@@ -139,3 +139,15 @@ pub async fn a_partition_without_executions_is_refused(case: &mut Case) {
     let stranger = SuspendedCursor { suspended_at_ms: case.now(), execution_id: here };
     case.code(case.engine.list_suspended(Partition::flow(0), Some(stranger), 10).await, "invalid_input");
 }
+
+crate::suite::cases! {
+    codes [invalid_input]
+    the_longest_suspended_is_shown_first
+    those_of_one_moment_are_shown_by_id
+    only_who_is_suspended_is_shown
+    a_partition_shows_its_own
+    pages_follow_each_other_without_gap_or_repeat
+    a_cursor_outlives_what_it_names
+    a_limit_of_zero_gives_an_empty_page
+    #[pure] a_partition_without_executions_is_refused
+}

@@ -60,3 +60,11 @@ pub async fn a_partition_without_executions_is_refused(case: &mut Case) {
         case.code(case.engine.list_waitpoint_hmac_kids(partition).await, "invalid_input");
     }
 }
+
+crate::suite::cases! {
+    codes [invalid_input]
+    without_a_key_none_is_shown
+    the_key_in_use_and_those_that_still_verify_are_shown
+    a_key_that_was_made_is_shown_where_it_was_made
+    #[pure] a_partition_without_executions_is_refused
+}

@@ -145,3 +145,15 @@ pub async fn an_unknown_execution_has_received_nothing(case: &mut Case) {
         assert!(observed(case, &stranger.handle(case.backend.tag())).await.is_empty());
     }
 }
+
+crate::suite::cases! {
+    codes [corruption handle_from_other_backend]
+    a_signal_is_shown_as_it_was_sent
+    only_what_brought_the_condition_further_is_shown_in_order
+    nothing_is_shown_before_the_resume
+    a_suspension_that_ended_otherwise_shows_nothing
+    only_the_last_suspension_of_the_attempt_is_shown
+    another_attempt_sees_nothing_of_it
+    more_signals_than_are_read_at_once_are_all_shown
+    an_unknown_execution_has_received_nothing
+}

@@ -124,3 +124,13 @@ pub async fn it_outlives_the_attempt_and_tells_which_one_it_was(case: &mut Case)
     assert_ne!(again.attempt_index, AttemptIndex(0));
     assert_eq!(read(case, id).await, before, "the attempt has not been suspended");
 }
+
+crate::suite::cases! {
+    an_execution_that_was_never_suspended_has_none
+    an_unknown_execution_has_none
+    an_open_one_is_shown_as_it_was_asked_for
+    what_resumed_it_is_shown_with_where_it_came_to
+    a_closed_one_says_which_door_closed_it
+    the_next_suspension_takes_its_place
+    it_outlives_the_attempt_and_tells_which_one_it_was
+}

@@ -68,3 +68,12 @@ pub async fn a_partition_without_executions_is_refused(case: &mut Case) {
         case.code(read, "invalid_input");
     }
 }
+
+crate::suite::cases! {
+    codes [invalid_input]
+    it_is_what_the_worker_was_given
+    pending_and_closed_waitpoints_have_theirs
+    a_rotation_leaves_it_as_it_was_minted
+    where_there_is_no_waitpoint_there_is_no_token
+    #[pure] a_partition_without_executions_is_refused
+}

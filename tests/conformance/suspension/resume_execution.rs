@@ -129,3 +129,16 @@ pub async fn an_unknown_execution_is_not_found(case: &mut Case) {
         case.refused(id, case.engine.resume_execution(resumption(id)), "execution_not_found").await;
     }
 }
+
+crate::suite::cases! {
+    codes [execution_not_found execution_not_suspended]
+    it_goes_on_and_everything_it_waited_for_is_closed
+    who_let_it_go_on_is_kept
+    every_condition_gives_way
+    a_delay_keeps_it_from_being_claimed
+    a_delay_beyond_time_is_for_ever
+    a_pending_waitpoint_beside_stays_pending
+    a_repeat_finds_it_not_suspended
+    #[pure] what_is_not_suspended_is_left_alone
+    an_unknown_execution_is_not_found
+}

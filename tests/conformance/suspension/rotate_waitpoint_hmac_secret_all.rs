@@ -186,3 +186,17 @@ pub async fn so_many_keys_verify_at_most(case: &mut Case) {
     case.advance(GRACE_MS + 1);
     assert_eq!(rotate(case, one_more()).await, rotated(Some("k64"), "k65", 63));
 }
+
+crate::suite::cases! {
+    codes [invalid_grace_ms invalid_input invalid_kid invalid_secret_hex rotation_conflict]
+    the_new_key_mints_and_the_old_one_verifies_for_its_grace
+    a_repeat_changes_nothing
+    a_known_key_keeps_its_secret
+    a_key_that_still_verifies_is_promoted
+    keys_whose_time_is_out_are_forgotten
+    without_grace_a_key_verifies_to_the_end_of_the_millisecond
+    the_first_key_may_come_by_rotation
+    checks_run_in_their_order
+    keys_longer_than_a_block_are_reduced
+    so_many_keys_verify_at_most
+}

@@ -118,3 +118,13 @@ pub async fn a_configured_key_is_that_of_the_first_token(case: &mut Case) {
     assert_eq!(later.primary().waitpoint_token.kid(), "configured");
     assert_eq!(case.deliver(case.signal_to(waiting.id, waiting.primary())).await, "resume_condition_satisfied");
 }
+
+crate::suite::cases! {
+    codes [invalid_input invalid_kid]
+    every_partition_gets_the_key
+    a_repeat_never_overwrites
+    another_key_in_use_points_to_a_rotation
+    what_is_no_key_is_refused
+    where_a_key_was_made_it_stays
+    a_configured_key_is_that_of_the_first_token
+}

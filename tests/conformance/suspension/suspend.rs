@@ -233,3 +233,58 @@ async fn try_suspend(
 ) -> leasehold_contract::EngineResult<SuspendOutcome> {
     case.engine.suspend(handle, args.clone()).await
 }
+
+crate::suite::cases! {
+    codes [
+        already_suspended corruption execution_not_active execution_not_found handle_from_other_backend
+        hmac_secret_not_initialized invalid_input invalid_lease_for_suspend invalid_waitpoint_for_execution
+        lease_expired lease_revoked pending_waitpoint_expired stale_lease waitpoint_already_exists waitpoint_not_found
+        waitpoint_not_pending
+    ]
+    the_lease_is_given_back_and_the_attempt_kept
+    the_waitpoint_is_open_to_whoever_has_its_token
+    what_is_asked_for_is_kept
+    a_deadline_is_a_timer
+    a_deadline_may_lie_ten_minutes_back
+    every_reason_says_what_the_execution_waits_for
+    each_waitpoint_has_a_token_of_its_own
+    what_is_left_of_the_attempts_time_is_kept
+    the_next_suspension_takes_the_place_of_the_closed_one
+    a_suspension_outlives_the_engine
+    an_end_by_another_door_closes_everything
+    the_attempts_time_stands_still
+    nobody_holds_or_takes_a_suspended_execution
+    a_replay_after_a_suspension_starts_afresh
+    a_repeat_with_the_same_key_is_told_the_same
+    a_key_belongs_to_its_execution
+    an_empty_key_is_none
+    without_a_deadline_a_key_lasts_a_week
+    a_key_lasts_a_minute_longer_than_its_suspension_may
+    the_callers_clock_says_how_long_a_key_lasts
+    a_key_that_lapsed_serves_again
+    a_refusal_uses_up_no_key
+    a_pending_waitpoint_keeps_its_token_and_its_creation
+    what_came_before_may_satisfy_and_the_lease_is_kept
+    what_came_before_and_does_not_satisfy_counts
+    kept_signals_count_in_the_order_in_which_they_came
+    kept_signals_that_do_not_match_resume_nothing
+    an_answer_that_was_satisfied_is_repeated_by_its_key
+    a_satisfied_suspension_is_replaced_by_the_next
+    a_pending_waitpoint_beside_the_suspension_stays_pending
+    only_a_pending_waitpoint_of_this_attempt_is_taken_over
+    what_the_attempt_before_made_is_not_taken_over
+    #[pure] bindings_and_condition_must_fit
+    #[pure] a_waitpoint_is_named_once
+    #[pure] a_deadline_is_needed_and_not_long_past
+    #[pure] names_of_signals_are_neither_empty_nor_reserved
+    conditions_nest_four_deep
+    every_part_of_a_condition_can_be_met
+    #[pure] the_first_check_that_fails_speaks
+    texts_no_store_can_keep_are_refused
+    a_suspension_has_256_waitpoints_at_most
+    a_condition_has_a_thousand_and_24_items_at_most
+    checks_run_in_their_order
+    a_suspended_execution_is_not_suspended_again
+    a_waitpoint_id_is_used_once
+    without_a_key_no_token_is_minted
+}

@@ -93,3 +93,16 @@ pub async fn what_came_before_may_satisfy(case: &mut Case) {
     assert!(matches!(outcome, SuspendOutcome::AlreadySatisfied { .. }), "{outcome:?}");
     case.engine.complete(&held.handle, None).await.unwrap();
 }
+
+crate::suite::cases! {
+    codes [
+        execution_not_active execution_not_found fence_required invalid_input lease_expired lease_revoked
+        partial_fence_triple stale_lease
+    ]
+    it_suspends_as_with_a_handle_and_gives_one
+    #[pure] only_a_whole_fence_serves
+    checks_run_in_their_order
+    #[pure] a_suspended_execution_is_not_active
+    a_repeat_with_the_same_key_is_told_the_same
+    what_came_before_may_satisfy
+}

@@ -168,3 +168,19 @@ pub async fn work_that_the_first_release_put_aside_reaches_an_able_worker(case: 
     assert_eq!(case.engine.poll_tasks(able).await.unwrap()[0].claimed.execution_id, stranded);
     assert_eq!(case.entry(by_hand).await.queue, "blocked");
 }
+
+crate::suite::cases! {
+    codes [invalid_input resource_exhausted]
+    work_that_the_first_release_put_aside_reaches_an_able_worker
+    a_task_carries_all_a_handler_needs
+    a_retried_task_says_how_often
+    a_waiting_poll_is_given_what_comes
+    a_poll_in_vain_comes_back_empty_when_its_time_is_up
+    no_more_is_given_than_there_are_credits
+    only_work_of_its_lanes_and_within_its_reach_is_given
+    polls_at_once_share_the_work
+    a_repeated_request_is_given_the_same_tasks
+    what_a_poll_that_hung_up_was_to_get_is_given_back
+    #[pure] arguments_out_of_bounds_are_refused
+    #[pure] an_engine_that_is_going_down_gives_none
+}

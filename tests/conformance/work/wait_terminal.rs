@@ -56,3 +56,12 @@ pub async fn an_unknown_execution_is_not_found(case: &mut Case) {
     case.code(case.engine.wait_terminal(case.id(), WAIT).await, "execution_not_found");
     case.code(case.engine.wait_terminal(case.id_in(case.partitions()), WAIT).await, "execution_not_found");
 }
+
+crate::suite::cases! {
+    codes [execution_not_found]
+    what_has_ended_is_told_at_once
+    the_end_wakes_everybody_who_waits
+    a_retry_is_no_end
+    a_wait_in_vain_ends_when_its_time_is_up
+    an_unknown_execution_is_not_found
+}

@@ -106,7 +106,8 @@ async fn serve(
     options: &Options,
 ) -> EngineHandle {
     let watched = Watched { store: LeftOpen(backend.clone()), calls: calls.clone() };
-    let env = Env::new(Arc::new(watched), clock, entropy.clone(), options.engine.clone());
+    let mut env = Env::new(Arc::new(watched), clock, entropy.clone(), options.engine.clone());
+    env.auditor = options.auditor.map(|audit| Arc::new(audit) as _);
     EngineHandle::start(env).await.expect("the engine starts over its own store")
 }
 

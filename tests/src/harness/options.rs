@@ -2,6 +2,7 @@
 
 use leasehold_actors::EngineOptions;
 use leasehold_backend::Backend;
+use leasehold_core::command::{Command, Decision};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
@@ -21,6 +22,8 @@ pub struct Options {
     pub seed: u64,
     /// An optional wrapper between the engine and its store.
     pub wrap: Option<Wrap>,
+    /// An optional function that receives every decision.
+    pub auditor: Option<fn(&Command, &Decision, TimestampMs)>,
 }
 
 impl Default for Options {
@@ -46,6 +49,7 @@ impl Default for Options {
             started_at: TimestampMs(1_700_000_000_000),
             seed: 1,
             wrap: None,
+            auditor: None,
         }
     }
 }

@@ -1,36 +1,34 @@
-//! The error codes that the cases of an operation must reach: a line `operation code` each,
-//! with `#` comments.
+//! Reads the error codes of each operation from `codes [...]` in `tests/conformance/<concern>/<operation>.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::Path;
 
-use crate::failure::{Failure, Outcome};
+use crate::failure::{During, Outcome};
 
 /// Codes by operation.
 pub type Codes = BTreeMap<String, BTreeSet<String>>;
 
-/// Parses the list; a line that is not two words, or repeats another, is refused.
-pub fn parse(text: &str) -> Outcome<Codes> {
-    let mut codes = Codes::new();
-    for (index, line) in text.lines().enumerate() {
-        let line = line.split('#').next().unwrap_or_default();
-        let words: Vec<&str> = line.split_whitespace().collect();
-        let number = index + 1;
-        match words[..] {
-            [] => {}
-            [operation, code] => {
-                let codes = codes.entry(operation.to_owned()).or_default();
-                if !codes.insert(code.to_owned()) {
-                    return Err(Failure::new(format!(
-                        "expected codes, line {number}: `{operation} {code}` stands there twice"
-                    )));
-                }
-            }
-            _ => {
-                return Err(Failure::new(format!("expected codes, line {number}: `{line}` is not `operation code`")));
+/// Returns an entry for every row of the table of operations.
+pub fn read(root: &Path) -> Outcome<Codes> {
+    let mut codes: Codes = leasehold_operations::all().map(|row| (row.name.to_owned(), BTreeSet::new())).collect();
+    let suite = root.join("tests/conformance");
+    for concern in fs::read_dir(&suite).during(suite.display())? {
+        let concern = concern.during(suite.display())?.path();
+        for (operation, codes) in &mut codes {
+            let file = concern.join(format!("{operation}.rs"));
+            if file.is_file() {
+                codes.extend(declared(&fs::read_to_string(&file).during(file.display())?));
             }
         }
     }
     Ok(codes)
+}
+
+fn declared(source: &str) -> Vec<String> {
+    let lists = source.split("cases! {").skip(1);
+    let codes = lists.filter_map(|list| list.trim_start().strip_prefix("codes [")?.split(']').next());
+    codes.flat_map(str::split_whitespace).map(str::to_owned).collect()
 }
 
 #[cfg(test)]
@@ -38,16 +36,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn comments_and_blank_lines_say_nothing() {
-        let codes = parse("# all\n\ncomplete_execution stale_lease # rule 4\n").unwrap();
-        assert_eq!(codes.len(), 1);
-        assert!(codes["complete_execution"].contains("stale_lease"));
-    }
-
-    #[test]
-    fn a_line_that_is_not_two_words_is_refused() {
-        assert!(parse("complete_execution\n").is_err());
-        assert!(parse("complete_execution stale_lease fence\n").is_err());
-        assert!(parse("complete a\ncomplete a\n").is_err());
+    fn codes_stand_at_the_head_of_a_list_of_cases() {
+        assert_eq!(declared("codes [x] cases! {\n codes [\n a b\n c ] #[pure] d }"), ["a", "b", "c"]);
+        assert!(declared("cases! { #[pure] d }").is_empty());
     }
 }

@@ -32,12 +32,12 @@ pub fn parse(json: &str) -> Outcome<BTreeSet<Case>> {
 }
 
 fn case(test: &str) -> Outcome<Case> {
-    let parts: Vec<&str> = test.splitn(4, "::").collect();
+    let parts: Vec<&str> = test.split("::").collect();
     match parts[..] {
-        [target, _concern, operation, name] => {
+        [_concern, operation, name, target] => {
             Ok(Case { operation: operation.to_owned(), target: target.to_owned(), name: name.to_owned() })
         }
-        _ => Err(Failure::new(format!("conformance test `{test}` is not <target>::<concern>::<operation>::<case>"))),
+        _ => Err(Failure::new(format!("conformance test `{test}` is not <concern>::<operation>::<case>::<target>"))),
     }
 }
 
@@ -48,7 +48,7 @@ mod tests {
     #[test]
     fn a_case_is_read_from_its_name() {
         let json = r#"{"rust-suites": {"leasehold-tests::conformance": {"testcases": {
-            "sqlite::leases::complete_execution::stale_fence_is_refused":
+            "leases::complete_execution::stale_fence_is_refused::sqlite":
                 {"ignored": false, "filter-match": {"status": "matches"}}}}}}"#;
         let expected = Case {
             operation: "complete_execution".into(),
@@ -61,13 +61,13 @@ mod tests {
     #[test]
     fn two_tests_that_are_one_case_are_refused() {
         let json = r#"{"rust-suites": {"leasehold-tests::conformance": {"testcases": {
-            "sqlite::leases::renew_lease::a": {}, "sqlite::reads::renew_lease::a": {}}}}}"#;
+            "leases::renew_lease::a::sqlite": {}, "reads::renew_lease::a::sqlite": {}}}}}"#;
         assert!(parse(json).is_err());
     }
 
     #[test]
     fn other_names_and_an_empty_list_are_refused() {
-        assert!(case("sqlite::leases::complete_execution").is_err());
+        assert!(case("leases::complete_execution::sqlite").is_err());
         assert!(parse(r#"{"rust-suites": {}}"#).is_err());
         assert!(parse(r#"{"rust-suites": {"leasehold-tests::conformance": {"testcases": {}}}}"#).is_err());
     }

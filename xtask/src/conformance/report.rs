@@ -6,20 +6,16 @@ use serde_json::json;
 
 use super::Case;
 use super::codes::Codes;
-use super::records::Records;
+use super::records::{Record, Records};
 use crate::failure::{Failure, Outcome};
 use crate::table;
-
-/// The text above the table of the page.
-const PAGE_HEAD: &str = "# Operations and stores\n\n\
-    Written by `cargo xtask conformance --write` from a run of the conformance cases, and checked by\n\
-    `cargo xtask test`. A number says how many cases of an operation passed on a target; the last column\n\
-    names the error codes they reach.\n\n";
 
 /// One operation on one target.
 #[derive(Debug, Default)]
 struct Row {
     cases: usize,
+    /// Cases whose mark keeps them off this target. They count neither as cases nor as passed.
+    elsewhere: usize,
     skipped: Vec<String>,
     codes: BTreeSet<String>,
     unreached: Vec<String>,
@@ -29,11 +25,11 @@ struct Row {
 #[derive(Debug)]
 pub struct Report {
     rows: BTreeMap<(String, String), Row>,
-    unlisted: Vec<String>,
+    strays: Vec<String>,
 }
 
 impl Report {
-    /// Compares what is listed, what ran and what had to be reached.
+    /// Compares what is listed, what ran and what had to be reached. `expected` has a key for every operation.
     pub fn new(listed: &BTreeSet<Case>, recorded: &Records, expected: &Codes) -> Self {
         let targets: BTreeSet<&String> = listed.iter().map(|case| &case.target).collect();
         let mut names: BTreeMap<&String, BTreeSet<&String>> = BTreeMap::new();
@@ -47,27 +43,40 @@ impl Report {
         for (operation, names) in &names {
             for target in &targets {
                 let mut row = Row::default();
+                let mut reached = BTreeSet::new();
                 for name in names {
-                    row.count(
-                        recorded.get(&Case {
-                            operation: (*operation).clone(),
-                            target: (*target).clone(),
-                            name: (*name).clone(),
-                        }),
-                        name,
-                    );
+                    let on = |target: &str| Case {
+                        operation: (*operation).clone(),
+                        target: target.to_owned(),
+                        name: (*name).clone(),
+                    };
+                    let marked = recorded.get(&on("memory")).filter(|record| record.excludes(target));
+                    match marked.filter(|_| !listed.contains(&on(target))) {
+                        Some(record) => {
+                            row.elsewhere += 1;
+                            reached.extend(record.codes.iter().cloned());
+                        }
+                        None => row.count(recorded.get(&on(target)), name),
+                    }
                 }
+                reached.extend(row.codes.iter().cloned());
                 let expected = expected.get(*operation).into_iter().flatten();
-                row.unreached = expected.filter(|code| !row.codes.contains(*code)).cloned().collect();
+                row.unreached = expected.filter(|code| !reached.contains(*code)).cloned().collect();
                 rows.insert(((*operation).clone(), (*target).clone()), row);
             }
         }
-        let unlisted = recorded
-            .keys()
-            .filter(|case| !listed.contains(case))
-            .map(|case| format!("{} {} {}", case.operation, case.target, case.name))
-            .collect();
-        Self { rows, unlisted }
+        let unknown = names.keys().filter(|operation| !expected.contains_key(**operation));
+        let mut strays: Vec<_> = unknown.map(|module| format!("the test module {module} is no operation")).collect();
+        for (case, record) in recorded {
+            let Case { operation, target, name } = case;
+            if !listed.contains(case) {
+                strays.push(format!("record of a case that is not listed: {operation} {target} {name}"));
+            }
+            for code in expected.get(operation).into_iter().flat_map(|declared| record.codes.difference(declared)) {
+                strays.push(format!("{operation} on {target}: case {name} reaches {code}, which `codes` lacks"));
+            }
+        }
+        Self { rows, strays }
     }
 
     /// Prints the rows: a table, or with `json` an object a line.
@@ -81,11 +90,13 @@ impl Report {
         }
     }
 
-    /// Fails, with a line for each reason, on a skip, an unreached code, or a record of a case
-    /// that is not listed.
+    /// Fails with a line for each missing case, skip, unreached or undeclared code, and unknown test.
     pub fn verdict(&self) -> Outcome {
-        let mut reasons = Vec::new();
+        let mut reasons = self.strays.clone();
         for ((operation, target), row) in &self.rows {
+            if row.cases == 0 {
+                reasons.push(format!("{operation} has no case on {target}"));
+            }
             for case in &row.skipped {
                 reasons.push(format!("{operation} on {target}: case {case} did not pass"));
             }
@@ -93,37 +104,11 @@ impl Report {
                 reasons.push(format!("{operation} on {target}: no case reaches {code}"));
             }
         }
-        for case in &self.unlisted {
-            reasons.push(format!("record of a case that is not listed: {case}"));
-        }
         if reasons.is_empty() {
             return Ok(());
         }
         let count = reasons.len();
         Err(Failure::new(format!("conformance, {count} findings:\n  {}", reasons.join("\n  "))))
-    }
-
-    /// The account as a page of the documentation: a line per operation, a column per target.
-    pub fn page(&self) -> String {
-        let targets: BTreeSet<&str> = self.rows.keys().map(|(_, target)| target.as_str()).collect();
-        let mut lines: BTreeMap<&str, (Vec<String>, BTreeSet<&str>)> = BTreeMap::new();
-        for ((operation, _), row) in &self.rows {
-            let (cells, codes) = lines.entry(operation).or_default();
-            cells.push(row.cell());
-            codes.extend(row.codes.iter().map(String::as_str));
-        }
-        let mut page = String::from(PAGE_HEAD);
-        let mut add = |cells: &[&str]| page.extend(["| ", &cells.join(" | "), " |\n"]);
-        let columns = || ["operation"].into_iter().chain(targets.iter().copied()).chain(["error codes"]);
-        add(&columns().collect::<Vec<_>>());
-        add(&columns().map(|_| "---").collect::<Vec<_>>());
-        for (operation, (cells, codes)) in &lines {
-            let codes = codes.iter().map(|code| format!("`{code}`")).collect::<Vec<_>>().join(" ");
-            let name = format!("`{operation}`");
-            let row = [name.as_str()].into_iter().chain(cells.iter().map(String::as_str)).chain([codes.as_str()]);
-            add(&row.collect::<Vec<_>>());
-        }
-        page
     }
 
     fn json_lines(&self) -> Vec<String> {
@@ -134,6 +119,7 @@ impl Report {
                 "cases": row.cases,
                 "passed": row.passed(),
                 "skipped": row.skipped.len(),
+                "elsewhere": row.elsewhere,
                 "codes": row.codes,
                 "skipped_cases": row.skipped,
                 "unreached_codes": row.unreached,
@@ -148,30 +134,27 @@ impl Report {
         let mut rows = Vec::new();
         for ((operation, target), row) in &self.rows {
             total.cases += row.cases;
+            total.elsewhere += row.elsewhere;
             total.skipped.extend_from_slice(&row.skipped);
             rows.push(row.cells(operation, target));
         }
         rows.push(total.cells("total", ""));
-        let header = ["operation", "target", "cases", "passed", "skipped", "error codes reached"];
+        let header = ["operation", "target", "cases", "passed", "skipped", "elsewhere", "error codes reached"];
         table::render(&header, &rows)
     }
 }
 
 impl Row {
-    fn count(&mut self, record: Option<&BTreeSet<String>>, name: &str) {
+    fn count(&mut self, record: Option<&Record>, name: &str) {
         self.cases += 1;
         match record {
-            Some(codes) => self.codes.extend(codes.iter().cloned()),
+            Some(record) => self.codes.extend(record.codes.iter().cloned()),
             None => self.skipped.push(name.to_owned()),
         }
     }
 
     fn passed(&self) -> usize {
         self.cases - self.skipped.len()
-    }
-
-    fn cell(&self) -> String {
-        if self.skipped.is_empty() { self.cases.to_string() } else { format!("{} of {}", self.passed(), self.cases) }
     }
 
     fn cells(&self, operation: &str, target: &str) -> Vec<String> {
@@ -182,6 +165,7 @@ impl Row {
             self.cases.to_string(),
             self.passed().to_string(),
             self.skipped.len().to_string(),
+            self.elsewhere.to_string(),
             codes.join(" "),
         ]
     }
@@ -190,7 +174,6 @@ impl Row {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::conformance::codes;
 
     fn case(target: &str, name: &str) -> Case {
         Case { operation: "renew_lease".into(), target: target.into(), name: name.into() }
@@ -198,12 +181,13 @@ mod tests {
 
     fn ran(cases: &[Case], code: &str) -> Records {
         let codes = BTreeSet::from([code.to_owned()]);
-        cases.iter().map(|case| (case.clone(), codes.clone())).collect()
+        cases.iter().map(|case| (case.clone(), Record { mark: String::new(), codes: codes.clone() })).collect()
     }
 
     fn verdict(listed: &[Case], recorded: &Records, expected: &str) -> Result<(), String> {
         let listed = listed.iter().cloned().collect();
-        let expected = codes::parse(expected).unwrap();
+        let expected = expected.split_once(' ').map(|(operation, code)| (operation.into(), [code.into()].into()));
+        let expected = expected.into_iter().collect();
         let report = Report::new(&listed, recorded, &expected);
         report.verdict().map_err(|failure| failure.to_string())
     }
@@ -236,14 +220,16 @@ mod tests {
         recorded.extend(ran(&cases[1..], "other"));
         let told = verdict(&cases, &recorded, "renew_lease stale_lease").unwrap_err();
         assert!(told.contains("on sqlite: no case reaches stale_lease"), "{told}");
+        assert!(told.contains("reaches other, which `codes` lacks"), "{told}");
         assert!(!told.contains("on memory"), "{told}");
     }
 
     #[test]
-    fn an_operation_without_a_case_reaches_nothing() {
+    fn operations_and_test_modules_must_match() {
         let cases = [case("memory", "a")];
         let told = verdict(&cases, &ran(&cases, "x"), "replay not_terminal").unwrap_err();
-        assert!(told.contains("replay on memory: no case reaches not_terminal"), "{told}");
+        assert!(told.contains("replay has no case on memory"), "{told}");
+        assert!(told.contains("module renew_lease is no operation"), "{told}");
     }
 
     #[test]
@@ -254,17 +240,19 @@ mod tests {
     }
 
     #[test]
-    fn the_page_has_a_line_per_operation_and_a_column_per_target() {
-        let cases = [case("memory", "a"), case("sqlite", "a"), case("memory", "b"), case("sqlite", "b")];
-        let report = Report::new(&cases.iter().cloned().collect(), &ran(&cases[..3], "stale_lease"), &Codes::new());
-        let page = report.page();
-        let lines: Vec<_> = page.lines().rev().take(3).collect();
-        let expected = [
-            "| `renew_lease` | 2 | 1 of 2 | `stale_lease` |",
-            "| --- | --- | --- | --- |",
-            "| operation | memory | sqlite | error codes |",
-        ];
-        assert_eq!(lines, expected);
+    fn a_marked_case_is_neither_passed_nor_skipped_on_the_targets_it_excludes() {
+        let cases = [case("memory", "b"), case("memory", "a"), case("sqlite", "a"), case("http", "a")];
+        let marked = |cases: &[Case], mark: &str| {
+            let mut recorded: Records = cases.iter().map(|case| (case.clone(), Record::default())).collect();
+            recorded.insert(cases[0].clone(), Record { mark: mark.into(), codes: ["x".into()].into() });
+            recorded
+        };
+        assert_eq!(verdict(&cases, &marked(&cases, "pure"), "renew_lease x"), Ok(()));
+        let report = Report::new(&cases.clone().into(), &marked(&cases, "pure"), &Codes::new());
+        let counts: Vec<_> = report.rows.values().map(|row| (row.passed(), row.elsewhere)).collect();
+        assert_eq!(counts, [(1, 1), (2, 0), (1, 1)]);
+        let told = verdict(&cases, &marked(&cases, "in_process"), "renew_lease x").unwrap_err();
+        assert!(told.contains("on sqlite: case b did not pass") && !told.contains("on http"), "{told}");
     }
 
     #[test]

@@ -77,3 +77,13 @@ pub async fn a_partition_that_holds_no_executions_is_refused(case: &mut Case) {
     let id = case.waiting().await;
     assert_eq!(case.engine.scan_eligible_executions(&lane, alias, 10).await, Ok(vec![id]));
 }
+
+crate::suite::cases! {
+    codes [invalid_input]
+    higher_priorities_first_then_the_older_then_by_id
+    no_age_outweighs_a_step_of_priority
+    a_limit_cuts_and_zero_gives_nothing
+    only_the_eligible_of_the_lane_and_partition_are_listed
+    what_was_acknowledged_is_seen
+    a_partition_that_holds_no_executions_is_refused
+}

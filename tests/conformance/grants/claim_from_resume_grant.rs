@@ -114,3 +114,15 @@ pub async fn a_token_that_contradicts_itself_is_refused(case: &mut Case) {
     let endless = ResumeToken { lease_ttl_ms: u64::MAX, ..token(case, id) };
     case.refused(id, case.engine.claim_from_resume_grant(endless), "invalid_input").await;
 }
+
+crate::suite::cases! {
+    codes [claim_grant_expired execution_not_found invalid_claim_grant invalid_input]
+    the_worker_goes_on_with_its_attempt
+    a_grant_of_claim_for_worker_serves
+    what_is_no_longer_claimable_gives_none
+    an_ended_execution_is_not_revived
+    #[pure] a_grant_that_is_not_the_workers_is_refused
+    a_grant_that_ran_out_is_reported_and_removed
+    an_unknown_execution_is_not_found
+    #[pure] a_token_that_contradicts_itself_is_refused
+}

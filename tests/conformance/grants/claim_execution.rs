@@ -248,3 +248,29 @@ pub async fn an_attempt_policy_no_store_can_keep_is_refused(case: &mut Case) {
         case.refused(id, case.engine.claim_execution(odd), "invalid_input").await;
     }
 }
+
+crate::suite::cases! {
+    codes [
+        claim_grant_expired execution_not_found execution_not_leaseable invalid_claim_grant invalid_input
+        use_claim_resumed_execution
+    ]
+    a_grant_becomes_a_lease_and_a_running_attempt
+    record_lease_and_attempt_agree
+    the_renewal_deadline_is_two_thirds_rounded_down
+    an_unknown_execution_is_not_found
+    #[pure] what_is_not_eligible_cannot_be_leased
+    an_interrupted_attempt_is_not_started_afresh
+    without_a_grant_of_its_own_nobody_claims
+    a_grant_is_good_to_its_last_millisecond
+    a_grant_that_ran_out_is_reported_and_removed
+    another_next_attempt_than_expected_is_refused
+    a_repeat_finds_it_leased
+    of_two_at_once_one_gets_it
+    a_retry_is_a_new_attempt_that_knows_the_last
+    a_replay_is_a_new_attempt_that_knows_the_last
+    epochs_and_indexes_go_on_over_retries_and_replays
+    the_attempts_limit_is_the_arguments_or_the_policys_or_none
+    a_deadline_of_the_claim_replaces_the_stored_one
+    a_lease_lasts_from_a_millisecond_to_24_days
+    #[pure] an_attempt_policy_no_store_can_keep_is_refused
+}

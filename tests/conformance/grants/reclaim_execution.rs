@@ -191,3 +191,23 @@ pub async fn arguments_out_of_bounds_are_refused(case: &mut Case) {
         case.refused(id, case.engine.reclaim_execution(odd), "invalid_input").await;
     }
 }
+
+crate::suite::cases! {
+    codes [execution_not_found invalid_input]
+    a_new_attempt_takes_the_place_of_the_lost_one
+    the_lost_attempt_ends_as_interrupted
+    the_new_attempt_knows_how_the_lease_was_lost
+    a_revoked_execution_forgets_its_revocation
+    the_attempts_limit_is_armed_anew
+    what_has_not_lost_its_lease_is_not_reclaimable
+    a_repeat_finds_it_leased
+    without_a_grant_of_its_own_nobody_reclaims
+    a_grant_that_ran_out_is_removed
+    an_unknown_execution_is_not_found
+    a_cap_of_the_call_ends_the_execution_when_it_is_reached
+    the_policys_cap_goes_before_that_of_the_call
+    the_copy_of_the_cap_in_the_timeout_policy_is_not_looked_at
+    a_missing_grant_goes_before_the_cap
+    an_execution_is_reclaimed_as_often_as_it_is_lost
+    #[pure] arguments_out_of_bounds_are_refused
+}

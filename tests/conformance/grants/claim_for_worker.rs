@@ -120,3 +120,18 @@ pub async fn arguments_out_of_bounds_are_refused(case: &mut Case) {
     let odd = ClaimForWorker { worker_capabilities: exotic, ..case.for_worker() };
     case.refused(id, case.engine.claim_for_worker(odd), "invalid_input").await;
 }
+
+crate::suite::cases! {
+    codes [invalid_input]
+    the_best_execution_is_promised_to_the_worker
+    without_work_nothing_is_promised
+    each_call_promises_another_execution
+    work_is_found_in_every_partition
+    work_beyond_one_worker_stays_for_an_able_one
+    a_worker_that_offers_enough_is_promised_it
+    several_unclaimable_heads_are_looked_past
+    promised_heads_are_looked_past_however_many
+    an_interrupted_execution_is_promised_alike
+    workers_at_once_are_promised_different_work
+    #[pure] arguments_out_of_bounds_are_refused
+}

@@ -139,3 +139,22 @@ pub async fn a_lease_lasts_from_a_millisecond_to_24_days(case: &mut Case) {
         case.refused(id, case.engine.claim_resumed_execution(odd), "invalid_input").await;
     }
 }
+
+crate::suite::cases! {
+    codes [
+        claim_grant_expired execution_not_found execution_not_leaseable invalid_claim_grant invalid_input
+        not_a_resumed_execution
+    ]
+    the_same_attempt_goes_on_under_a_new_lease
+    an_unknown_execution_is_not_found
+    #[pure] what_is_not_runnable_cannot_be_leased
+    #[pure] an_attempt_that_never_ran_is_not_continued
+    #[pure] an_attempt_whose_time_has_not_come_stays_where_it_is
+    another_attempt_than_expected_is_refused
+    #[pure] without_a_grant_of_its_own_nobody_claims
+    a_grant_that_ran_out_is_reported_and_removed
+    a_repeat_finds_it_leased
+    a_limit_of_the_claim_goes_before_what_was_left
+    the_deadline_stays
+    #[pure] a_lease_lasts_from_a_millisecond_to_24_days
+}

@@ -169,3 +169,23 @@ pub async fn texts_no_store_can_keep_are_refused(case: &mut Case) {
         case.refused(id, case.engine.issue_claim_grant(odd), "invalid_input").await;
     }
 }
+
+crate::suite::cases! {
+    codes [
+        capability_mismatch execution_not_eligible execution_not_found execution_not_in_eligible_set
+        grant_already_exists invalid_input
+    ]
+    the_promise_is_kept_beside_an_execution_that_stays_in_its_queue
+    an_interrupted_execution_is_promised_alike
+    an_unknown_execution_is_not_found
+    #[pure] what_is_not_eligible_is_promised_to_nobody
+    #[pure] one_promise_at_a_time
+    a_promise_that_ran_out_counts_as_none
+    #[pure] the_queue_of_another_lane_does_not_hold_it
+    a_worker_that_lacks_something_is_told_what
+    a_flood_of_mismatches_leaves_one_mark
+    a_worker_that_offers_enough_is_promised_it
+    checks_run_in_their_order
+    a_promise_lasts_at_least_a_millisecond
+    #[pure] texts_no_store_can_keep_are_refused
+}

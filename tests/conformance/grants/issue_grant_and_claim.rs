@@ -119,3 +119,19 @@ pub async fn a_lease_lasts_from_a_millisecond_to_24_days(case: &mut Case) {
         case.refused(id, case.engine.issue_grant_and_claim(odd), "invalid_input").await;
     }
 }
+
+crate::suite::cases! {
+    codes [execution_not_eligible execution_not_found execution_not_in_eligible_set grant_already_exists invalid_input]
+    an_operator_starts_a_fresh_attempt
+    an_operator_continues_an_interrupted_attempt
+    capabilities_are_not_asked_for
+    retries_and_replays_start_their_kind_of_attempt
+    an_unknown_execution_is_not_found
+    #[pure] what_is_not_runnable_is_not_eligible
+    #[pure] a_promise_to_a_worker_is_kept
+    a_promise_that_ran_out_counts_as_none
+    #[pure] an_interrupted_attempt_is_not_seized_before_its_time
+    #[pure] what_stands_in_no_queue_of_the_lane_is_not_taken
+    a_repeat_finds_it_leased
+    #[pure] a_lease_lasts_from_a_millisecond_to_24_days
+}

@@ -137,3 +137,15 @@ pub async fn arguments_out_of_bounds_are_refused(case: &mut Case) {
         case.refused(id, case.engine.issue_reclaim_grant(odd), "invalid_input").await;
     }
 }
+
+crate::suite::cases! {
+    codes [execution_not_found grant_already_exists invalid_input]
+    a_lost_execution_is_promised_to_a_worker
+    what_has_not_lost_its_lease_is_not_reclaimable
+    an_unknown_execution_is_not_found
+    one_promise_at_a_time
+    a_worker_that_lacks_something_is_told_what
+    at_the_cap_the_execution_ends_instead
+    a_cap_of_zero_allows_no_reclaim
+    #[pure] arguments_out_of_bounds_are_refused
+}

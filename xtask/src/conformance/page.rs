@@ -1,0 +1,89 @@
+//! `cargo xtask operations`: writes `docs/operations.md` from the table of operations.
+
+use std::fs;
+use std::path::Path;
+
+use leasehold_operations::{Class, Operation};
+
+use super::codes;
+use crate::failure::{During, Failure, Outcome};
+use crate::workspace::Workspace;
+
+const PAGE: &str = "docs/operations.md";
+
+const HEAD: &str = "\
+# Operations
+
+Every operation is a method of the `Engine` traits and works on every store. Operations that share a route are forms
+that the request selects. `cargo xtask operations` writes this page from `runtime/operations/src/table.rs`.
+
+The error codes are those that the operation's conformance cases reach. An overloaded engine or a failing store adds
+others.
+
+| attribute | meaning |
+| --- | --- |
+| reads | It changes no record. |
+| repeatable | A caller may send the same arguments again after an unknown outcome. |
+| grows | It adds executions or parts of a flow. A full store refuses it. |
+| flow | It may change the header, the graph or a join of a flow. |
+| mints | It issues waitpoint tokens. |
+| holder | It counts against the reserve of lease holders, not against the bound of other callers. |
+| free | It counts against no bound on commands in flight. |
+";
+
+const COLUMNS: &str = "| operation | route | CLI | attributes | error codes |\n| --- | --- | --- | --- | --- |\n";
+
+/// Writes the page.
+pub fn write(workspace: &Workspace, args: &[String]) -> Outcome {
+    if !args.is_empty() {
+        return Err(Failure::usage("operations"));
+    }
+    fs::write(workspace.root().join(PAGE), render(workspace.root())?).during(PAGE)
+}
+
+fn render(root: &Path) -> Outcome<String> {
+    let codes = codes::read(root)?;
+    let quoted = |text: &str| format!("`{text}`");
+    let mut page = HEAD.to_owned();
+    let mut concern = "";
+    for row in leasehold_operations::all() {
+        if row.concern != concern {
+            concern = row.concern;
+            page.extend(["\n## ", &concern[..1].to_uppercase(), &concern[1..], "\n\n", COLUMNS]);
+        }
+        let cells = [
+            quoted(row.name),
+            format!("`{} {}`", row.method, row.path),
+            row.cli.map(quoted).unwrap_or_default(),
+            attributes(row),
+            codes[row.name].iter().map(|code| quoted(code)).collect::<Vec<_>>().join(" "),
+        ];
+        page.extend(["| ", &cells.join(" | "), " |\n"]);
+    }
+    Ok(page)
+}
+
+fn attributes(row: &Operation) -> String {
+    let all = [
+        (row.reads, "reads"),
+        (row.repeatable, "repeatable"),
+        (row.grows, "grows"),
+        (row.touches_flow, "flow"),
+        (row.mints, "mints"),
+        (row.class == Class::Holder, "holder"),
+        (row.class == Class::Free, "free"),
+    ];
+    all.into_iter().filter_map(|(set, word)| set.then_some(word)).collect::<Vec<_>>().join(", ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_page_agrees_with_the_table() {
+        let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let page = fs::read_to_string(root.join(PAGE)).unwrap();
+        assert!(page == render(&root).unwrap(), "{PAGE} is outdated: run `cargo xtask operations`");
+    }
+}
