@@ -7,7 +7,7 @@
 -- Arguments:
 --   1    lower bound, 2 upper bound, as ZRANGEBYLEX takes them
 --   3    the most entries
---   4    how many bytes at the end of a member name the record
+--   4    how many bytes at the end of a member name the record; 0 for all
 -- Returns:
 --   Member, record, member, record, ...; nothing in place of a record that is
 --   missing.

@@ -8,17 +8,25 @@
 -- Returns:
 --   Partition time as decimal text, or nothing when the owner or the epoch is
 --   another one by now.
+-- Errors:
+--   UPGRADE the partition holds records of format 1, as after a failover that lost its upgrade.
 --
 -- The head under which something was last written is kept as `previous_*`, so
 -- that an owner which lost an answer finds out whether its commit landed, also
 -- after several takeovers in a row.
 
 local function take(keys, args)
-  local head = redis.call('HMGET', keys[1], 'owner', 'epoch', 'nonce', 'seq', 'time')
+  local head = redis.call('HMGET', keys[1], 'owner', 'epoch', 'nonce', 'seq', 'time', 'format', 'broken')
   if (head[1] or '') ~= args[1] or (head[2] or '') ~= args[2] then
     return false
   end
   local time = head[5] or '0'
+  if not head[6] and not head[7] then
+    if time ~= '0' then
+      return redis.error_reply('UPGRADE ' .. keys[1] .. ' has format 1; run `leasehold migrate`')
+    end
+    redis.call('HSET', keys[1], 'format', '2')
+  end
   if head[4] and head[4] ~= '0' then
     redis.call('HSET', keys[1], 'previous_epoch', head[2], 'previous_nonce', head[3], 'previous_seq', head[4])
   end

@@ -21,12 +21,13 @@
 //!
 //! If the store reports an outcome per part, each failed part is handled by its own error.
 
-use crate::engine::store_error::engine_error;
 use crate::env::Env;
 use crate::slot::{COMMIT_BYTES, Slot, blob_bytes};
+use crate::store_error::engine_error;
 use leasehold_backend::{Batch, Part, PartOutcome, StoreError};
 use leasehold_core::error::{ContentionKind, EngineError};
 use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -98,7 +99,7 @@ pub struct Client {
 /// The channel from partitions to their committer.
 #[derive(Clone)]
 pub struct CommitterHandle {
-    sender: mpsc::UnboundedSender<(u16, Client)>,
+    sender: mpsc::UnboundedSender<(Partition, Client)>,
 }
 
 impl CommitterHandle {
@@ -110,10 +111,10 @@ impl CommitterHandle {
     /// # Errors
     ///
     /// The committer is gone; the node is going down.
-    pub fn announce(&self, partition: u16, client: Client) -> Result<(), EngineError> {
+    pub fn announce(&self, partition: Partition, client: Client) -> Result<(), EngineError> {
         self.sender
             .send((partition, client))
-            .map_err(|_| EngineError::PartitionUnavailable { partition, retry_after_ms: 100 })
+            .map_err(|_| EngineError::PartitionUnavailable { partition: partition.index, retry_after_ms: 100 })
     }
 }
 
@@ -123,7 +124,7 @@ pub struct Committer {
     node: NodeId,
     nonce: u64,
     seq: u64,
-    receiver: mpsc::UnboundedReceiver<(u16, Client)>,
+    receiver: mpsc::UnboundedReceiver<(Partition, Client)>,
 }
 
 /// Parts that go out together, and how often they have been sent unchanged.
@@ -142,7 +143,7 @@ enum Count {
 }
 
 struct Job {
-    partition: u16,
+    partition: Partition,
     commit: u64,
     client: Client,
     part: Part,

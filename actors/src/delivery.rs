@@ -4,11 +4,12 @@
 //! to the queue. The next worker gets them at once, and this does not count as a reclaim.
 
 use crate::dispatcher::{DispatcherHandle, WorkerKey};
-use crate::partition::ClaimSink;
+use crate::messages::{ClaimRequest, ClaimSink, PartitionMsg};
 use crate::router::Router;
 use leasehold_contract::{EngineResult, Task};
 use leasehold_core::command::{CommandSource, Delay};
 use leasehold_core::error::EngineError;
+use leasehold_core::partition::Partition;
 use tokio::sync::{mpsc, oneshot};
 
 /// Bytes of payloads and tags in the answer to one poll.
@@ -112,6 +113,45 @@ impl Drop for ClaimInbox {
         if let Ok(Ok(left)) = self.reply.try_recv() {
             give_back(&self.router, left);
         }
+    }
+}
+
+impl Router {
+    /// Claims from one partition.
+    ///
+    /// # Errors
+    ///
+    /// `partition_unavailable`, `outcome_unknown`.
+    pub async fn claim_from(&self, partition: Partition, request: ClaimRequest) -> EngineResult<Vec<Task>> {
+        let _under_way = self.enter();
+        self.admit_claims()?;
+        let handle = self.handle(partition)?;
+        let (inbox, sink) = ClaimInbox::new(self.clone());
+        handle.send(PartitionMsg::Claim(Box::new(request), sink))?;
+        inbox.tasks().await
+    }
+
+    /// Claims one execution, trying every partition once from `start` on.
+    ///
+    /// # Errors
+    ///
+    /// The last error, when no partition had work and one could not answer.
+    pub async fn claim_one(&self, start: u16, request: ClaimRequest) -> EngineResult<Option<Task>> {
+        let count = self.flow_count().max(1);
+        let mut failed = None;
+        for step in 0..count {
+            let partition = ((u32::from(start) + u32::from(step)) % u32::from(count)) as u16;
+            let request = ClaimRequest { max: 1, ..request.clone() };
+            match self.claim_from(Partition::flow(partition), request).await {
+                Ok(mut tasks) => {
+                    if let Some(task) = tasks.pop() {
+                        return Ok(Some(task));
+                    }
+                }
+                Err(error) => failed = Some(error),
+            }
+        }
+        failed.map_or(Ok(None), Err)
     }
 }
 

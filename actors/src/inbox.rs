@@ -38,6 +38,7 @@ use leasehold_contract::EngineResult;
 use leasehold_core::command::{Admit, AdmitOutcome, CreateOutcome, Operation, Reply};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -126,7 +127,7 @@ pub struct InboxState {
     /// A sweep passed over entries for want of room.
     crowded: bool,
     /// By number, with their partition.
-    in_flight: BTreeMap<i64, u16>,
+    in_flight: BTreeMap<i64, Partition>,
     /// Entries that were answered while a page was being read.
     settled_meanwhile: BTreeSet<i64>,
     put_off: BTreeMap<i64, PutOff>,
@@ -266,15 +267,15 @@ impl InboxState {
     /// Sends what is not on its way already, by partition.
     fn send(&mut self, entries: Vec<InboxEntry>) {
         let now = self.env.clock.monotonic();
-        let mut groups: BTreeMap<u16, Vec<InboxEntry>> = BTreeMap::new();
+        let mut groups: BTreeMap<Partition, Vec<InboxEntry>> = BTreeMap::new();
         for entry in entries {
-            let partition = entry.execution.partition();
+            let partition = entry.execution.home();
             let known = self.in_flight.contains_key(&entry.number) || self.settled_meanwhile.contains(&entry.number);
             let put_off = self.put_off.get(&entry.number).is_some_and(|put_off| now < put_off.until);
             if known || put_off {
                 continue;
             }
-            if partition >= self.router.routes().count() {
+            if partition.index >= self.router.flow_count() {
                 // Written by hand: no node will ever serve it.
                 self.put_off(entry.number, entry.execution, &EngineError::execution_not_found());
                 continue;

@@ -39,6 +39,7 @@ pub mod identity;
 pub mod inbox;
 mod journal;
 pub mod lease;
+mod messages;
 pub mod node;
 pub mod partition;
 pub mod permits;
@@ -46,6 +47,7 @@ mod reading;
 pub mod router;
 pub mod routes;
 pub mod slot;
+mod store_error;
 pub mod time;
 mod trouble;
 

@@ -4,18 +4,18 @@
 //! while the store is full. A partition without a route yields `partition_unavailable`. If the actor dies
 //! while it holds a command, the caller gets `outcome_unknown`.
 
-use crate::delivery::ClaimInbox;
-use crate::engine::store_error::full;
 use crate::env::Env;
-use crate::partition::{ClaimRequest, PartitionHandle, PartitionMsg, Submit};
+use crate::messages::{PartitionHandle, PartitionMsg, Submit};
 use crate::permits::{self, NamespacePermits};
 use crate::reading::LaneReads;
 use crate::routes::Routes;
+use crate::store_error::full;
 use leasehold_backend::StoreError;
-use leasehold_contract::{EngineResult, Task};
+use leasehold_contract::EngineResult;
 use leasehold_core::command::{Command, Operation, Reply};
 use leasehold_core::error::{BugKind, EngineError};
 use leasehold_core::ids::{ExecutionId, LaneId, RequestId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
@@ -40,7 +40,7 @@ struct Inner {
 }
 
 /// Counts a call as under way while it lives.
-struct UnderWay<'a>(&'a Inner);
+pub(crate) struct UnderWay<'a>(&'a Inner);
 
 impl Drop for UnderWay<'_> {
     fn drop(&mut self) {
@@ -76,27 +76,34 @@ impl Router {
     }
 
     /// Returns the partition that decides a command.
-    pub fn partition_of(&self, command: &Command) -> u16 {
+    pub fn partition_of(&self, command: &Command) -> Partition {
         command.subject().partition(&self.inner.env.options.partitions)
     }
 
-    fn enter(&self) -> UnderWay<'_> {
+    pub(crate) fn flow_count(&self) -> u16 {
+        self.inner.env.options.partitions.num_flow_partitions
+    }
+
+    pub(crate) fn enter(&self) -> UnderWay<'_> {
         self.inner.under_way.fetch_add(1, Ordering::AcqRel);
         UnderWay(&self.inner)
     }
 
-    fn handle(&self, partition: u16) -> EngineResult<PartitionHandle> {
-        if partition >= self.inner.routes.count() {
+    pub(crate) fn handle(&self, partition: Partition) -> EngineResult<PartitionHandle> {
+        if !self.inner.env.options.partitions.contains(partition) {
             return Err(EngineError::execution_not_found());
         }
-        self.inner.routes.get(partition).ok_or(EngineError::PartitionUnavailable { partition, retry_after_ms: 500 })
+        self.inner
+            .routes
+            .get(partition)
+            .ok_or(EngineError::PartitionUnavailable { partition: partition.index, retry_after_ms: 500 })
     }
 
     fn admit(&self, command: &Command) -> EngineResult<permits::Class> {
         let class = permits::class(command);
         if class == permits::Class::Outside && self.inner.draining.load(Ordering::Acquire) {
             let partition = self.partition_of(command);
-            return Err(EngineError::PartitionUnavailable { partition, retry_after_ms: 1000 });
+            return Err(EngineError::PartitionUnavailable { partition: partition.index, retry_after_ms: 1000 });
         }
         if command.grows() && self.inner.env.backend.is_full() {
             return Err(full());
@@ -161,9 +168,9 @@ impl Router {
         let under_way: Vec<_> = commands.iter().map(|_| self.enter()).collect();
         let Some((first, _)) = commands.first() else { return Ok(Vec::new()) };
         let class = self.admit(first)?;
-        let (partition, count) = (self.partition_of(first), self.inner.routes.count());
-        if partition >= count && matches!(first, Command::CreateExecution(_)) {
-            let detail = format!("execution_id: no partition {partition}, there are {count}");
+        let (partition, count) = (self.partition_of(first), self.flow_count());
+        if partition.index >= count && matches!(first, Command::CreateExecution(_)) {
+            let detail = format!("execution_id: no partition {}, there are {count}", partition.index);
             return Err(EngineError::invalid_input(detail));
         }
         let env = &self.inner.env;
@@ -199,7 +206,7 @@ impl Router {
     /// in the order of the commands.
     pub async fn submit_bulk(&self, commands: Vec<(Command, bool)>) -> Vec<EngineResult<Reply>> {
         let count = commands.len();
-        let mut by_partition: BTreeMap<u16, Vec<_>> = BTreeMap::new();
+        let mut by_partition: BTreeMap<Partition, Vec<_>> = BTreeMap::new();
         for (index, command) in commands.into_iter().enumerate() {
             by_partition.entry(self.partition_of(&command.0)).or_default().push((index, command));
         }
@@ -224,7 +231,7 @@ impl Router {
 
     /// Records of a partition as they are durable, where its owner is here and
     /// has all of them at hand; none otherwise, and the store knows.
-    pub async fn recall(&self, partition: u16, keys: Vec<RecordKey>) -> Option<Vec<Option<Record>>> {
+    pub async fn recall(&self, partition: Partition, keys: Vec<RecordKey>) -> Option<Vec<Option<Record>>> {
         let handle = self.inner.routes.get(partition)?;
         let (port, reply) = oneshot::channel();
         handle.send(PartitionMsg::Recall(keys, port)).ok()?;
@@ -237,7 +244,7 @@ impl Router {
     ///
     /// `partition_unavailable`.
     pub async fn lease_expires_at(&self, id: ExecutionId) -> EngineResult<Option<TimestampMs>> {
-        let handle = self.handle(id.partition())?;
+        let handle = self.handle(id.home())?;
         let (port, reply) = oneshot::channel();
         handle.send(PartitionMsg::LeaseExpiresAt(id.uuid(), port))?;
         reply.await.map_err(|_| handle.unavailable())
@@ -248,12 +255,12 @@ impl Router {
     /// # Errors
     ///
     /// `partition_unavailable`.
-    pub async fn claimed_before(&self, partition: u16, request: RequestId) -> EngineResult<Vec<ExecutionId>> {
+    pub async fn claimed_before(&self, partition: Partition, request: RequestId) -> EngineResult<Vec<ExecutionId>> {
         let handle = self.handle(partition)?;
         let (port, reply) = oneshot::channel();
         handle.send(PartitionMsg::ClaimedBefore(request, port))?;
         let ids = reply.await.map_err(|_| handle.unavailable())?;
-        Ok(ids.into_iter().map(|id| ExecutionId::from_parts(partition, id)).collect())
+        Ok(ids.into_iter().map(|id| ExecutionId::from_parts(partition.index, id)).collect())
     }
 
     /// Waits until an execution has ended; the execution as it ended.
@@ -262,7 +269,7 @@ impl Router {
     ///
     /// `execution_not_found`, `partition_unavailable`.
     pub async fn watch(&self, id: ExecutionId) -> EngineResult<Arc<Execution>> {
-        let handle = self.handle(id.partition())?;
+        let handle = self.handle(id.home())?;
         let (port, reply) = oneshot::channel();
         handle.send(PartitionMsg::Watch(id.uuid(), port))?;
         reply.await.map_err(|_| handle.unavailable())?
@@ -272,49 +279,12 @@ impl Router {
     pub(crate) fn read_lanes(&self, lanes: &[LaneId]) -> LaneReads {
         let (reads, tickets) = self.inner.env.reading.want(lanes);
         if !tickets.is_empty() {
-            for handle in (0..self.inner.routes.count()).filter_map(|partition| self.inner.routes.get(partition)) {
+            for handle in self.inner.routes.served() {
                 // The successor of an actor that has ended reads the wanted lanes itself.
                 drop(handle.send(PartitionMsg::ReadLanes(tickets.clone())));
             }
         }
         reads
-    }
-
-    /// Claims from one partition.
-    ///
-    /// # Errors
-    ///
-    /// `partition_unavailable`, `outcome_unknown`.
-    pub async fn claim_from(&self, partition: u16, request: ClaimRequest) -> EngineResult<Vec<Task>> {
-        let _under_way = self.enter();
-        self.admit_claims()?;
-        let handle = self.handle(partition)?;
-        let (inbox, sink) = ClaimInbox::new(self.clone());
-        handle.send(PartitionMsg::Claim(Box::new(request), sink))?;
-        inbox.tasks().await
-    }
-
-    /// Claims one execution, trying every partition once from `start` on.
-    ///
-    /// # Errors
-    ///
-    /// The last error, when no partition had work and one could not answer.
-    pub async fn claim_one(&self, start: u16, request: ClaimRequest) -> EngineResult<Option<Task>> {
-        let count = self.inner.routes.count().max(1);
-        let mut failed = None;
-        for step in 0..count {
-            let partition = ((u32::from(start) + u32::from(step)) % u32::from(count)) as u16;
-            let request = ClaimRequest { max: 1, ..request.clone() };
-            match self.claim_from(partition, request).await {
-                Ok(mut tasks) => {
-                    if let Some(task) = tasks.pop() {
-                        return Ok(Some(task));
-                    }
-                }
-                Err(error) => failed = Some(error),
-            }
-        }
-        failed.map_or(Ok(None), Err)
     }
 
     /// Takes nothing new from callers without a lease, and waits for what is

@@ -9,6 +9,7 @@
 use bytes::Bytes;
 use leasehold_backend::{Expected, Part};
 use leasehold_core::decision::{ChangeSet, Merged};
+use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -28,7 +29,7 @@ pub struct Slot {
 
 #[derive(Debug)]
 struct Inner {
-    partition: u16,
+    partition: Partition,
     epoch: u64,
     nonce: u64,
     /// Commits of this epoch so far.
@@ -60,7 +61,7 @@ pub struct Staged {
 
 impl Slot {
     /// An empty slot of a partition that was just taken.
-    pub fn new(partition: u16, epoch: u64, nonce: u64) -> Self {
+    pub fn new(partition: Partition, epoch: u64, nonce: u64) -> Self {
         Self {
             inner: Mutex::new(Inner {
                 partition,
@@ -171,7 +172,7 @@ mod tests {
 
     #[test]
     fn word_from_before_a_new_start_takes_nothing_and_leaves_it_to_the_next() {
-        let slot = Slot::new(1, 10, 7);
+        let slot = Slot::new(Partition::flow(1), 10, 7);
         let before = slot.stage(changes(1), TimestampMs(1));
         slot.poison();
         assert!(slot.take(before.turn).is_none());

@@ -2,8 +2,10 @@
 //! file to the handler that runs the execution.
 
 use leasehold::{Client, EngineOptions, Node, PayloadBytes, SqliteOptions, sqlite_inbox};
-use leasehold_backend::{Backend, Clock, SystemClock};
+use leasehold_backend::prelude::*;
+use leasehold_backend::{Clock, SystemClock};
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
 use leasehold_core::state::PublicState;
 use leasehold_sqlite::SqliteBackend;
 use sqlx::sqlite::{SqliteConnectOptions, SqlitePool, SqlitePoolOptions};
@@ -94,7 +96,7 @@ impl Running {
     async fn stored(&self) -> BTreeMap<PublicState, usize> {
         let mut states = BTreeMap::new();
         for partition in 0..self.node.engine().env().options.partitions.num_flow_partitions {
-            for execution in self.backend.list_executions(partition, None, 1000).await.unwrap() {
+            for execution in self.backend.list_executions(Partition::flow(partition), None, 1000).await.unwrap() {
                 *states.entry(execution.vector().public_state()).or_default() += 1;
             }
         }

@@ -2,10 +2,11 @@
 
 use super::heads::Heads;
 use super::{WorkerKey, WorkerSpec};
-use crate::partition::ClaimRequest;
+use crate::messages::ClaimRequest;
 use leasehold_backend::ReadyGroup;
 use leasehold_contract::Task;
 use leasehold_core::ids::LaneId;
+use leasehold_core::partition::Partition;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -18,7 +19,7 @@ struct Worker {
 
 /// A partition is to claim for a worker.
 pub(super) struct Match {
-    pub(super) partition: u16,
+    pub(super) partition: Partition,
     pub(super) worker: WorkerKey,
     pub(super) request: Box<ClaimRequest>,
     /// The worker's task channel.
@@ -66,11 +67,11 @@ impl Board {
         self.open_lanes.contains_key(lane)
     }
 
-    pub(super) fn set_head(&mut self, partition: u16, group: ReadyGroup, head: Option<(i64, usize)>) {
+    pub(super) fn set_head(&mut self, partition: Partition, group: ReadyGroup, head: Option<(i64, usize)>) {
         self.heads.set(partition, group, head);
     }
 
-    pub(super) fn forget(&mut self, partition: u16) {
+    pub(super) fn forget(&mut self, partition: Partition) {
         self.heads.forget(partition);
     }
 
@@ -196,14 +197,14 @@ pub(super) mod tests {
     /// Returns the worker, partition and task count of each match.
     fn matched(board: &mut Board, claim_batch: u32) -> Vec<(u64, u16, u32)> {
         let matches = board.match_all(claim_batch);
-        matches.iter().map(|found| (found.worker.0, found.partition, found.request.max)).collect()
+        matches.iter().map(|found| (found.worker.0, found.partition.index, found.request.max)).collect()
     }
 
     #[test]
     fn credits_that_have_gathered_become_few_claims() {
         let mut board = Board::default();
         let _sink = open(&mut board, 1, 0);
-        board.set_head(3, group(), Some((0, 20)));
+        board.set_head(Partition::flow(3), group(), Some((0, 20)));
         assert!(!board.is_open());
         for _ in 0..18 {
             board.credit(WorkerKey(1), 1);
@@ -222,7 +223,7 @@ pub(super) mod tests {
         let _sinks = [open(&mut board, 1, 1), open(&mut board, 2, 1), open(&mut board, 3, 0)];
         let is_open = |board: &Board| board.is_lane_open(&LaneId::new("lane"));
         assert!(is_open(&board) && !board.is_lane_open(&LaneId::new("other")));
-        board.set_head(0, group(), Some((0, 1)));
+        board.set_head(Partition::flow(0), group(), Some((0, 1)));
         assert_eq!(matched(&mut board, 16).len(), 1);
         assert!(is_open(&board), "the second still waits");
         board.close(WorkerKey(2));
@@ -240,7 +241,7 @@ pub(super) mod tests {
         let _sinks = [open(&mut board, 1, 2), open(&mut board, 2, 2)];
         let mut first = Vec::new();
         for _ in 0..2 {
-            board.set_head(0, group(), Some((0, 1)));
+            board.set_head(Partition::flow(0), group(), Some((0, 1)));
             first.extend(matched(&mut board, 16));
         }
         assert_eq!(first, [(1, 0, 1), (2, 0, 1)]);
@@ -251,7 +252,7 @@ pub(super) mod tests {
         let mut board = Board::default();
         drop(open(&mut board, 1, 4));
         let _sink = open(&mut board, 2, 4);
-        board.set_head(0, group(), Some((0, 9)));
+        board.set_head(Partition::flow(0), group(), Some((0, 9)));
         assert_eq!(matched(&mut board, 16), [(2, 0, 4)]);
         board.credit(WorkerKey(1), 4);
         assert!(!board.is_open());
@@ -263,7 +264,7 @@ pub(super) mod tests {
         let mut before = open(&mut board, 1, 1);
         board.end();
         let mut after = open(&mut board, 2, 1);
-        board.set_head(0, group(), Some((0, 1)));
+        board.set_head(Partition::flow(0), group(), Some((0, 1)));
         assert_eq!(matched(&mut board, 16), []);
         let gone = mpsc::error::TryRecvError::Disconnected;
         assert_eq!([before.try_recv().unwrap_err(), after.try_recv().unwrap_err()], [gone, gone]);

@@ -3,14 +3,15 @@
 use leasehold_backend::ReadyGroup;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
+use leasehold_core::partition::Partition;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 #[derive(Debug)]
 struct Group {
     shared: Arc<ReadyGroup>,
-    ranked: BTreeSet<(i64, u16)>,
-    by_partition: BTreeMap<u16, (i64, usize)>,
+    ranked: BTreeSet<(i64, Partition)>,
+    by_partition: BTreeMap<Partition, (i64, usize)>,
 }
 
 /// Heads of all partitions.
@@ -21,7 +22,7 @@ pub struct Heads {
 
 impl Heads {
     /// Takes in what a partition says of a group.
-    pub fn set(&mut self, partition: u16, group: ReadyGroup, head: Option<(i64, usize)>) {
+    pub fn set(&mut self, partition: Partition, group: ReadyGroup, head: Option<(i64, usize)>) {
         match head.filter(|(_, count)| *count > 0) {
             Some(head) => {
                 let slot = self
@@ -43,7 +44,7 @@ impl Heads {
         }
     }
 
-    fn remove(&mut self, partition: u16, group: &ReadyGroup) {
+    fn remove(&mut self, partition: Partition, group: &ReadyGroup) {
         let Some(groups) = self.lanes.get_mut(&group.lane_id) else { return };
         if let Some(slot) = groups.get_mut(&group.requirements) {
             if let Some((rank, _)) = slot.by_partition.remove(&partition) {
@@ -59,7 +60,7 @@ impl Heads {
     }
 
     /// Drops everything of a partition.
-    pub fn forget(&mut self, partition: u16) {
+    pub fn forget(&mut self, partition: Partition) {
         for groups in self.lanes.values_mut() {
             for slot in groups.values_mut() {
                 if let Some((rank, _)) = slot.by_partition.remove(&partition) {
@@ -73,7 +74,7 @@ impl Heads {
 
     /// The best head among what a worker can do: its group, its partition and
     /// how many are known there. Heads it cannot do never hide others.
-    pub fn best(&self, lanes: &[LaneId], offered: &CapabilitySet) -> Option<(Arc<ReadyGroup>, u16, usize)> {
+    pub fn best(&self, lanes: &[LaneId], offered: &CapabilitySet) -> Option<(Arc<ReadyGroup>, Partition, usize)> {
         let (_, group, partition) = lanes
             .iter()
             .filter_map(|lane| self.lanes.get(lane))
@@ -87,7 +88,7 @@ impl Heads {
 
     /// Notes that so many were asked for; the partition says how it really
     /// stands.
-    pub fn took(&mut self, partition: u16, group: &ReadyGroup, taken: usize) {
+    pub fn took(&mut self, partition: Partition, group: &ReadyGroup, taken: usize) {
         let left = self
             .lanes
             .get(&group.lane_id)
@@ -123,37 +124,37 @@ mod tests {
     #[test]
     fn the_lowest_rank_is_served_first_whatever_its_partition() {
         let mut heads = Heads::default();
-        heads.set(1, group("a", &[]), Some((50, 3)));
-        heads.set(2, group("a", &[]), Some((-10, 1)));
+        heads.set(Partition::flow(1), group("a", &[]), Some((50, 3)));
+        heads.set(Partition::flow(2), group("a", &[]), Some((-10, 1)));
         let best = heads.best(&[LaneId::new("a")], &offer(&[])).unwrap();
-        assert_eq!((best.1, best.2), (2, 1));
+        assert_eq!((best.1.index, best.2), (2, 1));
     }
 
     #[test]
     fn work_a_worker_cannot_do_hides_nothing() {
         let mut heads = Heads::default();
-        heads.set(1, group("a", &["gpu"]), Some((-100, 5)));
-        heads.set(2, group("a", &[]), Some((0, 1)));
+        heads.set(Partition::flow(1), group("a", &["gpu"]), Some((-100, 5)));
+        heads.set(Partition::flow(2), group("a", &[]), Some((0, 1)));
         let lanes = [LaneId::new("a")];
-        assert_eq!(heads.best(&lanes, &offer(&[])).unwrap().1, 2);
-        assert_eq!(heads.best(&lanes, &offer(&["gpu"])).unwrap().1, 1);
+        assert_eq!(heads.best(&lanes, &offer(&[])).unwrap().1, Partition::flow(2));
+        assert_eq!(heads.best(&lanes, &offer(&["gpu"])).unwrap().1, Partition::flow(1));
         assert!(heads.best(&[LaneId::new("b")], &offer(&["gpu"])).is_none());
     }
 
     #[test]
     fn what_was_taken_is_not_offered_again() {
         let mut heads = Heads::default();
-        heads.set(1, group("a", &[]), Some((0, 2)));
-        heads.took(1, &group("a", &[]), 2);
+        heads.set(Partition::flow(1), group("a", &[]), Some((0, 2)));
+        heads.took(Partition::flow(1), &group("a", &[]), 2);
         assert!(heads.is_empty());
     }
 
     #[test]
     fn a_partition_that_is_gone_leaves_nothing_behind() {
         let mut heads = Heads::default();
-        heads.set(1, group("a", &[]), Some((0, 2)));
-        heads.set(1, group("b", &["x"]), Some((0, 2)));
-        heads.forget(1);
+        heads.set(Partition::flow(1), group("a", &[]), Some((0, 2)));
+        heads.set(Partition::flow(1), group("b", &["x"]), Some((0, 2)));
+        heads.forget(Partition::flow(1));
         assert!(heads.is_empty());
     }
 }

@@ -23,7 +23,7 @@ mod board;
 mod current;
 mod heads;
 
-use crate::partition::{ClaimRequest, ClaimSink, PartitionMsg};
+use crate::messages::{ClaimRequest, ClaimSink, PartitionMsg};
 use crate::router::Router;
 use crate::routes::Routes;
 use board::{Board, Match};
@@ -32,6 +32,7 @@ use leasehold_backend::ReadyGroup;
 use leasehold_contract::Task;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, RequestId, WorkerId, WorkerInstanceId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::Holder;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -146,7 +147,7 @@ impl DispatcherHandle {
     }
 
     /// A partition has, or no longer has, work of some groups.
-    pub fn offer(&self, partition: u16, heads: Vec<(ReadyGroup, Option<Head>)>) {
+    pub fn offer(&self, partition: Partition, heads: Vec<(ReadyGroup, Option<Head>)>) {
         if !heads.is_empty() {
             self.change(|board| set(board, partition, heads));
         }
@@ -156,7 +157,7 @@ impl DispatcherHandle {
     /// the partition itself is to claim comes back.
     pub fn offer_now(
         &self,
-        partition: u16,
+        partition: Partition,
         heads: Vec<(ReadyGroup, Option<Head>)>,
     ) -> Vec<(Box<ClaimRequest>, ClaimSink)> {
         let mut board = self.board();
@@ -173,7 +174,7 @@ impl DispatcherHandle {
     }
 
     /// A partition is no longer here.
-    pub fn gone(&self, partition: u16) {
+    pub fn gone(&self, partition: Partition) {
         self.board().forget(partition);
     }
 
@@ -212,7 +213,7 @@ impl DispatcherHandle {
         }
     }
 
-    fn tell(&self, partition: u16, message: PartitionMsg) {
+    fn tell(&self, partition: Partition, message: PartitionMsg) {
         let handle = self.inner.matching.get().and_then(|matching| matching.routes.get(partition));
         if handle.is_none_or(|handle| handle.send(message).is_err()) {
             self.gone(partition);
@@ -227,7 +228,7 @@ impl DispatcherHandle {
             let tasks = match result {
                 Ok(tasks) => tasks,
                 Err(error) => {
-                    tracing::debug!(partition, %error, "a claim failed");
+                    tracing::debug!(%partition, %error, "a claim failed");
                     Vec::new()
                 }
             };
@@ -244,7 +245,7 @@ impl DispatcherHandle {
     }
 }
 
-fn set(board: &mut Board, partition: u16, heads: Vec<(ReadyGroup, Option<Head>)>) {
+fn set(board: &mut Board, partition: Partition, heads: Vec<(ReadyGroup, Option<Head>)>) {
     for (group, head) in heads {
         board.set_head(partition, group, head);
     }
@@ -256,7 +257,7 @@ fn set(board: &mut Board, partition: u16, heads: Vec<(ReadyGroup, Option<Head>)>
 struct Report {
     dispatcher: DispatcherHandle,
     worker: WorkerKey,
-    partition: u16,
+    partition: Partition,
     asked: u32,
     got: u32,
 }
@@ -320,7 +321,7 @@ mod tests {
 
     #[tokio::test]
     async fn the_end_of_the_dispatcher_lets_its_workers_go() {
-        let handle = DispatcherHandle::new(Arc::new(Routes::new(1)), 16);
+        let handle = DispatcherHandle::new(Arc::new(Routes::new([Partition::flow(0)])), 16);
         let (actor, _) = Actor::spawn(None, DispatcherActor, handle.clone()).await.unwrap();
         let (sink, mut tasks) = mpsc::channel(1);
         handle.open(board::tests::worker(), sink, 1);
@@ -333,13 +334,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_panic_over_the_board_ends_the_dispatcher_with_the_next_look_at_it() {
-        let handle = DispatcherHandle::new(Arc::new(Routes::new(1)), 16);
+        let handle = DispatcherHandle::new(Arc::new(Routes::new([Partition::flow(0)])), 16);
         let (_actor, ended) = Actor::spawn(None, DispatcherActor, handle.clone()).await.unwrap();
         let (sink, mut tasks) = mpsc::channel(1);
         handle.open(board::tests::worker(), sink, 1);
         let matching = handle.clone();
         std::thread::spawn(move || matching.change(|_| panic!("half a match"))).join().unwrap_err();
-        handle.gone(0);
+        handle.gone(Partition::flow(0));
         ended.await.unwrap();
         assert!(tasks.recv().await.is_none());
     }

@@ -10,6 +10,7 @@ use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::{ClaimResumedExecution, IssueClaimGrant};
 use leasehold_core::error::{ContentionKind, EngineError, Entity, ErrorClass, ValidationKind};
 use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, Holder, RecordKey};
 use std::sync::Arc;
 use std::time::Duration;
@@ -101,7 +102,7 @@ impl EngineHandle {
         limits::offered(&args.worker_capabilities)?;
         self.requeue_stranded(&args.worker_capabilities);
         let order = self.rotation.order(&args.worker_instance_id, self.router.partition_time(), self.partition_count());
-        let order: Vec<u16> = order.collect();
+        let order: Vec<Partition> = order.map(Partition::flow).collect();
         for ahead in order.chunks(READ_AHEAD) {
             // Read to the end before a queue is looked at: a read that waits
             // half done may hold the connection that looking needs.
@@ -116,7 +117,12 @@ impl EngineHandle {
         Ok(None)
     }
 
-    async fn candidates(&self, args: &ClaimForWorker, partition: u16, limit: usize) -> EngineResult<Vec<ExecutionId>> {
+    async fn candidates(
+        &self,
+        args: &ClaimForWorker,
+        partition: Partition,
+        limit: usize,
+    ) -> EngineResult<Vec<ExecutionId>> {
         let scanned = self.env.backend.scan_eligible(partition, &args.lane_id, limit).await;
         scanned.map_err(self.store_failed("claim_for_worker"))
     }
@@ -126,7 +132,7 @@ impl EngineHandle {
     async fn grant_in(
         &self,
         args: &ClaimForWorker,
-        partition: u16,
+        partition: Partition,
         head: Vec<ExecutionId>,
     ) -> EngineResult<Option<ClaimGrant>> {
         if head.is_empty() {
@@ -152,7 +158,7 @@ impl EngineHandle {
     async fn within_reach(
         &self,
         args: &ClaimForWorker,
-        partition: u16,
+        partition: Partition,
         limit: usize,
     ) -> Result<Vec<Arc<Execution>>, StoreError> {
         let backend = &self.env.backend;
@@ -200,14 +206,18 @@ impl EngineHandle {
 
     /// The records of the candidates, in order. One that cannot be read must
     /// not keep the others from being found.
-    async fn load_candidates(&self, partition: u16, candidates: &[ExecutionId]) -> EngineResult<Vec<Arc<Execution>>> {
+    async fn load_candidates(
+        &self,
+        partition: Partition,
+        candidates: &[ExecutionId],
+    ) -> EngineResult<Vec<Arc<Execution>>> {
         let keys: Vec<_> = candidates.iter().map(|id| RecordKey::Execution(id.uuid())).collect();
         match self.env.backend.load(partition, &keys, &[]).await {
             Ok(loaded) => {
                 Ok(loaded.records.iter().flatten().filter_map(|record| record.as_execution().cloned()).collect())
             }
             Err(StoreError::Corrupt(error)) => {
-                tracing::warn!(partition, %error, "a queue holds an execution that cannot be read");
+                tracing::warn!(%partition, %error, "a queue holds an execution that cannot be read");
                 let mut readable = Vec::with_capacity(candidates.len());
                 for id in candidates {
                     readable.extend(self.find("claim_for_worker", *id).await.ok().flatten());

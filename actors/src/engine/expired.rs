@@ -9,6 +9,7 @@ use leasehold_backend::{ExpiredLease, ExpiredLeaseCursor, PAGE_MAX};
 use leasehold_contract::{EngineResult, ExpiredLeaseEntry, ExpiredLeasesPage, ListExpiredLeases};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, Namespace};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, Lease, RecordKey};
 use leasehold_core::state::OwnershipState;
 use leasehold_core::time::TimestampMs;
@@ -103,10 +104,10 @@ impl EngineHandle {
     }
 
     async fn load_listed(&self, listed: &[ExpiredLease]) -> EngineResult<HashMap<ExecutionId, Arc<Execution>>> {
-        let mut keys: BTreeMap<u16, Vec<RecordKey>> = BTreeMap::new();
+        let mut keys: BTreeMap<Partition, Vec<RecordKey>> = BTreeMap::new();
         for lease in listed {
             let id = lease.execution_id;
-            keys.entry(id.partition()).or_default().push(RecordKey::Execution(id.uuid()));
+            keys.entry(id.home()).or_default().push(RecordKey::Execution(id.uuid()));
         }
         let loads = futures::stream::iter(keys)
             .map(|(partition, keys)| async move { self.env.backend.load(partition, &keys, &[]).await });

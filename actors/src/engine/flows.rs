@@ -36,7 +36,7 @@ impl Flows for EngineHandle {
         flow_kind: String,
         namespace: Namespace,
     ) -> EngineResult<CreateFlowOutcome> {
-        let create = CreateFlow { flow_id, partition: self.flow_home(flow_id), flow_kind, namespace };
+        let create = CreateFlow { flow_id, partition: self.flow_home(flow_id).index, flow_kind, namespace };
         self.submit_to_flow(flow_id, create).await
     }
 
@@ -46,7 +46,7 @@ impl Flows for EngineHandle {
     }
 
     async fn add_execution_to_flow(&self, flow_id: FlowId, execution_id: ExecutionId) -> EngineResult<AddOutcome> {
-        let add = AddExecutionToFlow { flow_id, partition: self.flow_home(flow_id), execution_id };
+        let add = AddExecutionToFlow { flow_id, partition: self.flow_home(flow_id).index, execution_id };
         match self.submit_to_flow(flow_id, add.clone()).await {
             Err(EngineError::NotFound { entity: Entity::Execution }) if self.env.outside_writers => {
                 self.take_in(AddExecutionToFlow::NAME, execution_id).await?;
@@ -77,7 +77,7 @@ impl Flows for EngineHandle {
         execution_id: ExecutionId,
         flow_id: Option<FlowId>,
     ) -> EngineResult<CascadeOutcome> {
-        match flow_id.filter(|flow_id| self.flow_home(*flow_id) == execution_id.partition()) {
+        match flow_id.filter(|flow_id| self.flow_home(*flow_id) == execution_id.home()) {
             Some(flow_id) => self.submit_to_flow(flow_id, CascadeCompletion { flow_id, execution_id }).await,
             None => Ok(CascadeOutcome { resolved: 0, cascaded_children: 0, synchronous: true }),
         }

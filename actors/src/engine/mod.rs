@@ -20,7 +20,6 @@ mod reasons;
 mod records;
 mod rotation;
 mod start;
-pub(crate) mod store_error;
 mod stranded;
 mod suspension;
 mod views;
@@ -129,7 +128,7 @@ impl EngineHandle {
             if !matches!(error, StoreError::Permanent { .. }) {
                 self.env.trouble.note(&error);
             }
-            store_error::engine_error(op, self.tag(), error)
+            crate::store_error::engine_error(op, self.tag(), error)
         }
     }
 
@@ -139,10 +138,10 @@ impl EngineHandle {
     }
 
     /// The number of a partition that holds executions.
-    fn flow_partition(&self, partition: Partition) -> EngineResult<u16> {
+    fn flow_partition(&self, partition: Partition) -> EngineResult<Partition> {
         let holds_executions = matches!(partition.family, PartitionFamily::Flow | PartitionFamily::Execution);
         if holds_executions && partition.index < self.partition_count() {
-            return Ok(partition.index);
+            return Ok(Partition::flow(partition.index));
         }
         Err(EngineError::invalid_input(format!("partition {partition} holds no executions")))
     }
@@ -173,7 +172,7 @@ impl EngineHandle {
         blobs: &[BlobKey],
     ) -> EngineResult<(Option<Arc<Execution>>, Vec<Option<bytes::Bytes>>)> {
         let keys = [RecordKey::Execution(id.uuid())];
-        let loaded = self.env.backend.load(id.partition(), &keys, blobs).await;
+        let loaded = self.env.backend.load(id.home(), &keys, blobs).await;
         let Loaded { records, blobs } = loaded.map_err(self.store_failed(op))?;
         let execution = records.into_iter().next().flatten().and_then(|record| record.as_execution().cloned());
         Ok((execution, blobs))

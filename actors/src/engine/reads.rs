@@ -88,7 +88,7 @@ impl Reads for EngineHandle {
             let most = limits::FIELD_NAMES_MAX;
             return Err(EngineError::invalid_input(format!("names: {}, at most {most}", names.len())));
         }
-        if self.flow_partition(partition)? != execution_id.partition() {
+        if self.flow_partition(partition)? != execution_id.home() {
             return Err(EngineError::invalid_input(format!("{execution_id} is not in partition {partition}")));
         }
         let Some(execution) = self.find("read_exec_core_fields", execution_id).await? else {
@@ -125,7 +125,7 @@ impl Reads for EngineHandle {
         limit: usize,
     ) -> EngineResult<ExecutionPage> {
         let index = self.flow_partition(partition)?;
-        if let Some(stranger) = cursor.filter(|id| id.partition() != index) {
+        if let Some(stranger) = cursor.filter(|id| id.home() != index) {
             return Err(EngineError::invalid_input(format!("cursor {stranger} is not in partition {partition}")));
         }
         let backend = &self.env.backend;
@@ -139,7 +139,7 @@ impl Reads for EngineHandle {
         let (found, next) = page.await.map_err(self.store_failed("list_executions"))?;
         Ok(ExecutionPage {
             executions: found.iter().map(|execution| execution.id).collect(),
-            next_cursor: next.map(|uuid| ExecutionId::from_parts(index, uuid)),
+            next_cursor: next.map(|uuid| ExecutionId::from_parts(index.index, uuid)),
         })
     }
 

@@ -7,7 +7,7 @@ use super::EngineHandle;
 use leasehold_contract::EngineResult;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::FlowId;
-use leasehold_core::partition::PartitionFamily;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{FlowKey, FlowRecord};
 use leasehold_core::record::{Record, RecordKey, WaitKey, WaitRecord};
 use std::sync::Arc;
@@ -48,6 +48,7 @@ kept! {
     Wait WaitRecord:
         Waits = leasehold_core::record::Waits,
         Waitpoint = leasehold_core::record::Waitpoint,
+        WaitpointOwner = leasehold_core::record::WaitpointOwner,
         Signal = leasehold_core::record::Signal,
         SignalBytes = leasehold_core::record::SignalBytes,
         Suspended = leasehold_core::record::Suspended,
@@ -83,15 +84,15 @@ pub(super) fn named<T: Kept>(key: &RecordKey, record: Option<Record>) -> EngineR
 
 impl EngineHandle {
     /// The partition that a flow and all its members live in.
-    pub(super) fn flow_home(&self, flow_id: FlowId) -> u16 {
-        self.env.options.partitions.partition_of(PartitionFamily::Flow, flow_id.as_uuid().as_bytes()).index
+    pub(super) fn flow_home(&self, flow_id: FlowId) -> Partition {
+        Partition::flow(self.env.options.partitions.of_flow(flow_id))
     }
 
     /// Records in the order of their keys.
     pub(super) async fn read(
         &self,
         op: &'static str,
-        partition: u16,
+        partition: Partition,
         keys: &[RecordKey],
     ) -> EngineResult<Vec<Option<Record>>> {
         let mut records = Vec::with_capacity(keys.len());
@@ -107,7 +108,7 @@ impl EngineHandle {
     pub(super) async fn read_near(
         &self,
         op: &'static str,
-        partition: u16,
+        partition: Partition,
         keys: &[RecordKey],
     ) -> EngineResult<Vec<Option<Record>>> {
         if keys.is_empty() {
@@ -124,7 +125,7 @@ impl EngineHandle {
     pub(super) async fn read_one<T: Kept>(
         &self,
         op: &'static str,
-        partition: u16,
+        partition: Partition,
         key: impl Into<RecordKey>,
     ) -> EngineResult<Option<Arc<T>>> {
         let key = key.into();
@@ -136,7 +137,7 @@ impl EngineHandle {
     pub(super) async fn read_named<T: Kept>(
         &self,
         op: &'static str,
-        partition: u16,
+        partition: Partition,
         keys: impl IntoIterator<Item = impl Into<RecordKey>>,
     ) -> EngineResult<Vec<Arc<T>>> {
         let keys: Vec<RecordKey> = keys.into_iter().map(Into::into).collect();
@@ -153,7 +154,7 @@ impl EngineHandle {
     pub(super) async fn read_wait<T: Kept>(
         &self,
         op: &'static str,
-        partition: u16,
+        partition: Partition,
         key: WaitKey,
     ) -> EngineResult<Option<Arc<T>>> {
         self.read_one(op, partition, key).await

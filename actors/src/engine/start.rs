@@ -36,7 +36,7 @@ impl EngineHandle {
     pub async fn start(env: Env) -> StoreResult<Self> {
         let env = Arc::new(env);
         env.backend.prepare(&env.options.partitions).await?;
-        let routes = Arc::new(Routes::new(env.options.partitions.num_flow_partitions));
+        let routes = Arc::new(Routes::new(env.options.partitions.flows()));
         let events = EventHub::new(env.options.event_buffer);
         let dispatcher = Arc::new(CurrentDispatcher::default());
         let identity = Arc::new(Identity::default());

@@ -9,6 +9,7 @@ use leasehold_backend::StoreError;
 use leasehold_contract::{EngineResult, Leases, UnblockExecution};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::error::{ContentionKind, EngineError};
+use leasehold_core::partition::Partition;
 use leasehold_core::state::BlockingReason;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -36,12 +37,12 @@ impl EngineHandle {
         }
         let engine = self.clone();
         tokio::spawn(async move {
-            let mut left: BTreeMap<u16, Option<Uuid>> =
-                (0..engine.partition_count()).map(|index| (index, None)).collect();
+            let mut left: BTreeMap<Partition, Option<Uuid>> =
+                engine.env.options.partitions.flows().map(|index| (index, None)).collect();
             loop {
                 for (partition, mut after) in std::mem::take(&mut left) {
                     if let Err(error) = engine.requeue_in(partition, &mut after).await {
-                        tracing::debug!(partition, %error, "the search for blocked executions is put off");
+                        tracing::debug!(%partition, %error, "the search for blocked executions is put off");
                         left.insert(partition, after);
                     }
                 }
@@ -58,12 +59,12 @@ impl EngineHandle {
     }
 
     /// Searches one partition, moving `after` along.
-    async fn requeue_in(&self, partition: u16, after: &mut Option<Uuid>) -> EngineResult<()> {
+    async fn requeue_in(&self, partition: Partition, after: &mut Option<Uuid>) -> EngineResult<()> {
         let reason = BlockingReason::WaitingForCapableWorker;
         while self.runs() {
             let page = self.env.reading.heads.pass(self.env.backend.list_executions(partition, *after, PAGE)).await;
             if let Err(error @ StoreError::Corrupt(_)) = &page {
-                tracing::warn!(partition, %error, "the search for blocked executions ends at a damaged record");
+                tracing::warn!(%partition, %error, "the search for blocked executions ends at a damaged record");
                 break;
             }
             let page = page.map_err(self.store_failed("unblock_execution"))?;

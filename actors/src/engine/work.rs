@@ -150,7 +150,7 @@ impl EngineHandle {
         most: usize,
     ) -> EngineResult<Vec<Task>> {
         let mut tasks = Vec::new();
-        for partition in 0..self.partition_count() {
+        for partition in self.env.options.partitions.flows() {
             for id in self.router.claimed_before(partition, request_id).await? {
                 let payload = BlobKey { execution: id.uuid(), kind: BlobKind::Payload };
                 let (Some(execution), blobs) = self.load("poll_tasks", id, &[payload]).await? else { continue };

@@ -1,6 +1,5 @@
 //! Starts and ends one life of a node: its identity, its lease and its actors.
 
-use super::silence::Silence;
 use super::{NodeArgs, NodeMsg};
 use crate::committer::{Committer, CommitterHandle};
 use crate::dispatcher::{DispatcherActor, DispatcherHandle};
@@ -9,8 +8,9 @@ use crate::inbox::{InboxActor, InboxArgs};
 use crate::partition::{PartitionActor, PartitionArgs, PartitionHandle, PartitionMsg};
 use crate::permits::{NodePermits, Permits};
 use crate::routes::Routes;
-use leasehold_backend::{StoreResult, Taken};
+use leasehold_backend::{Silence, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
 use ractor::{Actor, ActorCell, ActorId, ActorRef, SpawnErr};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(super) async fn register(
     silence: &Silence,
     node: NodeId,
     nonce: u64,
-    partitions: &[u16],
+    partitions: &[Partition],
 ) -> StoreResult<Vec<Taken>> {
     let ttl_ms = u64::try_from(env.options.node_lease.as_millis()).unwrap_or(u64::MAX);
     env.backend.register_node(node, ttl_ms).await?;
@@ -34,7 +34,7 @@ pub(super) async fn take(
     silence: &Silence,
     node: NodeId,
     nonce: u64,
-    partitions: &[u16],
+    partitions: &[Partition],
 ) -> StoreResult<Vec<Taken>> {
     let sent = env.clock.monotonic();
     let now = env.backend.now().await?;
@@ -57,11 +57,11 @@ pub(super) async fn take(
 
 /// Lets partitions say again what they have.
 pub(super) fn advertise(routes: &Routes) {
-    for partition in 0..routes.count() {
+    for &partition in routes.partitions() {
         if let Some(handle) = routes.get(partition)
             && handle.send(PartitionMsg::Advertise).is_err()
         {
-            tracing::debug!(partition, "a partition that has ended was not asked what it has");
+            tracing::debug!(%partition, "a partition that has ended was not asked what it has");
         }
     }
 }
@@ -77,7 +77,7 @@ pub(super) struct Life {
     /// Each with partitions of its own.
     committers: Vec<(CommitterHandle, tokio::task::AbortHandle)>,
     heartbeat: tokio::task::AbortHandle,
-    partitions: BTreeMap<u16, ActorCell>,
+    partitions: BTreeMap<Partition, ActorCell>,
     node_permits: NodePermits,
 }
 
@@ -136,7 +136,7 @@ impl Life {
             node_lease: args.lease.clone(),
             nonce: self.nonce,
             taken,
-            committer: self.committers[usize::from(partition) % self.committers.len()].0.clone(),
+            committer: self.committers[usize::from(partition.index) % self.committers.len()].0.clone(),
             dispatcher: self.dispatcher.clone(),
             events: args.events.clone(),
         };
@@ -167,7 +167,7 @@ impl Life {
     }
 
     /// Forgets an actor that has ended; which partition it served.
-    pub(super) fn forget(&mut self, id: ActorId) -> Option<u16> {
+    pub(super) fn forget(&mut self, id: ActorId) -> Option<Partition> {
         let partition =
             self.partitions.iter().find(|(_, cell)| cell.get_id() == id).map(|(partition, _)| *partition)?;
         self.partitions.remove(&partition);

@@ -23,19 +23,17 @@
 
 mod life;
 mod restarts;
-mod silence;
 
 use crate::env::Env;
 use crate::events::EventHub;
 use crate::lease::NodeLease;
 use crate::router::Router;
 use crate::routes::Routes;
-use leasehold_backend::{StoreError, StoreResult, Taken};
+use leasehold_backend::{Silence, StoreError, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use life::Life;
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use restarts::Restarts;
-use silence::Silence;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -244,7 +242,7 @@ impl NodeState {
     /// Registers under a new identity and takes what is free.
     fn begin(&mut self, myself: &ActorRef<NodeMsg>, port: Option<oneshot::Sender<StoreResult<()>>>) {
         let (env, myself, silence) = (self.args.env.clone(), myself.clone(), self.silence.clone());
-        let partitions: Vec<u16> = (0..self.args.routes.count()).collect();
+        let partitions = self.args.routes.partitions().to_vec();
         tokio::spawn(async move {
             let node = NodeId::from_uuid(env.entropy.uuid());
             let nonce = env.entropy.next_u64();
@@ -310,7 +308,7 @@ impl NodeState {
         }
         for taken in taken {
             if let Err(error) = life.serve(&self.args, myself, taken).await {
-                tracing::error!(partition = taken.partition, %error, "a partition's actor could not start");
+                tracing::error!(partition = %taken.partition, %error, "a partition's actor could not start");
             }
         }
         // What waited in the inbox for these partitions can be taken in now.
@@ -392,7 +390,7 @@ impl NodeState {
             return;
         }
         let Some(partition) = life.forget(cell.get_id()) else { return };
-        tracing::debug!(partition, failure, "a partition's actor has ended");
+        tracing::debug!(%partition, failure, "a partition's actor has ended");
         self.args.env.journal.partition_lost();
         self.args.routes.set(partition, None);
         life.dispatcher_handle().gone(partition);
@@ -400,7 +398,7 @@ impl NodeState {
         if self.restarts.allow(partition, self.args.env.clock.monotonic()) {
             self.retake(myself, node);
         } else {
-            tracing::error!(partition, "released after too many failures; the next heartbeat tries again");
+            tracing::error!(%partition, "released after too many failures; the next heartbeat tries again");
         }
     }
 }
@@ -426,9 +424,4 @@ pub async fn start(args: NodeArgs) -> StoreResult<ActorRef<NodeMsg>> {
         }
         Err(_) => Err(StoreError::busy("the node's actor has ended")),
     }
-}
-
-/// The router over a node's routes.
-pub fn router(env: &Arc<Env>, routes: &Arc<Routes>) -> Router {
-    Router::new(env.clone(), routes.clone())
 }

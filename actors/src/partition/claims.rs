@@ -1,7 +1,8 @@
 //! Chooses executions from the ready windows, leases them and delivers them once the claim is durable.
 
+use super::parked::{Parked, Tried};
 use super::release::Release;
-use super::state::{Parked, State, Tried, group_of};
+use super::state::{State, group_of};
 use super::{ClaimRequest, ClaimSink};
 use crate::dispatcher::Head;
 use leasehold_backend::ReadyGroup;
@@ -133,7 +134,7 @@ impl State {
             return One::Decided(None, 0);
         };
         let command = Claim {
-            execution_id: ExecutionId::from_parts(self.partition, id),
+            execution_id: ExecutionId::from_parts(self.partition.index, id),
             worker_id: request.worker_id.clone(),
             worker_instance_id: request.worker_instance_id.clone(),
             holder: request.holder,

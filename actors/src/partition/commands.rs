@@ -4,10 +4,11 @@
 //! command and stages nothing.
 
 use super::leases::MemoryRenewal;
+use super::parked::{Alone, Parked, Tried};
 use super::release::{Release, answer};
-use super::state::{Alone, Parked, State, Tried};
+use super::state::State;
 use super::{PartitionMsg, Submit, Watcher};
-use crate::engine::store_error;
+use crate::store_error;
 use leasehold_backend::{Loaded, StoreResult};
 use leasehold_contract::EngineResult;
 use leasehold_core::command::{self, Command, Operation, Renewed, Reply, Subject, Verdict};
@@ -116,7 +117,7 @@ impl State {
         tokio::spawn(async move {
             let result = env.backend.load(partition, &keys, &blobs).await;
             if myself.cast(PartitionMsg::Loaded { keys, blobs, result, life }).is_err() {
-                tracing::debug!(partition, "a load ended after its partition's actor did");
+                tracing::debug!(%partition, "a load ended after its partition's actor did");
             }
         });
     }
@@ -269,7 +270,7 @@ impl State {
                 return Tried::Missing;
             }
             Err(_) => {
-                tracing::error!(partition = self.partition, op = command.name(), "a rule panicked");
+                tracing::error!(partition = %self.partition, op = command.name(), "a rule panicked");
                 return Tried::Decided(Err(EngineError::bug(BugKind::Panic, command.name())), self.durable);
             }
         };
@@ -313,7 +314,7 @@ impl State {
         match self.decide(&command) {
             Tried::Decided(Ok(_), _) => {}
             Tried::Decided(Err(error), _) => {
-                tracing::error!(partition = self.partition, op = command.name(), %error, "the owner's own step failed");
+                tracing::error!(partition = %self.partition, op = command.name(), %error, "the owner's own step failed");
             }
             Tried::Missing => self.parked.push_back(Parked::Own(Box::new(command))),
         }
@@ -324,8 +325,8 @@ impl State {
         if !matches!(self.hot.find(&WaitKey::Keyring.into()), Some(None)) {
             return;
         }
-        if let Some(seed) = self.env.options.waitpoint_key.seed(self.partition, self.env.entropy.as_ref()) {
-            tracing::debug!(partition = self.partition, kid = seed.kid, "the partition gets its first waitpoint key");
+        if let Some(seed) = self.env.options.waitpoint_key.seed(self.partition.index, self.env.entropy.as_ref()) {
+            tracing::debug!(partition = %self.partition, kid = seed.kid, "the partition gets its first waitpoint key");
             self.act(seed.into_command());
         }
     }

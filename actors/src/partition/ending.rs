@@ -1,7 +1,8 @@
 //! Handles the end of a commit, and of the partition: sends the waiting answers, or fails them.
 
+use super::parked::{Alone, Parked};
 use super::release::{self, Release, answer};
-use super::state::{Alone, Parked, State};
+use super::state::State;
 use crate::committer::Settled;
 use leasehold_core::error::EngineError;
 use leasehold_core::record::Execution;
@@ -16,7 +17,7 @@ impl State {
         match settled {
             Settled::Durable | Settled::Recovered { .. } => self.became_durable(commit),
             Settled::Failed { error, epoch, blame } => {
-                tracing::debug!(partition = self.partition, commit, %error, "a commit failed; reloading");
+                tracing::debug!(partition = %self.partition, commit, %error, "a commit failed; reloading");
                 let waiting = self.waiting.take_all();
                 let verdict = release::judge(waiting, &error, blame);
                 self.restart(epoch);
@@ -75,7 +76,7 @@ impl State {
     }
 
     fn fail_everything(&mut self) {
-        let error = EngineError::PartitionUnavailable { partition: self.partition, retry_after_ms: 100 };
+        let error = EngineError::PartitionUnavailable { partition: self.partition.index, retry_after_ms: 100 };
         for release in self.waiting.take_all() {
             // What was staged and not yet told may or may not have landed.
             release.fail(&EngineError::OutcomeUnknown { op: "commit" });

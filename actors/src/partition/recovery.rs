@@ -6,41 +6,27 @@
 //! A busy store or an unknown outcome causes a retry. Any other error stops the actor.
 
 use super::PartitionMsg;
-use super::flows::FlowsLeft;
+use super::flows_left::FlowsLeft;
 use super::hot::Hot;
 use super::leases::LeaseTable;
+use super::parked::Parked;
 use super::release::answer;
 use super::scans::RETRY_PAUSE;
-use super::state::{Parked, State};
+use super::state::State;
 use super::window::Window;
 use crate::cache::CachePart;
-use crate::engine::store_error::engine_error;
-use leasehold_backend::{PAGE_MAX, ReadyGroup, StoreError, StoreResult, Taken};
+use crate::messages::Recovered;
+use crate::store_error::engine_error;
+use leasehold_backend::{PAGE_MAX, StoreError, StoreResult};
 use leasehold_core::command::{Operation, Settle};
 use leasehold_core::error::EngineError;
-use leasehold_core::record::{Execution, Holder, KeptKind, Record, RecordKey};
+use leasehold_core::record::{Holder, KeptKind, Record, RecordKey};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// Ends the read of a partition that this node no longer owns.
 const TAKEN_BY_ANOTHER: &str = "the partition has another owner";
-
-/// The state that recovery loads from the store.
-#[derive(Debug)]
-pub struct Recovered {
-    /// The new epoch, where one was taken.
-    taken: Option<Taken>,
-    /// Active executions, with their leases.
-    active: Vec<Arc<Execution>>,
-    /// Which ready groups exist.
-    groups: Vec<ReadyGroup>,
-    /// Records of unfinished work on flows.
-    flows_left: Vec<Record>,
-    /// Nothing is stored; nothing had to be read.
-    empty: bool,
-}
 
 impl State {
     /// Begins to load what a life starts with.
@@ -88,7 +74,7 @@ impl State {
                 for kind in [KeptKind::Continuation, KeptKind::PendingCancels, KeptKind::Build] {
                     let mut after = None;
                     loop {
-                        let page = backend.scan_kept(partition, kind, after.as_ref(), PAGE_MAX).await?;
+                        let page = backend.scan_kept(partition, kind.into(), after.as_ref(), PAGE_MAX).await?;
                         after = page.last().map(Record::key);
                         let end = page.len() < PAGE_MAX;
                         recovered.flows_left.extend(page);
@@ -110,7 +96,7 @@ impl State {
             }
             drop(loading);
             if myself.cast(PartitionMsg::Recovered { result, life }).is_err() {
-                tracing::debug!(partition, "a partition was loaded after its actor had gone");
+                tracing::debug!(%partition, "a partition was loaded after its actor had gone");
             }
         });
     }
@@ -123,12 +109,12 @@ impl State {
         let recovered = match result {
             Ok(recovered) => recovered,
             Err(error @ (StoreError::Busy { .. } | StoreError::Unknown { .. })) => {
-                tracing::debug!(partition = self.partition, %error, "loading a partition failed; trying again");
+                tracing::debug!(partition = %self.partition, %error, "loading a partition failed; trying again");
                 self.begin_life();
                 return;
             }
             Err(error) => {
-                tracing::debug!(partition = self.partition, %error, "a partition cannot be loaded");
+                tracing::debug!(partition = %self.partition, %error, "a partition cannot be loaded");
                 self.lose();
                 return;
             }
@@ -242,6 +228,6 @@ impl State {
 
     /// Returns the error for callers while the partition cannot decide commands.
     pub(super) fn unavailable(&self) -> EngineError {
-        EngineError::PartitionUnavailable { partition: self.partition, retry_after_ms: 100 }
+        EngineError::PartitionUnavailable { partition: self.partition.index, retry_after_ms: 100 }
     }
 }

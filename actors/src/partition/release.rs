@@ -2,7 +2,7 @@
 //!
 //! After a failed commit, [`judge`] chooses which callers fail and which are retried.
 
-use super::state::Parked;
+use super::parked::Parked;
 use super::{ClaimRequest, ClaimSink, Submit};
 use crate::committer::Blame;
 use leasehold_contract::{EngineResult, Task};

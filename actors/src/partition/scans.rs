@@ -1,11 +1,12 @@
 //! Fills the windows from the store. Timers are always read; a queue is read once its lane has a worker.
 
-use super::state::{Parked, State};
+use super::parked::Parked;
+use super::state::State;
 use super::window::Window;
 use super::{ClaimRequest, PartitionMsg};
-use crate::engine::store_error::engine_error;
 use crate::env::Env;
 use crate::reading::LaneTicket;
+use crate::store_error::engine_error;
 use leasehold_backend::{DueEntry, ReadyGroup, StoreResult};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::error::EngineError;

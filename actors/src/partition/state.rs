@@ -1,10 +1,11 @@
 //! Holds the state of a partition actor and updates it for each message and staged change.
 
-use super::flows::FlowsLeft;
+use super::flows_left::FlowsLeft;
 use super::hot::Hot;
 use super::leases::LeaseTable;
-use super::rebase::Rebasing;
+use super::parked::{Alone, Parked};
 use super::release::{Release, Waiting};
+use super::sweep::Rebasing;
 use super::window::Window;
 use super::{ClaimRequest, ClaimSink, Listener, PartitionArgs, PartitionMsg, Submit, Watcher};
 use crate::cache::CachePart;
@@ -17,55 +18,18 @@ use crate::lease::NodeLease;
 use crate::reading::LaneTicket;
 use crate::slot::{COMMIT_BYTES, Slot, blob_bytes};
 use leasehold_backend::ReadyGroup;
-use leasehold_contract::EngineResult;
-use leasehold_core::command::{Command, Reply};
 use leasehold_core::decision::ChangeSet;
-use leasehold_core::ids::{LaneId, NodeId, RequestId};
+use leasehold_core::ids::{LaneId, NodeId};
 use leasehold_core::index::{next_due, stored_due};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, Execution, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use ractor::ActorRef;
 use std::collections::{BTreeMap, BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
-
-/// Work that waits for records.
-pub(super) enum Parked {
-    /// A command.
-    Command(Box<Submit>),
-    /// A claim, with the candidates it was waiting for.
-    Claim(Box<ClaimRequest>, ClaimSink, Vec<Uuid>),
-    /// Due executions.
-    Due(Vec<Uuid>),
-    /// A command of the partition's own.
-    Own(Box<Command>),
-    /// A watcher.
-    Watch(Uuid, Watcher),
-    /// Whoever asks what a request has claimed.
-    ClaimedBefore(RequestId, oneshot::Sender<Vec<Uuid>>),
-}
-
-/// The result of trying to decide a command.
-pub(super) enum Tried {
-    /// It is decided; the answer waits for this commit.
-    Decided(EngineResult<Reply>, u64),
-    /// Records were missing and have been asked for.
-    Missing,
-}
-
-/// The progress of a command that runs in a commit of its own.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Alone {
-    /// There is none.
-    Nobody,
-    /// It waits for its records.
-    Loading,
-    /// It waits for this commit.
-    Committing(u64),
-}
 
 /// The state of a partition actor.
 pub struct State {
@@ -73,7 +37,7 @@ pub struct State {
     pub(super) node: NodeId,
     pub(super) node_lease: Arc<NodeLease>,
     pub(super) nonce: u64,
-    pub(super) partition: u16,
+    pub(super) partition: Partition,
     pub(super) myself: ActorRef<PartitionMsg>,
     pub(super) committer: CommitterHandle,
     pub(super) dispatcher: DispatcherHandle,

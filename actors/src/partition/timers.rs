@@ -4,7 +4,8 @@
 //! sleeps until the earliest one, so an idle partition never queries the store.
 
 use super::PartitionMsg;
-use super::state::{Parked, State, Tried};
+use super::parked::{Parked, Tried};
+use super::state::State;
 use leasehold_core::command::{Operation, Settle, StoreRenewal};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::RecordKey;
@@ -53,7 +54,7 @@ impl State {
             // The next turn finds it again.
             return;
         }
-        let execution_id = ExecutionId::from_parts(self.partition, id);
+        let execution_id = ExecutionId::from_parts(self.partition.index, id);
         let store = StoreRenewal { execution_id, lease_epoch: entry.fence.lease_epoch };
         self.act(store.into_command());
     }
@@ -69,7 +70,7 @@ impl State {
                 later.push(id);
                 continue;
             }
-            let settle = Settle { execution_id: ExecutionId::from_parts(self.partition, id), holder_gone: None };
+            let settle = Settle { execution_id: ExecutionId::from_parts(self.partition.index, id), holder_gone: None };
             let command = settle.into_command();
             if !later.is_empty() {
                 self.look_ahead(&command);
@@ -122,7 +123,7 @@ impl State {
         let task = tokio::spawn(async move {
             sleep.await;
             if myself.cast(PartitionMsg::Tick).is_err() {
-                tracing::debug!(partition, "an alarm rang after its partition's actor had gone");
+                tracing::debug!(%partition, "an alarm rang after its partition's actor had gone");
             }
         });
         self.alarm = Some((until, task.abort_handle()));

@@ -2,9 +2,10 @@
 
 use crate::fixture::{Fixture, settle, spawn};
 use bytes::Bytes;
-use leasehold_backend::Backend;
+use leasehold_backend::prelude::*;
 use leasehold_contract::{CreateExecution, Executions, Work};
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
 use leasehold_memory::CommitFault;
 
 /// Returns forty creates of 1 MiB each.
@@ -38,7 +39,7 @@ async fn a_commit_takes_no_more_once_it_has_sixteen_mebibytes() {
         settle().await;
         let mut stored = 0;
         for partition in 0..partitions {
-            stored += fixture.store_view().list_executions(partition, None, 100).await.unwrap().len();
+            stored += fixture.store_view().list_executions(Partition::flow(partition), None, 100).await.unwrap().len();
         }
         assert_eq!(stored, 16, "{partitions} partitions");
         fixture.pass(1).await;

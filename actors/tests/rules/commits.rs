@@ -1,9 +1,10 @@
 //! Tests staged state, held answers and the effects of a failed commit.
 
 use crate::fixture::{Fixture, settle, spawn};
-use leasehold_backend::Backend;
+use leasehold_backend::prelude::*;
 use leasehold_contract::{CommandSource, CompleteExecution, Executions, FenceTriple, Leases, Reads};
 use leasehold_core::error::{EngineError, StateKind};
+use leasehold_core::partition::Partition;
 use leasehold_core::state::PublicState;
 use leasehold_memory::{CallFault, CommitFault, LateAfter};
 
@@ -184,7 +185,7 @@ async fn an_owner_that_was_shut_out_stops_and_says_so() {
     backend.register_node(thief, 60_000).await.unwrap();
     let owner = fixture.engine.identity().unwrap();
     backend.bury_node(owner, true).await.unwrap();
-    assert_eq!(backend.take_partitions(thief, 7, &[0], 0).await.unwrap().len(), 1);
+    assert_eq!(backend.take_partitions(thief, 7, &[Partition::flow(0)], 0).await.unwrap().len(), 1);
     let error = fixture.engine.create_execution(fixture.create_args(fixture.id())).await.unwrap_err();
     assert!(error.is_retryable(), "{error}");
     let epoch_of_the_thief_holds = fixture.engine.create_execution(fixture.create_args(id)).await;

@@ -1,13 +1,14 @@
 //! Tests flow steps that span many commits, and decisions that load further records.
 
 use crate::fixture::{Fixture, settle};
-use leasehold_backend::{Backend, PAGE_MAX};
+use leasehold_backend::PAGE_MAX;
+use leasehold_backend::prelude::*;
 use leasehold_contract::{FlowEdgeSpec, FlowNodeSpec, FlowSpec, Flows, Leases, SubmitFlowOutcome, Task, Work};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::command::flow::{CancelFlow, CancelWait};
 use leasehold_core::event::Fact;
 use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, Namespace};
-use leasehold_core::partition::PartitionConfig;
+use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::flow::CancellationPolicy;
 use leasehold_core::state::PublicState;
 use leasehold_memory::{CommitFault, CrashPoint};
@@ -52,7 +53,7 @@ fn fan(fixture: &Fixture, fan: Fan, leaves: usize) -> FlowSpec {
 async fn states(fixture: &Fixture) -> BTreeMap<PublicState, usize> {
     let (mut states, mut after) = (BTreeMap::new(), None);
     loop {
-        let page = fixture.store_view().list_executions(0, after, PAGE_MAX).await.unwrap();
+        let page = fixture.store_view().list_executions(Partition::flow(0), after, PAGE_MAX).await.unwrap();
         let Some(last) = page.last() else { return states };
         after = Some(last.id.uuid());
         for execution in &page {
@@ -65,7 +66,7 @@ async fn states(fixture: &Fixture) -> BTreeMap<PublicState, usize> {
 async fn completed(fixture: &Fixture) -> BTreeSet<ExecutionId> {
     let (mut completed, mut after) = (BTreeSet::new(), None);
     loop {
-        let page = fixture.store_view().read_events(0, after, PAGE_MAX).await.unwrap();
+        let page = fixture.store_view().read_events(Partition::flow(0), after, PAGE_MAX).await.unwrap();
         let Some(last) = page.last() else { return completed };
         after = Some(last.id);
         for event in page.iter().map(|logged| &logged.event) {

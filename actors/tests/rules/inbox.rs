@@ -1,13 +1,14 @@
 //! Tests the admission of inbox entries from outside writers.
 
 use crate::fixture::{Fixture, settle, spawn};
-use leasehold_backend::Backend;
+use leasehold_backend::prelude::*;
 use leasehold_contract::{
     CancelExecution, CommandSource, EngineError, Executions, FenceTriple, Maintenance, Reads, Work,
 };
 use leasehold_core::event::Fact;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::inbox::encode;
+use leasehold_core::partition::Partition;
 use leasehold_core::state::PublicState;
 use leasehold_memory::{CallFault, CommitFault, inbox};
 use std::time::Duration;
@@ -30,11 +31,11 @@ async fn left(fixture: &Fixture) -> usize {
 
 /// Executions in the store, whatever the inbox holds.
 async fn stored(fixture: &Fixture) -> usize {
-    fixture.backend.list_executions(0, None, 1000).await.unwrap().len()
+    fixture.backend.list_executions(Partition::flow(0), None, 1000).await.unwrap().len()
 }
 
 async fn refusals(fixture: &Fixture) -> Vec<String> {
-    let events = fixture.backend.read_events(0, None, 1000).await.unwrap();
+    let events = fixture.backend.read_events(Partition::flow(0), None, 1000).await.unwrap();
     let facts = events.into_iter().flat_map(|logged| logged.event.facts);
     facts
         .filter_map(|fact| match fact {

@@ -1,8 +1,9 @@
 //! The lease table: renewals from memory, promises, inheritance.
 
 use crate::fixture::{Fixture, START, settle};
-use leasehold_backend::Backend;
+use leasehold_backend::prelude::*;
 use leasehold_contract::{Executions, Leases, Reads, RenewLease, Task, Work};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::RecordKey;
 use leasehold_core::state::PublicState;
 
@@ -17,7 +18,7 @@ fn renew(task: &Task, lease_ttl_ms: u64) -> RenewLease {
 
 async fn stored_expiry(fixture: &Fixture, task: &Task) -> i64 {
     let key = RecordKey::Execution(task.claimed.execution_id.uuid());
-    let loaded = fixture.backend.load(0, &[key], &[]).await.unwrap();
+    let loaded = fixture.backend.load(Partition::flow(0), &[key], &[]).await.unwrap();
     let execution = loaded.records[0].as_ref().unwrap().as_execution().unwrap().clone();
     execution.lease.as_ref().unwrap().expires_at.0 - START.0
 }

@@ -4,6 +4,7 @@ use crate::fixture::{Fixture, settle, spawn};
 use leasehold_contract::{Executions, FailureReason, Leases};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::handle::BackendTag;
+use leasehold_core::partition::Partition;
 use leasehold_memory::Rates;
 use std::io::Write;
 use std::sync::{Arc, Mutex};
@@ -66,7 +67,7 @@ async fn a_create_hears_of_the_full_store_although_its_partition_is_not_served()
     fixture.plan.no_room(true);
     let create = || fixture.engine.create_execution(fixture.create_args(fixture.id()));
     create().await.unwrap_err();
-    fixture.engine.router().routes().set(0, None);
+    fixture.engine.router().routes().set(Partition::flow(0), None);
     assert_eq!(create().await.unwrap_err().code(), "resource_exhausted");
 }
 

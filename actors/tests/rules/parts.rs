@@ -1,11 +1,11 @@
 //! Tests commits for which the store reports an outcome per part.
 
 use crate::fixture::{Fixture, settle, spawn};
-use leasehold_backend::Backend;
+use leasehold_backend::prelude::*;
 use leasehold_contract::{EngineResult, Executions, Reads};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::partition::PartitionConfig;
+use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_memory::{CommitFault, PartFault};
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ async fn creates_under(fixture: &Fixture, fault: PartFault) -> BTreeMap<Executio
         (id, spawn(async move { engine.create_execution(args).await.map(drop) }))
     };
     fixture.plan.next_commit(CommitFault::DelayBefore(50));
-    fixture.plan.next_commit(CommitFault::Part { partition: 1, fault });
+    fixture.plan.next_commit(CommitFault::Part { partition: Partition::flow(1), fault });
     let (_, first) = create(0);
     settle().await;
     let creates: Vec<_> = (0..PARTITIONS).map(create).collect();
@@ -53,7 +53,9 @@ async fn epochs(fixture: &Fixture) -> Vec<u64> {
         let id = ExecutionId::from_parts(partition, fixture.entropy.uuid());
         fixture.engine.create_execution(fixture.create_args(id)).await.unwrap();
         while fixture.claim().await.claimed.execution_id.partition() != partition {}
-        epochs.push(fixture.backend.read_events(partition, None, 1000).await.unwrap().last().unwrap().id.epoch);
+        epochs.push(
+            fixture.backend.read_events(Partition::flow(partition), None, 1000).await.unwrap().last().unwrap().id.epoch,
+        );
     }
     epochs
 }

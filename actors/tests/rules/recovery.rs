@@ -4,6 +4,7 @@ use crate::fixture::{Fixture, settle};
 use leasehold_actors::partition::PartitionMsg;
 use leasehold_contract::{Executions, Reads, Work};
 use leasehold_core::error::EngineError;
+use leasehold_core::partition::Partition;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
 use leasehold_memory::{CallFault, HeartbeatFault};
@@ -16,7 +17,7 @@ async fn a_panicking_partition_is_restarted_with_everything_it_had() {
     delayed.delay_until = Some(TimestampMs(crate::fixture::START.0 + 1000));
     let delayed_id = delayed.execution_id;
     fixture.engine.create_execution(delayed).await.unwrap();
-    fixture.engine.router().routes().get(0).unwrap().send(PartitionMsg::Panic).unwrap();
+    fixture.engine.router().routes().get(Partition::flow(0)).unwrap().send(PartitionMsg::Panic).unwrap();
     settle().await;
     assert_eq!(fixture.claim().await.claimed.execution_id, id);
     fixture.clock.advance(1000);
@@ -29,7 +30,7 @@ async fn a_partition_that_keeps_failing_is_released_and_taken_again_later() {
     let fixture = Fixture::new().await;
     for _ in 0..11 {
         settle().await;
-        if let Some(handle) = fixture.engine.router().routes().get(0) {
+        if let Some(handle) = fixture.engine.router().routes().get(Partition::flow(0)) {
             handle.send(PartitionMsg::Panic).unwrap();
         }
         settle().await;
@@ -98,7 +99,7 @@ async fn a_wait_for_the_end_survives_the_partitions_panic_as_an_error_not_as_sil
         async move { engine.wait_terminal(id, std::time::Duration::from_secs(600)).await }
     });
     settle().await;
-    fixture.engine.router().routes().get(0).unwrap().send(PartitionMsg::Panic).unwrap();
+    fixture.engine.router().routes().get(Partition::flow(0)).unwrap().send(PartitionMsg::Panic).unwrap();
     settle().await;
     assert!(waiting.await.unwrap().unwrap_err().is_retryable());
 }
@@ -109,7 +110,7 @@ async fn a_partition_is_taken_again_by_one_attempt_at_a_time() {
     fixture.create().await;
     // The first attempt takes longer than until the next heartbeat, which asks for another.
     fixture.plan.next_ownership(CallFault::Delay(6000));
-    fixture.engine.router().routes().get(0).unwrap().send(PartitionMsg::Panic).unwrap();
+    fixture.engine.router().routes().get(Partition::flow(0)).unwrap().send(PartitionMsg::Panic).unwrap();
     settle().await;
     fixture.clock.advance(5000);
     settle().await;
@@ -125,7 +126,7 @@ async fn an_attempt_that_fails_while_another_is_asked_for_is_followed_by_it() {
     fixture.create().await;
     fixture.plan.next_ownership(CallFault::Delay(6000));
     fixture.plan.next_ownership(CallFault::Busy);
-    fixture.engine.router().routes().get(0).unwrap().send(PartitionMsg::Panic).unwrap();
+    fixture.engine.router().routes().get(Partition::flow(0)).unwrap().send(PartitionMsg::Panic).unwrap();
     settle().await;
     fixture.clock.advance(5000);
     settle().await;

@@ -2,7 +2,7 @@
 
 use crate::fixture::Fixture;
 use bytes::Bytes;
-use leasehold_backend::Backend;
+use leasehold_backend::prelude::*;
 use leasehold_contract::{Handle, SuspendArgs, SuspendOutcome, Suspension};
 use leasehold_core::command::{DeliverSignal, SignalOutcome};
 use leasehold_core::ids::{ExecutionId, SignalId, SuspensionId, WaitpointId};

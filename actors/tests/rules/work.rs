@@ -1,7 +1,7 @@
 //! Permits, windows and the dispatcher.
 
 use crate::fixture::{Fixture, START, settle, spawn};
-use leasehold_backend::Backend;
+use leasehold_backend::prelude::*;
 use leasehold_contract::{
     CommandSource, CompleteExecution, CreateExecution, EngineResult, Executions, Leases, Task, Work,
 };
@@ -9,6 +9,7 @@ use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::{ChangePriority, CreateWaitpoint, Operation, Reply};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, Namespace};
+use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use leasehold_memory::{CallFault, CommitFault};
 use tokio::task::JoinHandle;
@@ -192,7 +193,11 @@ async fn delayed_work_beyond_the_window_wakes_at_its_time() {
             fixture.clock.advance(5);
             settle().await;
         }
-        let ready = fixture.backend.scan_eligible(0, &leasehold_core::ids::LaneId::new("lane"), 100).await.unwrap();
+        let ready = fixture
+            .backend
+            .scan_eligible(Partition::flow(0), &leasehold_core::ids::LaneId::new("lane"), 100)
+            .await
+            .unwrap();
         assert!(ready.len() >= woken, "nothing goes back to sleep");
         woken = ready.len();
     }
@@ -201,7 +206,12 @@ async fn delayed_work_beyond_the_window_wakes_at_its_time() {
 
 impl Fixture {
     async fn has_work(&self) -> bool {
-        !self.backend.scan_eligible(0, &leasehold_core::ids::LaneId::new("lane"), 1).await.unwrap().is_empty()
+        !self
+            .backend
+            .scan_eligible(Partition::flow(0), &leasehold_core::ids::LaneId::new("lane"), 1)
+            .await
+            .unwrap()
+            .is_empty()
     }
 }
 

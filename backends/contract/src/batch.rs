@@ -3,6 +3,7 @@
 use crate::error::StoreError;
 use leasehold_core::decision::ChangeSet;
 use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::Record;
 use leasehold_core::record::flow::FlowRecord;
 use leasehold_core::time::TimestampMs;
@@ -15,7 +16,7 @@ use leasehold_core::time::TimestampMs;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Expected {
     /// The partition.
-    pub partition: u16,
+    pub partition: Partition,
     /// Its ownership epoch.
     pub epoch: u64,
     /// The owner's nonce.

@@ -1,7 +1,7 @@
 //! Defines the findings of a store inspection.
 //!
 //! A store that the engine must not run on is described by an [`Obstacle`].
-//! [`prepare`](crate::Backend::prepare) refuses with it and whoever only looks
+//! [`prepare`](crate::Lifecycle::prepare) refuses with it and whoever only looks
 //! shows it, so that the two cannot disagree.
 
 use crate::error::StoreError;

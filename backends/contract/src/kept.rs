@@ -6,8 +6,10 @@
 
 use crate::{StoreError, StoreResult};
 use leasehold_core::error::EngineError;
-use leasehold_core::record::{KeptKind, Record, RecordKey};
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{KeptKind, KeptRange, Record, RecordKey};
 use std::fmt;
+use std::ops::Range;
 
 /// The kind and the name under which a record is kept.
 ///
@@ -39,11 +41,38 @@ pub fn kept_row(record: &Record) -> StoreResult<(Vec<u8>, Vec<u8>)> {
 ///
 /// [`StoreError::Corrupt`], with the partition and the name, for bytes that
 /// are no record of the kind and for one that belongs under another name.
-pub fn kept_record(partition: u16, kind: KeptKind, name: &[u8], bytes: &[u8]) -> StoreResult<Record> {
+pub fn kept_record(partition: Partition, kind: KeptKind, name: &[u8], bytes: &[u8]) -> StoreResult<Record> {
     Record::from_kept(kind, name, bytes).map_err(|error| {
-        let place = format!("kept[{partition}/{}]", Hex(name));
+        let place = format!("kept[{}/{}]", partition.number(), Hex(name));
         EngineError::corruption(&place, "record", &error.to_string()).into()
     })
+}
+
+/// Returns the names that follow `after` in a range.
+///
+/// # Errors
+///
+/// [`StoreError::Permanent`] for a kind that is not listed and for a key outside the range.
+pub fn kept_bounds(range: KeptRange, after: Option<&RecordKey>) -> StoreResult<Range<Vec<u8>>> {
+    if !range.kind.is_listed() {
+        return Err(StoreError::permanent(format!("records of the kind {:?} are not listed", range.kind)));
+    }
+    let (mut start, mut end) = (range.prefix(), range.prefix());
+    if let Some(key) = after {
+        let (_, name) = kept_name(key)?;
+        if !name.starts_with(&start) {
+            return Err(StoreError::permanent(format!("{key:?} is outside {range:?}")));
+        }
+        start = name;
+        start.push(0);
+    }
+    while let Some(last) = end.pop() {
+        if last < u8::MAX {
+            end.push(last + 1);
+            break;
+        }
+    }
+    Ok(start..end)
 }
 
 /// Bytes as people read them.
@@ -68,13 +97,17 @@ mod tests {
             waitpoint_id: WaitpointId::from_uuid(Uuid::from_u128(number)),
             signal_id: SignalId::from_uuid(Uuid::from_u128(2)),
         };
-        Record::Wait(WaitRecord::SignalBytes(Arc::new(SignalBytes { key, bytes: vec![1, 2, 3] })))
+        Record::Wait(WaitRecord::SignalBytes(Arc::new(SignalBytes {
+            key,
+            bytes: vec![1, 2, 3],
+            execution_id: leasehold_core::ids::ExecutionId::from_parts(7, uuid::Uuid::nil()),
+        })))
     }
 
     #[test]
     fn a_record_reads_back_under_its_name_and_is_reported_with_any_other() {
         let (name, bytes) = kept_row(&bytes_of_a_signal(1)).unwrap();
-        let read = |name: &[u8], bytes: &[u8]| kept_record(7, KeptKind::SignalBytes, name, bytes);
+        let read = |name: &[u8], bytes: &[u8]| kept_record(Partition::flow(7), KeptKind::SignalBytes, name, bytes);
         assert_eq!(read(&name, &bytes).unwrap(), bytes_of_a_signal(1));
         let (other, _) = kept_row(&bytes_of_a_signal(255)).unwrap();
         for (name, bytes) in [(&other, &bytes[..]), (&other, &[][..])] {

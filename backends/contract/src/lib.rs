@@ -21,6 +21,8 @@ mod inbox;
 mod inspect;
 mod kept;
 mod scan;
+mod silence;
+pub mod upgrade;
 
 pub use batch::{Batch, Expected, Part, PartOutcome};
 pub use clock::{Clock, ManualClock, Sleep, SystemClock};
@@ -28,18 +30,18 @@ pub use entropy::{Entropy, SeededEntropy, SystemEntropy};
 pub use error::{StoreError, StoreResult};
 pub use inbox::{Hinter, Hints, INBOX_PAGE_BYTES, InboxEntry};
 pub use inspect::{ClockReading, Holdings, Obstacle};
-pub use kept::{kept_name, kept_record, kept_row};
+pub use kept::{kept_bounds, kept_name, kept_record, kept_row};
 pub use scan::{
-    DueEntry, ExpiredLease, ExpiredLeaseCursor, Loaded, LoggedEvent, NodeRow, ReadyGroup, StoreIdentity, Taken,
-    kept_bounds,
+    DueEntry, Ended, ExpiredLease, ExpiredLeaseCursor, Loaded, LoggedEvent, NodeRow, ReadyGroup, StoreIdentity, Taken,
 };
+pub use silence::Silence;
 
 use async_trait::async_trait;
 use leasehold_core::event::EventId;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, NodeId};
-use leasehold_core::partition::PartitionConfig;
-use leasehold_core::record::{Attempt, BlobKey, Execution, KeptKind, Record, RecordKey};
+use leasehold_core::partition::{Partition, PartitionConfig};
+use leasehold_core::record::{Attempt, BlobKey, Execution, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -47,29 +49,38 @@ use uuid::Uuid;
 /// The most entries one scan or list returns, whatever it is asked for.
 pub const PAGE_MAX: usize = 1000;
 
-/// A store.
+/// A store: any type that implements the traits of all concerns.
 ///
-/// Every method may be called at the same time as every other. Reads see each
-/// acknowledged commit. Pages are at most [`PAGE_MAX`] long.
+/// All methods may be called concurrently. Reads see each acknowledged commit. Pages are at most [`PAGE_MAX`] long.
+pub trait Backend:
+    Lifecycle + Ownership + Commits + Loads + Queues + Scans + Lists + Inbox + Send + Sync + 'static
+{
+}
+
+impl<T> Backend for T where
+    T: Lifecycle + Ownership + Commits + Loads + Queues + Scans + Lists + Inbox + Send + Sync + 'static
+{
+}
+
+/// Brings the methods of a concrete store into scope. `dyn Backend` needs no import.
+pub mod prelude {
+    pub use crate::{
+        Commits as _, Inbox as _, Lifecycle as _, Lists as _, Loads as _, Ownership as _, Queues as _, Scans as _,
+    };
+}
+
+/// Opens, describes and closes a store.
 #[async_trait]
-pub trait Backend: Send + Sync + 'static {
+pub trait Lifecycle {
     /// Which store it is; part of every handle.
     fn tag(&self) -> BackendTag;
 
     /// Returns true if having the store open proves that no other node runs, as a local lock file does.
     fn exclusive(&self) -> bool;
 
-    /// Returns the number of committers per node, at least one. Each has its own partitions and one batch in flight.
-    ///
-    /// Several suit a store with independent parts: one batch is built while another is applied. A store that
-    /// numbers a node's batches must return one.
-    fn committers(&self) -> usize;
-
-    /// Returns true while the store accepts no growth. Creates are refused meanwhile, but running executions may end.
-    fn is_full(&self) -> bool;
-
     /// Brings the schema up to date and checks that the store belongs to this
-    /// partition configuration. Idempotent.
+    /// partition configuration. Idempotent. A store of an older format is [upgraded](upgrade),
+    /// which waits while a node of an older program lives.
     ///
     /// # Errors
     ///
@@ -83,6 +94,14 @@ pub trait Backend: Send + Sync + 'static {
     /// The store's clock.
     async fn now(&self) -> StoreResult<TimestampMs>;
 
+    /// Gives back everything the store holds outside its data: connections,
+    /// locks, threads.
+    async fn close(&self);
+}
+
+/// Registers nodes and assigns partitions to them.
+#[async_trait]
+pub trait Ownership {
     /// Adds a live node whose lease runs `ttl_ms` from now.
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()>;
 
@@ -111,9 +130,22 @@ pub trait Backend: Send + Sync + 'static {
         &self,
         node: NodeId,
         nonce: u64,
-        partitions: &[u16],
+        partitions: &[Partition],
         epoch_floor: u64,
     ) -> StoreResult<Vec<Taken>>;
+}
+
+/// Applies batches of changes.
+#[async_trait]
+pub trait Commits {
+    /// Returns the number of committers per node, at least one. Each has its own partitions and one batch in flight.
+    ///
+    /// Several suit a store with independent parts: one batch is built while another is applied. A store that
+    /// numbers a node's batches must return one.
+    fn committers(&self) -> usize;
+
+    /// Returns true while the store accepts no growth. Creates are refused meanwhile, but running executions may end.
+    fn is_full(&self) -> bool;
 
     /// Applies a batch. Per part all or nothing; a part whose expected head
     /// differs is refused and the others go through. When it returns `Ok`,
@@ -132,22 +164,30 @@ pub trait Backend: Send + Sync + 'static {
     /// [`StoreError::Full`], [`StoreError::Permanent`]), or every outcome is unknown
     /// ([`StoreError::Unknown`]).
     ///
-    /// [`landed`]: Backend::landed
+    /// [`landed`]: Self::landed
     async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>>;
 
     /// Tells for each part of a batch whose outcome is unknown whether it was
     /// applied. Only asked after its partitions were taken anew, which shuts
     /// out a commit that is still on its way.
     async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>>;
+}
 
+/// Reads records by key.
+#[async_trait]
+pub trait Loads {
     /// Loads records and blobs of one partition, in the order asked for, from
     /// one snapshot.
-    async fn load(&self, partition: u16, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded>;
+    async fn load(&self, partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded>;
+}
 
+/// Reads the ready executions of a partition.
+#[async_trait]
+pub trait Queues {
     /// The combinations of lane and requirements that have ready executions.
     async fn ready_groups(
         &self,
-        partition: u16,
+        partition: Partition,
         after: Option<&ReadyGroup>,
         limit: usize,
     ) -> StoreResult<Vec<ReadyGroup>>;
@@ -155,25 +195,62 @@ pub trait Backend: Send + Sync + 'static {
     /// Ready executions of one group by (rank, id), after a place.
     async fn scan_ready(
         &self,
-        partition: u16,
+        partition: Partition,
         group: &ReadyGroup,
         after: Option<(i64, Uuid)>,
         limit: usize,
     ) -> StoreResult<Vec<Arc<Execution>>>;
 
     /// Ready executions of one lane, whatever they require, by (rank, id).
-    async fn scan_eligible(&self, partition: u16, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>>;
+    async fn scan_eligible(&self, partition: Partition, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>>;
+}
 
+/// Reads the timers, active executions and kept records of a partition.
+#[async_trait]
+pub trait Scans {
     /// Timers by (time, id), after a place.
     async fn scan_due(
         &self,
-        partition: u16,
+        partition: Partition,
         after: Option<(TimestampMs, Uuid)>,
         limit: usize,
     ) -> StoreResult<Vec<DueEntry>>;
 
     /// Active executions by id, after a place.
-    async fn scan_active(&self, partition: u16, after: Option<Uuid>, limit: usize) -> StoreResult<Vec<Arc<Execution>>>;
+    async fn scan_active(
+        &self,
+        partition: Partition,
+        after: Option<Uuid>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Execution>>>;
+
+    /// Returns the kept records of a range in the order of their names, after a key that need not exist.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::Permanent`] for a kind that is not listed and for a key outside the range.
+    async fn scan_kept(
+        &self,
+        partition: Partition,
+        range: KeptRange,
+        after: Option<&RecordKey>,
+        limit: usize,
+    ) -> StoreResult<Vec<Record>>;
+}
+
+/// Reads lists for callers and for the checker.
+#[async_trait]
+pub trait Lists {
+    /// Executions of a partition by id, after a place, with their records.
+    async fn list_executions(
+        &self,
+        partition: Partition,
+        after: Option<Uuid>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Execution>>>;
+
+    /// Returns ended executions of all partitions by time of completion, then id, after a place.
+    async fn list_ended(&self, after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>>;
 
     /// Active executions whose stored lease ran out by `as_of`, over all
     /// partitions, by (expiry, id).
@@ -183,29 +260,6 @@ pub trait Backend: Send + Sync + 'static {
         after: Option<&ExpiredLeaseCursor>,
         limit: usize,
     ) -> StoreResult<Vec<ExpiredLease>>;
-
-    /// Kept records of one [listed](KeptKind::is_listed) kind in the order of
-    /// their names, after one of them. The place need not exist any more.
-    ///
-    /// # Errors
-    ///
-    /// [`StoreError::Permanent`] for a kind that is not listed and for a place
-    /// of another kind.
-    async fn scan_kept(
-        &self,
-        partition: u16,
-        kind: KeptKind,
-        after: Option<&RecordKey>,
-        limit: usize,
-    ) -> StoreResult<Vec<Record>>;
-
-    /// Executions of a partition by id, after a place, with their records.
-    async fn list_executions(
-        &self,
-        partition: u16,
-        after: Option<Uuid>,
-        limit: usize,
-    ) -> StoreResult<Vec<Arc<Execution>>>;
 
     /// Attempts of an execution that others followed, by index, after a
     /// place. The live or last one is part of the execution's record.
@@ -220,8 +274,21 @@ pub trait Backend: Send + Sync + 'static {
     async fn list_lanes(&self, after: Option<&LaneId>, limit: usize) -> StoreResult<Vec<LaneId>>;
 
     /// Events of a partition in commit order, after a place.
-    async fn read_events(&self, partition: u16, after: Option<EventId>, limit: usize) -> StoreResult<Vec<LoggedEvent>>;
+    async fn read_events(
+        &self,
+        partition: Partition,
+        after: Option<EventId>,
+        limit: usize,
+    ) -> StoreResult<Vec<LoggedEvent>>;
 
+    /// Returns an execution's queue name, score and due time, for the checker. They are read from the
+    /// indexes, not from the record.
+    async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>>;
+}
+
+/// Reads the creates of outside writers.
+#[async_trait]
+pub trait Inbox {
     /// Returns committed inbox entries of all partitions, in order of number, after `after`.
     ///
     /// [`INBOX_PAGE_BYTES`] may shorten a page, so only an empty page marks the end. Numbers are never
@@ -240,14 +307,6 @@ pub trait Backend: Send + Sync + 'static {
     /// [watches](Self::watch) this store on other nodes. Returns at once; the
     /// word may be lost, and several may arrive as one.
     fn announce(&self);
-
-    /// Returns an execution's queue name, score and due time, for the checker. They are read from the
-    /// indexes, not from the record.
-    async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>>;
-
-    /// Gives back everything the store holds outside its data: connections,
-    /// locks, threads.
-    async fn close(&self);
 }
 
 /// Index entries as a store keeps them, to be compared with

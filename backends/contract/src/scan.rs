@@ -1,10 +1,10 @@
 //! Defines the results of scans, loads and ownership calls.
 
-use crate::{StoreError, StoreResult};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::event::{Event, EventId};
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, LeaseEpoch, LeaseId, NodeId, WorkerInstanceId};
-use leasehold_core::record::{Blob, KeptKind, Record, RecordKey};
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{Blob, Record};
 use leasehold_core::time::TimestampMs;
 use uuid::Uuid;
 
@@ -35,6 +35,15 @@ pub struct DueEntry {
     pub due_at: TimestampMs,
     /// Of which execution.
     pub execution: Uuid,
+}
+
+/// An entry of the index by time of completion.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Ended {
+    /// The time at which the execution ended.
+    pub completed_at: TimestampMs,
+    /// The execution.
+    pub execution_id: ExecutionId,
 }
 
 /// A place in the list of expired leases.
@@ -83,11 +92,18 @@ pub struct NodeRow {
     pub dead: bool,
 }
 
+impl NodeRow {
+    /// Returns true if the node is not buried and its lease runs beyond `now`.
+    pub fn lives_at(&self, now: TimestampMs) -> bool {
+        !self.dead && self.expires_at > now
+    }
+}
+
 /// A partition that was taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Taken {
     /// The partition.
-    pub partition: u16,
+    pub partition: Partition,
     /// Its new epoch.
     pub epoch: u64,
     /// The latest partition time of any commit so far.
@@ -103,26 +119,4 @@ pub struct StoreIdentity {
     pub store_id: Uuid,
     /// The schema's version.
     pub schema_version: u32,
-}
-
-/// The bounds, both exclusive, between which a store finds the names of a
-/// listed kind after a place.
-///
-/// # Errors
-///
-/// [`StoreError::Permanent`] for a kind that is not listed and for a place of
-/// another kind.
-pub fn kept_bounds(kind: KeptKind, after: Option<&RecordKey>) -> StoreResult<(Vec<u8>, Vec<u8>)> {
-    if !kind.is_listed() {
-        return Err(StoreError::permanent(format!("records of the kind {kind:?} are not listed")));
-    }
-    let lower = match after {
-        // No name is as short as the byte that opens it.
-        None => vec![kind.byte()],
-        Some(key) => match key.kept() {
-            Some((of, name)) if of == kind => name,
-            _ => return Err(StoreError::permanent(format!("{key:?} is no place among {kind:?}"))),
-        },
-    };
-    Ok((lower, vec![kind.byte() + 1]))
 }

@@ -1,20 +1,21 @@
 //! Implements one node's connection to the memory store.
 
 use crate::data::{Data, MemoryStore};
-use crate::inbox::{self, Inbox};
-use crate::partition::Partition;
+use crate::inbox::{self, InboxRows};
+use crate::partition::PartitionData;
 use crate::plan::FaultPlan;
 use async_trait::async_trait;
 use leasehold_backend::{
-    Backend, Batch, Clock, DueEntry, ExpiredLease, ExpiredLeaseCursor, Hints, InboxEntry, Loaded, LoggedEvent, NodeRow,
-    PAGE_MAX, Part, PartOutcome, ReadyGroup, StoreError, StoreIdentity, StoreResult, StoredIndex, Taken, kept_bounds,
+    Batch, Clock, Commits, DueEntry, Ended, ExpiredLease, ExpiredLeaseCursor, Hints, Inbox, InboxEntry, Lifecycle,
+    Lists, Loaded, Loads, LoggedEvent, NodeRow, Ownership, PAGE_MAX, Part, PartOutcome, Queues, ReadyGroup, Scans,
+    StoreError, StoreIdentity, StoreResult, StoredIndex, Taken, kept_bounds,
 };
 use leasehold_core::error::EngineError;
 use leasehold_core::event::EventId;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, NodeId};
-use leasehold_core::partition::PartitionConfig;
-use leasehold_core::record::{Attempt, AttemptKey, BlobKey, Execution, KeptKind, Record, RecordKey};
+use leasehold_core::partition::{Partition, PartitionConfig};
+use leasehold_core::record::{Attempt, AttemptKey, BlobKey, Execution, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -77,8 +78,8 @@ impl MemoryBackend {
     /// Reads from one partition; one that was never written is empty.
     async fn read_partition<T: Default>(
         &self,
-        partition: u16,
-        f: impl FnOnce(&Partition) -> StoreResult<T> + Send,
+        partition: Partition,
+        f: impl FnOnce(&PartitionData) -> StoreResult<T> + Send,
     ) -> StoreResult<T> {
         self.read(|data| data.partitions.get(&partition).map_or_else(|| Ok(T::default()), f)).await
     }
@@ -96,7 +97,11 @@ const fn page(limit: usize) -> usize {
 
 /// The executions behind index entries. An entry without a record is a
 /// corrupt index, and saying nothing of it would hide it.
-fn resolve(partition: &Partition, ids: impl Iterator<Item = Uuid>, limit: usize) -> StoreResult<Vec<Arc<Execution>>> {
+fn resolve(
+    partition: &PartitionData,
+    ids: impl Iterator<Item = Uuid>,
+    limit: usize,
+) -> StoreResult<Vec<Arc<Execution>>> {
     ids.take(page(limit)).map(|id| partition.execution(id).cloned().ok_or_else(|| dangling(id))).collect()
 }
 
@@ -106,7 +111,7 @@ fn dangling(id: Uuid) -> StoreError {
 
 fn lapsed(
     index: u16,
-    partition: &Partition,
+    partition: &PartitionData,
     as_of: TimestampMs,
     after: Option<&ExpiredLeaseCursor>,
     limit: usize,
@@ -138,14 +143,14 @@ fn lapsed(
         .collect()
 }
 
-fn take(data: &mut Data, node: NodeId, nonce: u64, partitions: &[u16], floor: u64) -> StoreResult<Vec<Taken>> {
-    let count = data.count()?;
+fn take(data: &mut Data, node: NodeId, nonce: u64, partitions: &[Partition], floor: u64) -> StoreResult<Vec<Taken>> {
+    let config = data.config()?;
     let mut taken = Vec::new();
     if !data.nodes.is_alive(node) {
         // A buried node that took something would own it unseen.
         return Ok(taken);
     }
-    for &index in partitions.iter().filter(|index| **index < count) {
+    for &index in partitions.iter().filter(|index| config.contains(**index)) {
         let previous_owner = data.partitions.get(&index).and_then(|partition| partition.owner);
         if data.may_take(node, previous_owner) {
             let partition = data.partitions.entry(index).or_default();
@@ -157,21 +162,13 @@ fn take(data: &mut Data, node: NodeId, nonce: u64, partitions: &[u16], floor: u6
 }
 
 #[async_trait]
-impl Backend for MemoryBackend {
+impl Lifecycle for MemoryBackend {
     fn tag(&self) -> BackendTag {
         BackendTag::Memory
     }
 
     fn exclusive(&self) -> bool {
         self.exclusive
-    }
-
-    fn committers(&self) -> usize {
-        1
-    }
-
-    fn is_full(&self) -> bool {
-        self.faults.is_full()
     }
 
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity> {
@@ -186,6 +183,11 @@ impl Backend for MemoryBackend {
         self.read(|_| Ok(self.clock.now())).await
     }
 
+    async fn close(&self) {}
+}
+
+#[async_trait]
+impl Ownership for MemoryBackend {
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
         self.ownership(|data| {
             data.nodes.register(node, self.clock.now().plus(ttl_ms));
@@ -210,10 +212,21 @@ impl Backend for MemoryBackend {
         &self,
         node: NodeId,
         nonce: u64,
-        partitions: &[u16],
+        partitions: &[Partition],
         epoch_floor: u64,
     ) -> StoreResult<Vec<Taken>> {
         self.ownership(|data| take(data, node, nonce, partitions, epoch_floor)).await
+    }
+}
+
+#[async_trait]
+impl Commits for MemoryBackend {
+    fn committers(&self) -> usize {
+        1
+    }
+
+    fn is_full(&self) -> bool {
+        self.faults.is_full()
     }
 
     async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
@@ -230,8 +243,11 @@ impl Backend for MemoryBackend {
         })
         .await
     }
+}
 
-    async fn load(&self, partition: u16, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {
+#[async_trait]
+impl Loads for MemoryBackend {
+    async fn load(&self, partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {
         self.read(|data| {
             let partition = data.partitions.get(&partition);
             Ok(Loaded {
@@ -241,10 +257,13 @@ impl Backend for MemoryBackend {
         })
         .await
     }
+}
 
+#[async_trait]
+impl Queues for MemoryBackend {
     async fn ready_groups(
         &self,
-        partition: u16,
+        partition: Partition,
         after: Option<&ReadyGroup>,
         limit: usize,
     ) -> StoreResult<Vec<ReadyGroup>> {
@@ -253,81 +272,66 @@ impl Backend for MemoryBackend {
 
     async fn scan_ready(
         &self,
-        partition: u16,
+        partition: Partition,
         group: &ReadyGroup,
         after: Option<(i64, Uuid)>,
         limit: usize,
     ) -> StoreResult<Vec<Arc<Execution>>> {
-        let scan = |partition: &Partition| resolve(partition, partition.entries.ready(group, after), limit);
+        let scan = |partition: &PartitionData| resolve(partition, partition.entries.ready(group, after), limit);
         self.read_partition(partition, scan).await
     }
 
-    async fn scan_eligible(&self, partition: u16, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>> {
+    async fn scan_eligible(&self, partition: Partition, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>> {
         self.read_partition(partition, |found| {
             let ids = found.entries.eligible(lane).take(page(limit));
-            Ok(ids.map(|id| ExecutionId::from_parts(partition, id)).collect())
+            Ok(ids.map(|id| ExecutionId::from_parts(partition.index, id)).collect())
         })
         .await
     }
+}
 
+#[async_trait]
+impl Scans for MemoryBackend {
     async fn scan_due(
         &self,
-        partition: u16,
+        partition: Partition,
         after: Option<(TimestampMs, Uuid)>,
         limit: usize,
     ) -> StoreResult<Vec<DueEntry>> {
-        let scan = |partition: &Partition| Ok(partition.entries.due(after).take(page(limit)).collect());
+        let scan = |partition: &PartitionData| Ok(partition.entries.due(after).take(page(limit)).collect());
         self.read_partition(partition, scan).await
     }
 
-    async fn scan_active(&self, partition: u16, after: Option<Uuid>, limit: usize) -> StoreResult<Vec<Arc<Execution>>> {
-        let scan = |partition: &Partition| resolve(partition, partition.entries.active(after), limit);
+    async fn scan_active(
+        &self,
+        partition: Partition,
+        after: Option<Uuid>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Execution>>> {
+        let scan = |partition: &PartitionData| resolve(partition, partition.entries.active(after), limit);
         self.read_partition(partition, scan).await
     }
 
     async fn scan_kept(
         &self,
-        partition: u16,
-        kind: KeptKind,
+        partition: Partition,
+        range: KeptRange,
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>> {
-        kept_bounds(kind, after)?;
-        let start = match (after, kind.first()) {
-            (Some(after), _) => Bound::Excluded(after.clone()),
-            (None, Some(first)) => Bound::Included(first),
-            (None, None) => return Ok(Vec::new()),
-        };
+        let names = kept_bounds(range, after)?;
         self.read_partition(partition, |partition| {
-            let of_kind = |key: &RecordKey| key.kept().is_some_and(|(of, _)| of == kind);
-            let found = partition.records.range((start, Bound::Unbounded)).take_while(|(key, _)| of_kind(key));
-            Ok(found.take(page(limit)).map(|(_, record)| record.clone()).collect())
+            Ok(partition.listed.range(names).take(page(limit)).map(|(_, record)| record.clone()).collect())
         })
         .await
     }
+}
 
-    async fn list_expired_leases(
-        &self,
-        as_of: TimestampMs,
-        after: Option<&ExpiredLeaseCursor>,
-        limit: usize,
-    ) -> StoreResult<Vec<ExpiredLease>> {
-        let limit = page(limit);
-        self.read(|data| {
-            let mut all = Vec::new();
-            for (&index, partition) in &data.partitions {
-                all.extend(lapsed(index, partition, as_of, after, limit)?);
-            }
-            all.sort_by_key(|lease| (lease.expires_at, lease.execution_id));
-            all.truncate(limit);
-            Ok(all)
-        })
-        .await
-    }
-
+#[async_trait]
+impl Lists for MemoryBackend {
     async fn list_executions(
         &self,
-        partition: u16,
+        partition: Partition,
         after: Option<Uuid>,
         limit: usize,
     ) -> StoreResult<Vec<Arc<Execution>>> {
@@ -342,6 +346,40 @@ impl Backend for MemoryBackend {
         .await
     }
 
+    async fn list_ended(&self, after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>> {
+        let from = after.map_or(TimestampMs(i64::MIN), |after| after.completed_at);
+        self.read(|data| {
+            let pages = data.partitions.iter().flat_map(|(partition, found)| {
+                let entry = |(completed_at, id)| Ended {
+                    completed_at,
+                    execution_id: ExecutionId::from_parts(partition.index, id),
+                };
+                found.entries.ended(from).map(entry).filter(|ended| Some(*ended) > after).take(page(limit))
+            });
+            Ok(pages.collect::<BTreeSet<_>>().into_iter().take(page(limit)).collect())
+        })
+        .await
+    }
+
+    async fn list_expired_leases(
+        &self,
+        as_of: TimestampMs,
+        after: Option<&ExpiredLeaseCursor>,
+        limit: usize,
+    ) -> StoreResult<Vec<ExpiredLease>> {
+        let limit = page(limit);
+        self.read(|data| {
+            let mut all = Vec::new();
+            for (&index, partition) in &data.partitions {
+                all.extend(lapsed(index.index, partition, as_of, after, limit)?);
+            }
+            all.sort_by_key(|lease| (lease.expires_at, lease.execution_id));
+            all.truncate(limit);
+            Ok(all)
+        })
+        .await
+    }
+
     async fn list_attempts(
         &self,
         execution: ExecutionId,
@@ -349,7 +387,7 @@ impl Backend for MemoryBackend {
         limit: usize,
     ) -> StoreResult<Vec<Arc<Attempt>>> {
         let key = |index| RecordKey::Attempt(AttemptKey { execution: execution.uuid(), index });
-        self.read_partition(execution.partition(), |partition| {
+        self.read_partition(execution.home(), |partition| {
             let start =
                 after.map_or_else(|| Bound::Included(key(AttemptIndex(0))), |index| Bound::Excluded(key(index)));
             let end = Bound::Included(key(AttemptIndex(u32::MAX)));
@@ -377,7 +415,12 @@ impl Backend for MemoryBackend {
         .await
     }
 
-    async fn read_events(&self, partition: u16, after: Option<EventId>, limit: usize) -> StoreResult<Vec<LoggedEvent>> {
+    async fn read_events(
+        &self,
+        partition: Partition,
+        after: Option<EventId>,
+        limit: usize,
+    ) -> StoreResult<Vec<LoggedEvent>> {
         self.read_partition(partition, |partition| {
             let start = after.map_or(Bound::Unbounded, Bound::Excluded);
             let events = partition.events.range((start, Bound::Unbounded)).take(page(limit));
@@ -386,8 +429,15 @@ impl Backend for MemoryBackend {
         .await
     }
 
+    async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
+        self.read_partition(execution.home(), |partition| Ok(partition.entries.stored(execution.uuid()))).await
+    }
+}
+
+#[async_trait]
+impl Inbox for MemoryBackend {
     async fn inbox(&self, after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>> {
-        let entries = |inbox: &Inbox| inbox.page(after, page(limit));
+        let entries = |inbox: &InboxRows| inbox.page(after, page(limit));
         self.read(|data| Ok(data.inbox.as_ref().map(entries).unwrap_or_default())).await
     }
 
@@ -399,16 +449,10 @@ impl Backend for MemoryBackend {
     }
 
     fn watch(&self) -> Option<Hints> {
-        self.store.with(|data| data.inbox.as_ref().map(Inbox::hints))
+        self.store.with(|data| data.inbox.as_ref().map(InboxRows::hints))
     }
 
     fn announce(&self) {
         inbox::announce(&self.store);
     }
-
-    async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
-        self.read_partition(execution.partition(), |partition| Ok(partition.entries.stored(execution.uuid()))).await
-    }
-
-    async fn close(&self) {}
 }

@@ -1,12 +1,12 @@
 //! Holds the stored data, which outlives every node.
 
 use crate::fault::LateAfter;
-use crate::inbox::Inbox;
+use crate::inbox::InboxRows;
 use crate::nodes::Nodes;
-use crate::partition::Partition;
+use crate::partition::PartitionData;
 use leasehold_backend::{Batch, Clock, PartOutcome, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::ids::NodeId;
-use leasehold_core::partition::PartitionConfig;
+use leasehold_core::partition::{Partition, PartitionConfig};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -49,9 +49,9 @@ pub(crate) struct Data {
     store_id: Uuid,
     config: Option<PartitionConfig>,
     pub nodes: Nodes,
-    pub partitions: BTreeMap<u16, Partition>,
+    pub partitions: BTreeMap<Partition, PartitionData>,
     /// None where there are no outside writers.
-    pub inbox: Option<Inbox>,
+    pub inbox: Option<InboxRows>,
     late: Vec<Late>,
     counts: LateCommits,
 }
@@ -115,10 +115,9 @@ impl Data {
         }
     }
 
-    /// Returns the number of partitions.
-    pub fn count(&self) -> StoreResult<u16> {
-        let config = self.config.ok_or_else(|| StoreError::refused("the store has not been prepared"))?;
-        Ok(config.num_flow_partitions)
+    /// Returns the partition counts.
+    pub fn config(&self) -> StoreResult<PartitionConfig> {
+        self.config.ok_or_else(|| StoreError::refused("the store has not been prepared"))
     }
 
     /// Returns true if `node` may take a partition from this owner.

@@ -28,6 +28,8 @@ enum Entry {
     Lapses(TimestampMs),
     /// A process holds its lease.
     Held(WorkerInstanceId),
+    /// Has ended.
+    Ended(TimestampMs),
 }
 
 /// The indexes of one partition.
@@ -49,6 +51,9 @@ fn entries_of(execution: Option<&Execution>) -> BTreeSet<Entry> {
         Queue::Active { lease_expires_at } => {
             entries.insert(Entry::Active);
             entries.extend(lease_expires_at.map(Entry::Lapses));
+        }
+        Queue::Terminal { completed_at } => {
+            entries.insert(Entry::Ended(completed_at));
         }
         _ => {}
     }
@@ -155,6 +160,14 @@ impl Entries {
     pub fn lapsing(&self, from: TimestampMs) -> impl Iterator<Item = (TimestampMs, Uuid)> + '_ {
         self.from(Bound::Included((Entry::Lapses(from), Uuid::nil()))).map_while(|(entry, id)| match entry {
             Entry::Lapses(at) => Some((*at, *id)),
+            _ => None,
+        })
+    }
+
+    /// Ended executions by (time of completion, id), from a time on.
+    pub fn ended(&self, from: TimestampMs) -> impl Iterator<Item = (TimestampMs, Uuid)> + '_ {
+        self.from(Bound::Included((Entry::Ended(from), Uuid::nil()))).map_while(|(entry, id)| match entry {
+            Entry::Ended(at) => Some((*at, *id)),
             _ => None,
         })
     }

@@ -2,6 +2,7 @@
 
 use leasehold_backend::StoreError;
 use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
 
 /// A fault injected into a commit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +22,7 @@ pub enum CommitFault {
     /// a store that applies parts each for itself.
     Part {
         /// The partition whose part fails.
-        partition: u16,
+        partition: Partition,
         /// The fault to inject.
         fault: PartFault,
     },

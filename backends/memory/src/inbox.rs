@@ -41,13 +41,13 @@ pub fn announce(store: &MemoryStore) {
 
 /// Entries by their numbers.
 #[derive(Debug, Default)]
-pub(crate) struct Inbox {
+pub(crate) struct InboxRows {
     entries: BTreeMap<i64, InboxEntry>,
     numbered: i64,
     hinter: Hinter,
 }
 
-impl Inbox {
+impl InboxRows {
     fn add(&mut self, execution: ExecutionId, create: Vec<u8>) {
         self.numbered += 1;
         let number = self.numbered;

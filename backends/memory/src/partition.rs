@@ -22,7 +22,7 @@ pub struct Mark {
 
 /// One partition of the store.
 #[derive(Debug, Default)]
-pub struct Partition {
+pub struct PartitionData {
     pub head: Mark,
     pub owner: Option<NodeId>,
     pub time: TimestampMs,
@@ -31,12 +31,14 @@ pub struct Partition {
     /// partition several times before it came to ask.
     previous: Option<Mark>,
     pub records: BTreeMap<RecordKey, Record>,
+    /// The records of listed kinds, by name.
+    pub listed: BTreeMap<Vec<u8>, Record>,
     pub blobs: BTreeMap<BlobKey, Bytes>,
     pub events: BTreeMap<EventId, Event>,
     pub entries: Entries,
 }
 
-impl Partition {
+impl PartitionData {
     /// Puts a new owner in place under a new epoch.
     pub fn take(&mut self, node: NodeId, nonce: u64, epoch_floor: u64) {
         if self.head.seq > 0 {
@@ -81,6 +83,12 @@ impl Partition {
         for change in &part.changes.changes {
             if let RecordKey::Execution(id) = change.key {
                 self.entries.follow(id, execution(change.old.as_ref()), execution(change.new.as_ref()));
+            }
+            if let Some((_, name)) = change.key.kept().filter(|(kind, _)| kind.is_listed()) {
+                match &change.new {
+                    Some(record) => self.listed.insert(name, record.clone()),
+                    None => self.listed.remove(&name),
+                };
             }
             match &change.new {
                 Some(record) => self.records.insert(change.key.clone(), record.clone()),

@@ -3,6 +3,7 @@
 use crate::fault::{CallFault, CommitFault, Crash, CrashPoint, HeartbeatFault, LateAfter, Rates};
 use leasehold_backend::{Batch, Entropy, Part};
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::RecordKey;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -227,8 +228,8 @@ impl State {
     }
 
     fn poisons(&self, batch: &Batch) -> bool {
-        let poisoned = |partition: u16, key: &RecordKey| match key {
-            RecordKey::Execution(id) => self.poisoned.contains(&ExecutionId::from_parts(partition, *id)),
+        let poisoned = |partition: Partition, key: &RecordKey| match key {
+            RecordKey::Execution(id) => self.poisoned.contains(&ExecutionId::from_parts(partition.index, *id)),
             _ => false,
         };
         batch.parts.iter().any(|part| {

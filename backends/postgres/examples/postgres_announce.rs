@@ -7,7 +7,7 @@
 //! The server is the one of `LEASEHOLD_TEST_POSTGRES`; it must be durable for
 //! the figures to mean anything. The schema stays.
 
-#[path = "../tests/support/mod.rs"]
+#[path = "../tests/postgres/support/mod.rs"]
 mod support;
 
 use leasehold_backend::{Entropy, SystemEntropy};

@@ -6,7 +6,7 @@
 //!
 //! The server is the one of `LEASEHOLD_TEST_POSTGRES`; the schema stays.
 
-#[path = "../tests/support/mod.rs"]
+#[path = "../tests/postgres/support/mod.rs"]
 mod support;
 
 use leasehold_core::ids::ExecutionId;

@@ -1,6 +1,5 @@
 //! Reads the store's URL, including the forms of libpq that sqlx lacks.
 
-use crate::options::without_password;
 use leasehold_backend::credentials::{Credentials, read_pem};
 use leasehold_backend::{Obstacle, StoreError, StoreResult};
 use sqlx::ConnectOptions;
@@ -181,6 +180,23 @@ impl Query {
         }
         passed.extend(public_authority.then(|| ("sslmode".to_owned(), "verify-full".to_owned())));
         passed
+    }
+}
+
+/// The part of a URL that may be shown: neither what stands before the host
+/// nor the parameters, which may hold a password, too.
+pub(crate) fn without_password(url: &str) -> String {
+    const HIDDEN: &str = "(not shown)";
+    let Some((scheme, rest)) = url.split_once("://") else { return HIDDEN.to_owned() };
+    let (rest, query) = rest.split_once(['?', '#']).unwrap_or((rest, ""));
+    let (who, place) = rest.rsplit_once('@').unwrap_or(("", rest));
+    // The `?` or `#` may be part of a password that was not percent-encoded.
+    if query.split_once('@').is_some_and(|(before, _)| who.is_empty() || !before.contains('=')) {
+        return HIDDEN.to_owned();
+    }
+    match who.split(':').next().unwrap_or_default() {
+        "" => format!("{scheme}://{place}"),
+        role => format!("{scheme}://{role}@{place}"),
     }
 }
 

@@ -1,5 +1,6 @@
 //! The values bound to a statement.
 
+use leasehold_core::partition::Partition;
 use sqlx::postgres::{PgArguments, PgHasArrayType};
 use sqlx::{Arguments, Encode, Postgres, Type};
 use uuid::Uuid;
@@ -31,8 +32,12 @@ impl Binds {
         self.add(value, 1);
     }
 
-    pub(crate) fn partition(&mut self, value: u16) {
-        self.add(i32::from(value), 4);
+    pub(crate) fn partition(&mut self, value: Partition) {
+        self.small_int(value.number());
+    }
+
+    pub(crate) fn small_int(&mut self, value: i32) {
+        self.add(value, 4);
     }
 
     pub(crate) fn text(&mut self, value: &str) {
@@ -88,12 +93,12 @@ impl Binds {
         self.column(values, |_| 4);
     }
 
-    pub(crate) fn partitions(&mut self, values: impl Iterator<Item = u16>) {
-        self.small_ints(values.map(i32::from));
+    pub(crate) fn partitions(&mut self, values: impl Iterator<Item = Partition>) {
+        self.small_ints(values.map(Partition::number));
     }
 
-    pub(crate) fn maybe_partitions(&mut self, values: Option<Vec<u16>>) {
-        let values: Option<Vec<i32>> = values.map(|values| values.into_iter().map(i32::from).collect());
+    pub(crate) fn maybe_partitions(&mut self, values: Option<Vec<Partition>>) {
+        let values: Option<Vec<i32>> = values.map(|values| values.into_iter().map(Partition::number).collect());
         self.add(values, 4);
     }
 

@@ -9,11 +9,12 @@
 
 use crate::address::Address;
 use crate::errors;
-use crate::options::{PostgresOptions, Timeouts};
+use crate::options::PostgresOptions;
 use crate::refusal::Cause;
 use crate::session;
 use crate::stats::Counters;
-use crate::wire::{Manner, Wire, within};
+use crate::timeouts::Timeouts;
+use crate::wire::{Manner, Purpose, Wire, within};
 use leasehold_backend::{Obstacle, StoreError, StoreResult};
 use sqlx::postgres::{PgConnectOptions, PgConnection};
 use sqlx::{ConnectOptions, Executor, Row};
@@ -24,14 +25,6 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering:
 const PROBE: &str = "SELECT pg_is_in_recovery(), current_setting('transaction_read_only')::bool, \
     floor(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::int8, \
     EXISTS (SELECT FROM pg_settings WHERE name = 'plan_cache_mode' AND source = 'client')";
-
-/// The use of a store's connections.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    Serve,
-    /// Accepts a standby if there is no primary, so that a report can describe it.
-    Inspect,
-}
 
 /// A new connection and the state of its server.
 struct Probed {

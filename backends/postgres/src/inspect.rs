@@ -4,16 +4,17 @@
 //! same for people and alters nothing: the server itself is told that its
 //! transaction only reads.
 
+use crate::address::without_password;
 use crate::binds::Binds;
-use crate::dialer::Purpose;
 use crate::errors;
-use crate::options::without_password;
 use crate::ownership;
 use crate::pool::Transaction;
-use crate::prepare::MIGRATIONS;
 use crate::read::Column;
+use crate::schema::{MARK, MIGRATIONS, UNCONVERTED, WITH_KEPT};
+use crate::wire::Purpose;
 use crate::{PostgresBackend, PostgresOptions};
-use leasehold_backend::{Backend as _, Clock as _, ClockReading, Holdings, Obstacle, StoreResult, SystemClock};
+use leasehold_backend::upgrade::Remaining;
+use leasehold_backend::{Clock as _, ClockReading, Holdings, Lifecycle as _, Obstacle, StoreResult, SystemClock};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
@@ -22,9 +23,6 @@ use uuid::Uuid;
 
 /// The oldest server that will do, as `server_version_num` counts.
 const SERVER_VERSION_MIN: i32 = 140_000;
-
-/// The text that marks a schema as a Leasehold store.
-pub(crate) const MARK: &str = "leasehold store";
 
 /// Reads the server's version and durability settings, and the schema's existence, mark and object count.
 const KIND: &str = "SELECT current_setting('server_version_num')::int4, current_setting('server_version'), \
@@ -41,8 +39,8 @@ const VERSION: &str = "SELECT coalesce(max(version), 0) FROM @migrations";
 /// Reads the store's id and partition counts.
 const META: &str = "SELECT store_id, flow_partitions, budget_partitions, quota_partitions FROM @meta";
 
-/// Counts the partitions of each owner.
-const HELD: &str = "SELECT owner, count(*) FROM @partitions GROUP BY owner";
+/// Counts the flow partitions of each owner.
+const HELD: &str = "SELECT owner, count(*) FROM @partitions WHERE partition < 65536 GROUP BY owner";
 
 /// The properties that a server reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -157,6 +155,8 @@ pub struct Report {
     pub server: Server,
     /// The contents of the schema.
     pub contents: Contents,
+    /// The remaining work, if the store has an older format.
+    pub upgrade: Option<Remaining>,
     /// The newest schema version this program knows.
     pub known_version: u32,
     /// The server's clock beside this machine's.
@@ -199,9 +199,15 @@ async fn report(store: &PostgresBackend, url: String) -> StoreResult<Report> {
         Contents::Store { partitions, .. } => Some(holdings(store, &mut transaction, *partitions).await?),
         _ => None,
     };
+    let upgrade = match contents {
+        Contents::Store { version, .. } if (version as usize) < MIGRATIONS.len() => {
+            Some(remaining(store, &mut transaction, version, server.time).await?)
+        }
+        _ => None,
+    };
     transaction.commit().await?;
     let schema = store.texts().schema().to_owned();
-    Ok(Report { url, schema, server, contents, known_version: MIGRATIONS.len() as u32, clock, holdings })
+    Ok(Report { url, schema, server, contents, upgrade, known_version: MIGRATIONS.len() as u32, clock, holdings })
 }
 
 /// Returns the server and the contents of the store's schema.
@@ -269,10 +275,7 @@ async fn look_inside(
         });
     }
     let schema = store.texts().schema();
-    let rows = transaction.run(store.texts().get(VERSION), Binds::default()).await?;
-    let Some(row) = rows.first() else { return Err(errors::corrupt("migrations", schema, "version", "no answer")) };
-    let version = Column::of(row, "migrations", &schema).small_int(0, "version")?;
-    let version = u32::try_from(version).map_err(|error| errors::corrupt("migrations", schema, "version", error))?;
+    let version = version(store, transaction).await?;
     if version as usize > MIGRATIONS.len() {
         return Ok(Contents::Newer(version));
     }
@@ -283,11 +286,34 @@ async fn look_inside(
         version,
         store_id: column.uuid(0, "store_id")?,
         partitions: PartitionConfig {
-            num_flow_partitions: column.partition(1, "flow_partitions")?,
-            num_budget_partitions: column.partition(2, "budget_partitions")?,
-            num_quota_partitions: column.partition(3, "quota_partitions")?,
+            num_flow_partitions: column.index(1, "flow_partitions")?,
+            num_budget_partitions: column.index(2, "budget_partitions")?,
+            num_quota_partitions: column.index(3, "quota_partitions")?,
         },
     })
+}
+
+/// Reads the schema's version.
+pub(crate) async fn version(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<u32> {
+    let schema = store.texts().schema();
+    let rows = transaction.run(store.texts().get(VERSION), Binds::default()).await?;
+    let Some(row) = rows.first() else { return Err(errors::corrupt("migrations", schema, "version", "no answer")) };
+    let version = Column::of(row, "migrations", &schema).small_int(0, "version")?;
+    u32::try_from(version).map_err(|error| errors::corrupt("migrations", schema, "version", error))
+}
+
+async fn remaining(
+    store: &PostgresBackend,
+    transaction: &mut Transaction<'_>,
+    version: u32,
+    now: TimestampMs,
+) -> StoreResult<Remaining> {
+    let mut remaining = Remaining { nodes: ownership::nodes_in(store, transaction).await?, partitions: 0 };
+    remaining.nodes.retain(|row| row.lives_at(now));
+    if version >= WITH_KEPT {
+        remaining.partitions = transaction.run(store.texts().get(UNCONVERTED), Binds::default()).await?.len();
+    }
+    Ok(remaining)
 }
 
 async fn holdings(
@@ -295,8 +321,7 @@ async fn holdings(
     transaction: &mut Transaction<'_>,
     config: PartitionConfig,
 ) -> StoreResult<Holdings> {
-    let rows = transaction.run(store.texts().get(ownership::NODES), Binds::default()).await?;
-    let nodes = rows.iter().map(ownership::node_row).collect::<StoreResult<_>>()?;
+    let nodes = ownership::nodes_in(store, transaction).await?;
     let rows = transaction.run(store.texts().get(HELD), Binds::default()).await?;
     let mut held = BTreeMap::new();
     for row in &rows {

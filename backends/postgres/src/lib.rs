@@ -53,28 +53,25 @@ mod pool;
 mod prepare;
 mod read;
 mod refusal;
+mod schema;
 mod session;
 mod stats;
 mod texts;
+mod timeouts;
+mod upgrade;
 mod watch;
 mod wire;
 mod write;
 
-pub use options::{PostgresOptions, Timeouts};
+pub use options::PostgresOptions;
 pub use stats::{RecordedCommit, Stats};
+pub use timeouts::Timeouts;
 
 use async_trait::async_trait;
 use binds::Binds;
-use dialer::Purpose;
-use leasehold_backend::{
-    Backend, Batch, Clock, DueEntry, ExpiredLease, ExpiredLeaseCursor, Hints, InboxEntry, Loaded, LoggedEvent, NodeRow,
-    PartOutcome, ReadyGroup, StoreError, StoreIdentity, StoreResult, StoredIndex, Taken,
-};
-use leasehold_core::event::EventId;
+use leasehold_backend::{Clock, Lifecycle, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::handle::BackendTag;
-use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, NodeId};
 use leasehold_core::partition::PartitionConfig;
-use leasehold_core::record::{Attempt, BlobKey, Execution, KeptKind, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use open::Pools;
 use place::Place;
@@ -84,7 +81,7 @@ use stats::{Counters, Recorder};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use texts::Texts;
-use uuid::Uuid;
+use wire::Purpose;
 use write::Standings;
 
 /// A store on a PostgreSQL server.
@@ -113,7 +110,7 @@ impl std::fmt::Debug for PostgresBackend {
 
 impl PostgresBackend {
     /// Connects to the server. Nothing is looked at or changed before
-    /// [`Backend::prepare`].
+    /// [`Lifecycle::prepare`].
     ///
     /// # Errors
     ///
@@ -218,21 +215,13 @@ impl PostgresBackend {
 }
 
 #[async_trait]
-impl Backend for PostgresBackend {
+impl Lifecycle for PostgresBackend {
     fn tag(&self) -> BackendTag {
         BackendTag::Postgres
     }
 
     fn exclusive(&self) -> bool {
         self.exclusive
-    }
-
-    fn committers(&self) -> usize {
-        1
-    }
-
-    fn is_full(&self) -> bool {
-        self.full.load(Relaxed)
     }
 
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity> {
@@ -250,145 +239,6 @@ impl Backend for PostgresBackend {
 
     async fn now(&self) -> StoreResult<TimestampMs> {
         ownership::now(self).await
-    }
-
-    async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
-        ownership::register(self, node, ttl_ms).await
-    }
-
-    async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
-        ownership::heartbeat(self, node, ttl_ms).await
-    }
-
-    async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
-        ownership::bury(self, node, proven_gone).await
-    }
-
-    async fn nodes(&self) -> StoreResult<Vec<NodeRow>> {
-        ownership::nodes(self).await
-    }
-
-    async fn take_partitions(
-        &self,
-        node: NodeId,
-        nonce: u64,
-        partitions: &[u16],
-        epoch_floor: u64,
-    ) -> StoreResult<Vec<Taken>> {
-        ownership::take(self, node, nonce, partitions, epoch_floor).await
-    }
-
-    async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
-        write::commit(self, batch).await
-    }
-
-    async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>> {
-        write::landed(self, batch).await
-    }
-
-    async fn load(&self, partition: u16, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {
-        read::load(self, partition, keys, blobs).await
-    }
-
-    async fn ready_groups(
-        &self,
-        partition: u16,
-        after: Option<&ReadyGroup>,
-        limit: usize,
-    ) -> StoreResult<Vec<ReadyGroup>> {
-        read::ready_groups(self, partition, after, limit).await
-    }
-
-    async fn scan_ready(
-        &self,
-        partition: u16,
-        group: &ReadyGroup,
-        after: Option<(i64, Uuid)>,
-        limit: usize,
-    ) -> StoreResult<Vec<Arc<Execution>>> {
-        read::scan_ready(self, partition, group, after, limit).await
-    }
-
-    async fn scan_eligible(&self, partition: u16, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>> {
-        read::scan_eligible(self, partition, lane, limit).await
-    }
-
-    async fn scan_due(
-        &self,
-        partition: u16,
-        after: Option<(TimestampMs, Uuid)>,
-        limit: usize,
-    ) -> StoreResult<Vec<DueEntry>> {
-        read::scan_due(self, partition, after, limit).await
-    }
-
-    async fn scan_active(&self, partition: u16, after: Option<Uuid>, limit: usize) -> StoreResult<Vec<Arc<Execution>>> {
-        read::scan_active(self, partition, after, limit).await
-    }
-
-    async fn list_expired_leases(
-        &self,
-        as_of: TimestampMs,
-        after: Option<&ExpiredLeaseCursor>,
-        limit: usize,
-    ) -> StoreResult<Vec<ExpiredLease>> {
-        read::list_expired_leases(self, as_of, after, limit).await
-    }
-
-    async fn scan_kept(
-        &self,
-        partition: u16,
-        kind: KeptKind,
-        after: Option<&RecordKey>,
-        limit: usize,
-    ) -> StoreResult<Vec<Record>> {
-        read::scan_kept(self, partition, kind, after, limit).await
-    }
-
-    async fn list_executions(
-        &self,
-        partition: u16,
-        after: Option<Uuid>,
-        limit: usize,
-    ) -> StoreResult<Vec<Arc<Execution>>> {
-        read::list_executions(self, partition, after, limit).await
-    }
-
-    async fn list_attempts(
-        &self,
-        execution: ExecutionId,
-        after: Option<AttemptIndex>,
-        limit: usize,
-    ) -> StoreResult<Vec<Arc<Attempt>>> {
-        read::list_attempts(self, execution, after, limit).await
-    }
-
-    async fn list_lanes(&self, after: Option<&LaneId>, limit: usize) -> StoreResult<Vec<LaneId>> {
-        read::list_lanes(self, after, limit).await
-    }
-
-    async fn read_events(&self, partition: u16, after: Option<EventId>, limit: usize) -> StoreResult<Vec<LoggedEvent>> {
-        read::read_events(self, partition, after, limit).await
-    }
-
-    async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
-        read::stored_index(self, execution).await
-    }
-
-    async fn inbox(&self, after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>> {
-        read::inbox(self, after, limit).await
-    }
-
-    async fn inbox_of(&self, execution: ExecutionId) -> StoreResult<Option<InboxEntry>> {
-        read::inbox_of(self, execution).await
-    }
-
-    fn watch(&self) -> Option<Hints> {
-        Some(self.pools.watch.hints())
-    }
-
-    fn announce(&self) {
-        self.pools.watch.announce();
     }
 
     async fn close(&self) {

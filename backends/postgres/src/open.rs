@@ -1,10 +1,11 @@
 //! Connecting to the server for the first time.
 
-use crate::dialer::{Dialer, Purpose};
+use crate::dialer::Dialer;
 use crate::options::PostgresOptions;
 use crate::pool::Pool;
 use crate::stats::Counters;
 use crate::watch::{Ear, Watch};
+use crate::wire::Purpose;
 use leasehold_backend::{StoreResult, SystemClock};
 use std::sync::Arc;
 

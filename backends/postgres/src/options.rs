@@ -1,49 +1,12 @@
 //! Defines the options for opening a PostgreSQL store.
 
-use crate::address::Address;
+use crate::address::{Address, without_password};
 use crate::session;
+use crate::timeouts::Timeouts;
 use leasehold_backend::{Clock, StoreResult};
 use sqlx::postgres::PgConnectOptions;
 use std::fmt;
 use std::sync::Arc;
-use std::time::Duration;
-
-/// The bounds of every wait. All of them stay below the time a node owns its
-/// partitions without a heartbeat, so that a call that hangs is over before
-/// somebody else takes what it was about.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timeouts {
-    /// For a connection to be made. 3 s.
-    pub connect: Duration,
-    /// For a connection of the pool to be free. 5 s.
-    pub acquire: Duration,
-    /// For a row or table that somebody else has locked; the server ends the
-    /// statement then. 2 s.
-    pub lock: Duration,
-    /// For a statement; the server ends it then. 5 s.
-    pub statement: Duration,
-    /// Extra time beyond `statement` to wait for an answer before dropping the connection. Defaults to 2 s.
-    pub answer: Duration,
-}
-
-impl Default for Timeouts {
-    fn default() -> Self {
-        Self {
-            connect: Duration::from_secs(3),
-            acquire: Duration::from_secs(5),
-            lock: Duration::from_secs(2),
-            statement: Duration::from_secs(5),
-            answer: Duration::from_secs(2),
-        }
-    }
-}
-
-impl Timeouts {
-    /// For one trip to the server and back.
-    pub(crate) fn trip(&self) -> Duration {
-        self.statement + self.answer
-    }
-}
 
 /// Options for opening a PostgreSQL store.
 #[derive(Clone)]
@@ -71,9 +34,9 @@ pub struct PostgresOptions {
     /// sent along; for tests.
     pub clock: Option<Arc<dyn Clock>>,
     /// The caller's promise that no other node uses the store, which
-    /// [`Backend::exclusive`] passes on. Off unless said otherwise.
+    /// [`Lifecycle::exclusive`] passes on. Off unless said otherwise.
     ///
-    /// [`Backend::exclusive`]: leasehold_backend::Backend::exclusive
+    /// [`Lifecycle::exclusive`]: leasehold_backend::Lifecycle::exclusive
     pub exclusive: bool,
 }
 
@@ -118,23 +81,6 @@ impl fmt::Debug for PostgresOptions {
             .field("clock", &self.clock.as_ref().map(|_| "given"))
             .field("exclusive", &self.exclusive)
             .finish()
-    }
-}
-
-/// The part of a URL that may be shown: neither what stands before the host
-/// nor the parameters, which may hold a password, too.
-pub(crate) fn without_password(url: &str) -> String {
-    const HIDDEN: &str = "(not shown)";
-    let Some((scheme, rest)) = url.split_once("://") else { return HIDDEN.to_owned() };
-    let (rest, query) = rest.split_once(['?', '#']).unwrap_or((rest, ""));
-    let (who, place) = rest.rsplit_once('@').unwrap_or(("", rest));
-    // The `?` or `#` may be part of a password that was not percent-encoded.
-    if query.split_once('@').is_some_and(|(before, _)| who.is_empty() || !before.contains('=')) {
-        return HIDDEN.to_owned();
-    }
-    match who.split(':').next().unwrap_or_default() {
-        "" => format!("{scheme}://{place}"),
-        role => format!("{scheme}://{role}@{place}"),
     }
 }
 

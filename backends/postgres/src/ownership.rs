@@ -7,10 +7,13 @@
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::errors;
+use crate::pool::Transaction;
 use crate::read::Column;
 use crate::write::number;
-use leasehold_backend::{NodeRow, StoreResult, Taken};
+use async_trait::async_trait;
+use leasehold_backend::{NodeRow, Ownership, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use sqlx::postgres::PgRow;
 
@@ -31,8 +34,8 @@ const REGISTER: &str = concat!(
     now!(),
     " AS now), forgotten AS (DELETE FROM @nodes AS n USING t WHERE n.dead AND n.expires_at < t.now - ?::int8 \
         AND NOT EXISTS (SELECT FROM @partitions AS p WHERE p.owner = n.node)) \
-    INSERT INTO @nodes (node, expires_at, dead, commit_seq, fence, time) \
-    SELECT ?::uuid, t.now + ?::int8, false, 0, 0, 0 FROM t ON CONFLICT (node) DO NOTHING"
+    INSERT INTO @nodes (node, expires_at, dead, commit_seq, fence, time, format) \
+    SELECT ?::uuid, t.now + ?::int8, false, 0, 0, 0, 2 FROM t ON CONFLICT (node) DO NOTHING"
 );
 
 /// Renews a lease that has not lapsed.
@@ -59,7 +62,7 @@ const BURY: &str = concat!(
 );
 
 /// All nodes.
-pub(crate) const NODES: &str = "SELECT node, expires_at, dead FROM @nodes ORDER BY node";
+const NODES: &str = "SELECT node, expires_at, dead FROM @nodes ORDER BY node";
 
 /// Keeps other takeovers away until the end of the transaction.
 const ONE_AT_A_TIME: &str = "SELECT only_row FROM @meta FOR UPDATE";
@@ -79,7 +82,9 @@ const TAKE: &str = "\
         CROSS JOIN taker AS t \
         LEFT JOIN @partitions AS p ON p.partition = v.partition \
         LEFT JOIN @nodes AS n ON n.node = p.owner \
-        WHERE v.partition < (SELECT flow_partitions FROM @meta) \
+        WHERE v.partition % 65536 < (SELECT CASE v.partition / 65536 \
+            WHEN 0 THEN flow_partitions WHEN 1 THEN budget_partitions WHEN 2 THEN quota_partitions ELSE 1 END \
+            FROM @meta) \
             AND (p.owner IS NULL OR p.owner = t.node OR n.dead IS DISTINCT FROM false)), \
     losers AS (UPDATE @nodes AS n SET fence = n.fence + 1 \
         WHERE n.node IN (SELECT owner FROM free) AND n.node <> (SELECT node FROM given) RETURNING n.node, n.time), \
@@ -112,92 +117,100 @@ fn time_of(rows: &[PgRow]) -> StoreResult<Option<TimestampMs>> {
     rows.first().map(|row| Column::of(row, "nodes", &"now").int(0, "now").map(TimestampMs)).transpose()
 }
 
-pub(crate) async fn register(store: &PostgresBackend, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
-    let ttl = number("lease time", ttl_ms)?;
-    // What is read from here on is of the server that runs now, or of a later
-    // one, which will show.
-    let started = store.own_again(STARTED, Binds::default).await?;
-    let started = started.first().map(|row| Column::of(row, "server", &"started").int(0, "started")).transpose()?;
-    store.place().begin(started);
-    let rows = store.own_again(REGISTER, || {
-        let mut binds = Binds::default();
-        binds.maybe_int(store.given_time());
-        binds.int(FORGET_AFTER_MS);
-        binds.uuid(node.as_uuid());
-        binds.int(ttl);
-        binds
-    });
-    rows.await.map(drop)
-}
-
-pub(crate) async fn heartbeat(store: &PostgresBackend, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
-    let ttl = number("lease time", ttl_ms)?;
-    let rows = store.own_again(HEARTBEAT, || {
-        let mut binds = Binds::default();
-        binds.maybe_int(store.given_time());
-        binds.int(ttl);
-        binds.uuid(node.as_uuid());
-        binds
-    });
-    let rows = rows.await?;
-    let Some(row) = rows.first() else { return Ok(None) };
-    let started = Column::of(row, "server", &"started").int(1, "started")?;
-    if store.place().is_lost(node, started) {
-        tracing::warn!(%node, "the store may have less than it had; the node begins anew");
-        bury(store, node, true).await?;
-        return Ok(None);
+#[async_trait]
+impl Ownership for PostgresBackend {
+    async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
+        let ttl = number("lease time", ttl_ms)?;
+        // What is read from here on is of the server that runs now, or of a later
+        // one, which will show.
+        let started = self.own_again(STARTED, Binds::default).await?;
+        let started = started.first().map(|row| Column::of(row, "server", &"started").int(0, "started")).transpose()?;
+        self.place().begin(started);
+        let rows = self.own_again(REGISTER, || {
+            let mut binds = Binds::default();
+            binds.maybe_int(self.given_time());
+            binds.int(FORGET_AFTER_MS);
+            binds.uuid(node.as_uuid());
+            binds.int(ttl);
+            binds
+        });
+        rows.await.map(drop)
     }
-    time_of(&rows)
-}
 
-pub(crate) async fn bury(store: &PostgresBackend, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
-    let rows = store.own_again(BURY, || {
+    async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
+        let ttl = number("lease time", ttl_ms)?;
+        let rows = self.own_again(HEARTBEAT, || {
+            let mut binds = Binds::default();
+            binds.maybe_int(self.given_time());
+            binds.int(ttl);
+            binds.uuid(node.as_uuid());
+            binds
+        });
+        let rows = rows.await?;
+        let Some(row) = rows.first() else { return Ok(None) };
+        let started = Column::of(row, "server", &"started").int(1, "started")?;
+        if self.place().is_lost(node, started) {
+            tracing::warn!(%node, "the store may have less than it had; the node begins anew");
+            self.bury_node(node, true).await?;
+            return Ok(None);
+        }
+        time_of(&rows)
+    }
+
+    async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
+        let rows = self.own_again(BURY, || {
+            let mut binds = Binds::default();
+            binds.maybe_int(self.given_time());
+            binds.uuid(node.as_uuid());
+            binds.bool(proven_gone);
+            binds
+        });
+        let rows = rows.await?;
+        let Some(row) = rows.first() else { return Err(errors::corrupt("nodes", node, "dead", "no answer")) };
+        Column::of(row, "nodes", &node).bool(0, "dead")
+    }
+
+    async fn nodes(&self) -> StoreResult<Vec<NodeRow>> {
+        let rows = self.read(NODES, Binds::default).await?;
+        rows.iter().map(node_row).collect()
+    }
+
+    /// Four trips: `BEGIN`, the lock, the statement, `COMMIT`. The lock comes first
+    /// and alone, so that the statement's snapshot shows what the takeover before
+    /// this one did.
+    async fn take_partitions(
+        &self,
+        node: NodeId,
+        nonce: u64,
+        partitions: &[Partition],
+        epoch_floor: u64,
+    ) -> StoreResult<Vec<Taken>> {
         let mut binds = Binds::default();
-        binds.maybe_int(store.given_time());
         binds.uuid(node.as_uuid());
-        binds.bool(proven_gone);
-        binds
-    });
-    let rows = rows.await?;
-    let Some(row) = rows.first() else { return Err(errors::corrupt("nodes", node, "dead", "no answer")) };
-    Column::of(row, "nodes", &node).bool(0, "dead")
+        binds.int(nonce.cast_signed());
+        binds.int(number("ownership epoch", epoch_floor)?);
+        binds.partitions(partitions.iter().copied());
+        let mut transaction = self.ownership_transaction().await?;
+        transaction.run_plain(&self.texts().get(ONE_AT_A_TIME)).await?;
+        let rows = transaction.run(self.texts().get(TAKE), binds).await?;
+        let taken = rows.iter().map(taken).collect::<StoreResult<_>>()?;
+        let committed = transaction.commit().await;
+        self.standings().forget();
+        committed?;
+        Ok(taken)
+    }
 }
 
-pub(crate) async fn nodes(store: &PostgresBackend) -> StoreResult<Vec<NodeRow>> {
-    let rows = store.read(NODES, Binds::default).await?;
-    rows.iter().map(node_row).collect()
+/// Reads all nodes inside a transaction.
+pub(crate) async fn nodes_in(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<Vec<NodeRow>> {
+    transaction.run(store.texts().get(NODES), Binds::default()).await?.iter().map(node_row).collect()
 }
 
 /// A row of [`NODES`].
-pub(crate) fn node_row(row: &PgRow) -> StoreResult<NodeRow> {
+fn node_row(row: &PgRow) -> StoreResult<NodeRow> {
     let node = NodeId::from_uuid(Column::of(row, "nodes", &"?").uuid(0, "node")?);
     let column = Column::of(row, "nodes", &node);
     Ok(NodeRow { node, expires_at: TimestampMs(column.int(1, "expires_at")?), dead: column.bool(2, "dead")? })
-}
-
-/// Four trips: `BEGIN`, the lock, the statement, `COMMIT`. The lock comes first
-/// and alone, so that the statement's snapshot shows what the takeover before
-/// this one did.
-pub(crate) async fn take(
-    store: &PostgresBackend,
-    node: NodeId,
-    nonce: u64,
-    partitions: &[u16],
-    epoch_floor: u64,
-) -> StoreResult<Vec<Taken>> {
-    let mut binds = Binds::default();
-    binds.uuid(node.as_uuid());
-    binds.int(nonce.cast_signed());
-    binds.int(number("ownership epoch", epoch_floor)?);
-    binds.partitions(partitions.iter().copied());
-    let mut transaction = store.ownership_transaction().await?;
-    transaction.run_plain(&store.texts().get(ONE_AT_A_TIME)).await?;
-    let rows = transaction.run(store.texts().get(TAKE), binds).await?;
-    let taken = rows.iter().map(taken).collect::<StoreResult<_>>()?;
-    let committed = transaction.commit().await;
-    store.standings().forget();
-    committed?;
-    Ok(taken)
 }
 
 fn taken(row: &PgRow) -> StoreResult<Taken> {

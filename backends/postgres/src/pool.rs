@@ -140,6 +140,14 @@ pub(crate) struct Transaction<'p> {
 }
 
 impl Transaction<'_> {
+    /// Gives each later statement without values this much time, until the transaction ends.
+    pub(crate) async fn allow(&mut self, time: std::time::Duration) -> StoreResult<()> {
+        let ms = time.as_millis();
+        self.run_plain(&format!("SET LOCAL statement_timeout = {ms}; SET LOCAL lock_timeout = {ms}")).await?;
+        self.held.wire.extra_time = time;
+        Ok(())
+    }
+
     pub(crate) async fn run(&mut self, text: Arc<str>, binds: Binds) -> StoreResult<Vec<PgRow>> {
         self.held.wire.run(text, binds).await.map_err(|failed| errors::of_write(&failed))
     }

@@ -3,20 +3,13 @@
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::errors;
-use crate::inspect::{self, Contents, MARK};
+use crate::inspect::{self, Contents};
 use crate::pool::Transaction;
 use crate::read::Column;
-use leasehold_backend::{StoreError, StoreIdentity, StoreResult};
+use crate::schema::{MARK, MIGRATIONS};
+use leasehold_backend::{StoreError, StoreIdentity, StoreResult, SystemClock, upgrade};
 use leasehold_core::partition::PartitionConfig;
 use uuid::Uuid;
-
-/// Migrations in order; the schema's version is how many were applied.
-pub(crate) const MIGRATIONS: &[&str] = &[
-    include_str!("../../../migrations/postgres/0001_initial.sql"),
-    include_str!("../../../migrations/postgres/0002_inbox.sql"),
-    include_str!("../../../migrations/postgres/0003_kept.sql"),
-    include_str!("../../../migrations/postgres/0004_replica_identity.sql"),
-];
 
 /// Lets one node at a time prepare a schema. The lock ends with the
 /// transaction.
@@ -44,20 +37,21 @@ pub(crate) async fn prepare(store: &PostgresBackend, config: &PartitionConfig) -
     if contents == Contents::Missing {
         create(store, &mut transaction).await?;
     }
-    let (version, known) = match contents {
-        Contents::Store { version, store_id, .. } => (version as usize, Some(store_id)),
-        _ => (0, None),
-    };
-    for (index, migration) in MIGRATIONS.iter().enumerate().skip(version) {
-        apply(store, &mut transaction, index, migration).await?;
-    }
-    let store_id = match known {
-        Some(store_id) => store_id,
-        None => set_up(store, &mut transaction, config).await?,
+    let (store_id, version) = match contents {
+        Contents::Store { version, store_id, .. } => (store_id, version as usize),
+        _ => {
+            for (index, migration) in MIGRATIONS.iter().enumerate() {
+                apply(store, &mut transaction, index, migration).await?;
+            }
+            (set_up(store, &mut transaction, config).await?, MIGRATIONS.len())
+        }
     };
     transaction.commit().await?;
     for risk in server.risks().into_iter().chain(store.pools.dialer.address.risk()) {
         tracing::warn!(remedy = risk.mend, "{}", risk.what);
+    }
+    if version < MIGRATIONS.len() {
+        upgrade::run(store, config, &SystemClock::default()).await?;
     }
     Ok(StoreIdentity { store_id, schema_version: MIGRATIONS.len() as u32 })
 }
@@ -70,7 +64,7 @@ async fn create(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> S
 
 /// Runs a migration, which names nothing but its own things, with the schema
 /// first on the path until the transaction ends.
-async fn apply(
+pub(crate) async fn apply(
     store: &PostgresBackend,
     transaction: &mut Transaction<'_>,
     index: usize,
@@ -101,9 +95,9 @@ async fn set_up(
     config: &PartitionConfig,
 ) -> StoreResult<Uuid> {
     let mut binds = Binds::default();
-    binds.partition(config.num_flow_partitions);
-    binds.partition(config.num_budget_partitions);
-    binds.partition(config.num_quota_partitions);
+    binds.small_int(config.num_flow_partitions.into());
+    binds.small_int(config.num_budget_partitions.into());
+    binds.small_int(config.num_quota_partitions.into());
     let rows = transaction.run(store.texts().get(SET_UP), binds).await?;
     let Some(row) = rows.first() else { return Err(errors::corrupt("meta", "store", "store_id", "no answer")) };
     Column::of(row, "meta", &"store").uuid(0, "store_id")

@@ -1,6 +1,6 @@
 //! The settings under which the store's statements run.
 
-use crate::options::Timeouts;
+use crate::timeouts::Timeouts;
 use sqlx::postgres::PgConnectOptions;
 
 /// Adds the settings that are sent at connect. A pooler gets none.

@@ -12,7 +12,6 @@
 //! there it is `BEGIN` with the settings, prepare, run, `COMMIT`.
 
 use crate::binds::Binds;
-use crate::dialer::Purpose;
 use crate::errors::{Failed, Phase, STANDBY};
 use crate::stats::Counters;
 use futures::TryStreamExt;
@@ -22,6 +21,14 @@ use std::collections::HashSet;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// The use of a store's connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Serve,
+    /// Accepts a standby if there is no primary, so that a report can describe it.
+    Inspect,
+}
 
 /// The settings and state that all connections of a store share.
 #[derive(Debug)]
@@ -45,11 +52,21 @@ pub(crate) struct Wire {
     /// Texts prepared on it, by their address; the store keeps them for good.
     prepared: HashSet<usize>,
     phase: Phase,
+    /// Lengthens the wait for statements without values, until the transaction ends.
+    pub(crate) extra_time: Duration,
 }
 
 impl Wire {
     pub(crate) fn over(connection: PgConnection, manner: Arc<Manner>, pooler: bool, generation: u64) -> Self {
-        Self { connection, manner, pooler, generation, prepared: HashSet::new(), phase: Phase::Before }
+        Self {
+            connection,
+            manner,
+            pooler,
+            generation,
+            prepared: HashSet::new(),
+            phase: Phase::Before,
+            extra_time: Duration::ZERO,
+        }
     }
 
     /// Runs a statement as a transaction of its own.
@@ -90,6 +107,7 @@ impl Wire {
     /// Ends a transaction with effect.
     pub(crate) async fn commit(&mut self) -> Result<(), Failed> {
         self.phase = Phase::Committing;
+        self.extra_time = Duration::ZERO;
         self.send_plain("COMMIT").await.map(drop)
     }
 
@@ -126,7 +144,7 @@ impl Wire {
         Counters::add(&self.manner.counters.statements, statements_of(text));
         Counters::add(&self.manner.counters.round_trips, 1);
         let query = sqlx::raw_sql(AssertSqlSafe(text));
-        let answer = within(self.manner.trip, self.connection.fetch_all(query)).await;
+        let answer = within(self.manner.trip + self.extra_time, self.connection.fetch_all(query)).await;
         answer.map_err(|source| self.failed(source))
     }
 

@@ -10,7 +10,7 @@
 
 #![expect(clippy::print_stdout, reason = "it prints a table")]
 
-#[path = "../tests/support/mod.rs"]
+#[path = "../tests/redis/support/mod.rs"]
 mod support;
 
 use bytes::Bytes;

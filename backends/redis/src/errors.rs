@@ -2,6 +2,7 @@
 
 use leasehold_backend::StoreError;
 use leasehold_core::error::EngineError;
+use leasehold_core::partition::Partition;
 use redis::ServerError;
 
 /// A stored value that cannot be read, with its key.
@@ -54,7 +55,7 @@ pub(crate) fn text(error: &ServerError) -> String {
 }
 
 /// A partition that was left half written.
-pub(crate) fn half_written(partition: u16, why: &str) -> StoreError {
+pub(crate) fn half_written(partition: Partition, why: &str) -> StoreError {
     corrupt("partition", partition, "head", quarantine(why))
 }
 

@@ -11,15 +11,16 @@ use crate::server::Server;
 use crate::values::{self, Place};
 use crate::wire::{Call, How, Lane, Primary, Role, error_of};
 use crate::{RedisBackend, RedisOptions, library, nodes, server};
+use leasehold_backend::upgrade::Remaining;
 use leasehold_backend::{
-    Backend as _, Clock as _, ClockReading, Holdings, Obstacle, StoreError, StoreResult, SystemClock,
+    Clock as _, ClockReading, Holdings, Lifecycle as _, Obstacle, StoreError, StoreResult, SystemClock,
 };
 use leasehold_core::partition::PartitionConfig;
 use redis::Value;
 use uuid::Uuid;
 
 /// The version of the key layout.
-pub const SCHEMA_VERSION: u32 = 1;
+pub const SCHEMA_VERSION: u32 = 2;
 
 /// The fields of the store's description.
 pub(crate) const FIELDS: [&str; 5] = ["schema", "store_id", "flow_partitions", "budget_partitions", "quota_partitions"];
@@ -125,6 +126,8 @@ pub struct Report {
     pub clock: ClockReading,
     /// Nodes and partitions; none where there is no store.
     pub holdings: Option<Holdings>,
+    /// The remaining work, if the store has an older format.
+    pub upgrade: Option<Remaining>,
     /// The keys, where they were asked for.
     pub keys: Option<Keyspace>,
 }
@@ -174,10 +177,19 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
     let told = store.now().await?;
     let clock = ClockReading { before, store: told, after: clock.now() };
     let contents = contents(store, config).await?;
-    let holdings = match &contents {
-        Contents::Store { partitions, .. } => Some(nodes::holdings(store, partitions.num_flow_partitions).await?),
-        _ => None,
-    };
+    let (mut holdings, mut upgrade) = (None, None);
+    if let Contents::Store { mut version, partitions, .. } = contents {
+        let mut found = nodes::holdings(store, version, partitions.num_flow_partitions).await;
+        // An upgrade may have moved the nodes meanwhile.
+        if found.is_err() && description(store).await? != contents {
+            version = SCHEMA_VERSION;
+            found = nodes::holdings(store, version, partitions.num_flow_partitions).await;
+        }
+        let mut nodes = holdings.insert(found?).nodes.clone();
+        nodes.retain(|row| version < SCHEMA_VERSION && row.lives_at(told));
+        let partitions = crate::upgrade::unconverted(store, &partitions).await?.len();
+        upgrade = (version < SCHEMA_VERSION || partitions > 0).then_some(Remaining { partitions, nodes });
+    }
     let keys = if keys { Some(keyspace::count(store, &mut servers).await?) } else { None };
     Ok(Report {
         addresses: store.wire.addresses(),
@@ -189,6 +201,7 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
         contents,
         clock,
         holdings,
+        upgrade,
         keys,
     })
 }
@@ -286,8 +299,8 @@ async fn description(store: &RedisBackend) -> StoreResult<Contents> {
 
 /// A key that a store would use, where there is no store.
 async fn stray(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Option<String>> {
-    let nodes = (SYSTEM_TAG.to_owned(), vec![store.keys.nodes()]);
-    let partitions = (0..config.num_flow_partitions).map(|partition| {
+    let nodes = (SYSTEM_TAG.to_owned(), vec![store.keys.nodes(), store.keys.older_nodes()]);
+    let partitions = config.flows().map(|partition| {
         let names = Kind::ALL.iter().map(|kind| store.keys.of(partition, *kind)).collect();
         (tag_of(partition), names)
     });

@@ -10,6 +10,7 @@ use leasehold_backend::{ReadyGroup, StoreError, StoreResult};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
 use leasehold_core::index::{self, Queue};
+use leasehold_core::partition::{Partition, PartitionFamily};
 use leasehold_core::record::{AttemptKey, BlobKey, BlobKind, Execution, IdempotencyKey, KeptKind, RecordKey};
 use leasehold_core::time::TimestampMs;
 use uuid::Uuid;
@@ -44,11 +45,13 @@ pub(crate) enum Kind {
     Kept,
     /// Sorted set: the names of those kinds that are listed.
     Listed,
+    /// Sorted set: ended executions by time of completion.
+    Ended,
 }
 
 impl Kind {
     /// All of them.
-    pub(crate) const ALL: [Self; 13] = [
+    pub(crate) const ALL: [Self; 14] = [
         Self::Head,
         Self::Execution,
         Self::Ids,
@@ -62,6 +65,7 @@ impl Kind {
         Self::Lanes,
         Self::Kept,
         Self::Listed,
+        Self::Ended,
     ];
 
     /// Returns the key's suffix.
@@ -80,6 +84,7 @@ impl Kind {
             Self::Lanes => "lanes",
             Self::Kept => "kept",
             Self::Listed => "listed",
+            Self::Ended => "ended",
         }
     }
 }
@@ -96,8 +101,8 @@ impl Keys {
     }
 
     /// A key of a partition.
-    pub(crate) fn of(&self, partition: u16, kind: Kind) -> Vec<u8> {
-        format!("{}:{{p{partition}}}:{}", self.prefix, kind.as_str()).into_bytes()
+    pub(crate) fn of(&self, partition: Partition, kind: Kind) -> Vec<u8> {
+        format!("{}:{{{}{}}}:{}", self.prefix, letter(partition), partition.index, kind.as_str()).into_bytes()
     }
 
     /// Returns the key of the store's description.
@@ -107,13 +112,25 @@ impl Keys {
 
     /// The nodes.
     pub(crate) fn nodes(&self) -> Vec<u8> {
+        format!("{}:{{s}}:roster", self.prefix).into_bytes()
+    }
+
+    /// The nodes of format 1.
+    pub(crate) fn older_nodes(&self) -> Vec<u8> {
         format!("{}:{{s}}:nodes", self.prefix).into_bytes()
     }
 }
 
 /// The text a Cluster places a partition's keys by.
-pub(crate) fn tag_of(partition: u16) -> String {
-    format!("p{partition}")
+pub(crate) fn tag_of(partition: Partition) -> String {
+    format!("{}{}", letter(partition), partition.index)
+}
+
+const fn letter(partition: Partition) -> &'static str {
+    match partition.family {
+        PartitionFamily::Flow | PartitionFamily::Execution => "p",
+        other => other.prefix(),
+    }
 }
 
 /// The text a Cluster places the store's own keys by.
@@ -192,6 +209,15 @@ pub(crate) fn active_member(id: Uuid) -> Vec<u8> {
     member
 }
 
+/// Returns an execution's member of the ended set: time of completion, then uuid.
+pub(crate) fn ended_member(execution: &Execution) -> Option<[u8; 24]> {
+    let Queue::Terminal { completed_at } = index::queue(execution) else { return None };
+    let mut member = [0; 24];
+    member[..8].copy_from_slice(&ordered(completed_at.0));
+    member[8..].copy_from_slice(execution.id.uuid().as_bytes());
+    Some(member)
+}
+
 /// A decoded member of the index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Entry {
@@ -224,7 +250,7 @@ pub(crate) fn members(execution: &Execution, id: Uuid) -> [Option<Vec<u8>>; 2] {
             Some(ready_member(&group_name(&execution.lane_id, &execution.spec.requirements), rank, id))
         }
         Queue::Active { .. } => Some(active_member(id)),
-        // Nothing scans the other queues; the record says where it stands.
+        // Ended executions have a set of their own. Nothing scans the other queues.
         Queue::Delayed { .. } | Queue::Blocked { .. } | Queue::Suspended | Queue::Terminal { .. } => None,
     };
     [place, index::stored_due(execution).map(|at| due_member(at, id))]
@@ -259,9 +285,9 @@ impl Window {
         Self { from, to: b"+".to_vec() }
     }
 
-    /// The members between two that do not belong to it.
+    /// The members from `lower` up to, and without, `upper`.
     pub(crate) fn between(lower: &[u8], upper: &[u8]) -> Self {
-        Self { from: bounded(b'(', lower), to: bounded(b'(', upper) }
+        Self { from: bounded(b'[', lower), to: bounded(b'(', upper) }
     }
 
     /// Ready executions of a group.

@@ -6,7 +6,7 @@
 //! per key.
 
 use crate::RedisBackend;
-use crate::keys::Kind;
+use crate::keys::{Keys, Kind};
 use crate::server::{self, Server};
 use crate::values::{self, Place};
 use crate::wire::{Lane, Primary, error_of};
@@ -44,7 +44,7 @@ impl Name {
     fn shown(self) -> String {
         match self {
             Self::Meta => "{s}:meta".to_owned(),
-            Self::Nodes => "{s}:nodes".to_owned(),
+            Self::Nodes => "{s}:roster".to_owned(),
             Self::Of(kind) => format!("{{pN}}:{}", kind.as_str()),
         }
     }
@@ -57,7 +57,9 @@ impl Name {
             | Self::Of(
                 Kind::Head | Kind::Execution | Kind::Blob | Kind::Attempt | Kind::Idempotency | Kind::Lane | Kind::Kept,
             ) => ("hash", "HLEN"),
-            Self::Of(Kind::Ids | Kind::Index | Kind::Attempts | Kind::Lanes | Kind::Listed) => ("sorted set", "ZCARD"),
+            Self::Of(Kind::Ids | Kind::Index | Kind::Attempts | Kind::Lanes | Kind::Listed | Kind::Ended) => {
+                ("sorted set", "ZCARD")
+            }
             Self::Of(Kind::Event) => ("stream", "XLEN"),
         }
     }
@@ -79,6 +81,7 @@ impl Name {
             Self::Of(Kind::Lane) => "name to lane",
             Self::Of(Kind::Lanes) => "names of lanes",
             Self::Of(Kind::Kept) => "kind and name to record of a suspension or a flow",
+            Self::Of(Kind::Ended) => "time and uuid of an ended execution",
             Self::Of(Kind::Listed) => "kinds and names of those that are listed",
         }
     }
@@ -90,7 +93,7 @@ impl Name {
         if tag == "s" {
             return [Self::Meta, Self::Nodes].into_iter().find(|name| name.shown() == rest);
         }
-        let number = tag.strip_prefix('p')?;
+        let number = tag.strip_prefix(['p', 'b', 'q', 's'])?;
         // As it is written, without zeros in front.
         number.parse::<u16>().ok().filter(|parsed| parsed.to_string() == number)?;
         Kind::ALL.into_iter().find(|kind| kind.as_str() == end).map(Self::Of)
@@ -192,6 +195,8 @@ impl Walk {
             }
             match key.get(prefix.len() + 1..).and_then(Name::read) {
                 Some(name) => known.push((name, key)),
+                // Holds the nodes of format 1, or the mark that shuts them out.
+                None if key == Keys::new(prefix).older_nodes() => {}
                 None => self.stray(&key),
             }
         }
@@ -261,6 +266,7 @@ fn escaped(text: &str) -> String {
 mod tests {
     use super::*;
     use crate::keys::Keys;
+    use leasehold_core::partition::Partition;
 
     #[test]
     fn every_key_is_known_by_its_name() {
@@ -269,7 +275,7 @@ mod tests {
         assert_eq!(Name::read(&rest(keys.meta())), Some(Name::Meta));
         assert_eq!(Name::read(&rest(keys.nodes())), Some(Name::Nodes));
         for kind in Kind::ALL {
-            assert_eq!(Name::read(&rest(keys.of(255, kind))), Some(Name::Of(kind)));
+            assert_eq!(Name::read(&rest(keys.of(Partition::flow(255), kind))), Some(Name::Of(kind)));
         }
         for stray in ["{s}:head", "{p01}:head", "{p65536}:head", "{p1}:heads", "p1:head", "", "{s}meta"] {
             assert_eq!(Name::read(stray.as_bytes()), None, "{stray}");

@@ -8,31 +8,7 @@
 //! engine: what is written is derived here from the change set and from
 //! `core::index`, and the function verifies and writes it.
 //!
-//! # Keys
-//!
-//! Every key begins with the prefix, `leasehold` unless configured; `N` is a
-//! partition's number. Records are the core's encoding, with its version
-//! byte in front.
-//!
-//! | key | type | content | written by |
-//! |---|---|---|---|
-//! | `P:{s}:meta` | hash | schema, identity, partition counts | `setup` |
-//! | `P:{s}:nodes` | hash | node → when its lease lapses, whether it was buried | `register`, `heartbeat`, `bury` |
-//! | `P:{pN}:head` | hash | owner, epoch, nonce, seq, time, last event; `previous_*`: the last head under which anything was written; `broken`: why the partition is out of service | `take`, `commit` |
-//! | `P:{pN}:execution` | hash | uuid → execution | `commit` |
-//! | `P:{pN}:ids` | sorted set | uuids of all executions | `commit` |
-//! | `P:{pN}:index` | sorted set | `r` lane 0 requirements 0 rank uuid: ready; `a` uuid: active; `d` time uuid: timer | `commit` |
-//! | `P:{pN}:blob` | hash | uuid and `p` or `r` → payload or large result | `commit` |
-//! | `P:{pN}:event` | stream | id epoch-number of the last event, field `e` repeated: the events of a commit, up to 64 | `commit` |
-//! | `P:{pN}:attempt`, `attempts` | hash, sorted set | uuid index → attempt that another followed; the names | `commit` |
-//! | `P:{pN}:idempotency` | hash | namespace and key → what it stands for | `commit` |
-//! | `P:{pN}:lane`, `lanes` | hash, sorted set | name → lane; the names | `commit` |
-//! | `P:{pN}:kept`, `listed` | hash, sorted set | kind and name → record of a suspension or a flow; the names of the kinds that are listed | `commit` |
-//!
-//! Nothing expires by itself. Sorted sets are ordered by their members, whose
-//! numbers are bytes; a score is a double and does not order every `i64`.
-//! A waiting, suspended or ended execution has no entry beyond its timer: no
-//! scan needs one, and the record holds its state.
+//! `docs/stores/redis.md` lists the keys.
 //!
 //! # Round trips
 //!
@@ -83,6 +59,7 @@ mod prepare;
 mod read;
 mod server;
 mod stats;
+mod upgrade;
 mod values;
 mod wire;
 
@@ -94,20 +71,14 @@ pub use stats::Stats;
 use address::Address;
 use async_trait::async_trait;
 use keys::{Keys, SYSTEM_TAG};
-use leasehold_backend::{
-    Backend, Batch, DueEntry, ExpiredLease, ExpiredLeaseCursor, Hints, InboxEntry, Loaded, LoggedEvent, NodeRow,
-    PartOutcome, ReadyGroup, StoreError, StoreIdentity, StoreResult, StoredIndex, Taken,
-};
-use leasehold_core::event::EventId;
+use leasehold_backend::{Hints, Inbox, InboxEntry, Lifecycle, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::handle::BackendTag;
-use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, NodeId};
+use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::PartitionConfig;
-use leasehold_core::record::{Attempt, BlobKey, Execution, KeptKind, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use memory::Memory;
 use stats::Counters;
 use std::sync::{Arc, PoisonError, RwLock};
-use uuid::Uuid;
 use wire::{Call, How, Role, Runs, Surveyor, Timeouts, Wait, Wire, WireTimeouts};
 
 /// A store in Valkey or Redis.
@@ -206,24 +177,13 @@ impl RedisBackend {
 }
 
 #[async_trait]
-impl Backend for RedisBackend {
+impl Lifecycle for RedisBackend {
     fn tag(&self) -> BackendTag {
         BackendTag::Valkey
     }
 
     fn exclusive(&self) -> bool {
         self.options.exclusive
-    }
-
-    fn committers(&self) -> usize {
-        // While the server executes one batch, the other is built or taken
-        // apart. A wait for the disk or for replicas holds up the connection
-        // and with it the second batch, which would only be shorter for it.
-        if self.options.durability == Durability::Acknowledged { 2 } else { 1 }
-    }
-
-    fn is_full(&self) -> bool {
-        self.memory.is_full()
     }
 
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity> {
@@ -240,129 +200,13 @@ impl Backend for RedisBackend {
         nodes::now(self).await
     }
 
-    async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
-        nodes::register(self, node, ttl_ms).await
+    async fn close(&self) {
+        self.wire.close().await;
     }
+}
 
-    async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
-        nodes::heartbeat(self, node, ttl_ms).await
-    }
-
-    async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
-        nodes::bury(self, node, proven_gone).await
-    }
-
-    async fn nodes(&self) -> StoreResult<Vec<NodeRow>> {
-        nodes::nodes(self).await
-    }
-
-    async fn take_partitions(
-        &self,
-        node: NodeId,
-        nonce: u64,
-        partitions: &[u16],
-        epoch_floor: u64,
-    ) -> StoreResult<Vec<Taken>> {
-        nodes::take(self, node, nonce, partitions, epoch_floor).await
-    }
-
-    async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
-        commit::commit(self, batch).await
-    }
-
-    async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>> {
-        commit::landed(self, batch).await
-    }
-
-    async fn load(&self, partition: u16, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {
-        read::load(self, partition, keys, blobs).await
-    }
-
-    async fn ready_groups(
-        &self,
-        partition: u16,
-        after: Option<&ReadyGroup>,
-        limit: usize,
-    ) -> StoreResult<Vec<ReadyGroup>> {
-        read::ready_groups(self, partition, after, limit).await
-    }
-
-    async fn scan_ready(
-        &self,
-        partition: u16,
-        group: &ReadyGroup,
-        after: Option<(i64, Uuid)>,
-        limit: usize,
-    ) -> StoreResult<Vec<Arc<Execution>>> {
-        read::scan_ready(self, partition, group, after, limit).await
-    }
-
-    async fn scan_eligible(&self, partition: u16, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>> {
-        read::scan_eligible(self, partition, lane, limit).await
-    }
-
-    async fn scan_due(
-        &self,
-        partition: u16,
-        after: Option<(TimestampMs, Uuid)>,
-        limit: usize,
-    ) -> StoreResult<Vec<DueEntry>> {
-        read::scan_due(self, partition, after, limit).await
-    }
-
-    async fn scan_active(&self, partition: u16, after: Option<Uuid>, limit: usize) -> StoreResult<Vec<Arc<Execution>>> {
-        read::scan_active(self, partition, after, limit).await
-    }
-
-    async fn scan_kept(
-        &self,
-        partition: u16,
-        kind: KeptKind,
-        after: Option<&RecordKey>,
-        limit: usize,
-    ) -> StoreResult<Vec<Record>> {
-        read::scan_kept(self, partition, kind, after, limit).await
-    }
-
-    async fn list_expired_leases(
-        &self,
-        as_of: TimestampMs,
-        after: Option<&ExpiredLeaseCursor>,
-        limit: usize,
-    ) -> StoreResult<Vec<ExpiredLease>> {
-        read::list_expired_leases(self, as_of, after, limit).await
-    }
-
-    async fn list_executions(
-        &self,
-        partition: u16,
-        after: Option<Uuid>,
-        limit: usize,
-    ) -> StoreResult<Vec<Arc<Execution>>> {
-        read::list_executions(self, partition, after, limit).await
-    }
-
-    async fn list_attempts(
-        &self,
-        execution: ExecutionId,
-        after: Option<AttemptIndex>,
-        limit: usize,
-    ) -> StoreResult<Vec<Arc<Attempt>>> {
-        read::list_attempts(self, execution, after, limit).await
-    }
-
-    async fn list_lanes(&self, after: Option<&LaneId>, limit: usize) -> StoreResult<Vec<LaneId>> {
-        read::list_lanes(self, after, limit).await
-    }
-
-    async fn read_events(&self, partition: u16, after: Option<EventId>, limit: usize) -> StoreResult<Vec<LoggedEvent>> {
-        read::read_events(self, partition, after, limit).await
-    }
-
-    async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
-        read::stored_index(self, execution).await
-    }
-
+#[async_trait]
+impl Inbox for RedisBackend {
     async fn inbox(&self, _after: Option<i64>, _limit: usize) -> StoreResult<Vec<InboxEntry>> {
         // An application's transaction cannot span this store.
         Ok(Vec::new())
@@ -378,8 +222,4 @@ impl Backend for RedisBackend {
 
     /// There are no outside writers.
     fn announce(&self) {}
-
-    async fn close(&self) {
-        self.wire.close().await;
-    }
 }

@@ -9,7 +9,7 @@
 use std::sync::LazyLock;
 
 /// The library's version.
-pub(crate) const VERSION: u32 = 2;
+pub(crate) const VERSION: u32 = 3;
 
 /// A function of the library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +38,10 @@ pub(crate) enum Function {
     Find,
     /// Notes what the store is set up for.
     Setup,
+    /// Bars older programs from the store.
+    ShutOut,
+    /// Applies a turn of the upgrade.
+    Upgrade,
 }
 
 impl Function {
@@ -56,6 +60,8 @@ impl Function {
             Self::Groups => "groups",
             Self::Find => "find",
             Self::Setup => "setup",
+            Self::ShutOut => "shut_out",
+            Self::Upgrade => "upgrade",
         }
     }
 
@@ -85,20 +91,22 @@ pub(crate) fn name() -> &'static str {
 }
 
 /// The files, in the order in which they build on each other.
-const FILES: [&str; 13] = [
-    include_str!("../../../lua/library.lua"),
-    include_str!("../../../lua/commit.lua"),
-    include_str!("../../../lua/commit_finishing.lua"),
-    include_str!("../../../lua/take.lua"),
-    include_str!("../../../lua/register.lua"),
-    include_str!("../../../lua/heartbeat.lua"),
-    include_str!("../../../lua/bury.lua"),
-    include_str!("../../../lua/load.lua"),
-    include_str!("../../../lua/scan.lua"),
-    include_str!("../../../lua/events.lua"),
-    include_str!("../../../lua/groups.lua"),
-    include_str!("../../../lua/find.lua"),
-    include_str!("../../../lua/setup.lua"),
+const FILES: [&str; 15] = [
+    include_str!("../lua/library.lua"),
+    include_str!("../lua/commit.lua"),
+    include_str!("../lua/commit_finishing.lua"),
+    include_str!("../lua/take.lua"),
+    include_str!("../lua/register.lua"),
+    include_str!("../lua/heartbeat.lua"),
+    include_str!("../lua/bury.lua"),
+    include_str!("../lua/load.lua"),
+    include_str!("../lua/scan.lua"),
+    include_str!("../lua/events.lua"),
+    include_str!("../lua/groups.lua"),
+    include_str!("../lua/find.lua"),
+    include_str!("../lua/setup.lua"),
+    include_str!("../lua/shut_out.lua"),
+    include_str!("../lua/upgrade.lua"),
 ];
 
 /// The library as it is loaded.
@@ -120,7 +128,7 @@ mod tests {
     #[test]
     fn a_library_that_changes_takes_the_next_number() {
         let sum = fnv1a64(FILES.join("\n").as_bytes());
-        assert_eq!((VERSION, format!("{sum:016x}").as_str()), (2, "b557c3897e69042b"));
+        assert_eq!((VERSION, format!("{sum:016x}").as_str()), (3, "d2c60c3080730c75"));
     }
 
     #[test]
@@ -138,6 +146,8 @@ mod tests {
             Function::Groups,
             Function::Find,
             Function::Setup,
+            Function::ShutOut,
+            Function::Upgrade,
         ];
         for function in all {
             let registration = format!("LIBRARY .. '_{}'", function.name());

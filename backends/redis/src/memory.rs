@@ -1,7 +1,7 @@
 //! Tracks whether the servers have enough memory for creates.
 
 use crate::RedisBackend;
-use crate::server::field;
+use crate::values::field;
 use crate::wire::Lane;
 use redis::Value;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

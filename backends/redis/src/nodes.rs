@@ -14,8 +14,10 @@ use crate::library::Function;
 use crate::memory;
 use crate::values::Place;
 use crate::wire::{Call, How, Lane};
-use leasehold_backend::{Holdings, NodeRow, StoreError, StoreResult, Taken};
+use async_trait::async_trait;
+use leasehold_backend::{Holdings, NodeRow, Ownership, StoreError, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use redis::{Cmd, Value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +34,7 @@ const TTL_MS_MAX: u64 = 1 << 52;
 /// Maximum tries of a takeover that races with another node.
 const TRIES: usize = 3;
 
-async fn system(store: &RedisBackend, durable: bool, command: Cmd) -> StoreResult<Value> {
+pub(crate) async fn system(store: &RedisBackend, durable: bool, command: Cmd) -> StoreResult<Value> {
     let wait = if durable { store.wait() } else { None };
     let how = How { lane: Lane::Ownership, repeatable: true, wait };
     let mut values = store.wire.call(&how, Call::new(SYSTEM_TAG, vec![command])).await.write()?;
@@ -59,42 +61,86 @@ pub(crate) async fn now(store: &RedisBackend) -> StoreResult<TimestampMs> {
     Ok(TimestampMs(part(0, "seconds")?.saturating_mul(1000).saturating_add(part(1, "microseconds")? / 1000)))
 }
 
-pub(crate) async fn register(store: &RedisBackend, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
-    // What is read from here on is of the servers that run now, or of later
-    // ones, which will show.
-    store.wire.runs().begin();
-    let mut call = node_call(store, Function::Register, node);
-    call.arg(ttl_ms.min(TTL_MS_MAX)).arg(FORGET_AFTER_MS);
-    system(store, true, call).await.map(drop)
-}
-
-pub(crate) async fn heartbeat(store: &RedisBackend, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
-    let mut call = node_call(store, Function::Heartbeat, node);
-    call.arg(ttl_ms.min(TTL_MS_MAX));
-    let value = system(store, false, call).await?;
-    let now = Place::new("nodes", &node).maybe_number("now", &value)?.map(TimestampMs);
-    store.wire.meet_all().await;
-    if now.is_some() && store.wire.runs().have_changed() {
-        tracing::warn!(%node, "the store may have less than it had; the node begins anew");
-        bury(store, node, true).await?;
-        return Ok(None);
+#[async_trait]
+impl Ownership for RedisBackend {
+    async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
+        // What is read from here on is of the servers that run now, or of later
+        // ones, which will show.
+        self.wire.runs().begin();
+        let mut call = node_call(self, Function::Register, node);
+        call.arg(ttl_ms.min(TTL_MS_MAX)).arg(FORGET_AFTER_MS);
+        system(self, true, call).await.map(drop)
     }
-    memory::look_again(store).await;
-    Ok(now)
+
+    async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
+        let mut call = node_call(self, Function::Heartbeat, node);
+        call.arg(ttl_ms.min(TTL_MS_MAX));
+        let value = system(self, false, call).await?;
+        let now = Place::new("nodes", &node).maybe_number("now", &value)?.map(TimestampMs);
+        self.wire.meet_all().await;
+        if now.is_some() && self.wire.runs().have_changed() {
+            tracing::warn!(%node, "the store may have less than it had; the node begins anew");
+            self.bury_node(node, true).await?;
+            return Ok(None);
+        }
+        memory::look_again(self).await;
+        Ok(now)
+    }
+
+    async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
+        let mut call = node_call(self, Function::Bury, node);
+        call.arg(u8::from(proven_gone));
+        let value = system(self, true, call).await?;
+        Place::new("nodes", &node).int(&value).map(|dead| dead == 1)
+    }
+
+    async fn nodes(&self) -> StoreResult<Vec<NodeRow>> {
+        read(self, self.keys.nodes()).await
+    }
+
+    async fn take_partitions(
+        &self,
+        node: NodeId,
+        nonce: u64,
+        partitions: &[Partition],
+        epoch_floor: u64,
+    ) -> StoreResult<Vec<Taken>> {
+        let config = self.config()?;
+        let mut wanted: BTreeSet<Partition> =
+            partitions.iter().copied().filter(|partition| config.contains(*partition)).collect();
+        let mut taken = BTreeMap::new();
+        for _ in 0..TRIES {
+            let living = living(self).await?;
+            if !living.contains(&node) {
+                // Also one that was buried while it took.
+                return Ok(Vec::new());
+            }
+            wanted.retain(|partition| !taken.contains_key(partition));
+            if wanted.is_empty() {
+                break;
+            }
+            let mut free = owners(self, &wanted).await?;
+            free.retain(|head| head.owner.is_none_or(|owner| owner == node || !living.contains(&owner)));
+            wanted = free.iter().map(|head| head.partition).collect();
+            for one in take_free(self, node, nonce, &free, epoch_floor).await? {
+                taken.insert(one.partition, one);
+            }
+        }
+        if !taken.is_empty() && !living(self).await?.contains(&node) {
+            return Ok(Vec::new());
+        }
+        Ok(taken.into_values().collect())
+    }
 }
 
-pub(crate) async fn bury(store: &RedisBackend, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
-    let mut call = node_call(store, Function::Bury, node);
-    call.arg(u8::from(proven_gone));
-    let value = system(store, true, call).await?;
-    Place::new("nodes", &node).int(&value).map(|dead| dead == 1)
+async fn read(store: &RedisBackend, key: Vec<u8>) -> StoreResult<Vec<NodeRow>> {
+    let get = redis::cmd("HGETALL").arg(key).clone();
+    node_rows(store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![get])).await.read()?.pop().unwrap_or(Value::Nil))
 }
 
-pub(crate) async fn nodes(store: &RedisBackend) -> StoreResult<Vec<NodeRow>> {
-    let get = redis::cmd("HGETALL").arg(store.keys.nodes()).clone();
-    let value = store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![get])).await.read()?.pop();
-    let place = Place::new("nodes", &"?");
-    let values = place.bytes_list(value.unwrap_or(Value::Nil))?;
+/// Decodes a list of node, entry, node, entry.
+pub(crate) fn node_rows(value: Value) -> StoreResult<Vec<NodeRow>> {
+    let values = Place::new("nodes", &"?").bytes_list(value)?;
     let mut rows: Vec<NodeRow> = values.chunks(2).map(node_row).collect::<StoreResult<_>>()?;
     rows.sort_by_key(|row| row.node);
     Ok(rows)
@@ -118,9 +164,10 @@ fn node_row(pair: &[Vec<u8>]) -> StoreResult<NodeRow> {
 }
 
 /// Nodes and partitions, of a store with so many partitions.
-pub(crate) async fn holdings(store: &RedisBackend, partitions: u16) -> StoreResult<Holdings> {
-    let mut holdings = Holdings { nodes: nodes(store).await?, ..Holdings::default() };
-    for seen in owners(store, &(0..partitions).collect()).await? {
+pub(crate) async fn holdings(store: &RedisBackend, version: u32, partitions: u16) -> StoreResult<Holdings> {
+    let key = if version == 1 { store.keys.older_nodes() } else { store.keys.nodes() };
+    let mut holdings = Holdings { nodes: read(store, key).await?, ..Holdings::default() };
+    for seen in owners(store, &(0..partitions).map(Partition::flow).collect()).await? {
         match seen.owner {
             Some(owner) => *holdings.held.entry(owner).or_default() += 1,
             None => holdings.free += 1,
@@ -130,50 +177,17 @@ pub(crate) async fn holdings(store: &RedisBackend, partitions: u16) -> StoreResu
 }
 
 async fn living(store: &RedisBackend) -> StoreResult<BTreeSet<NodeId>> {
-    Ok(nodes(store).await?.into_iter().filter(|row| !row.dead).map(|row| row.node).collect())
-}
-
-pub(crate) async fn take(
-    store: &RedisBackend,
-    node: NodeId,
-    nonce: u64,
-    partitions: &[u16],
-    epoch_floor: u64,
-) -> StoreResult<Vec<Taken>> {
-    let count = store.config()?.num_flow_partitions;
-    let mut wanted: BTreeSet<u16> = partitions.iter().copied().filter(|partition| *partition < count).collect();
-    let mut taken = BTreeMap::new();
-    for _ in 0..TRIES {
-        let living = living(store).await?;
-        if !living.contains(&node) {
-            // Also one that was buried while it took.
-            return Ok(Vec::new());
-        }
-        wanted.retain(|partition| !taken.contains_key(partition));
-        if wanted.is_empty() {
-            break;
-        }
-        let mut free = owners(store, &wanted).await?;
-        free.retain(|head| head.owner.is_none_or(|owner| owner == node || !living.contains(&owner)));
-        wanted = free.iter().map(|head| head.partition).collect();
-        for one in take_free(store, node, nonce, &free, epoch_floor).await? {
-            taken.insert(one.partition, one);
-        }
-    }
-    if !taken.is_empty() && !living(store).await?.contains(&node) {
-        return Ok(Vec::new());
-    }
-    Ok(taken.into_values().collect())
+    Ok(store.nodes().await?.into_iter().filter(|row| !row.dead).map(|row| row.node).collect())
 }
 
 /// A partition's owner as it was seen.
 struct Seen {
-    partition: u16,
+    partition: Partition,
     owner: Option<NodeId>,
     epoch: Option<u64>,
 }
 
-async fn owners(store: &RedisBackend, partitions: &BTreeSet<u16>) -> StoreResult<Vec<Seen>> {
+async fn owners(store: &RedisBackend, partitions: &BTreeSet<Partition>) -> StoreResult<Vec<Seen>> {
     let calls = partitions
         .iter()
         .map(|partition| {

@@ -5,8 +5,11 @@ use crate::inspect::{self, Contents, FIELDS, Own, SCHEMA_VERSION};
 use crate::keys::SYSTEM_TAG;
 use crate::library::Function;
 use crate::server;
+use crate::upgrade::unconverted;
 use crate::wire::{Call, How, Lane};
-use leasehold_backend::{Entropy, Obstacle, StoreError, StoreIdentity, StoreResult, SystemEntropy};
+use leasehold_backend::{
+    Entropy, Obstacle, StoreError, StoreIdentity, StoreResult, SystemClock, SystemEntropy, upgrade,
+};
 use leasehold_core::partition::PartitionConfig;
 use uuid::Uuid;
 
@@ -35,12 +38,15 @@ pub(crate) async fn prepare(store: &RedisBackend, config: &PartitionConfig) -> S
             return Err(server::refusal(&primary.address, &error));
         }
     }
-    let store_id = match known {
-        Some(store_id) => store_id,
+    let (store_id, version) = match known {
+        Some(known) => known,
         None => set_up(store, config).await?,
     };
     store.wire.set_identity(store.keys.meta(), store_id);
     store.set_prepared(*config, wait);
+    if version < SCHEMA_VERSION || (known.is_some() && !unconverted(store, config).await?.is_empty()) {
+        upgrade::run(store, config, &SystemClock::default()).await?;
+    }
     Ok(StoreIdentity { store_id, schema_version: SCHEMA_VERSION })
 }
 
@@ -48,17 +54,17 @@ fn refuse(obstacle: Option<Obstacle>) -> StoreResult<()> {
     obstacle.map_or(Ok(()), |obstacle| Err(obstacle.into()))
 }
 
-/// Checks the store's description and returns its id, or `None` if the store is empty.
-async fn described(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Option<Uuid>> {
+/// Checks the store's description and returns its id and version, or `None` if the store is empty.
+async fn described(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Option<(Uuid, u32)>> {
     let contents = inspect::contents(store, config).await?;
     refuse(contents.obstacle(&store.options.prefix, config))?;
     Ok(match contents {
-        Contents::Store { store_id, .. } => Some(store_id),
+        Contents::Store { store_id, version, .. } => Some((store_id, version)),
         _ => None,
     })
 }
 
-async fn set_up(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Uuid> {
+async fn set_up(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<(Uuid, u32)> {
     let store_id = SystemEntropy::default().uuid();
     let values = [
         SCHEMA_VERSION.to_string(),

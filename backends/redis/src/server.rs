@@ -1,6 +1,7 @@
 //! Reads the properties of the servers and checks that the engine can run on them.
 
 use crate::options::Durability;
+use crate::values::field;
 use crate::wire::{Cut, Lane, Primary, error_of};
 use crate::{errors, memory, values};
 use leasehold_backend::{Obstacle, StoreError, StoreResult};
@@ -40,11 +41,6 @@ pub struct Server {
     /// Name and estimated bytes of the store's largest key, if the keys were measured.
     pub largest_key: Option<(String, u64)>,
     major_minor: (u32, u32),
-}
-
-/// The value of a line `name:value`.
-pub(crate) fn field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
-    info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).map(str::trim)
 }
 
 impl Server {

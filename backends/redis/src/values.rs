@@ -4,6 +4,7 @@ use crate::errors;
 use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::codec;
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, KeptKind, Record};
 use redis::Value;
 use std::fmt::Display;
@@ -104,8 +105,8 @@ impl<'a> Place<'a> {
 }
 
 /// The execution of an id, which must be the one its record is about.
-pub(crate) fn execution(partition: u16, id: Uuid, bytes: &[u8]) -> StoreResult<Arc<Execution>> {
-    let id = ExecutionId::from_parts(partition, id);
+pub(crate) fn execution(partition: Partition, id: Uuid, bytes: &[u8]) -> StoreResult<Arc<Execution>> {
+    let id = ExecutionId::from_parts(partition.index, id);
     let place = Place::new("execution", &id);
     let execution: Execution = place.decode(bytes)?;
     if execution.id != id {
@@ -115,9 +116,14 @@ pub(crate) fn execution(partition: u16, id: Uuid, bytes: &[u8]) -> StoreResult<A
 }
 
 /// The kept record of a name, which must be its own.
-pub(crate) fn kept(partition: u16, kind: KeptKind, name: &[u8], bytes: &[u8]) -> StoreResult<Record> {
+pub(crate) fn kept(partition: Partition, kind: KeptKind, name: &[u8], bytes: &[u8]) -> StoreResult<Record> {
     Record::from_kept(kind, name, bytes).map_err(|error| {
         let row = format!("{partition}/{kind:?}/{}", name.escape_ascii());
         Place::new("kept", &row).corrupt("record", error)
     })
+}
+
+/// The value of a line `name:value`.
+pub(crate) fn field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
+    info.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':')).map(str::trim)
 }

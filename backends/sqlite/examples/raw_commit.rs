@@ -4,7 +4,7 @@
 //! cargo run --release -p leasehold-sqlite --example raw_commit -- --help
 //! ```
 
-#[path = "../tests/support/mod.rs"]
+#[path = "../tests/sqlite/support/mod.rs"]
 mod support;
 
 use leasehold_core::ids::ExecutionId;

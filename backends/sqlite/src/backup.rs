@@ -4,8 +4,7 @@
 //! would start anew with every commit. The connection is opened with the
 //! store, so that it can still read a file that was deleted since.
 
-use crate::open::{self, beside};
-use crate::place::folder_of;
+use crate::paths::{self, beside, folder_of};
 use crate::{errors, room};
 use leasehold_backend::{StoreError, StoreResult};
 use sqlx::sqlite::SqliteConnection;
@@ -84,7 +83,7 @@ impl Backups {
                 Some(folder) => partial_in(&folder, used, None).map_err(failed)?,
                 None => scratch(&database, used)?,
             };
-            let vacuum = sqlx::query("VACUUM INTO ?").bind(open::uri(copy.path()));
+            let vacuum = sqlx::query("VACUUM INTO ?").bind(paths::uri(copy.path()));
             vacuum.execute(connection).await.map_err(failed)?;
             verify(copy.path()).await?;
             Ok(copy)
@@ -129,7 +128,7 @@ fn partial_in(folder: &Path, bytes: u64, named_after: Option<&Path>) -> Result<N
 }
 
 async fn verify(copy: &Path) -> StoreResult<()> {
-    let mut connection = open::immutable(copy).connect().await.map_err(failed)?;
+    let mut connection = paths::immutable(copy).connect().await.map_err(failed)?;
     let verdict = sqlx::query_scalar::<_, String>("PRAGMA integrity_check(1)").fetch_one(&mut connection).await;
     connection.close().await.map_err(failed)?;
     match verdict.map_err(failed)?.as_str() {

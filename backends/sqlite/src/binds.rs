@@ -1,6 +1,7 @@
 //! The values bound to a statement.
 
 use crate::stats::RecordedValue;
+use leasehold_core::partition::Partition;
 use sqlx::Arguments;
 use sqlx::sqlite::SqliteArguments;
 use std::sync::Arc;
@@ -34,6 +35,10 @@ impl Binds {
 
     pub(crate) fn int(&mut self, value: i64) {
         self.add(Value::Int(value), 8);
+    }
+
+    pub(crate) fn partition(&mut self, value: Partition) {
+        self.int(value.number().into());
     }
 
     pub(crate) fn null(&mut self) {

@@ -2,7 +2,9 @@
 
 use crate::SqliteBackend;
 use crate::support::{Engine, engine, engine_with, options, raw_options};
-use leasehold_backend::{Backend, ManualClock, PartOutcome, StoreError};
+use leasehold_backend::prelude::*;
+use leasehold_backend::{ManualClock, PartOutcome, StoreError};
+use leasehold_core::partition::Partition;
 use sqlx::{ConnectOptions, Executor};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +22,7 @@ async fn a_full_disk_is_told_leaves_nothing_and_the_writer_goes_on() {
     let error = engine.send(&batch).await.unwrap_err();
     assert!(matches!(&error, StoreError::Full { message } if message.contains("MiB free")), "{error:?}");
     assert_eq!(engine.store.landed(&batch).await.unwrap(), [false]);
-    assert_eq!(engine.store.list_executions(1, None, 10).await.unwrap().len(), 1);
+    assert_eq!(engine.store.list_executions(Partition::flow(1), None, 10).await.unwrap().len(), 1);
 
     engine.store.writer().await.unwrap().run_outside("PRAGMA max_page_count = 1000000").await.unwrap();
     assert_eq!(engine.send(&batch).await.unwrap(), [PartOutcome::Applied]);
@@ -46,7 +48,7 @@ async fn a_batch_whose_program_cannot_be_made_goes_without() {
     for _ in 0..10 {
         engine.created([1]).await;
     }
-    assert_eq!(engine.store.list_executions(1, None, 20).await.unwrap().len(), 10);
+    assert_eq!(engine.store.list_executions(Partition::flow(1), None, 20).await.unwrap().len(), 10);
     let programs = "INSERT INTO temp.whole_2 SELECT * FROM temp.whole_2 WHERE false";
     engine.store.writer().await.unwrap().run_outside(programs).await.unwrap();
 }
@@ -108,7 +110,7 @@ async fn an_old_sqlite_copies_the_log_between_commits() {
     store.quiet.stop();
     let mut engine = Engine::on(Arc::new(store), clock, 1, &[1]).await;
     engine.created([1; 50]).await;
-    let mut alone = crate::open::immutable(&options.path).connect().await.unwrap();
+    let mut alone = crate::paths::immutable(&options.path).connect().await.unwrap();
     let count: i64 = sqlx::query_scalar("SELECT count(*) FROM executions").fetch_one(&mut alone).await.unwrap();
     assert_eq!(count, 50);
 }

@@ -6,9 +6,10 @@
 
 use crate::descriptor::Descriptor;
 use crate::lock::Owner;
-use crate::prepare::{self, APPLICATION_ID, MIGRATIONS};
 use crate::read::Column;
-use crate::{errors, open, place};
+use crate::schema::{self, APPLICATION_ID, MIGRATIONS};
+use crate::{errors, paths, place};
+use leasehold_backend::upgrade::Remaining;
 use leasehold_backend::{Obstacle, StoreError, StoreResult};
 use leasehold_core::partition::PartitionConfig;
 use sqlx::sqlite::{SqliteConnection, SqliteRow};
@@ -54,6 +55,8 @@ pub struct FileReport {
     pub partitions: Option<PartitionConfig>,
     /// The process that has the store open according to the lock file, if any.
     pub owner: Option<String>,
+    /// The remaining work, if the store has an older format.
+    pub upgrade: Option<Remaining>,
     /// The newest schema version this program knows.
     pub known_version: u32,
 }
@@ -92,7 +95,8 @@ pub(crate) fn foreign(path: &Path) -> Obstacle {
 /// damaged or locked answers with.
 pub async fn inspect(path: &Path) -> StoreResult<FileReport> {
     let known_version = MIGRATIONS.len() as u32;
-    let report = |kind| FileReport { path: path.to_owned(), kind, partitions: None, owner: None, known_version };
+    let report =
+        |kind| FileReport { path: path.to_owned(), kind, partitions: None, owner: None, upgrade: None, known_version };
     let cannot = |error: io::Error| {
         if let Some(obstacle) = place::obstacle(path) {
             return obstacle.into();
@@ -115,7 +119,7 @@ pub async fn inspect(path: &Path) -> StoreResult<FileReport> {
     report.path.clone_from(&resolved);
     report.owner = Owner::of(&resolved).map_err(cannot)?.map(|owner| owner.text);
     if let FileKind::Empty | FileKind::Store(_) = report.kind {
-        (report.kind, report.partitions) = contents(&resolved).await?;
+        (report.kind, report.partitions, report.upgrade) = contents(&resolved).await?;
     }
     Ok(report)
 }
@@ -141,29 +145,35 @@ fn kind(header: &[u8]) -> FileKind {
 }
 
 /// Reads the kind and the partition counts from the file and its log.
-async fn contents(path: &Path) -> StoreResult<(FileKind, Option<PartitionConfig>)> {
-    let log = open::beside(path, "-wal");
+async fn contents(path: &Path) -> StoreResult<(FileKind, Option<PartitionConfig>, Option<Remaining>)> {
+    let log = paths::beside(path, "-wal");
     let log_is_empty = log.metadata().map_or(true, |found| found.len() == 0);
-    let options = if log_is_empty { open::immutable(path) } else { open::connecting(path).read_only(true) };
+    let options = if log_is_empty { paths::immutable(path) } else { paths::connecting(path).read_only(true) };
     let mut connection = options.connect().await.map_err(errors::of_read)?;
     let found = contents_of(&mut connection).await;
     connection.close().await.map_err(errors::of_read)?;
     found
 }
 
-async fn contents_of(connection: &mut SqliteConnection) -> StoreResult<(FileKind, Option<PartitionConfig>)> {
-    let row = row_of(connection, prepare::KIND).await?;
-    let version = match prepare::version_of(&Column::of(&row, "pragma", &"kind"))? {
-        None => return Ok((FileKind::Foreign, None)),
-        Some(0) => return Ok((FileKind::Empty, None)),
+async fn contents_of(
+    connection: &mut SqliteConnection,
+) -> StoreResult<(FileKind, Option<PartitionConfig>, Option<Remaining>)> {
+    let row = row_of(connection, schema::KIND).await?;
+    let version = match schema::version_of(&Column::of(&row, "pragma", &"kind"))? {
+        None => return Ok((FileKind::Foreign, None, None)),
+        Some(0) => return Ok((FileKind::Empty, None, None)),
         Some(version) => version as u32,
     };
     if version as usize > MIGRATIONS.len() {
-        return Ok((FileKind::Store(version), None));
+        return Ok((FileKind::Store(version), None, None));
     }
-    let row = row_of(connection, prepare::META).await?;
-    let stored = prepare::counts_of(&Column::of(&row, "meta", &"store"))?;
-    Ok((FileKind::Store(version), Some(stored)))
+    let row = row_of(connection, schema::META).await?;
+    let stored = schema::counts_of(&Column::of(&row, "meta", &"store"))?;
+    let mut upgrade = ((version as usize) < MIGRATIONS.len()).then(Remaining::default);
+    if let Some(upgrade) = upgrade.as_mut().filter(|_| version >= schema::WITH_KEPT) {
+        upgrade.partitions = connection.fetch_all(schema::UNCONVERTED).await.map_err(errors::of_read)?.len();
+    }
+    Ok((FileKind::Store(version), Some(stored), upgrade))
 }
 
 async fn row_of(connection: &mut SqliteConnection, sql: &'static str) -> StoreResult<SqliteRow> {
@@ -174,7 +184,7 @@ async fn row_of(connection: &mut SqliteConnection, sql: &'static str) -> StoreRe
 mod tests {
     use super::*;
     use crate::{SqliteBackend, SqliteOptions};
-    use leasehold_backend::{Backend, SystemClock};
+    use leasehold_backend::{Lifecycle, SystemClock};
     use std::sync::Arc;
 
     #[tokio::test]

@@ -29,6 +29,7 @@ mod descriptor;
 mod errors;
 #[cfg(test)]
 mod failures;
+mod file_system;
 mod flush;
 pub mod inbox;
 mod inspect;
@@ -36,6 +37,7 @@ mod lock;
 mod open;
 mod options;
 mod ownership;
+mod paths;
 mod place;
 #[cfg(test)]
 mod plan;
@@ -43,12 +45,14 @@ mod prepare;
 mod quiet;
 mod read;
 mod room;
+mod schema;
 mod served;
 mod stats;
 #[cfg(test)]
-#[path = "../tests/support/mod.rs"]
+#[path = "../tests/sqlite/support/mod.rs"]
 mod support;
 mod texts;
+mod upgrade;
 mod wal;
 mod write;
 mod writer;
@@ -61,15 +65,10 @@ pub use stats::{RecordedTransaction, RecordedValue, Stats};
 use async_trait::async_trait;
 use backup::Backups;
 use binds::Binds;
-use leasehold_backend::{
-    Backend, Batch, Clock, DueEntry, ExpiredLease, ExpiredLeaseCursor, Hints, InboxEntry, Loaded, LoggedEvent, NodeRow,
-    PartOutcome, ReadyGroup, StoreError, StoreIdentity, StoreResult, StoredIndex, Taken,
-};
-use leasehold_core::event::EventId;
+use leasehold_backend::{Clock, Lifecycle, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::handle::BackendTag;
-use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, NodeId};
+use leasehold_core::ids::NodeId;
 use leasehold_core::partition::PartitionConfig;
-use leasehold_core::record::{Attempt, BlobKey, Execution, KeptKind, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use lock::FileLock;
 use quiet::Quiet;
@@ -82,7 +81,6 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
-use uuid::Uuid;
 use wal::Wal;
 use writer::Writer;
 
@@ -133,7 +131,7 @@ impl SqliteBackend {
         counters: Arc<Counters>,
         recorder: Arc<Recorder>,
     ) -> Self {
-        let wal = Arc::new(Wal::of(&opened, options));
+        let wal = Arc::new(Wal::of(&opened.path, opened.lock.database(), &opened.served, opened.copying, options));
         let writer = Arc::new(Mutex::new(opened.writer));
         Self {
             quiet: Quiet::start(&wal, &writer),
@@ -278,21 +276,13 @@ impl SqliteBackend {
 }
 
 #[async_trait]
-impl Backend for SqliteBackend {
+impl Lifecycle for SqliteBackend {
     fn tag(&self) -> BackendTag {
         BackendTag::Sqlite
     }
 
     fn exclusive(&self) -> bool {
         true
-    }
-
-    fn committers(&self) -> usize {
-        1
-    }
-
-    fn is_full(&self) -> bool {
-        self.is_wal_over_limit()
     }
 
     async fn prepare(&self, config: &PartitionConfig) -> StoreResult<StoreIdentity> {
@@ -309,145 +299,6 @@ impl Backend for SqliteBackend {
 
     async fn now(&self) -> StoreResult<TimestampMs> {
         Ok(self.time())
-    }
-
-    async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
-        ownership::register(self, node, ttl_ms).await
-    }
-
-    async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
-        ownership::heartbeat(self, node, ttl_ms).await
-    }
-
-    async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
-        ownership::bury(self, node, proven_gone).await
-    }
-
-    async fn nodes(&self) -> StoreResult<Vec<NodeRow>> {
-        ownership::nodes(self).await
-    }
-
-    async fn take_partitions(
-        &self,
-        node: NodeId,
-        nonce: u64,
-        partitions: &[u16],
-        epoch_floor: u64,
-    ) -> StoreResult<Vec<Taken>> {
-        ownership::take(self, node, nonce, partitions, epoch_floor).await
-    }
-
-    async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
-        write::commit(self, batch).await
-    }
-
-    async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>> {
-        write::landed(self, batch).await
-    }
-
-    async fn load(&self, partition: u16, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {
-        read::load(self, partition, keys, blobs).await
-    }
-
-    async fn ready_groups(
-        &self,
-        partition: u16,
-        after: Option<&ReadyGroup>,
-        limit: usize,
-    ) -> StoreResult<Vec<ReadyGroup>> {
-        read::ready_groups(self, partition, after, limit).await
-    }
-
-    async fn scan_ready(
-        &self,
-        partition: u16,
-        group: &ReadyGroup,
-        after: Option<(i64, Uuid)>,
-        limit: usize,
-    ) -> StoreResult<Vec<Arc<Execution>>> {
-        read::scan_ready(self, partition, group, after, limit).await
-    }
-
-    async fn scan_eligible(&self, partition: u16, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>> {
-        read::scan_eligible(self, partition, lane, limit).await
-    }
-
-    async fn scan_due(
-        &self,
-        partition: u16,
-        after: Option<(TimestampMs, Uuid)>,
-        limit: usize,
-    ) -> StoreResult<Vec<DueEntry>> {
-        read::scan_due(self, partition, after, limit).await
-    }
-
-    async fn scan_active(&self, partition: u16, after: Option<Uuid>, limit: usize) -> StoreResult<Vec<Arc<Execution>>> {
-        read::scan_active(self, partition, after, limit).await
-    }
-
-    async fn list_expired_leases(
-        &self,
-        as_of: TimestampMs,
-        after: Option<&ExpiredLeaseCursor>,
-        limit: usize,
-    ) -> StoreResult<Vec<ExpiredLease>> {
-        read::list_expired_leases(self, as_of, after, limit).await
-    }
-
-    async fn scan_kept(
-        &self,
-        partition: u16,
-        kind: KeptKind,
-        after: Option<&RecordKey>,
-        limit: usize,
-    ) -> StoreResult<Vec<Record>> {
-        read::scan_kept(self, partition, kind, after, limit).await
-    }
-
-    async fn list_executions(
-        &self,
-        partition: u16,
-        after: Option<Uuid>,
-        limit: usize,
-    ) -> StoreResult<Vec<Arc<Execution>>> {
-        read::list_executions(self, partition, after, limit).await
-    }
-
-    async fn list_attempts(
-        &self,
-        execution: ExecutionId,
-        after: Option<AttemptIndex>,
-        limit: usize,
-    ) -> StoreResult<Vec<Arc<Attempt>>> {
-        read::list_attempts(self, execution, after, limit).await
-    }
-
-    async fn list_lanes(&self, after: Option<&LaneId>, limit: usize) -> StoreResult<Vec<LaneId>> {
-        read::list_lanes(self, after, limit).await
-    }
-
-    async fn read_events(&self, partition: u16, after: Option<EventId>, limit: usize) -> StoreResult<Vec<LoggedEvent>> {
-        read::read_events(self, partition, after, limit).await
-    }
-
-    async fn inbox(&self, after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>> {
-        read::inbox(self, after, limit).await
-    }
-
-    async fn inbox_of(&self, execution: ExecutionId) -> StoreResult<Option<InboxEntry>> {
-        read::inbox_of(self, execution).await
-    }
-
-    /// SQLite does not tell one connection what another one does.
-    fn watch(&self) -> Option<Hints> {
-        Some(Hints::never())
-    }
-
-    /// The file belongs to one node, which has heard it already.
-    fn announce(&self) {}
-
-    async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
-        read::stored_index(self, execution).await
     }
 
     async fn close(&self) {

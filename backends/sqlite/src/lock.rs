@@ -6,8 +6,8 @@
 //! both when the process ends, so a left-over lock file means nothing.
 
 use crate::descriptor::{Descriptor, granted};
-use crate::open;
-use crate::place::FileSystem;
+use crate::file_system::FileSystem;
+use crate::paths;
 use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
 use std::fs::{File, OpenOptions};
@@ -88,7 +88,7 @@ impl Drop for FileLock {
 }
 
 fn place(database: &Path) -> PathBuf {
-    open::beside(database, ".lock")
+    paths::beside(database, ".lock")
 }
 
 /// The process that serves a database.

@@ -3,7 +3,8 @@
 use crate::inspect::{self, FileKind};
 use crate::lock::FileLock;
 use crate::options::{SqliteOptions, Synchronous};
-use crate::prepare::MIGRATIONS;
+use crate::paths::{connecting, resolved};
+use crate::schema::MIGRATIONS;
 use crate::served::Served;
 use crate::stats::{Counters, Recorder};
 use crate::wal;
@@ -14,7 +15,6 @@ use sqlx::sqlite::{
     SqliteConnectOptions, SqliteConnection, SqliteJournalMode, SqlitePool, SqlitePoolOptions, SqliteSynchronous,
 };
 use sqlx::{ConnectOptions, Executor};
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -110,25 +110,6 @@ async fn reserve(options: &SqliteOptions, path: &Path) {
     }
 }
 
-/// One name per file, whatever links lead to it, so that there is one lock.
-pub(crate) fn resolved(path: &Path) -> StoreResult<PathBuf> {
-    if let Ok(path) = path.canonicalize() {
-        return Ok(path);
-    }
-    // SQLite follows a link to a missing file, and puts the log beside that file.
-    if let (Ok(target), Ok(false)) = (path.read_link(), path.try_exists()) {
-        return resolved(&place::folder_of(path).join(target));
-    }
-    let name = path.file_name().ok_or_else(|| {
-        StoreError::refused(format!("{} does not name a file for the SQLite database.", path.display()))
-    })?;
-    let folder = place::folder_of(path);
-    let folder = folder.canonicalize().map_err(|error| {
-        StoreError::refused(format!("The folder {} of the SQLite database cannot be used: {error}.", folder.display()))
-    })?;
-    Ok(folder.join(name))
-}
-
 /// A connection that writes changes what is no store of ours, if only the way
 /// its log is kept; such a file is not even locked. Whatever is still in a
 /// log is judged once it is open.
@@ -141,30 +122,6 @@ fn refuse_foreign(path: &Path) -> StoreResult<()> {
         // One that cannot be read says so when it is opened.
         Ok(_) | Err(_) => Ok(()),
     }
-}
-
-/// A file that stands beside another under its name and an ending.
-pub(crate) fn beside(path: &Path, ending: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(ending);
-    PathBuf::from(name)
-}
-
-/// Spells a path as a URI, which can hold any bytes. sqlx takes only UTF-8.
-pub(crate) fn uri(path: &Path) -> String {
-    format!(
-        "file:{}",
-        percent_encoding::percent_encode(path.as_os_str().as_bytes(), percent_encoding::NON_ALPHANUMERIC)
-    )
-}
-
-pub(crate) fn connecting(path: &Path) -> SqliteConnectOptions {
-    SqliteConnectOptions::new().filename(uri(path)).disable_statement_logging()
-}
-
-/// Reads the file as it stands: without locks, without the log.
-pub(crate) fn immutable(path: &Path) -> SqliteConnectOptions {
-    connecting(path).filename(uri(path) + "?immutable=1").read_only(true)
 }
 
 fn base(options: &SqliteOptions, path: &Path, cache_kib: u32) -> SqliteConnectOptions {

@@ -10,15 +10,17 @@ use crate::read::Column;
 use crate::texts::{ROWS_MAX, Shape, size_for};
 use crate::write::number;
 use crate::writer::{Step, Writer};
-use leasehold_backend::{NodeRow, StoreResult, Taken};
+use async_trait::async_trait;
+use leasehold_backend::{NodeRow, Ownership, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use sqlx::sqlite::SqliteRow;
 
 /// Adds a node and forgets those long dead. An identity that was used before
 /// stays as it is, so that nobody comes back from the dead.
 const REGISTER: &str = "BEGIN IMMEDIATE; \
-    INSERT INTO nodes (node, expires_at, dead, commit_seq, time) VALUES (?, ?, 0, 0, 0) \
+    INSERT INTO nodes (node, expires_at, dead, commit_seq, time, format) VALUES (?, ?, 0, 0, 0, 2) \
     ON CONFLICT (node) DO NOTHING; \
     DELETE FROM nodes WHERE dead = 1 AND expires_at < ? AND node NOT IN (SELECT owner FROM partitions); COMMIT";
 
@@ -44,7 +46,9 @@ static OWNERS: Shape = Shape {
     head: "SELECT v.column1, p.epoch, p.time, p.owner, n.dead, n.time FROM (VALUES ",
     columns: 1,
     tail: ") AS v LEFT JOIN partitions AS p ON p.partition = v.column1 LEFT JOIN nodes AS n ON n.node = p.owner \
-           WHERE v.column1 < (SELECT flow_partitions FROM meta)",
+           WHERE v.column1 % 65536 < (SELECT CASE v.column1 / 65536 \
+            WHEN 0 THEN flow_partitions WHEN 1 THEN budget_partitions WHEN 2 THEN quota_partitions ELSE 1 END \
+            FROM meta)",
 };
 
 /// Gives partitions a new owner.
@@ -59,99 +63,102 @@ static TAKE: Shape = Shape {
 /// than anybody asks for it.
 const FORGET_AFTER_MS: u64 = 7 * 86_400_000;
 
-pub(crate) async fn register(store: &SqliteBackend, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
-    let now = store.time();
-    let mut writer = store.writer().await?;
-    let mut binds = Binds::with_capacity(3);
-    binds.uuid(node.as_uuid());
-    binds.int(now.plus(ttl_ms).0);
-    binds.int(now.minus(FORGET_AFTER_MS).0);
-    writer.run(Step::new(REGISTER, binds)).await?;
-    store.note_node(node)
-}
-
-pub(crate) async fn heartbeat(store: &SqliteBackend, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
-    store.served.check_index();
-    let mut writer = store.writer().await?;
-    // Read after the wait for the writer, which may have been long.
-    let now = store.time();
-    let mut binds = Binds::with_capacity(3);
-    binds.int(now.plus(ttl_ms).0);
-    binds.uuid(node.as_uuid());
-    binds.int(now.0);
-    let renewed = writer.run_alone(Step::new(HEARTBEAT, binds)).await?.changes > 0;
-    // Heartbeats alone fill the log of an idle store.
-    store.wal.check(store, &mut writer, 0).await;
-    Ok(renewed.then_some(now))
-}
-
-pub(crate) async fn bury(store: &SqliteBackend, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
-    let mut writer = store.writer().await?;
-    let mut binds = Binds::with_capacity(3);
-    binds.uuid(node.as_uuid());
-    binds.int(i64::from(proven_gone));
-    binds.int(store.time().0);
-    let answers = writer.run(Step::new(BURY, binds)).await?;
-    Ok(answers.get(2).is_some_and(|alive| alive.rows.is_empty()))
-}
-
-pub(crate) async fn nodes(store: &SqliteBackend) -> StoreResult<Vec<NodeRow>> {
-    let rows = store.read(NODES.into(), Binds::default()).await?;
-    rows.iter()
-        .map(|row| {
-            let node = NodeId::from_uuid(Column::of(row, "nodes", &"?").uuid(0, "node")?);
-            let column = Column::of(row, "nodes", &node);
-            Ok(NodeRow {
-                node,
-                expires_at: TimestampMs(column.int(1, "expires_at")?),
-                dead: column.int(2, "dead")? != 0,
-            })
-        })
-        .collect()
-}
-
-pub(crate) async fn take(
-    store: &SqliteBackend,
-    node: NodeId,
-    nonce: u64,
-    partitions: &[u16],
-    epoch_floor: u64,
-) -> StoreResult<Vec<Taken>> {
-    let mut writer = store.writer().await?;
-    let mut binds = Binds::with_capacity(1);
-    binds.uuid(node.as_uuid());
-    let answers = writer.run(Step::new(TAKER, binds)).await?;
-    if answers.get(1).is_none_or(|alive| alive.rows.is_empty()) {
-        // A buried node that took something would own it unseen.
-        writer.roll_back().await;
-        return Ok(Vec::new());
-    }
-    let taken = match free_partitions(&mut writer, node, partitions, epoch_floor).await {
-        Ok(taken) => taken,
-        Err(error) => {
-            writer.roll_back().await;
-            return Err(error);
-        }
-    };
-    let mut steps = writer.steps(&TAKE, taken.clone(), false, |taken, binds| {
-        binds.int(i64::from(taken.partition));
-        binds.int(taken.epoch.cast_signed());
-        binds.int(nonce.cast_signed());
+#[async_trait]
+impl Ownership for SqliteBackend {
+    async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
+        let now = self.time();
+        let mut writer = self.writer().await?;
+        let mut binds = Binds::with_capacity(3);
         binds.uuid(node.as_uuid());
-        binds.int(taken.time.0);
-    });
-    writer.append_commit(&mut steps);
-    for step in steps {
-        writer.run(step).await?;
+        binds.int(now.plus(ttl_ms).0);
+        binds.int(now.minus(FORGET_AFTER_MS).0);
+        writer.run(Step::new(REGISTER, binds)).await?;
+        self.note_node(node)
     }
-    Ok(taken)
+
+    async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
+        self.served.check_index();
+        let mut writer = self.writer().await?;
+        // Read after the wait for the writer, which may have been long.
+        let now = self.time();
+        let mut binds = Binds::with_capacity(3);
+        binds.int(now.plus(ttl_ms).0);
+        binds.uuid(node.as_uuid());
+        binds.int(now.0);
+        let renewed = writer.run_alone(Step::new(HEARTBEAT, binds)).await?.changes > 0;
+        // Heartbeats alone fill the log of an idle store.
+        self.wal.check(self, &mut writer, 0).await;
+        Ok(renewed.then_some(now))
+    }
+
+    async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
+        let mut writer = self.writer().await?;
+        let mut binds = Binds::with_capacity(3);
+        binds.uuid(node.as_uuid());
+        binds.int(i64::from(proven_gone));
+        binds.int(self.time().0);
+        let answers = writer.run(Step::new(BURY, binds)).await?;
+        Ok(answers.get(2).is_some_and(|alive| alive.rows.is_empty()))
+    }
+
+    async fn nodes(&self) -> StoreResult<Vec<NodeRow>> {
+        let rows = self.read(NODES.into(), Binds::default()).await?;
+        rows.iter()
+            .map(|row| {
+                let node = NodeId::from_uuid(Column::of(row, "nodes", &"?").uuid(0, "node")?);
+                let column = Column::of(row, "nodes", &node);
+                Ok(NodeRow {
+                    node,
+                    expires_at: TimestampMs(column.int(1, "expires_at")?),
+                    dead: column.int(2, "dead")? != 0,
+                })
+            })
+            .collect()
+    }
+
+    async fn take_partitions(
+        &self,
+        node: NodeId,
+        nonce: u64,
+        partitions: &[Partition],
+        epoch_floor: u64,
+    ) -> StoreResult<Vec<Taken>> {
+        let mut writer = self.writer().await?;
+        let mut binds = Binds::with_capacity(1);
+        binds.uuid(node.as_uuid());
+        let answers = writer.run(Step::new(TAKER, binds)).await?;
+        if answers.get(1).is_none_or(|alive| alive.rows.is_empty()) {
+            // A buried node that took something would own it unseen.
+            writer.roll_back().await;
+            return Ok(Vec::new());
+        }
+        let taken = match free_partitions(&mut writer, node, partitions, epoch_floor).await {
+            Ok(taken) => taken,
+            Err(error) => {
+                writer.roll_back().await;
+                return Err(error);
+            }
+        };
+        let mut steps = writer.steps(&TAKE, taken.clone(), false, |taken, binds| {
+            binds.partition(taken.partition);
+            binds.int(taken.epoch.cast_signed());
+            binds.int(nonce.cast_signed());
+            binds.uuid(node.as_uuid());
+            binds.int(taken.time.0);
+        });
+        writer.append_commit(&mut steps);
+        for step in steps {
+            writer.run(step).await?;
+        }
+        Ok(taken)
+    }
 }
 
 /// The partitions that have no live other owner, with their new epochs.
 async fn free_partitions(
     writer: &mut Writer,
     node: NodeId,
-    partitions: &[u16],
+    partitions: &[Partition],
     epoch_floor: u64,
 ) -> StoreResult<Vec<Taken>> {
     number("ownership epoch", epoch_floor)?;
@@ -160,7 +167,7 @@ async fn free_partitions(
         let size = size_for(chunk.len());
         let mut binds = Binds::with_capacity(size);
         for partition in chunk {
-            binds.int(i64::from(*partition));
+            binds.partition(*partition);
         }
         binds.pad(size - chunk.len());
         let sql = writer.texts.get(&OWNERS, size, "");

@@ -1,76 +1,15 @@
 //! Judges the place of a database: its folder, its permissions, its file
 //! system. Opening and inspecting share this judgement.
 
+use crate::file_system::FileSystem;
 use crate::lock::Owner;
-use crate::open::{beside, resolved};
+use crate::paths::{beside, folder_of, resolved};
 use crate::room;
 use leasehold_backend::Obstacle;
 use rustix::fs::{Access, AtFlags, CWD, accessat};
 use rustix::io::Errno;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-
-const USE_A_LOCAL_DISK: &str = "Put the file on a local disk or a block volume, or use PostgreSQL";
-
-/// The kind of file system, as far as it matters to SQLite.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum FileSystem {
-    Local,
-    /// Locks can lapse, and hosts share no memory for the log's index.
-    Network(&'static str),
-    /// May be either.
-    Fuse,
-}
-
-impl FileSystem {
-    /// Returns the file system of a file, or of its folder while it is missing.
-    pub(crate) fn of(path: &Path) -> Self {
-        // A place that cannot be examined fails with a better message when it is opened.
-        match rustix::fs::statfs(path).or_else(|_| rustix::fs::statfs(folder_of(path))) {
-            Ok(found) if cfg!(target_os = "linux") => Self::of_magic(found.f_type as u32),
-            _ => Self::Local,
-        }
-    }
-
-    /// Maps the numbers of `linux/magic.h`.
-    fn of_magic(magic: u32) -> Self {
-        match magic {
-            0x6969 => Self::Network("NFS"),
-            0x517b | 0xff53_4d42 | 0xfe53_4d42 => Self::Network("SMB"),
-            0x0102_1997 => Self::Network("9p"),
-            0x00c3_6400 => Self::Network("Ceph"),
-            0x5346_414f | 0x6b41_4653 => Self::Network("AFS"),
-            0x6573_5546 => Self::Fuse,
-            _ => Self::Local,
-        }
-    }
-
-    /// Returns true where `flock` and POSIX locks do not meet. Elsewhere an
-    /// `flock` on the database would block SQLite itself.
-    pub(crate) fn has_separate_flock(self) -> bool {
-        cfg!(target_os = "linux") && !matches!(self, Self::Network(_))
-    }
-
-    fn risk(self, path: &Path) -> Option<Obstacle> {
-        let on = match self {
-            Self::Local => return None,
-            Self::Network(name) => format!("a network file system ({name})"),
-            Self::Fuse => "a FUSE file system, which may be a network one".to_owned(),
-        };
-        let what = format!("{} is on {on}, where SQLite can lose commits or damage the file", path.display());
-        Some(Obstacle::new(what, USE_A_LOCAL_DISK))
-    }
-
-    /// Refuses only a new store: an existing one has work that must go on.
-    fn obstacle(self, path: &Path) -> Option<Obstacle> {
-        let is_new = !path.metadata().is_ok_and(|found| found.len() > 0);
-        self.risk(path).filter(|_| is_new && matches!(self, Self::Network(_)))
-    }
-}
-
-pub(crate) fn folder_of(path: &Path) -> &Path {
-    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
 
 /// Returns the reason why no store can be opened at this path.
 pub(crate) fn obstacle(path: &Path) -> Option<Obstacle> {

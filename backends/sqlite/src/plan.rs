@@ -1,6 +1,6 @@
 //! Reads SQLite's query plans, for tests.
 
-use crate::prepare::MIGRATIONS;
+use crate::schema::MIGRATIONS;
 use sqlx::{AssertSqlSafe, ConnectOptions, Executor, Row, sqlite::SqliteConnectOptions};
 
 /// The lines of `EXPLAIN QUERY PLAN` over an empty store.

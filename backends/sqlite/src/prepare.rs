@@ -5,28 +5,12 @@ use crate::binds::Binds;
 use crate::errors;
 use crate::inspect;
 use crate::read::Column;
+use crate::schema::{APPLICATION_ID, KIND, META, MIGRATIONS, counts_of, version_of};
 use crate::writer::{Step, Writer};
-use leasehold_backend::{Obstacle, StoreError, StoreIdentity, StoreResult};
+use leasehold_backend::{Obstacle, StoreError, StoreIdentity, StoreResult, upgrade};
 use leasehold_core::partition::PartitionConfig;
 use std::path::Path;
 use uuid::Uuid;
-
-/// Migrations in order; the schema's version is how many were applied.
-pub(crate) const MIGRATIONS: &[&str] = &[
-    include_str!("../../../migrations/sqlite/0001_initial.sql"),
-    include_str!("../../../migrations/sqlite/0002_inbox.sql"),
-    include_str!("../../../migrations/sqlite/0003_kept.sql"),
-];
-
-/// Marks the file as ours: "LsHd".
-pub(crate) const APPLICATION_ID: i64 = 0x4c73_4864;
-
-/// Reads the file's application id, schema version and object count.
-pub(crate) const KIND: &str = "SELECT a.application_id, v.user_version, (SELECT count(*) FROM sqlite_schema) \
-    FROM pragma_application_id AS a, pragma_user_version AS v";
-
-/// Reads the store's id and partition counts.
-pub(crate) const META: &str = "SELECT store_id, flow_partitions, budget_partitions, quota_partitions FROM meta";
 
 /// Notes once what the store was set up for.
 const SET_UP: &str = "INSERT INTO meta \
@@ -44,32 +28,57 @@ pub(crate) async fn prepare(store: &SqliteBackend, config: &PartitionConfig) -> 
     if prepared.is_err() {
         writer.roll_back().await;
     }
-    prepared
+    drop(writer);
+    let (store_id, version) = prepared?;
+    if version < MIGRATIONS.len() {
+        upgrade::run(store, config, store.clock.as_ref()).await?;
+    }
+    Ok(StoreIdentity { store_id, schema_version: MIGRATIONS.len() as u32 })
 }
 
+/// Sets up an empty file. Returns the identity and the version of the store.
 async fn prepare_in(
     store: &SqliteBackend,
     writer: &mut Writer,
     config: &PartitionConfig,
-) -> StoreResult<StoreIdentity> {
+) -> StoreResult<(Uuid, usize)> {
     writer.run_plain("BEGIN IMMEDIATE").await?;
-    let version = schema_version(writer, store.path_text()).await?;
+    let mut version = schema_version(writer, store.path_text()).await?;
     let known = match version {
         0 => None,
         _ => meta(writer, config, store.path_text()).await?,
     };
-    for (index, migration) in MIGRATIONS.iter().enumerate().skip(version) {
-        writer.run_plain(migration).await?;
-        let sql = format!("PRAGMA user_version = {}; PRAGMA application_id = {APPLICATION_ID}", index + 1);
-        let binds = Binds::default();
-        writer.run(Step::new(sql, binds)).await?;
+    if version == 0 {
+        version = MIGRATIONS.len();
+        apply(writer, 0, version).await?;
     }
     let store_id = match known {
         Some(store_id) => store_id,
         None => set_up(store, writer, config).await?,
     };
     writer.run_plain("COMMIT").await?;
-    Ok(StoreIdentity { store_id, schema_version: MIGRATIONS.len() as u32 })
+    Ok((store_id, version))
+}
+
+/// Applies the missing migrations up to a version, in one transaction.
+pub(crate) async fn migrate_to(store: &SqliteBackend, version: usize) -> StoreResult<()> {
+    let mut writer = store.writer().await?;
+    writer.run_plain("BEGIN IMMEDIATE").await?;
+    let from = schema_version(&mut writer, store.path_text()).await;
+    if from.is_err() {
+        writer.roll_back().await;
+    }
+    apply(&mut writer, from?, version).await?;
+    writer.run_plain("COMMIT").await.map(drop)
+}
+
+async fn apply(writer: &mut Writer, from: usize, to: usize) -> StoreResult<()> {
+    for (index, migration) in MIGRATIONS.iter().enumerate().take(to).skip(from) {
+        writer.run_plain(migration).await?;
+        let sql = format!("PRAGMA user_version = {}; PRAGMA application_id = {APPLICATION_ID}", index + 1);
+        writer.run(Step::new(sql, Binds::default())).await?;
+    }
+    Ok(())
 }
 
 async fn schema_version(writer: &mut Writer, path: &str) -> StoreResult<usize> {
@@ -86,16 +95,6 @@ async fn schema_version(writer: &mut Writer, path: &str) -> StoreResult<usize> {
     Ok(version)
 }
 
-/// The schema's version in the answer to [`KIND`]: 0 when nothing is there, none
-/// when something else is.
-pub(crate) fn version_of(column: &Column<'_>) -> StoreResult<Option<usize>> {
-    let application = column.int(0, "application_id")?;
-    let version = column.count(1, "user_version")? as usize;
-    let things = column.int(2, "count")?;
-    let foreign = application != APPLICATION_ID && (application != 0 || version != 0 || things != 0);
-    Ok((!foreign).then_some(version))
-}
-
 async fn meta(writer: &mut Writer, config: &PartitionConfig, path: &str) -> StoreResult<Option<Uuid>> {
     let answers = writer.run_plain(META).await?;
     let Some(row) = answers.first().and_then(|answer| answer.rows.first()) else { return Ok(None) };
@@ -105,15 +104,6 @@ async fn meta(writer: &mut Writer, config: &PartitionConfig, path: &str) -> Stor
         return Err(Obstacle::other_partitions(path, stored, *config, "file").into());
     }
     column.uuid(0, "store_id").map(Some)
-}
-
-/// The partition counts in the answer to [`META`].
-pub(crate) fn counts_of(column: &Column<'_>) -> StoreResult<PartitionConfig> {
-    Ok(PartitionConfig {
-        num_flow_partitions: column.partition(1, "flow_partitions")?,
-        num_budget_partitions: column.partition(2, "budget_partitions")?,
-        num_quota_partitions: column.partition(3, "quota_partitions")?,
-    })
 }
 
 async fn set_up(store: &SqliteBackend, writer: &mut Writer, config: &PartitionConfig) -> StoreResult<Uuid> {

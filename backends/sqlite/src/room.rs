@@ -4,8 +4,7 @@
 //! arrives as an I/O error without its number.
 
 use crate::errors;
-use crate::open::beside;
-use crate::place::folder_of;
+use crate::paths::{beside, folder_of};
 use leasehold_backend::StoreError;
 use rustix::process::{Resource, getrlimit};
 use std::io::{self, ErrorKind, Write};

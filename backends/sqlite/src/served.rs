@@ -6,7 +6,7 @@
 //! because callers without a token may see them.
 
 use crate::descriptor::Descriptor;
-use crate::open::beside;
+use crate::paths::beside;
 use leasehold_backend::StoreError;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;

@@ -18,8 +18,9 @@
 //! says that the log is over its limit. A backup is exempt: it ends by itself.
 
 use crate::SqliteBackend;
+use crate::descriptor::Descriptor;
 use crate::flush::Flusher;
-use crate::open::{Opened, beside};
+use crate::paths::beside;
 use crate::read::Column;
 use crate::served::{self, Served};
 use crate::writer::Writer;
@@ -101,21 +102,27 @@ struct Copier {
 }
 
 impl Wal {
-    pub(crate) fn of(opened: &Opened, options: &SqliteOptions) -> Self {
+    pub(crate) fn of(
+        path: &Path,
+        database: &Arc<Descriptor>,
+        served: &Arc<Served>,
+        copying: Option<SqliteConnectOptions>,
+        options: &SqliteOptions,
+    ) -> Self {
         let copier = |options| Copier {
             options,
             connection: tokio::sync::Mutex::default(),
-            flusher: Arc::new(Flusher::of(Arc::clone(opened.lock.database()))),
-            served: Arc::clone(&opened.served),
+            flusher: Arc::new(Flusher::of(Arc::clone(database))),
+            served: Arc::clone(served),
         };
         Self {
-            path: log_of(&opened.path),
+            path: log_of(path),
             limit_bytes: options.wal_limit_bytes,
             long_pages: u64::from(options.checkpoint_pages),
             pages: AtomicU64::new(0),
             stage: Arc::new(AtomicU8::new(IDLE)),
-            copier: opened.copying.clone().map(copier).map(Arc::new),
-            served: Arc::clone(&opened.served),
+            copier: copying.map(copier).map(Arc::new),
+            served: Arc::clone(served),
             seen_bytes: AtomicU64::new(0),
             failing: AtomicBool::new(false),
             retry_at: Mutex::default(),

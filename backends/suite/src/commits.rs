@@ -1,7 +1,9 @@
 //! Tests the effects of applied and refused batches.
 
 use crate::{Engine, Place, TTL_MS};
-use leasehold_backend::{Backend, PartOutcome, StoreError};
+use leasehold_backend::prelude::*;
+use leasehold_backend::{PartOutcome, StoreError};
+use leasehold_core::partition::Partition;
 
 pub async fn a_part_whose_partition_was_taken_is_refused_and_the_other_goes_through<P: Place>() {
     let place = P::fresh();
@@ -9,7 +11,7 @@ pub async fn a_part_whose_partition_was_taken_is_refused_and_the_other_goes_thro
     let (one, two) = (engine.id(1), engine.id(2));
     let changes = vec![engine.create(one), engine.create(two)];
     let batch = engine.batch(changes);
-    engine.store.take_partitions(engine.node, 99, &[2], 0).await.unwrap();
+    engine.store.take_partitions(engine.node, 99, &[Partition::flow(2)], 0).await.unwrap();
 
     assert_eq!(engine.send(&batch).await.unwrap(), [PartOutcome::Applied, PartOutcome::Refused]);
     assert!(engine.exists(one).await);
@@ -89,8 +91,8 @@ pub async fn a_thousand_changes_fit_into_one_batch<P: Place>() {
     engine.commit(claims).await;
     let mut found = 0;
     for partition in 0..8 {
-        found += engine.store.scan_active(partition, None, 1000).await.unwrap().len();
-        assert_eq!(engine.store.read_events(partition, None, 1000).await.unwrap().len(), 125);
+        found += engine.store.scan_active(Partition::flow(partition), None, 1000).await.unwrap().len();
+        assert_eq!(engine.store.read_events(Partition::flow(partition), None, 1000).await.unwrap().len(), 125);
     }
     assert_eq!(found, 1000);
 }
@@ -102,7 +104,7 @@ pub async fn a_batch_may_span_every_partition<P: Place>() {
     let ids: Vec<_> = all.iter().map(|partition| engine.id(*partition)).collect();
     let changes = ids.iter().map(|id| engine.create(*id)).collect();
     let batch = engine.batch(changes);
-    engine.store.take_partitions(engine.node, 7, &[3, 200], 0).await.unwrap();
+    engine.store.take_partitions(engine.node, 7, &[Partition::flow(3), Partition::flow(200)], 0).await.unwrap();
     let outcomes = engine.send(&batch).await.unwrap();
     let refused: Vec<usize> = (0..256).filter(|partition| outcomes[*partition] == PartOutcome::Refused).collect();
     assert_eq!(refused, [3, 200]);

@@ -12,7 +12,7 @@ use leasehold_core::command::{
 };
 use leasehold_core::decision::{ChangeSet, Context, Merged};
 use leasehold_core::ids::{AttemptId, ExecutionId, LaneId, LeaseId, Namespace, NodeId, WorkerId, WorkerInstanceId};
-use leasehold_core::partition::PartitionConfig;
+use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::{Execution, Holder, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, HashMap};
@@ -27,7 +27,7 @@ pub const TTL_MS: u64 = 10_000;
 /// Records of one partition.
 type Records = HashMap<RecordKey, Record>;
 
-/// One node on one store.
+/// One node on one store. It names flow partitions by their index.
 pub struct Engine<B: Backend> {
     /// The store.
     pub store: Arc<B>,
@@ -96,7 +96,7 @@ impl<B: Backend> Engine<B> {
 
     /// Returns true if the store has the execution.
     pub async fn exists(&self, id: ExecutionId) -> bool {
-        let loaded = self.store.load(id.partition(), &[RecordKey::Execution(id.uuid())], &[]).await.unwrap();
+        let loaded = self.store.load(id.home(), &[RecordKey::Execution(id.uuid())], &[]).await.unwrap();
         loaded.records[0].is_some()
     }
 
@@ -104,12 +104,13 @@ impl<B: Backend> Engine<B> {
     /// records stays.
     pub async fn take(&mut self, partitions: &[u16]) {
         self.nonce = self.entropy.next_u64();
-        let taken = self.store.take_partitions(self.node, self.nonce, partitions, 1000).await.unwrap();
+        let partitions: Vec<_> = partitions.iter().copied().map(Partition::flow).collect();
+        let taken = self.store.take_partitions(self.node, self.nonce, &partitions, 1000).await.unwrap();
         for taken in taken {
-            self.epochs.insert(taken.partition, taken.epoch);
-            self.events.insert(taken.partition, 1);
-            self.seqs.insert(taken.partition, 0);
-            self.nonces.insert(taken.partition, self.nonce);
+            self.epochs.insert(taken.partition.index, taken.epoch);
+            self.events.insert(taken.partition.index, 1);
+            self.seqs.insert(taken.partition.index, 0);
+            self.nonces.insert(taken.partition.index, self.nonce);
         }
     }
 
@@ -134,7 +135,7 @@ impl<B: Backend> Engine<B> {
     /// Decides a command and takes its changes over.
     pub fn decide<O: Operation>(&mut self, operation: O) -> (u16, ChangeSet, O::Outcome) {
         let command = operation.into_command();
-        let partition = command.subject().partition(&PartitionConfig::default());
+        let partition = command.subject().partition(&PartitionConfig::default()).index;
         let records = self.records.entry(partition).or_default();
         let context = Context { now: self.clock.now(), random: 0.5, promised_until: None };
         let decision = decide(&command, records, &context).decided().expect("everything is at hand");
@@ -201,7 +202,7 @@ impl<B: Backend> Engine<B> {
                 let seq = self.seqs.get(&partition).copied().unwrap_or_default();
                 let nonce = self.nonces.get(&partition).copied().unwrap_or_default();
                 let epoch = self.epochs.get(&partition).copied().unwrap_or_default();
-                let expected = Expected { partition, epoch, nonce, seq };
+                let expected = Expected { partition: Partition::flow(partition), epoch, nonce, seq };
                 Part { expected, time, first_event, changes }
             })
             .collect();
@@ -221,7 +222,7 @@ impl<B: Backend> Engine<B> {
         self.batches += 1;
         for (part, outcome) in batch.parts.iter().zip(&outcomes) {
             if *outcome == PartOutcome::Applied {
-                *self.seqs.entry(part.expected.partition).or_default() += 1;
+                *self.seqs.entry(part.expected.partition.index).or_default() += 1;
             }
         }
         Ok(outcomes)

@@ -1,10 +1,12 @@
 //! Records that are kept as bytes under a name: written, read back, listed.
 
 use crate::{Engine, Place, START};
-use leasehold_backend::{Backend, PAGE_MAX, PartOutcome, StoreError};
+use leasehold_backend::prelude::*;
+use leasehold_backend::{Backend, Batch, Expected, PAGE_MAX, Part, PartOutcome, StoreError};
 use leasehold_core::decision::{Change, ChangeSet};
 use leasehold_core::flow::StateCounts;
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace, SignalId, WaitpointId};
+use leasehold_core::partition::{Partition, PartitionFamily};
 use leasehold_core::record::flow::{Flow, FlowRecord, FlowSummary};
 use leasehold_core::record::{
     KeptKind, Record, RecordKey, SignalBytes, SignalDedup, SignalDedupKey, SignalKey, Suspended, SuspensionReason,
@@ -55,7 +57,11 @@ pub fn payload(number: u128, bytes: Vec<u8>) -> Record {
         waitpoint_id: WaitpointId::from_uuid(Uuid::from_u128(number)),
         signal_id: SignalId::from_uuid(Uuid::from_u128(number)),
     };
-    Record::Wait(WaitRecord::SignalBytes(Arc::new(SignalBytes { key, bytes })))
+    Record::Wait(WaitRecord::SignalBytes(Arc::new(SignalBytes {
+        key,
+        bytes,
+        execution_id: ExecutionId::from_parts(1, Uuid::from_u128(number)),
+    })))
 }
 
 fn dedup(key: &str, signal: u128) -> Record {
@@ -63,6 +69,7 @@ fn dedup(key: &str, signal: u128) -> Record {
         key: SignalDedupKey { waitpoint_id: WaitpointId::from_uuid(Uuid::max()), key: key.into() },
         signal_id: SignalId::from_uuid(Uuid::from_u128(signal)),
         expires_at: START,
+        execution_id: ExecutionId::from_parts(1, Uuid::from_u128(signal)),
     };
     Record::Wait(WaitRecord::SignalDedup(Arc::new(dedup)))
 }
@@ -93,11 +100,11 @@ pub async fn write<B: Backend>(engine: &mut Engine<B>, partition: u16, changes: 
 
 async fn load<B: Backend>(engine: &Engine<B>, partition: u16, records: &[Record]) -> Vec<Option<Record>> {
     let keys: Vec<RecordKey> = records.iter().map(Record::key).collect();
-    engine.store.load(partition, &keys, &[]).await.unwrap().records
+    engine.store.load(Partition::flow(partition), &keys, &[]).await.unwrap().records
 }
 
 async fn list<B: Backend>(engine: &Engine<B>, kind: KeptKind, after: Option<&RecordKey>, limit: usize) -> Vec<Record> {
-    engine.store.scan_kept(1, kind, after, limit).await.unwrap()
+    engine.store.scan_kept(Partition::flow(1), kind.into(), after, limit).await.unwrap()
 }
 
 pub async fn kept_records_read_back_in_the_order_asked_for_among_others<P: Place>() {
@@ -203,19 +210,19 @@ pub async fn a_part_that_fails_or_is_refused_writes_no_kept_record<P: Place>() {
     batch.parts[0].first_event = 1;
     assert!(matches!(engine.send(&batch).await, Err(StoreError::Permanent { .. })));
     assert_eq!(list(&engine, KeptKind::Flow, None, 10).await, [flow(1, "old"), flow(2, "old")]);
-    assert_eq!(engine.store.scan_active(1, None, 10).await.unwrap().len(), 1);
+    assert_eq!(engine.store.scan_active(Partition::flow(1), None, 10).await.unwrap().len(), 1);
 
     batch.parts[0].first_event = 2;
     assert_eq!(engine.send(&batch).await.unwrap(), [PartOutcome::Applied]);
     assert_eq!(list(&engine, KeptKind::Flow, None, 10).await, [flow(1, "new"), flow(3, "new")]);
-    assert_eq!(engine.store.scan_active(1, None, 10).await.unwrap().len(), 2);
+    assert_eq!(engine.store.scan_active(Partition::flow(1), None, 10).await.unwrap().len(), 2);
 
     let of = |changes| ChangeSet { changes, ..ChangeSet::default() };
     let batch = engine.batch(vec![
         (1, of(vec![made(flow(9, "refused")), ended(flow(3, "new"))])),
         (2, of(vec![made(flow(9, "applied"))])),
     ]);
-    engine.store.take_partitions(engine.node, 99, &[1], 0).await.unwrap();
+    engine.store.take_partitions(engine.node, 99, &[Partition::flow(1)], 0).await.unwrap();
     assert_eq!(engine.send(&batch).await.unwrap(), [PartOutcome::Refused, PartOutcome::Applied]);
     assert_eq!(list(&engine, KeptKind::Flow, None, 10).await, [flow(1, "new"), flow(3, "new")]);
     assert_eq!(load(&engine, 2, &[flow(9, "")]).await, [Some(flow(9, "applied"))]);
@@ -286,7 +293,57 @@ pub async fn a_list_that_does_not_exist_is_refused<P: Place>() {
         (KeptKind::Suspended, Some(place_of_a_flow)),
         (KeptKind::Flow, Some(lane)),
     ] {
-        let refused = engine.store.scan_kept(1, kind, after.as_ref(), 10).await;
+        let refused = engine.store.scan_kept(Partition::flow(1), kind.into(), after.as_ref(), 10).await;
         assert!(matches!(refused, Err(StoreError::Permanent { .. })), "{kind:?} {after:?}: {refused:?}");
+    }
+}
+
+pub async fn a_range_holds_the_records_of_one_execution<P: Place>() {
+    let place = P::fresh();
+    let mut engine = Engine::at(&place).await;
+    // The end of a range carries over the last bytes of these ids.
+    let executions = [0xfe, 0xff, 0x100, u128::MAX];
+    let of = |execution| ["a", "a\0", "ab", "b"].map(|key| dedup(key, execution));
+    write(&mut engine, 1, executions.into_iter().flat_map(of).map(made).collect()).await;
+    for execution in executions {
+        let (range, all) = (KeptKind::SignalDedup.under(Uuid::from_u128(execution)), of(execution));
+        let scan = async |after: Option<RecordKey>, limit| {
+            engine.store.scan_kept(Partition::flow(1), range, after.as_ref(), limit).await
+        };
+        assert_eq!(scan(None, 10).await.unwrap(), all);
+        assert_eq!(scan(Some(all[0].key()), 2).await.unwrap(), all[1..3]);
+        assert_eq!(scan(Some(all[3].key()), 2).await.unwrap(), []);
+        assert!(matches!(scan(Some(dedup("a", 1).key()), 2).await, Err(StoreError::Permanent { .. })));
+    }
+}
+
+pub async fn each_family_has_partitions_of_its_own<P: Place>() {
+    use PartitionFamily::{Budget, Quota, System};
+    let place = P::fresh();
+    let Engine { store, node, .. } = Engine::with(&place, 1, &[]).await;
+    let at = |family, index| Partition { family, index };
+    let beyond = [at(Budget, 32), at(Quota, 32), at(System, 1)];
+    assert_eq!(store.take_partitions(node, 7, &beyond, 1).await.unwrap(), []);
+
+    let all = [Partition::flow(0), at(Budget, 0), at(Budget, 31), at(Quota, 0), Partition::SYSTEM];
+    let taken = store.take_partitions(node, 7, &all, 1).await.unwrap();
+    assert!(taken.iter().map(|taken| taken.partition).eq(all));
+    let record = |partition: Partition| flow(1, &partition.to_string());
+    let parts = taken.iter().map(|taken| Part {
+        expected: Expected { partition: taken.partition, epoch: taken.epoch, nonce: 7, seq: 0 },
+        time: START,
+        first_event: 1,
+        changes: ChangeSet { changes: vec![made(record(taken.partition))], ..ChangeSet::default() },
+    });
+    let batch = Batch { node, seq: 0, parts: parts.collect() };
+    store.take_partitions(node, 8, &all[2..3], 1).await.unwrap();
+    let applied = [true, true, false, true, true];
+    assert!(store.commit(&batch).await.unwrap().iter().map(|part| *part == PartOutcome::Applied).eq(applied));
+    store.take_partitions(node, 9, &all, 1).await.unwrap();
+    assert_eq!(store.landed(&batch).await.unwrap(), applied);
+    for (partition, applied) in all.into_iter().zip(applied) {
+        let expected = applied.then(|| record(partition));
+        assert_eq!(store.load(partition, &[flow(1, "").key()], &[]).await.unwrap().records[0], expected);
+        assert_eq!(store.scan_kept(partition, KeptKind::Flow.into(), None, 9).await.unwrap(), expected.as_slice());
     }
 }

@@ -75,6 +75,8 @@ macro_rules! every_store {
             lists_hold_one_kind_of_one_partition,
             no_list_is_longer_than_the_longest_page,
             a_list_that_does_not_exist_is_refused,
+            a_range_holds_the_records_of_one_execution,
+            each_family_has_partitions_of_its_own,
         );
         $crate::tests_at!($place, pages:
             groups_are_listed_once_each_and_page_by_page,
@@ -85,6 +87,7 @@ macro_rules! every_store {
             expired_leases_come_by_expiry_over_all_partitions,
             executions_of_a_partition_come_by_id,
             lanes_come_by_name_once_each,
+            ended_executions_come_by_time_over_all_partitions,
             events_come_in_commit_order_across_epochs,
             no_page_is_longer_than_the_longest,
         );

@@ -2,9 +2,12 @@
 
 use crate::{Engine, Place, START, create_command};
 use bytes::Bytes;
-use leasehold_backend::{Backend, Clock, ExpiredLeaseCursor, PAGE_MAX, ReadyGroup};
+use leasehold_backend::prelude::*;
+use leasehold_backend::{Backend, Clock, Ended, ExpiredLeaseCursor, PAGE_MAX, ReadyGroup};
 use leasehold_core::capability::CapabilitySet;
+use leasehold_core::command::ReplayExecution;
 use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -51,11 +54,11 @@ pub async fn groups_are_listed_once_each_and_page_by_page<P: Place>() {
     }
     let expected =
         [group("a", &[]), group("a", &["gpu"]), group("b", &[]), group("b", &["cpu"]), group("b", &["cpu", "disk"])];
-    assert_eq!(engine.store.ready_groups(1, None, 100).await.unwrap(), expected);
-    assert_eq!(engine.store.ready_groups(1, None, 2).await.unwrap(), expected[..2]);
-    assert_eq!(engine.store.ready_groups(1, Some(&expected[1]), 2).await.unwrap(), expected[2..4]);
-    assert_eq!(engine.store.ready_groups(1, Some(&expected[4]), 2).await.unwrap(), []);
-    assert_eq!(engine.store.ready_groups(2, None, 2).await.unwrap(), []);
+    assert_eq!(engine.store.ready_groups(Partition::flow(1), None, 100).await.unwrap(), expected);
+    assert_eq!(engine.store.ready_groups(Partition::flow(1), None, 2).await.unwrap(), expected[..2]);
+    assert_eq!(engine.store.ready_groups(Partition::flow(1), Some(&expected[1]), 2).await.unwrap(), expected[2..4]);
+    assert_eq!(engine.store.ready_groups(Partition::flow(1), Some(&expected[4]), 2).await.unwrap(), []);
+    assert_eq!(engine.store.ready_groups(Partition::flow(2), None, 2).await.unwrap(), []);
 }
 
 pub async fn ready_executions_come_by_rank_and_from_their_own_group<P: Place>() {
@@ -68,15 +71,15 @@ pub async fn ready_executions_come_by_rank_and_from_their_own_group<P: Place>() 
     create_in(&mut engine, "a", &["gpu"], 9).await;
     create_in(&mut engine, "b", &[], 9).await;
     let group = group("a", &[]);
-    let page = engine.store.scan_ready(1, &group, None, 100).await.unwrap();
+    let page = engine.store.scan_ready(Partition::flow(1), &group, None, 100).await.unwrap();
     assert_eq!(ids(&page), [urgent, late, later]);
     assert_eq!(*page[0], *engine.execution(urgent));
     let place = |execution: &Execution| Some((execution.rank(), execution.id.uuid()));
-    let rest = engine.store.scan_ready(1, &group, place(&page[0]), 1).await.unwrap();
+    let rest = engine.store.scan_ready(Partition::flow(1), &group, place(&page[0]), 1).await.unwrap();
     assert_eq!(ids(&rest), [late]);
     let claim = engine.claim(late);
     engine.commit(vec![claim]).await;
-    assert_eq!(ids(&engine.store.scan_ready(1, &group, None, 100).await.unwrap()), [urgent, later]);
+    assert_eq!(ids(&engine.store.scan_ready(Partition::flow(1), &group, None, 100).await.unwrap()), [urgent, later]);
 }
 
 pub async fn what_is_eligible_in_a_lane_comes_by_rank_across_requirements<P: Place>() {
@@ -89,9 +92,9 @@ pub async fn what_is_eligible_in_a_lane_comes_by_rank_across_requirements<P: Pla
     }
     create_in(&mut engine, "b", &[], 5).await;
     let lane = LaneId::new("a");
-    assert_eq!(engine.store.scan_eligible(1, &lane, 100).await.unwrap(), expected);
-    assert_eq!(engine.store.scan_eligible(1, &lane, 3).await.unwrap(), expected[..3]);
-    assert_eq!(engine.store.scan_eligible(1, &LaneId::new("c"), 3).await.unwrap(), []);
+    assert_eq!(engine.store.scan_eligible(Partition::flow(1), &lane, 100).await.unwrap(), expected);
+    assert_eq!(engine.store.scan_eligible(Partition::flow(1), &lane, 3).await.unwrap(), expected[..3]);
+    assert_eq!(engine.store.scan_eligible(Partition::flow(1), &LaneId::new("c"), 3).await.unwrap(), []);
 }
 
 pub async fn timers_come_by_time_and_go_with_their_cause<P: Place>() {
@@ -108,9 +111,9 @@ pub async fn timers_come_by_time_and_go_with_their_cause<P: Place>() {
     engine.created([1]).await;
     delayed.sort();
     let place = |entry: &leasehold_backend::DueEntry| (entry.due_at, entry.execution);
-    let all = engine.store.scan_due(1, None, 100).await.unwrap();
+    let all = engine.store.scan_due(Partition::flow(1), None, 100).await.unwrap();
     assert_eq!(all.iter().map(place).collect::<Vec<_>>(), delayed);
-    let rest = engine.store.scan_due(1, Some(delayed[0]), 1).await.unwrap();
+    let rest = engine.store.scan_due(Partition::flow(1), Some(delayed[0]), 1).await.unwrap();
     assert_eq!(rest.iter().map(place).collect::<Vec<_>>(), delayed[1..2]);
 }
 
@@ -121,12 +124,12 @@ pub async fn active_executions_come_by_id_and_leave_when_they_end<P: Place>() {
     let claims = created.iter().map(|id| engine.claim(*id)).collect();
     engine.commit(claims).await;
     created.sort();
-    assert_eq!(ids(&engine.store.scan_active(1, None, 100).await.unwrap()), created);
-    let page = engine.store.scan_active(1, Some(created[1].uuid()), 2).await.unwrap();
+    assert_eq!(ids(&engine.store.scan_active(Partition::flow(1), None, 100).await.unwrap()), created);
+    let page = engine.store.scan_active(Partition::flow(1), Some(created[1].uuid()), 2).await.unwrap();
     assert_eq!(ids(&page), created[2..4]);
     let complete = engine.complete(created[3]);
     engine.commit(vec![complete]).await;
-    assert_eq!(engine.store.scan_active(1, None, 100).await.unwrap().len(), 4);
+    assert_eq!(engine.store.scan_active(Partition::flow(1), None, 100).await.unwrap().len(), 4);
 }
 
 pub async fn expired_leases_come_by_expiry_over_all_partitions<P: Place>() {
@@ -164,8 +167,11 @@ pub async fn executions_of_a_partition_come_by_id<P: Place>() {
     let mut created = engine.created([1, 1, 2, 1]).await;
     created.retain(|id| id.partition() == 1);
     created.sort();
-    assert_eq!(ids(&engine.store.list_executions(1, None, 100).await.unwrap()), created);
-    assert_eq!(ids(&engine.store.list_executions(1, Some(created[0].uuid()), 1).await.unwrap()), created[1..2]);
+    assert_eq!(ids(&engine.store.list_executions(Partition::flow(1), None, 100).await.unwrap()), created);
+    assert_eq!(
+        ids(&engine.store.list_executions(Partition::flow(1), Some(created[0].uuid()), 1).await.unwrap()),
+        created[1..2]
+    );
 }
 
 pub async fn lanes_come_by_name_once_each<P: Place>() {
@@ -190,23 +196,53 @@ pub async fn events_come_in_commit_order_across_epochs<P: Place>() {
     engine.take(&[1]).await;
     let complete = engine.complete(created[0]);
     engine.commit(vec![complete]).await;
-    let all = engine.store.read_events(1, None, 100).await.unwrap();
+    let all = engine.store.read_events(Partition::flow(1), None, 100).await.unwrap();
     let places: Vec<(u64, u64)> = all.iter().map(|event| (event.id.epoch, event.id.number)).collect();
     assert_eq!(places, [(1000, 1), (1000, 2), (1001, 1)]);
     assert_eq!(all[2].event.execution_id, created[0]);
-    assert_eq!(engine.store.read_events(1, Some(all[0].id), 1).await.unwrap(), all[1..2]);
-    assert_eq!(engine.store.read_events(1, Some(all[1].id), 5).await.unwrap(), all[2..]);
+    assert_eq!(engine.store.read_events(Partition::flow(1), Some(all[0].id), 1).await.unwrap(), all[1..2]);
+    assert_eq!(engine.store.read_events(Partition::flow(1), Some(all[1].id), 5).await.unwrap(), all[2..]);
 }
 
 pub async fn no_page_is_longer_than_the_longest<P: Place>() {
     let place = P::fresh();
     let mut engine = Engine::at(&place).await;
     engine.created([1; PAGE_MAX + 10]).await;
-    let page = engine.store.list_executions(1, None, usize::MAX).await.unwrap();
+    let page = engine.store.list_executions(Partition::flow(1), None, usize::MAX).await.unwrap();
     assert_eq!(page.len(), PAGE_MAX);
     let last = page.last().map(|execution| execution.id.uuid());
-    assert_eq!(engine.store.list_executions(1, last, usize::MAX).await.unwrap().len(), 10);
-    assert_eq!(engine.store.list_executions(1, Some(Uuid::max()), 5).await.unwrap(), []);
-    assert_eq!(engine.store.scan_ready(1, &group("default", &[]), None, usize::MAX).await.unwrap().len(), PAGE_MAX);
-    assert_eq!(engine.store.scan_eligible(1, &LaneId::new("default"), usize::MAX).await.unwrap().len(), PAGE_MAX);
+    assert_eq!(engine.store.list_executions(Partition::flow(1), last, usize::MAX).await.unwrap().len(), 10);
+    assert_eq!(engine.store.list_executions(Partition::flow(1), Some(Uuid::max()), 5).await.unwrap(), []);
+    assert_eq!(
+        engine.store.scan_ready(Partition::flow(1), &group("default", &[]), None, usize::MAX).await.unwrap().len(),
+        PAGE_MAX
+    );
+    assert_eq!(
+        engine.store.scan_eligible(Partition::flow(1), &LaneId::new("default"), usize::MAX).await.unwrap().len(),
+        PAGE_MAX
+    );
+}
+
+pub async fn ended_executions_come_by_time_over_all_partitions<P: Place>() {
+    let place = P::fresh();
+    let mut engine = Engine::at(&place).await;
+    let ids = engine.created([3, 1, 2, 2, 2, 2, 2, 2, 0, 5, 4]).await;
+    let mut ended = Vec::new();
+    for together in ids[..10].chunks(4) {
+        engine.clock.advance(1);
+        let changes = together.iter().flat_map(|id| [engine.claim(*id), engine.complete(*id)]).collect();
+        engine.commit(changes).await;
+        ended.extend(together.iter().map(|id| Ended { completed_at: engine.clock.now(), execution_id: *id }));
+    }
+    ended.sort_unstable();
+    assert_eq!(engine.store.list_ended(None, 100).await.unwrap(), ended);
+    assert_eq!(engine.store.list_ended(None, 0).await.unwrap(), []);
+    for (at, after) in ended.iter().enumerate() {
+        assert_eq!(engine.store.list_ended(Some(*after), 3).await.unwrap(), ended[at + 1..(at + 4).min(10)]);
+    }
+
+    let execution_id = ended.remove(1).execution_id;
+    let (partition, changes, _) = engine.decide(ReplayExecution { execution_id, requested_by: None, reason: None });
+    engine.commit(vec![(partition, changes)]).await;
+    assert_eq!(engine.store.list_ended(None, 100).await.unwrap(), ended);
 }

@@ -2,11 +2,13 @@
 
 use crate::{Engine, Place, START, create_command};
 use bytes::Bytes;
+use leasehold_backend::prelude::*;
 use leasehold_backend::{Backend, Batch, StoreError};
 use leasehold_core::command::{CommandSource, FailExecution, FenceTriple};
 use leasehold_core::decision::{BlobWrite, Change, ChangeSet};
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, Namespace};
 use leasehold_core::index::index_entries;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{AttemptKey, BlobKey, BlobKind, IdempotencyKey, Record, RecordKey};
 use uuid::Uuid;
 
@@ -86,7 +88,7 @@ pub async fn every_kind_of_record_reads_back_in_the_order_asked_for<P: Place>() 
         RecordKey::Attempt(AttemptKey { execution: id.uuid(), index: AttemptIndex(9) }),
     ];
     let blobs = [BlobKey { execution: id.uuid(), kind: BlobKind::Result }, payload(id)];
-    let loaded = engine.store.load(1, &keys, &blobs).await.unwrap();
+    let loaded = engine.store.load(Partition::flow(1), &keys, &blobs).await.unwrap();
     let found: Vec<bool> = loaded.records.iter().map(Option::is_some).collect();
     assert_eq!(found, [true, false, true, true, true, false, false, false]);
     for record in loaded.records.iter().flatten() {
@@ -106,14 +108,14 @@ pub async fn every_kind_of_record_reads_back_in_the_order_asked_for<P: Place>() 
     assert_eq!(engine.store.list_attempts(id, None, 10).await.unwrap(), vec![attempt.clone()]);
     assert_eq!(engine.store.list_attempts(id, Some(attempt.index), 10).await.unwrap(), []);
     // Nothing of it is in another partition.
-    let elsewhere = engine.store.load(2, &keys, &blobs).await.unwrap();
+    let elsewhere = engine.store.load(Partition::flow(2), &keys, &blobs).await.unwrap();
     assert!(elsewhere.records.iter().all(Option::is_none) && elsewhere.blobs.iter().all(Option::is_none));
 }
 
 pub async fn loading_nothing_gives_nothing<P: Place>() {
     let place = P::fresh();
     let engine = Engine::at(&place).await;
-    assert_eq!(engine.store.load(1, &[], &[]).await.unwrap(), leasehold_backend::Loaded::default());
+    assert_eq!(engine.store.load(Partition::flow(1), &[], &[]).await.unwrap(), leasehold_backend::Loaded::default());
 }
 
 pub async fn many_keys_are_loaded_by_one_call<P: Place>() {
@@ -122,12 +124,12 @@ pub async fn many_keys_are_loaded_by_one_call<P: Place>() {
     let ids = engine.created([1; 700]).await;
     let keys: Vec<RecordKey> = ids.iter().rev().map(|id| RecordKey::Execution(id.uuid())).collect();
     let blobs: Vec<BlobKey> = ids.iter().map(|id| payload(*id)).collect();
-    let loaded = engine.store.load(1, &keys, &blobs).await.unwrap();
+    let loaded = engine.store.load(Partition::flow(1), &keys, &blobs).await.unwrap();
     let found: Vec<RecordKey> = loaded.records.iter().flatten().map(Record::key).collect();
     assert_eq!(found, keys);
     assert!(loaded.blobs.iter().all(Option::is_some));
     let too_many = vec![RecordKey::Execution(Uuid::nil()); 5000];
-    assert!(matches!(engine.store.load(1, &too_many, &[]).await, Err(StoreError::Permanent { .. })));
+    assert!(matches!(engine.store.load(Partition::flow(1), &too_many, &[]).await, Err(StoreError::Permanent { .. })));
 }
 
 pub async fn the_same_uuid_in_two_partitions_is_two_executions<P: Place>() {
@@ -154,11 +156,11 @@ pub async fn the_last_write_of_a_blob_in_a_batch_counts<P: Place>() {
     let blobs = vec![write(one, Some(b"a")), write(two, None), write(one, None), write(two, Some(b"b"))];
     commit_by_hand(&mut engine, ChangeSet { blobs, ..ChangeSet::default() }).await;
     let keys = [write(one, None).key, write(two, None).key];
-    let loaded = engine.store.load(1, &[], &keys).await.unwrap();
+    let loaded = engine.store.load(Partition::flow(1), &[], &keys).await.unwrap();
     assert_eq!(loaded.blobs, [None, Some(Bytes::from_static(b"b"))]);
     let blobs = vec![write(two, Some(b"")), write(one, Some(b"c"))];
     commit_by_hand(&mut engine, ChangeSet { blobs, ..ChangeSet::default() }).await;
-    let loaded = engine.store.load(1, &[], &keys).await.unwrap();
+    let loaded = engine.store.load(Partition::flow(1), &[], &keys).await.unwrap();
     assert_eq!(loaded.blobs, [Some(Bytes::from_static(b"c")), Some(Bytes::new())]);
 }
 
@@ -178,15 +180,15 @@ pub async fn deleted_records_of_every_kind_are_gone<P: Place>() {
         RecordKey::Idempotency(IdempotencyKey { namespace: Namespace::new("tests"), key: "order-17".into() }),
         RecordKey::Lane(LaneId::new("default")),
     ];
-    let loaded = engine.store.load(1, &keys, &[]).await.unwrap();
+    let loaded = engine.store.load(Partition::flow(1), &keys, &[]).await.unwrap();
     let changes =
         loaded.records.into_iter().map(|old| Change { key: old.as_ref().unwrap().key(), old, new: None }).collect();
     let blobs = vec![BlobWrite { key: payload(id), bytes: None }];
     commit_by_hand(&mut engine, ChangeSet { changes, blobs, ..ChangeSet::default() }).await;
-    let loaded = engine.store.load(1, &keys, &[payload(id)]).await.unwrap();
+    let loaded = engine.store.load(Partition::flow(1), &keys, &[payload(id)]).await.unwrap();
     assert_eq!(loaded.records, [None, None, None, None]);
     assert_eq!(loaded.blobs, [None]);
-    assert_eq!(engine.store.scan_active(1, None, 10).await.unwrap(), []);
+    assert_eq!(engine.store.scan_active(Partition::flow(1), None, 10).await.unwrap(), []);
 }
 
 pub async fn a_record_made_and_deleted_in_one_batch_is_never_written<P: Place>() {
@@ -194,7 +196,7 @@ pub async fn a_record_made_and_deleted_in_one_batch_is_never_written<P: Place>()
     let mut engine = Engine::at(&place).await;
     let change = Change { key: RecordKey::Execution(Uuid::from_u128(4)), old: None, new: None };
     commit_by_hand(&mut engine, ChangeSet { changes: vec![change], ..ChangeSet::default() }).await;
-    assert_eq!(engine.store.list_executions(1, None, 10).await.unwrap(), []);
+    assert_eq!(engine.store.list_executions(Partition::flow(1), None, 10).await.unwrap(), []);
 }
 
 pub async fn index_entries_follow_the_record_through_its_life<P: Place>() {

@@ -2,7 +2,8 @@
 
 use crate::ownership::other_node;
 use crate::{Engine, Place, TTL_MS};
-use leasehold_backend::{Backend, PartOutcome, StoreError};
+use leasehold_backend::prelude::*;
+use leasehold_backend::{PartOutcome, StoreError};
 use leasehold_core::ids::NodeId;
 use std::sync::Arc;
 

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 
 /// Bring the configured store up to date with this program.
 ///
-/// That is the schema of a SQLite or PostgreSQL store, and the function library
-/// of a Valkey or Redis store. `serve` does the same when it starts; this is
-/// for those who want it done, or only told, beforehand.
+/// That covers the schema, the format of the records, and the function library
+/// of Valkey or Redis. A change of format waits until all older nodes have
+/// stopped. `serve` does the same when it starts.
 #[derive(Args, Clone, Debug)]
 pub struct MigrateArgs {
     /// The configuration; `cluster.toml` if it is there, otherwise the defaults.

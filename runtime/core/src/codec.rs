@@ -7,7 +7,8 @@
 use crate::error::EngineError;
 use crate::event::Event;
 use crate::record::{
-    Attempt, Execution, Idempotency, Lane, Signal, SignalBytes, SignalDedup, SuspendDedup, Suspended, Waitpoint, Waits,
+    Attempt, Execution, Idempotency, Lane, Signal, SignalBytes, SignalDedup, SuspendDedup, Suspended, Waitpoint,
+    WaitpointOwner, Waits,
 };
 use crate::token::Keyring;
 
@@ -41,6 +42,10 @@ impl Stored for Waits {
 impl Stored for Waitpoint {
     const KIND: &'static str = "waitpoint";
 }
+impl Stored for WaitpointOwner {
+    const KIND: &'static str = "waitpoint_owner";
+}
+
 impl Stored for Signal {
     const KIND: &'static str = "signal";
 }

@@ -113,6 +113,16 @@ impl PartitionConfig {
         }
     }
 
+    /// Returns the flow partitions in order.
+    pub fn flows(&self) -> impl Iterator<Item = Partition> + Clone + use<> {
+        (0..self.num_flow_partitions).map(Partition::flow)
+    }
+
+    /// Returns true if a store with these counts has the partition.
+    pub const fn contains(&self, partition: Partition) -> bool {
+        partition.index < self.count(partition.family)
+    }
+
     /// The partition in which a flow lives, and with it all its members.
     pub fn of_flow(&self, flow_id: crate::ids::FlowId) -> u16 {
         self.partition_of(PartitionFamily::Flow, flow_id.as_uuid().as_bytes()).index
@@ -198,6 +208,29 @@ impl Partition {
     /// The flow partition with this number.
     pub const fn flow(index: u16) -> Self {
         Self { family: PartitionFamily::Flow, index }
+    }
+
+    /// Returns the number that SQL stores keep: the family times 65,536, plus the index.
+    pub const fn number(self) -> i32 {
+        let family = match self.family {
+            PartitionFamily::Flow | PartitionFamily::Execution => 0,
+            PartitionFamily::Budget => 1,
+            PartitionFamily::Quota => 2,
+            PartitionFamily::System => 3,
+        };
+        family << 16 | self.index as i32
+    }
+
+    /// Returns the partition with this [number](Self::number), if there is one.
+    pub const fn from_number(number: i64) -> Option<Self> {
+        let family = match number >> 16 {
+            0 => PartitionFamily::Flow,
+            1 => PartitionFamily::Budget,
+            2 => PartitionFamily::Quota,
+            3 => PartitionFamily::System,
+            _ => return None,
+        };
+        Some(Self { family, index: number as u16 })
     }
 
     /// The tag `{prefix:index}`.
@@ -316,6 +349,25 @@ impl SoloPartitioner for LanePartitioner {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn stored_numbers_never_change() {
+        use PartitionFamily::{Budget, Flow, Quota, System};
+        for (family, index, number) in
+            [(Flow, 65_535, 65_535), (Budget, 0, 65_536), (Quota, 1, 131_073), (System, 0, 196_608)]
+        {
+            assert_eq!(Partition { family, index }.number(), number);
+            assert_eq!(Partition::from_number(number.into()), Some(Partition { family, index }));
+        }
+        assert_eq!([-1, 262_144].map(Partition::from_number), [None; 2]);
+    }
+
+    #[test]
+    fn each_family_ends_at_its_count() {
+        let config = PartitionConfig { num_flow_partitions: 2, ..PartitionConfig::default() };
+        assert!(config.flows().eq([0, 1].map(Partition::flow)));
+        assert!(config.contains(Partition::SYSTEM) && !config.contains(Partition::flow(2)));
+    }
 
     #[test]
     fn crc16_gives_the_published_check_values() {

@@ -3,7 +3,7 @@
 use crate::ids::{ExecutionId, WaitpointId};
 use crate::record::{
     Record, RecordKey, Signal, SignalDedup, SignalDedupKey, SignalKey, SuspendDedup, SuspendDedupKey, Suspended,
-    WaitKey, WaitRecord, Waitpoint, Waits, WaitsMark,
+    WaitKey, WaitRecord, Waitpoint, WaitpointOwner, Waits, WaitsMark,
 };
 use crate::time::TimestampMs;
 use crate::token::Keyring;
@@ -32,17 +32,30 @@ impl View<'_> {
         self.find_waits(id).map_or_else(|| Waits::new(id), |waits| (*waits).clone())
     }
 
-    /// A waitpoint, or none.
-    pub fn waitpoint(&mut self, id: WaitpointId) -> Option<Arc<Waitpoint>> {
-        match self.wait_record(WaitKey::Waitpoint(id)) {
-            Some(WaitRecord::Waitpoint(waitpoint)) => Some(waitpoint),
+    /// Returns the execution that has a waitpoint with this id.
+    pub fn waitpoint_owner(&mut self, id: WaitpointId) -> Option<ExecutionId> {
+        match self.wait_record(WaitKey::WaitpointOwner(id)) {
+            Some(WaitRecord::WaitpointOwner(owner)) => Some(owner.execution_id),
+            _ => None,
+        }
+    }
+
+    /// Reserves the id of a new waitpoint for an execution.
+    pub(crate) fn reserve_waitpoint(&mut self, execution_id: ExecutionId, waitpoint_id: WaitpointId) {
+        self.put_wait(WaitRecord::WaitpointOwner(Arc::new(WaitpointOwner { waitpoint_id, execution_id })));
+    }
+
+    /// Returns a waitpoint of an execution.
+    pub fn waitpoint(&mut self, execution: ExecutionId, id: WaitpointId) -> Option<Arc<Waitpoint>> {
+        match self.wait_record(WaitKey::Waitpoint(execution.uuid(), id)) {
+            Some(WaitRecord::Waitpoint(waitpoint)) if waitpoint.execution_id == execution => Some(waitpoint),
             _ => None,
         }
     }
 
     /// A signal, or none.
-    pub fn signal(&mut self, key: SignalKey) -> Option<Arc<Signal>> {
-        match self.wait_record(WaitKey::Signal(key)) {
+    pub fn signal(&mut self, execution: ExecutionId, key: SignalKey) -> Option<Arc<Signal>> {
+        match self.wait_record(WaitKey::Signal(execution.uuid(), key)) {
             Some(WaitRecord::Signal(signal)) => Some(signal),
             _ => None,
         }
@@ -50,11 +63,16 @@ impl View<'_> {
 
     /// Returns the record of a signal's idempotency key, unless it has lapsed. A key never lapses while its waitpoint
     /// is open.
-    pub fn signal_dedup(&mut self, key: SignalDedupKey, now: TimestampMs) -> Option<Arc<SignalDedup>> {
-        match self.wait_record(WaitKey::SignalDedup(key)) {
+    pub fn signal_dedup(
+        &mut self,
+        execution: ExecutionId,
+        key: SignalDedupKey,
+        now: TimestampMs,
+    ) -> Option<Arc<SignalDedup>> {
+        match self.wait_record(WaitKey::SignalDedup(execution.uuid(), key)) {
             Some(WaitRecord::SignalDedup(dedup)) => {
                 let live = now < dedup.expires_at
-                    || self.waitpoint(dedup.key.waitpoint_id).is_some_and(|waitpoint| waitpoint.is_open());
+                    || self.waitpoint(execution, dedup.key.waitpoint_id).is_some_and(|waitpoint| waitpoint.is_open());
                 live.then_some(dedup)
             }
             _ => None,

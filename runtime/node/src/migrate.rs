@@ -6,6 +6,7 @@
 use crate::config::{Config, ConfigError, StoreKind};
 use crate::options::{NoAddress, partitions, postgres_options, redis_options, sqlite_options};
 use leasehold::{PostgresOptions, RedisOptions, SqliteOptions};
+use leasehold_backend::upgrade::{FORMAT, Remaining};
 use leasehold_backend::{Backend, Obstacle, StoreError, StoreResult, SystemClock};
 use leasehold_cli::{MigrateArgs, output};
 use leasehold_core::partition::PartitionConfig;
@@ -26,6 +27,16 @@ enum MigrateError {
     NoAddress(#[from] NoAddress),
     #[error("{}", crate::doctor::cause(.0))]
     Store(#[from] StoreError),
+    #[error("{0}")]
+    Log(String),
+}
+
+/// The work that a look at the store has found.
+#[derive(Default)]
+struct Plan {
+    steps: Vec<Step>,
+    upgrade: Option<Remaining>,
+    obstacle: Option<Obstacle>,
 }
 
 /// One thing that has a version.
@@ -60,8 +71,8 @@ impl Step {
 /// Brings the configured store up to date.
 pub async fn run(args: MigrateArgs) -> ExitCode {
     match migrate(&args).await {
-        Ok(steps) => {
-            tell(&args, &steps);
+        Ok(plan) => {
+            tell(&args, &plan);
             ExitCode::SUCCESS
         }
         Err(error) => {
@@ -71,34 +82,50 @@ pub async fn run(args: MigrateArgs) -> ExitCode {
     }
 }
 
-fn tell(args: &MigrateArgs, steps: &[Step]) {
+fn tell(args: &MigrateArgs, Plan { steps, upgrade, .. }: &Plan) {
     if args.json {
         let steps: Vec<Value> = steps.iter().map(Step::json).collect();
-        output::json(&json!({ "dry_run": args.dry_run, "steps": steps }));
+        let upgrade = upgrade.as_ref().map(|Remaining { partitions, nodes }| {
+            let nodes: Vec<_> = nodes.iter().map(|row| row.node.to_string()).collect();
+            json!({ "to_format": FORMAT, "partitions": partitions, "waits_for": nodes })
+        });
+        output::json(&json!({ "dry_run": args.dry_run, "steps": steps, "upgrade": upgrade }));
     } else if steps.is_empty() {
         output::data("the store is in memory and made anew at each start");
     } else {
         for step in steps {
             output::data(&step.told(args.dry_run));
         }
+        if let Some(Remaining { partitions, nodes }) = upgrade {
+            let done = if args.dry_run { "would be" } else { "were" };
+            output::data(&format!("partitions whose records {done} converted to format {FORMAT}: {partitions}"));
+            for row in nodes.iter().filter(|_| args.dry_run) {
+                output::data(&format!("the upgrade would wait until node {} of an older program stops", row.node));
+            }
+            output::data("older programs cannot use the store afterwards");
+        }
     }
 }
 
-async fn migrate(args: &MigrateArgs) -> Result<Vec<Step>, MigrateError> {
+async fn migrate(args: &MigrateArgs) -> Result<Plan, MigrateError> {
     let config = Config::load(args.config.as_deref(), std::env::vars_os())?;
     let counts = partitions(&config);
-    let Some(target) = Target::of(&config)? else { return Ok(Vec::new()) };
-    let (steps, obstacle) = target.look(&counts).await?;
-    if let Some(obstacle) = obstacle {
+    let Some(target) = Target::of(&config)? else { return Ok(Plan::default()) };
+    let plan = target.look(&counts).await?;
+    if let Some(obstacle) = plan.obstacle {
         return Err(StoreError::from(obstacle).into());
     }
     if !args.dry_run {
+        if plan.upgrade.is_some() {
+            // The upgrade reports its progress through the log.
+            crate::log::init(&config.log).map_err(MigrateError::Log)?;
+        }
         let store = target.open().await?;
         let prepared = store.prepare(&counts).await;
         store.close().await;
         prepared?;
     }
-    Ok(steps)
+    Ok(plan)
 }
 
 /// A store that keeps something.
@@ -120,19 +147,23 @@ impl Target {
     }
 
     /// Returns the pending steps, and the obstacle that prevents them, if any.
-    async fn look(&self, counts: &PartitionConfig) -> StoreResult<(Vec<Step>, Option<Obstacle>)> {
+    async fn look(&self, counts: &PartitionConfig) -> StoreResult<Plan> {
         Ok(match self {
             Self::Sqlite(options) => {
                 let report = leasehold_sqlite::inspect(&options.path).await?;
-                (vec![of_sqlite(&report)], report.obstacle(counts).or_else(|| in_use(&report)))
+                Plan {
+                    steps: vec![of_sqlite(&report)],
+                    obstacle: report.obstacle(counts).or_else(|| in_use(&report)),
+                    upgrade: report.upgrade,
+                }
             }
             Self::Postgres(options) => {
                 let report = postgres::inspect(options.clone()).await?;
-                (vec![of_postgres(&report)], report.obstacle(counts))
+                Plan { steps: vec![of_postgres(&report)], obstacle: report.obstacle(counts), upgrade: report.upgrade }
             }
             Self::Redis(options) => {
                 let report = redis::inspect(options.clone(), counts, false).await?;
-                (of_redis(&report), report.obstacle(counts))
+                Plan { steps: of_redis(&report), obstacle: report.obstacle(counts), upgrade: report.upgrade }
             }
         })
     }

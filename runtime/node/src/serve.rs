@@ -18,11 +18,17 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::sync::oneshot;
 
 /// The pause between two tries to open a store that is not ready.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
+
+/// The time that opening the store may still take after a signal to stop.
+const OPENING_GRACE: Duration = Duration::from_secs(2);
+
+/// Connections that may wait to be accepted.
+const BACKLOG: u32 = 1024;
 
 /// Why a server does not start, or ends.
 #[derive(Debug, Error)]
@@ -120,15 +126,35 @@ async fn open(config: &Config, stop: &mut Stop) -> Result<Option<(TcpListener, N
     let (clock, listen, wait_ms) = (SystemClock::default(), config.http.listen, config.store.wait_ms);
     let until = clock.monotonic() + Duration::from_millis(wait_ms.into());
     let mut logged = String::new();
+    let cannot_listen = |error| ServeError::Listen(listen, error);
+    let socket = reserve(listen).map_err(cannot_listen)?;
     loop {
-        let listener = TcpListener::bind(listen).await.map_err(|error| ServeError::Listen(listen, error))?;
-        let cause = match options::builder(config)?.open().await {
-            Ok(node) => return Ok(Some((listener, node))),
+        let mut opening = Box::pin(options::builder(config)?.open());
+        let opened = tokio::select! {
+            opened = &mut opening => opened,
+            signal = stop.next() => {
+                tracing::info!(signal, "stopped before the store was ready");
+                // A node that is nearly up ends in order. An upgrade goes on at the next start.
+                if let Ok(Ok(node)) = tokio::time::timeout(OPENING_GRACE, opening).await {
+                    end(&node, ms(config.node.shutdown_ms)).await;
+                }
+                return Ok(None);
+            }
+        };
+        let cause = match opened {
+            Ok(node) => {
+                return match socket.listen(BACKLOG) {
+                    Ok(listener) => Ok(Some((listener, node))),
+                    Err(error) => {
+                        node.shutdown().await;
+                        Err(cannot_listen(error))
+                    }
+                };
+            }
             Err(EngineError::Transport { kind: BackendErrorKind::Timeout, message, .. }) if wait_ms > 0 => message,
             Err(error) => return Err(error.into()),
         };
-        // Callers are refused meanwhile, instead of hanging.
-        drop(listener);
+
         if clock.monotonic() >= until {
             return Err(ServeError::NotReady(wait_ms, cause));
         }
@@ -141,6 +167,14 @@ async fn open(config: &Config, stop: &mut Stop) -> Result<Option<(TcpListener, N
             return Ok(None);
         }
     }
+}
+
+/// Binds the port without listening, so that callers are refused instead of hanging while the store opens.
+fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket.set_reuseaddr(true)?;
+    socket.bind(address)?;
+    Ok(socket)
 }
 
 fn log_start(config: &Config, listen: SocketAddr, file_handles: Option<u64>) {

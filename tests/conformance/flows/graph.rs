@@ -11,6 +11,7 @@ use leasehold_core::command::flow::CANCEL_GRACE_MS;
 use leasehold_core::error::EngineError;
 use leasehold_core::flow::{PolicySpec, StateCounts};
 use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, Namespace, SuspensionId, WaitpointId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{CancellationPolicy, Flow, FlowKey, FlowRecord, Member};
 use leasehold_core::record::{Record, RecordKey, ResumeTrigger, SuspensionReason};
 use leasehold_core::state::{PublicState, TerminalOutcome};
@@ -282,7 +283,8 @@ pub fn heading(flow: FlowId, policy: CancellationPolicy) -> CancelFlowHeader {
 /// A record of a flow as stored.
 pub async fn kept(case: &Case, key: FlowKey) -> Option<FlowRecord> {
     let keys = [RecordKey::Flow(key)];
-    let loaded = case.backend.load(home(case, key.flow_id()), &keys, &[]).await.expect("the store can be read");
+    let loaded =
+        case.backend.load(Partition::flow(home(case, key.flow_id())), &keys, &[]).await.expect("the store can be read");
     match loaded.records.into_iter().next().flatten() {
         Some(Record::Flow(record)) => Some(record),
         None => None,
@@ -342,7 +344,8 @@ pub async fn public(case: &Case, id: ExecutionId) -> PublicState {
 /// Everything an operation could change where a flow is.
 async fn imprint(case: &Case, flow: FlowId) -> String {
     let partition = home(case, flow);
-    let executions = case.backend.list_executions(partition, None, 1000).await.expect("the store can be read");
+    let executions =
+        case.backend.list_executions(Partition::flow(partition), None, 1000).await.expect("the store can be read");
     let found = match find_header(case, flow).await {
         Some(_) => Some(contents(case, flow).await),
         None => None,

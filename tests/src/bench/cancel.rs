@@ -16,6 +16,7 @@ use leasehold_backend::PAGE_MAX;
 use leasehold_contract::Flows;
 use leasehold_core::command::flow::{CancelFlow, CancelWait};
 use leasehold_core::event::Fact;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::CancellationPolicy;
 use leasehold_sdk::HandlerError;
 use serde_json::json;
@@ -105,7 +106,7 @@ async fn completed_once(rig: &Rig, members: usize) -> BenchResult<()> {
     for partition in 0..rig.partitions() {
         let mut after = None;
         loop {
-            let page = rig.backend.read_events(partition, after, PAGE_MAX).await?;
+            let page = rig.backend.read_events(Partition::flow(partition), after, PAGE_MAX).await?;
             let Some(last) = page.last() else { break };
             after = Some(last.id);
             for event in page.iter().map(|logged| &logged.event) {

@@ -16,7 +16,7 @@ use leasehold_core::command::{
 };
 use leasehold_core::decision::{Context, Merged};
 use leasehold_core::ids::{AttemptId, LeaseId, NodeId, WorkerId, WorkerInstanceId};
-use leasehold_core::partition::PartitionConfig;
+use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::{Holder, Record, RecordKey};
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -32,7 +32,7 @@ const DELAY: Duration = Duration::from_hours(24);
 const OWNS_FOR_MS: u64 = 6 * 3_600_000;
 
 /// One partition in the filler's hands.
-struct Partition {
+struct Owned {
     epoch: u64,
     seq: u64,
     next_event: u64,
@@ -48,7 +48,7 @@ struct Filler {
     node: NodeId,
     nonce: u64,
     seq: u64,
-    partitions: BTreeMap<u16, Partition>,
+    partitions: BTreeMap<u16, Owned>,
     /// Fills in what a client would.
     client: Client,
 }
@@ -69,13 +69,13 @@ pub(super) async fn fill(
     backend.prepare(&config).await?;
     let (node, nonce) = (NodeId::from_uuid(entropy.uuid()), entropy.next_u64());
     backend.register_node(node, OWNS_FOR_MS).await?;
-    let all: Vec<u16> = (0..config.num_flow_partitions).collect();
+    let all: Vec<_> = (0..config.num_flow_partitions).map(Partition::flow).collect();
     let floor = u64::try_from(clock.now().0)?;
     let taken = backend.take_partitions(node, nonce, &all, floor).await?;
     if taken.len() != all.len() {
         return Err(format!("{} of {} partitions were free", taken.len(), all.len()).into());
     }
-    let fresh = |epoch| Partition { epoch, seq: 0, next_event: 1, records: HashMap::new(), merged: Merged::default() };
+    let fresh = |epoch| Owned { epoch, seq: 0, next_event: 1, records: HashMap::new(), merged: Merged::default() };
     let clerk = Node::builder().memory().clock(clock.clone()).entropy(entropy.clone()).open().await?;
     let mut filler = Filler {
         backend: backend.clone(),
@@ -84,7 +84,7 @@ pub(super) async fn fill(
         node,
         nonce,
         seq: 0,
-        partitions: taken.into_iter().map(|taken| (taken.partition, fresh(taken.epoch))).collect(),
+        partitions: taken.into_iter().map(|taken| (taken.partition.index, fresh(taken.epoch))).collect(),
         client: clerk.client(),
     };
     let written = filler.write(ended, delayed).await;
@@ -167,7 +167,7 @@ impl Filler {
     fn decide<O: Operation>(&mut self, operation: O) -> BenchResult<O::Outcome> {
         let command = operation.into_command();
         let number = command.subject().partition(&PartitionConfig::default());
-        let partition = self.partitions.get_mut(&number).ok_or("a partition nobody has")?;
+        let partition = self.partitions.get_mut(&number.index).ok_or("a partition nobody has")?;
         let context = Context { now: self.clock.now(), random: 0.5, promised_until: None };
         let decision =
             decide(&command, &partition.records, &context).decided().ok_or("records that are not at hand")?;
@@ -193,8 +193,12 @@ impl Filler {
             partition.records.retain(|key, _| !matches!(key, RecordKey::Execution(_)));
             let first_event = partition.next_event;
             partition.next_event += changes.events.len() as u64;
-            let expected =
-                Expected { partition: number, epoch: partition.epoch, nonce: self.nonce, seq: partition.seq };
+            let expected = Expected {
+                partition: Partition::flow(number),
+                epoch: partition.epoch,
+                nonce: self.nonce,
+                seq: partition.seq,
+            };
             partition.seq += 1;
             parts.push(Part { expected, time, first_event, changes });
         }

@@ -3,6 +3,7 @@
 use super::BenchResult;
 use leasehold_backend::{Backend, PAGE_MAX};
 use leasehold_core::event::{Fact, LeaseFact};
+use leasehold_core::partition::Partition;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
 use std::collections::HashMap;
@@ -37,7 +38,7 @@ pub(super) async fn all_ended_once(
         read_events(backend, partition, &mut told, &mut took).await?;
         let mut after = None;
         loop {
-            let page = backend.list_executions(partition, after, PAGE_MAX).await?;
+            let page = backend.list_executions(Partition::flow(partition), after, PAGE_MAX).await?;
             let Some(last) = page.last() else { break };
             after = Some(last.id.uuid());
             for execution in &page {
@@ -73,7 +74,7 @@ async fn read_events(
 ) -> BenchResult<()> {
     let mut after = None;
     loop {
-        let page = backend.read_events(partition, after, PAGE_MAX).await?;
+        let page = backend.read_events(Partition::flow(partition), after, PAGE_MAX).await?;
         let Some(last) = page.last() else { return Ok(()) };
         after = Some(last.id);
         for event in page.into_iter().map(|logged| logged.event) {

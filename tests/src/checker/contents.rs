@@ -6,6 +6,7 @@ use leasehold_backend::{
     StoredIndex,
 };
 use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{Attempt, Blob, BlobKey, BlobKind, Execution};
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
@@ -148,7 +149,7 @@ impl Contents {
     pub async fn read(backend: &dyn Backend, partition: u16, report: &mut Report) -> Self {
         let mut listed = Pages::new(Rule::PageOrder, "list_executions", id_of);
         while listed.more() {
-            listed.add(backend.list_executions(partition, listed.after(), PAGE).await, report);
+            listed.add(backend.list_executions(Partition::flow(partition), listed.after(), PAGE).await, report);
         }
         let mut executions = BTreeMap::new();
         for execution in listed.into_all() {
@@ -157,24 +158,24 @@ impl Contents {
         }
         let mut events = Pages::new(Rule::EventOrder, "read_events", |event: &LoggedEvent| event.id);
         while events.more() {
-            events.add(backend.read_events(partition, events.after(), PAGE).await, report);
+            events.add(backend.read_events(Partition::flow(partition), events.after(), PAGE).await, report);
         }
         let ready = read_ready(backend, partition, report).await;
         let lanes: BTreeSet<LaneId> =
             executions.values().map(|stored: &Stored| stored.execution.lane_id.clone()).collect();
         let mut eligible = BTreeMap::new();
         for lane in lanes {
-            let found = backend.scan_eligible(partition, &lane, PAGE_MAX).await;
+            let found = backend.scan_eligible(Partition::flow(partition), &lane, PAGE_MAX).await;
             let found = answer(found, "scan_eligible", report);
             eligible.insert(lane, found);
         }
         let mut due = Pages::new(Rule::DueScan, "scan_due", |due: &DueEntry| (due.due_at, due.execution));
         while due.more() {
-            due.add(backend.scan_due(partition, due.after(), PAGE).await, report);
+            due.add(backend.scan_due(Partition::flow(partition), due.after(), PAGE).await, report);
         }
         let mut active = Pages::new(Rule::ActiveScan, "scan_active", id_of);
         while active.more() {
-            active.add(backend.scan_active(partition, active.after(), PAGE).await, report);
+            active.add(backend.scan_active(Partition::flow(partition), active.after(), PAGE).await, report);
         }
         Self {
             partition,
@@ -196,14 +197,14 @@ async fn read_ready(
     let mut groups = Pages::new(Rule::ReadyScan, "ready_groups", ReadyGroup::clone);
     while groups.more() {
         let after = groups.after();
-        groups.add(backend.ready_groups(partition, after.as_ref(), PAGE).await, report);
+        groups.add(backend.ready_groups(Partition::flow(partition), after.as_ref(), PAGE).await, report);
     }
     let mut ready = Vec::new();
     for group in groups.into_all() {
         let place = |execution: &Arc<Execution>| (execution.rank(), execution.id.uuid());
         let mut found = Pages::new(Rule::ReadyScan, "scan_ready", place);
         while found.more() {
-            found.add(backend.scan_ready(partition, &group, found.after(), PAGE).await, report);
+            found.add(backend.scan_ready(Partition::flow(partition), &group, found.after(), PAGE).await, report);
         }
         ready.push((group, found.into_all()));
     }
@@ -221,7 +222,8 @@ async fn read_beside(backend: &dyn Backend, partition: u16, execution: Arc<Execu
     }
     let index = answer(backend.stored_index(found_at).await, "stored_index", report);
     let blob = |kind| BlobKey { execution: id.uuid(), kind };
-    let loaded = backend.load(partition, &[], &[blob(BlobKind::Payload), blob(BlobKind::Result)]).await;
+    let loaded =
+        backend.load(Partition::flow(partition), &[], &[blob(BlobKind::Payload), blob(BlobKind::Result)]).await;
     let Loaded { blobs, .. } = answer(loaded, "load", report);
     let mut blobs = blobs.into_iter();
     let (payload, result) = (blobs.next().flatten(), blobs.next().flatten());

@@ -11,6 +11,7 @@ use leasehold_backend::{Backend, Loaded};
 use leasehold_core::flow::{Shape, ShapeEdge, SlotState, StateCounts};
 use leasehold_core::ids::{EdgeId, ExecutionId, FlowId};
 use leasehold_core::invariant::{check_flow, check_member};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{
     CancellationPolicy, Continuation, Edge, Flow, FlowBuild, FlowKey, FlowRecord, FlowSummary, InEdge, Member,
     MemberPage, OWN_EDGES, OutEdge, PAGE_EDGES, PAGE_MEMBERS, PendingCancels, SiblingCancels, Work,
@@ -67,7 +68,7 @@ impl Reader<'_> {
         let mut found = Vec::with_capacity(keys.len());
         for keys in keys.chunks(PAGE) {
             let keys: Vec<RecordKey> = keys.iter().map(|key| (*key).into()).collect();
-            let loaded = self.backend.load(self.partition, &keys, &[]).await;
+            let loaded = self.backend.load(Partition::flow(self.partition), &keys, &[]).await;
             let Loaded { records, .. } = answer(loaded, "load", report);
             found.extend(records.into_iter().map(|record| match record {
                 Some(Record::Flow(record)) => Some(record),
@@ -86,7 +87,8 @@ impl Reader<'_> {
 pub async fn headers(backend: &dyn Backend, partition: u16, report: &mut Report) -> Vec<Arc<Flow>> {
     let mut listed = Pages::new(Rule::PageOrder, "scan_kept", |record: &Record| record.key());
     while listed.more() {
-        let page = backend.scan_kept(partition, KeptKind::Flow, listed.after().as_ref(), PAGE).await;
+        let page =
+            backend.scan_kept(Partition::flow(partition), KeptKind::Flow.into(), listed.after().as_ref(), PAGE).await;
         listed.add(page, report);
     }
     let header = |record| match record {

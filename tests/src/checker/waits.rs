@@ -9,6 +9,7 @@ use leasehold_backend::{Backend, PAGE_MAX};
 use leasehold_core::event::{Fact, LeaseFact};
 use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::invariant::{check_waitpoint, check_waits, check_waits_of, check_waits_times};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{
     Execution, KeptKind, Record, RecordKey, Signal, SignalKey, Suspended, Suspension, WaitKey, WaitRecord, Waitpoint,
     WaitpointState, Waits,
@@ -82,7 +83,7 @@ impl Kept<'_> {
         let mut records = Vec::with_capacity(keys.len());
         for keys in keys.chunks(PAGE) {
             let named: Vec<RecordKey> = keys.iter().cloned().map(Into::into).collect();
-            match self.backend.load(self.partition, &named, &[]).await {
+            match self.backend.load(Partition::flow(self.partition), &named, &[]).await {
                 Ok(loaded) => records.extend(loaded.records.into_iter().map(|record| match record {
                     Some(Record::Wait(record)) => Some(record),
                     _ => None,
@@ -112,7 +113,12 @@ async fn of_execution(
     let bound = waits.current.iter().flat_map(|suspension| &suspension.waitpoints).map(|bound| bound.waitpoint_id);
     let named = told.delivered.iter().map(|(key, _)| key.waitpoint_id);
     let ids: BTreeSet<WaitpointId> = waits.open_waitpoints.iter().copied().chain(bound).chain(named).collect();
-    let keys: Vec<WaitKey> = ids.iter().copied().map(WaitKey::Waitpoint).collect();
+    let keys: Vec<WaitKey> = ids.iter().copied().map(|key| WaitKey::Waitpoint(id.uuid(), key)).collect();
+    let owners: Vec<WaitKey> = ids.iter().copied().map(WaitKey::WaitpointOwner).collect();
+    for (waitpoint_id, record) in ids.iter().zip(store.load(&owners, report).await) {
+        let leads_here = matches!(&record, Some(WaitRecord::WaitpointOwner(owner)) if owner.execution_id == id);
+        report.ensure(leads_here, id, Rule::Waitpoint, || format!("the owner of {waitpoint_id} is {record:?}"));
+    }
     let mut kept = BTreeSet::new();
     for (waitpoint_id, record) in ids.iter().zip(store.load(&keys, report).await) {
         let Some(WaitRecord::Waitpoint(waitpoint)) = record else {
@@ -201,7 +207,7 @@ async fn signals(
         let before = expected.insert(*key, Some(*effect)).flatten();
         report.ensure(before.is_none(), id, Rule::SignalRecord, || format!("{} is told twice", key.signal_id));
     }
-    let keys: Vec<WaitKey> = expected.keys().copied().map(WaitKey::Signal).collect();
+    let keys: Vec<WaitKey> = expected.keys().copied().map(|key| WaitKey::Signal(id.uuid(), key)).collect();
     let mut bytes = Vec::new();
     for ((key, effect), record) in expected.iter().zip(store.load(&keys, report).await) {
         let Some(WaitRecord::Signal(signal)) = record else {
@@ -212,7 +218,7 @@ async fn signals(
         report.ensure(same, id, Rule::SignalRecord, || format!("{} is stored as {signal:?}", key.signal_id));
         bytes.extend(stored_bytes(&signal).map(|length| (*key, length)));
     }
-    let keys: Vec<WaitKey> = bytes.iter().map(|(key, _)| WaitKey::SignalBytes(*key)).collect();
+    let keys: Vec<WaitKey> = bytes.iter().map(|(key, _)| WaitKey::SignalBytes(id.uuid(), *key)).collect();
     for ((key, length), record) in bytes.iter().zip(store.load(&keys, report).await) {
         let found = match record {
             Some(WaitRecord::SignalBytes(bytes)) => Some(bytes.bytes.len()),
@@ -275,7 +281,12 @@ async fn list(
     let mut pages = Pages::new(Rule::SuspendedList, "scan_kept", Record::key);
     while pages.more() {
         let after = pages.after();
-        let page = store.backend.scan_kept(store.partition, KeptKind::Suspended, after.as_ref(), PAGE.min(PAGE_MAX));
+        let page = store.backend.scan_kept(
+            Partition::flow(store.partition),
+            KeptKind::Suspended.into(),
+            after.as_ref(),
+            PAGE.min(PAGE_MAX),
+        );
         pages.add(page.await, report);
     }
     let entry = |record: Record| match record {

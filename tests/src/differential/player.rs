@@ -61,7 +61,7 @@ async fn play_into(program: &Program, target: Target, options: Options, transcri
     for line in contents::describe(player.harness.backend.as_ref(), program.setup.partitions).await {
         player.transcript.note(None, &line);
     }
-    for line in kept::describe(player.harness.backend.as_ref(), program.setup.partitions, &player.seen).await {
+    for line in kept::describe(player.harness.backend.as_ref(), program.setup.partitions).await {
         player.transcript.note(None, &line);
     }
     player.harness.finish().await;

@@ -5,6 +5,7 @@ use leasehold_backend::{LoggedEvent, StoredIndex};
 use leasehold_core::event::{Event, Fact, LeaseFact};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::index::next_due;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, BlobKind, Execution, RecordKey};
 use leasehold_core::state::StateVector;
 use leasehold_core::time::TimestampMs;
@@ -25,7 +26,7 @@ impl Harness {
     /// An execution's record as stored; none when there is no such execution.
     pub async fn find_record(&self, id: ExecutionId) -> Option<Arc<Execution>> {
         let keys = [RecordKey::Execution(id.uuid())];
-        let loaded = self.backend.load(id.partition(), &keys, &[]).await.expect("the store can be read");
+        let loaded = self.backend.load(id.home(), &keys, &[]).await.expect("the store can be read");
         loaded.records.into_iter().next().flatten().and_then(|record| record.as_execution().cloned())
     }
 
@@ -37,7 +38,7 @@ impl Harness {
     /// Payload or result as stored beside the record.
     pub async fn blob(&self, id: ExecutionId, kind: BlobKind) -> Option<bytes::Bytes> {
         let keys = [BlobKey { execution: id.uuid(), kind }];
-        let loaded = self.backend.load(id.partition(), &[], &keys).await.expect("the store can be read");
+        let loaded = self.backend.load(id.home(), &[], &keys).await.expect("the store can be read");
         loaded.blobs.into_iter().next().flatten()
     }
 
@@ -63,7 +64,8 @@ impl Harness {
         let mut all: Vec<LoggedEvent> = Vec::new();
         loop {
             let after = all.last().map(|logged| logged.id);
-            let page = self.backend.read_events(partition, after, 1000).await.expect("the store can be read");
+            let page =
+                self.backend.read_events(Partition::flow(partition), after, 1000).await.expect("the store can be read");
             if page.is_empty() {
                 return all;
             }

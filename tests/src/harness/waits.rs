@@ -10,6 +10,7 @@ use leasehold_core::command::{
     CloseWaitpoint, DEFAULT_MAX_SIGNALS_PER_EXECUTION, DEFAULT_SIGNAL_DEDUP_TTL_MS, DEFAULT_SIGNAL_ENCODING,
 };
 use leasehold_core::ids::{ExecutionId, SignalId, SuspensionId, WaitpointId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{
     IssuedWaitpoint, KeptKind, Record, RecordKey, ResumeTrigger, Signal, SignalBytes, SignalKey, SuspendDetails,
     Suspended, Suspension, SuspensionReason, WaitKey, WaitRecord, Waitpoint, Waits,
@@ -186,7 +187,11 @@ impl Harness {
     }
 
     async fn kept(&self, partition: u16, key: WaitKey) -> Option<WaitRecord> {
-        let loaded = self.backend.load(partition, &[RecordKey::Wait(key)], &[]).await.expect("the store can be read");
+        let loaded = self
+            .backend
+            .load(Partition::flow(partition), &[RecordKey::Wait(key)], &[])
+            .await
+            .expect("the store can be read");
         match loaded.records.into_iter().next().flatten() {
             Some(Record::Wait(record)) => Some(record),
             None => None,
@@ -214,7 +219,7 @@ impl Harness {
 
     /// A waitpoint as stored in the partition of an execution.
     pub async fn waitpoint(&self, id: ExecutionId, waitpoint: WaitpointId) -> Arc<Waitpoint> {
-        match self.kept(id.partition(), WaitKey::Waitpoint(waitpoint)).await {
+        match self.kept(id.partition(), WaitKey::Waitpoint(id.uuid(), waitpoint)).await {
             Some(WaitRecord::Waitpoint(waitpoint)) => waitpoint,
             other => panic!("{waitpoint} is stored as {other:?}"),
         }
@@ -223,17 +228,17 @@ impl Harness {
     /// Returns the stored records of an execution's open waitpoints.
     pub async fn open_waitpoints(&self, id: ExecutionId) -> Vec<Option<Record>> {
         let open = self.find_waits(id).await.map(|waits| waits.open_waitpoints.clone()).unwrap_or_default();
-        let keys: Vec<RecordKey> = open.into_iter().map(|id| WaitKey::Waitpoint(id).into()).collect();
+        let keys: Vec<RecordKey> = open.into_iter().map(|open| WaitKey::Waitpoint(id.uuid(), open).into()).collect();
         let mut records = Vec::with_capacity(keys.len());
         for keys in keys.chunks(256) {
-            records.extend(self.backend.load(id.partition(), keys, &[]).await.expect("the store can be read").records);
+            records.extend(self.backend.load(id.home(), keys, &[]).await.expect("the store can be read").records);
         }
         records
     }
 
     /// A signal as stored.
     pub async fn find_signal(&self, id: ExecutionId, key: SignalKey) -> Option<Arc<Signal>> {
-        match self.kept(id.partition(), WaitKey::Signal(key)).await {
+        match self.kept(id.partition(), WaitKey::Signal(id.uuid(), key)).await {
             Some(WaitRecord::Signal(signal)) => Some(signal),
             _ => None,
         }
@@ -241,7 +246,7 @@ impl Harness {
 
     /// The bytes stored beside a signal.
     pub async fn find_signal_bytes(&self, id: ExecutionId, key: SignalKey) -> Option<Arc<SignalBytes>> {
-        match self.kept(id.partition(), WaitKey::SignalBytes(key)).await {
+        match self.kept(id.partition(), WaitKey::SignalBytes(id.uuid(), key)).await {
             Some(WaitRecord::SignalBytes(bytes)) => Some(bytes),
             _ => None,
         }
@@ -257,7 +262,7 @@ impl Harness {
 
     /// The list of suspended executions of a partition, as stored.
     pub async fn suspended_list(&self, partition: u16) -> Vec<Arc<Suspended>> {
-        let listed = self.backend.scan_kept(partition, KeptKind::Suspended, None, 1000).await;
+        let listed = self.backend.scan_kept(Partition::flow(partition), KeptKind::Suspended.into(), None, 1000).await;
         let entry = |record| match record {
             Record::Wait(WaitRecord::Suspended(entry)) => entry,
             other => panic!("{other:?} is listed as suspended"),

@@ -3,14 +3,14 @@
 
 use async_trait::async_trait;
 use leasehold_backend::{
-    Backend, Batch, DueEntry, ExpiredLease, ExpiredLeaseCursor, Hints, InboxEntry, Loaded, LoggedEvent, NodeRow,
+    Backend, Batch, DueEntry, Ended, ExpiredLease, ExpiredLeaseCursor, Hints, InboxEntry, Loaded, LoggedEvent, NodeRow,
     PartOutcome, ReadyGroup, StoreIdentity, StoreResult, StoredIndex, Taken,
 };
 use leasehold_core::event::EventId;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, NodeId};
-use leasehold_core::partition::PartitionConfig;
-use leasehold_core::record::{Attempt, BlobKey, Execution, KeptKind, Record, RecordKey};
+use leasehold_core::partition::{Partition, PartitionConfig};
+use leasehold_core::record::{Attempt, BlobKey, Execution, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use std::ops::Deref;
 use std::sync::Arc;
@@ -93,32 +93,14 @@ impl Watched {
 /// A store in front of `self.store`: every call is passed on, and what
 /// `self.enter()` gives lives as long as the call.
 macro_rules! delegated {
-    ($wrapper:ty { $($name:ident($($argument:ident: $kind:ty),*) -> $answer:ty;)+ }) => {
+    ($wrapper:ty: $concern:ident [$($plain:ident -> $value:ty),*]
+        $($name:ident($($argument:ident: $kind:ty),*) -> $answer:ty;)+
+    ) => {
         #[async_trait]
-        impl Backend for $wrapper {
-            fn tag(&self) -> BackendTag {
-                self.store.tag()
-            }
-
-            fn exclusive(&self) -> bool {
-                self.store.exclusive()
-            }
-
-            fn committers(&self) -> usize {
-                self.store.committers()
-            }
-
-            fn is_full(&self) -> bool {
-                self.store.is_full()
-            }
-
-            fn watch(&self) -> Option<Hints> {
-                self.store.watch()
-            }
-
-            fn announce(&self) {
-                self.store.announce();
-            }
+        impl leasehold_backend::$concern for $wrapper {
+            $(fn $plain(&self) -> $value {
+                self.store.$plain()
+            })*
 
             $(async fn $name(&self, $($argument: $kind),*) -> $answer {
                 let _call = self.enter();
@@ -132,52 +114,71 @@ macro_rules! delegated {
 /// `store` dereferences to the store itself, methods of its own come first.
 macro_rules! delegate_backend {
     ($wrapper:ty) => {
-        $crate::harness::watched::delegated! { $wrapper {
+        $crate::harness::watched::delegated! { $wrapper: Lifecycle [tag -> BackendTag, exclusive -> bool]
             prepare(config: &PartitionConfig) -> StoreResult<StoreIdentity>;
             ping() -> StoreResult<()>;
             now() -> StoreResult<TimestampMs>;
+            close() -> ();
+        }
+        $crate::harness::watched::delegated! { $wrapper: Ownership []
             register_node(node: NodeId, ttl_ms: u64) -> StoreResult<()>;
             heartbeat_node(node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>>;
             bury_node(node: NodeId, proven_gone: bool) -> StoreResult<bool>;
             nodes() -> StoreResult<Vec<NodeRow>>;
-            take_partitions(node: NodeId, nonce: u64, partitions: &[u16], epoch_floor: u64) -> StoreResult<Vec<Taken>>;
+            take_partitions(node: NodeId, nonce: u64, partitions: &[Partition], epoch_floor: u64)
+                -> StoreResult<Vec<Taken>>;
+        }
+        $crate::harness::watched::delegated! { $wrapper: Commits [committers -> usize, is_full -> bool]
             commit(batch: &Batch) -> StoreResult<Vec<PartOutcome>>;
             landed(batch: &Batch) -> StoreResult<Vec<bool>>;
-            load(partition: u16, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded>;
-            ready_groups(partition: u16, after: Option<&ReadyGroup>, limit: usize) -> StoreResult<Vec<ReadyGroup>>;
+        }
+        $crate::harness::watched::delegated! { $wrapper: Loads []
+            load(partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded>;
+        }
+        $crate::harness::watched::delegated! { $wrapper: Queues []
+            ready_groups(partition: Partition, after: Option<&ReadyGroup>, limit: usize)
+                -> StoreResult<Vec<ReadyGroup>>;
             scan_ready(
-                partition: u16,
+                partition: Partition,
                 group: &ReadyGroup,
                 after: Option<(i64, Uuid)>,
                 limit: usize
             ) -> StoreResult<Vec<Arc<Execution>>>;
-            scan_eligible(partition: u16, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>>;
-            scan_due(partition: u16, after: Option<(TimestampMs, Uuid)>, limit: usize) -> StoreResult<Vec<DueEntry>>;
-            scan_active(partition: u16, after: Option<Uuid>, limit: usize) -> StoreResult<Vec<Arc<Execution>>>;
+            scan_eligible(partition: Partition, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>>;
+        }
+        $crate::harness::watched::delegated! { $wrapper: Scans []
+            scan_due(partition: Partition, after: Option<(TimestampMs, Uuid)>, limit: usize)
+                -> StoreResult<Vec<DueEntry>>;
+            scan_active(partition: Partition, after: Option<Uuid>, limit: usize) -> StoreResult<Vec<Arc<Execution>>>;
             scan_kept(
-                partition: u16,
-                kind: KeptKind,
+                partition: Partition,
+                range: KeptRange,
                 after: Option<&RecordKey>,
                 limit: usize
             ) -> StoreResult<Vec<Record>>;
+        }
+        $crate::harness::watched::delegated! { $wrapper: Lists []
+            list_executions(partition: Partition, after: Option<Uuid>, limit: usize)
+                -> StoreResult<Vec<Arc<Execution>>>;
+            list_ended(after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>>;
             list_expired_leases(
                 as_of: TimestampMs,
                 after: Option<&ExpiredLeaseCursor>,
                 limit: usize
             ) -> StoreResult<Vec<ExpiredLease>>;
-            list_executions(partition: u16, after: Option<Uuid>, limit: usize) -> StoreResult<Vec<Arc<Execution>>>;
             list_attempts(
                 execution: ExecutionId,
                 after: Option<AttemptIndex>,
                 limit: usize
             ) -> StoreResult<Vec<Arc<Attempt>>>;
             list_lanes(after: Option<&LaneId>, limit: usize) -> StoreResult<Vec<LaneId>>;
-            read_events(partition: u16, after: Option<EventId>, limit: usize) -> StoreResult<Vec<LoggedEvent>>;
+            read_events(partition: Partition, after: Option<EventId>, limit: usize) -> StoreResult<Vec<LoggedEvent>>;
+            stored_index(execution: ExecutionId) -> StoreResult<Option<StoredIndex>>;
+        }
+        $crate::harness::watched::delegated! { $wrapper: Inbox [watch -> Option<Hints>, announce -> ()]
             inbox(after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>>;
             inbox_of(execution: ExecutionId) -> StoreResult<Option<InboxEntry>>;
-            stored_index(execution: ExecutionId) -> StoreResult<Option<StoredIndex>>;
-            close() -> ();
-        } }
+        }
     };
 }
 

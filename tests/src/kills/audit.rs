@@ -5,9 +5,10 @@ use super::acks::Ack;
 use super::node::life_of;
 use super::task::{self, Task};
 use crate::checker::check_store;
+use leasehold_backend::prelude::*;
 use leasehold_backend::{Backend, PAGE_MAX, SystemClock};
 use leasehold_core::event::{Event, Fact, LeaseFact};
-use leasehold_core::partition::PartitionConfig;
+use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::{BlobKey, BlobKind, Execution, ResultRef};
 use leasehold_core::state::TerminalOutcome;
 use leasehold_core::time::TimestampMs;
@@ -136,12 +137,12 @@ async fn read(
 ) -> Fallible {
     let mut after = None;
     loop {
-        let page = backend.list_executions(partition, after, PAGE_MAX).await?;
+        let page = backend.list_executions(Partition::flow(partition), after, PAGE_MAX).await?;
         let Some(last) = page.last() else { break };
         after = Some(last.id.uuid());
         for execution in page {
             let payload = BlobKey { execution: execution.id.uuid(), kind: BlobKind::Payload };
-            let loaded = backend.load(partition, &[], &[payload]).await?;
+            let loaded = backend.load(Partition::flow(partition), &[], &[payload]).await?;
             let payload = loaded.blobs.into_iter().flatten().next();
             let entry = told.entry(execution.id.to_string()).or_default();
             match payload.as_deref().map(serde_json::from_slice::<Task>) {
@@ -153,7 +154,7 @@ async fn read(
     }
     let mut after = None;
     loop {
-        let page = backend.read_events(partition, after, PAGE_MAX).await?;
+        let page = backend.read_events(Partition::flow(partition), after, PAGE_MAX).await?;
         let Some(last) = page.last() else { return Ok(()) };
         after = Some(last.id);
         for logged in &page {

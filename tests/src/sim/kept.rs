@@ -3,6 +3,7 @@
 
 use leasehold_backend::{Backend, PAGE_MAX};
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{
     Edge, Flow, FlowKey, FlowRecord, FlowSummary, InEdge, Member, OutEdge, PAGE_MEMBERS,
 };
@@ -22,7 +23,9 @@ const KEYS_AT_ONCE: usize = 200;
 pub async fn load(backend: &dyn Backend, partition: u16, keys: &[RecordKey]) -> Vec<Option<Record>> {
     let mut records = Vec::with_capacity(keys.len());
     for keys in keys.chunks(KEYS_AT_ONCE) {
-        records.extend(backend.load(partition, keys, &[]).await.expect("nothing goes wrong here").records);
+        records.extend(
+            backend.load(Partition::flow(partition), keys, &[]).await.expect("nothing goes wrong here").records,
+        );
     }
     records
 }
@@ -31,7 +34,7 @@ pub async fn load(backend: &dyn Backend, partition: u16, keys: &[RecordKey]) -> 
 async fn blobs(backend: &dyn Backend, id: ExecutionId) -> [Option<Blob>; 2] {
     let execution = id.uuid();
     let keys = [BlobKind::Payload, BlobKind::Result].map(|kind| BlobKey { execution, kind });
-    let loaded = backend.load(id.partition(), &[RecordKey::Execution(execution)], &keys).await;
+    let loaded = backend.load(id.home(), &[RecordKey::Execution(execution)], &keys).await;
     let mut loaded = loaded.expect("nothing goes wrong here");
     let stored = loaded.blobs.pop().flatten();
     let result = match loaded.records.pop().flatten().as_ref().and_then(Record::as_execution) {
@@ -49,7 +52,7 @@ pub async fn scan(backend: &dyn Backend, partition: u16, kind: KeptKind) -> Vec<
     let mut records: Vec<Record> = Vec::new();
     loop {
         let after = records.last().map(Record::key);
-        let page = backend.scan_kept(partition, kind, after.as_ref(), PAGE_MAX).await;
+        let page = backend.scan_kept(Partition::flow(partition), kind.into(), after.as_ref(), PAGE_MAX).await;
         let page = page.expect("nothing goes wrong here");
         let end = page.len() < PAGE_MAX;
         records.extend(page);
@@ -65,7 +68,10 @@ pub async fn executions(backend: &dyn Backend, partitions: u16) -> BTreeMap<Exec
     for partition in 0..partitions {
         let mut after = None;
         loop {
-            let page = backend.list_executions(partition, after, PAGE_MAX).await.expect("nothing goes wrong here");
+            let page = backend
+                .list_executions(Partition::flow(partition), after, PAGE_MAX)
+                .await
+                .expect("nothing goes wrong here");
             after = page.last().map(|execution| execution.id.uuid());
             let end = page.len() < PAGE_MAX;
             all.extend(page.into_iter().map(|execution| (execution.id, execution)));

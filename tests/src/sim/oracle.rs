@@ -10,6 +10,7 @@ use flows::FlowsOracle;
 use leasehold_backend::{Backend, LoggedEvent, PAGE_MAX};
 use leasehold_core::event::{Fact, LeaseFact};
 use leasehold_core::ids::{ExecutionId, LeaseId};
+use leasehold_core::partition::Partition;
 use leasehold_core::state::TerminalOutcome;
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
@@ -195,7 +196,10 @@ pub async fn read_log(backend: &dyn Backend, partitions: u16) -> Vec<LoggedEvent
     for partition in 0..partitions {
         let mut after = None;
         loop {
-            let page = backend.read_events(partition, after, PAGE_MAX).await.expect("nothing goes wrong here");
+            let page = backend
+                .read_events(Partition::flow(partition), after, PAGE_MAX)
+                .await
+                .expect("nothing goes wrong here");
             after = page.last().map(|event| event.id);
             let end = page.len() < PAGE_MAX;
             log.extend(page);

@@ -7,7 +7,7 @@ use leasehold_actors::partition::PartitionMsg;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Clock, Entropy, ManualClock, SeededEntropy};
 use leasehold_core::command::flow::Limits;
-use leasehold_core::partition::PartitionConfig;
+use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::KeptKind;
 use leasehold_core::time::TimestampMs;
 use leasehold_memory::{FaultPlan, MemoryBackend, MemoryStore, Rates};
@@ -225,7 +225,7 @@ impl World {
     /// Makes a partition's actor panic.
     pub async fn panic_partition(&mut self, partition: u16) {
         if let Some((engine, _)) = &self.node
-            && let Some(handle) = engine.router().routes().get(partition)
+            && let Some(handle) = engine.router().routes().get(Partition::flow(partition))
             && handle.send(PartitionMsg::Panic).is_ok()
         {
             self.count("actor_panic");

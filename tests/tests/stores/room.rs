@@ -2,7 +2,8 @@
 
 use crate::node::{PARTITIONS, claim, complete, create, id, soon, start, valkey};
 use futures::future::join_all;
-use leasehold_backend::{Backend, SystemClock};
+use leasehold_backend::SystemClock;
+use leasehold_backend::prelude::*;
 use leasehold_contract::{EngineResult, Reads};
 use leasehold_core::error::EngineError;
 use leasehold_core::state::PublicState;

@@ -7,6 +7,7 @@ use leasehold_core::command::{Operation, Verdict, decide};
 use leasehold_core::decision::Context;
 use leasehold_core::error::{BugKind, EngineError};
 use leasehold_core::ids::{ExecutionId, FlowId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{Blob, BlobKey, Record, RecordKey};
 use leasehold_core::view::{Need, Source};
 use std::collections::HashMap;
@@ -42,7 +43,7 @@ impl EngineHandle {
         let mut read = Read::default();
         let mut needs: Vec<Need> = command.keys().into_iter().map(Need::Record).collect();
         loop {
-            self.fill(&mut read, execution_id.partition(), &needs).await?;
+            self.fill(&mut read, execution_id.home(), &needs).await?;
             match decide(&command, &read, &context) {
                 Verdict::Needs(more) => needs = more,
                 Verdict::Decided(decision) => {
@@ -53,7 +54,7 @@ impl EngineHandle {
         }
     }
 
-    async fn fill(&self, read: &mut Read, partition: u16, needs: &[Need]) -> EngineResult<()> {
+    async fn fill(&self, read: &mut Read, partition: Partition, needs: &[Need]) -> EngineResult<()> {
         let mut keys = Vec::new();
         let mut blobs = Vec::new();
         for need in needs {

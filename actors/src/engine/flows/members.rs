@@ -7,6 +7,7 @@ use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, FlowMember, FlowMemberPage, MemberStatus, MemberStatusPage};
 use leasehold_core::error::{EngineError, Entity};
 use leasehold_core::ids::FlowId;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{Flow, FlowKey, InEdge, InPage, Member};
 use leasehold_core::record::{Execution, RecordKey};
 use std::sync::Arc;
@@ -53,7 +54,7 @@ impl EngineHandle {
         let mut members = self.members(op, &flow, start..end).await?;
         members.truncate(fitting(members.iter().map(|member| member.inbound.staged() as usize)));
         let next_cursor = members.last().map(|last| last.ordinal).filter(|last| last + 1 < flow.node_count);
-        Ok((self.rows(op, flow.partition, members).await?, next_cursor))
+        Ok((self.rows(op, Partition::flow(flow.partition), members).await?, next_cursor))
     }
 
     /// Reads the members with these ordinals.
@@ -64,14 +65,19 @@ impl EngineHandle {
         ordinals: std::ops::Range<u32>,
     ) -> EngineResult<Vec<Arc<Member>>> {
         let ids = self.member_ids(op, flow, ordinals).await?;
-        self.read_named(op, flow.partition, ids.iter().map(|id| FlowKey::Member(flow.flow_id, id.uuid()))).await
+        self.read_named(
+            op,
+            Partition::flow(flow.partition),
+            ids.iter().map(|id| FlowKey::Member(flow.flow_id, id.uuid())),
+        )
+        .await
     }
 
     /// Reads the executions and dependencies of members.
     pub(super) async fn rows(
         &self,
         op: &'static str,
-        partition: u16,
+        partition: Partition,
         members: Vec<Arc<Member>>,
     ) -> EngineResult<Vec<MemberRow>> {
         let keys = members.iter().map(|member| RecordKey::Execution(member.execution_id.uuid()));
@@ -85,7 +91,7 @@ impl EngineHandle {
     pub(in crate::engine) async fn in_edges(
         &self,
         op: &'static str,
-        partition: u16,
+        partition: Partition,
         members: &[Arc<Member>],
     ) -> EngineResult<Vec<Vec<InEdge>>> {
         let pages: Vec<FlowKey> = members.iter().flat_map(|member| member.in_pages()).collect();

@@ -46,7 +46,7 @@ impl EngineHandle {
         if members.iter().all(|member| member.inbound.policy() == EdgeGroupPolicy::AllOf) {
             return Ok(by_counts);
         }
-        Ok(Graph::new(self.rows(op, flow.partition, members).await?)?.state())
+        Ok(Graph::new(self.rows(op, Partition::flow(flow.partition), members).await?)?.state())
     }
 
     /// Members of a flow by their ordinals, all below the count of its header.
@@ -62,7 +62,7 @@ impl EngineHandle {
         let pages = ordinals.start / PAGE_MEMBERS..ordinals.end.div_ceil(PAGE_MEMBERS);
         let first = pages.start * PAGE_MEMBERS;
         let keys = pages.map(|page| FlowKey::MemberPage(flow.flow_id, page));
-        let pages: Vec<Arc<MemberPage>> = self.read_named(op, flow.partition, keys).await?;
+        let pages: Vec<Arc<MemberPage>> = self.read_named(op, Partition::flow(flow.partition), keys).await?;
         let ids: Vec<_> = pages.iter().flat_map(|page| page.members.iter().copied()).collect();
         let range = (ordinals.start - first) as usize..(ordinals.end - first) as usize;
         let missing = || EngineError::corruption("flow_member_page", "members", "fewer than the header counts");
@@ -119,7 +119,7 @@ impl EngineHandle {
             |flow: &Arc<Flow>| flow.flow_id,
             |after, limit| async move {
                 let after = after.map(|id| RecordKey::Flow(FlowKey::Flow(id)));
-                let records = backend.scan_kept(index, KeptKind::Flow, after.as_ref(), limit).await?;
+                let records = backend.scan_kept(index, KeptKind::Flow.into(), after.as_ref(), limit).await?;
                 records.into_iter().map(header).collect::<Result<Vec<_>, _>>().map_err(StoreError::Corrupt)
             },
         );

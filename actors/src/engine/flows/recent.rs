@@ -8,6 +8,7 @@ use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, RecentFlow, RecentFlowPage};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::FlowId;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{Flow, FlowKey, FlowSummary};
 use leasehold_core::record::{KeptKind, Record};
 use std::collections::BTreeMap;
@@ -25,8 +26,9 @@ impl EngineHandle {
         let newest = self.newest_headers(cursor, limit + 1).await?;
         let mut flows = Vec::new();
         for flow in newest.iter().take(limit) {
-            let summaries =
-                self.read_named::<FlowSummary>(OP, flow.partition, [FlowKey::Summary(flow.flow_id)]).await?;
+            let summaries = self
+                .read_named::<FlowSummary>(OP, Partition::flow(flow.partition), [FlowKey::Summary(flow.flow_id)])
+                .await?;
             flows.push(RecentFlow {
                 flow_id: flow.flow_id,
                 flow_kind: flow.flow_kind.clone(),
@@ -49,10 +51,10 @@ impl EngineHandle {
             before = Some((flow.created_at, id));
         }
         let mut newest = BTreeMap::new();
-        for partition in 0..self.partition_count() {
+        for partition in self.env.options.partitions.flows() {
             let mut after = None;
             loop {
-                let page = self.env.backend.scan_kept(partition, KeptKind::Flow, after.as_ref(), PAGE_MAX).await;
+                let page = self.env.backend.scan_kept(partition, KeptKind::Flow.into(), after.as_ref(), PAGE_MAX).await;
                 let page = page.map_err(self.store_failed(OP))?;
                 after = page.last().map(Record::key).filter(|_| page.len() == PAGE_MAX);
                 for record in page {

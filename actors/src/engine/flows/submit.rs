@@ -75,7 +75,7 @@ impl EngineHandle {
     }
 
     pub(super) async fn build(&self, spec: FlowSpec, minted: bool) -> EngineResult<SubmitFlowOutcome> {
-        let partition = self.flow_home(spec.flow_id);
+        let partition = self.flow_home(spec.flow_id).index;
         let (shape, _) = spec.check(partition)?;
         let (flow_id, digest) = (spec.flow_id, spec.digest());
         let (flow_kind, namespace) = (spec.flow_kind.clone(), spec.namespace.clone());

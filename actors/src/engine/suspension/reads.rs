@@ -14,7 +14,9 @@ use leasehold_core::error::EngineError;
 use leasehold_core::handle::HandlePayload;
 use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, RecordKey, Signal, SignalPayload, Suspended, WaitKey, Waitpoint, Waits};
+use leasehold_core::record::{
+    KeptKind, RecordKey, Signal, SignalPayload, Suspended, WaitKey, Waitpoint, WaitpointOwner, Waits,
+};
 use leasehold_core::record::{Record, SignalBytes, SignalKey, WaitRecord};
 use leasehold_core::token::{Keyring, Kids};
 use leasehold_core::wait_lists::{self, Page, SuspendedCursor, SuspendedInfo, observed_signals};
@@ -26,24 +28,24 @@ const SIGNALS_AT_ONCE: usize = 64;
 impl EngineHandle {
     pub(super) async fn observed(&self, held: &HandlePayload) -> EngineResult<Vec<ResumeSignal>> {
         const OP: &str = "observe_signals";
-        let (execution, partition) = (held.execution_id, held.execution_id.partition());
-        if partition >= self.partition_count() {
+        let (execution, partition) = (held.execution_id, held.execution_id.home());
+        if partition.index >= self.partition_count() {
             return Ok(Vec::new());
         }
         let Some(waits) = self.waits(OP, execution).await? else { return Ok(Vec::new()) };
-        self.signals(OP, partition, &observed_signals(&waits, held.attempt_index)).await
+        self.signals(OP, execution, &observed_signals(&waits, held.attempt_index)).await
     }
 
     pub(super) async fn last_suspension(&self, execution_id: ExecutionId) -> EngineResult<Option<SuspensionView>> {
         const OP: &str = "read_suspension";
-        let partition = execution_id.partition();
-        if partition >= self.partition_count() {
+        let partition = execution_id.home();
+        if partition.index >= self.partition_count() {
             return Ok(None);
         }
         let waits = self.waits(OP, execution_id).await?;
         let Some(suspension) = waits.as_ref().and_then(|waits| waits.current.as_ref()) else { return Ok(None) };
         let keys = suspension.observed();
-        let signals = self.signals(OP, partition, &keys).await?;
+        let signals = self.signals(OP, execution_id, &keys).await?;
         let signals = keys.iter().zip(signals).filter_map(|(key, signal)| {
             let bound = suspension.waitpoints.iter().find(|bound| bound.waitpoint_id == key.waitpoint_id)?;
             Some(KeyedSignal { waitpoint_key: bound.waitpoint_key.as_ref().to_owned(), signal })
@@ -69,21 +71,30 @@ impl EngineHandle {
     /// Reads the waits of an execution for its worker.
     async fn waits(&self, op: &'static str, execution_id: ExecutionId) -> EngineResult<Option<Arc<Waits>>> {
         let key = RecordKey::from(WaitKey::Waits(execution_id.uuid()));
-        let record = self.read_near(op, execution_id.partition(), std::slice::from_ref(&key)).await?.pop().flatten();
+        let record = self.read_near(op, execution_id.home(), std::slice::from_ref(&key)).await?.pop().flatten();
         typed(&key, record)
     }
 
     /// Signals with what they carry, in the order of their keys.
-    async fn signals(&self, op: &'static str, partition: u16, keys: &[SignalKey]) -> EngineResult<Vec<ResumeSignal>> {
+    async fn signals(
+        &self,
+        op: &'static str,
+        execution: ExecutionId,
+        keys: &[SignalKey],
+    ) -> EngineResult<Vec<ResumeSignal>> {
+        let partition = execution.home();
         let mut signals = Vec::with_capacity(keys.len());
         for keys in keys.chunks(SIGNALS_AT_ONCE) {
-            let keys: Vec<RecordKey> = keys.iter().map(|key| WaitKey::Signal(*key).into()).collect();
+            let keys: Vec<RecordKey> = keys.iter().map(|key| WaitKey::Signal(execution.uuid(), *key).into()).collect();
             let records = self.read_near(op, partition, &keys).await?;
             let found: Vec<Arc<Signal>> =
                 keys.iter().zip(records).map(|(key, record)| named(key, record)).collect::<Result<_, _>>()?;
             let is_stored = |signal: &&Arc<Signal>| matches!(signal.payload, Some(SignalPayload::Stored(_)));
-            let keys: Vec<RecordKey> =
-                found.iter().filter(is_stored).map(|signal| WaitKey::SignalBytes(signal.key).into()).collect();
+            let keys: Vec<RecordKey> = found
+                .iter()
+                .filter(is_stored)
+                .map(|signal| WaitKey::SignalBytes(execution.uuid(), signal.key).into())
+                .collect();
             let records = self.read_near(op, partition, &keys).await?;
             let mut stored = keys.iter().zip(records);
             for signal in &found {
@@ -103,8 +114,11 @@ impl EngineHandle {
         waitpoint_id: WaitpointId,
     ) -> EngineResult<Option<WaitpointTokenRead>> {
         let partition = self.flow_partition(partition)?;
-        let key = WaitKey::Waitpoint(waitpoint_id);
-        let waitpoint = self.read_wait::<Waitpoint>("read_waitpoint_token", partition, key).await?;
+        const OP: &str = "read_waitpoint_token";
+        let owner = self.read_wait::<WaitpointOwner>(OP, partition, WaitKey::WaitpointOwner(waitpoint_id)).await?;
+        let Some(owner) = owner else { return Ok(None) };
+        let key = WaitKey::Waitpoint(owner.execution_id.uuid(), waitpoint_id);
+        let waitpoint = self.read_wait::<Waitpoint>(OP, partition, key).await?;
         Ok(waitpoint.and_then(|waitpoint| {
             let token = waitpoint.token.clone().filter(|token| !token.reveal().is_empty())?;
             Some(WaitpointTokenRead { execution_id: waitpoint.execution_id, token })
@@ -114,7 +128,7 @@ impl EngineHandle {
     pub(super) async fn pending_waitpoints(&self, args: ListPendingWaitpoints) -> EngineResult<PendingWaitpointPage> {
         const OP: &str = "list_pending_waitpoints";
         let execution = self.get(OP, args.execution_id).await?;
-        let (partition, waits_key) = (execution.id.partition(), WaitKey::Waits(execution.id.uuid()));
+        let (partition, waits_key) = (execution.id.home(), WaitKey::Waits(execution.id.uuid()));
         let Some(waits) = self.read_wait::<Waits>(OP, partition, waits_key.clone()).await? else {
             return Ok(Page { entries: Vec::new(), next_cursor: None });
         };
@@ -127,7 +141,7 @@ impl EngineHandle {
         let limit = args.limit.unwrap_or(wait_lists::PENDING_WAITPOINTS_DEFAULT);
         let more = open.len() > limit.clamp(1, wait_lists::PENDING_WAITPOINTS_MAX);
         open.truncate(limit.clamp(1, wait_lists::PENDING_WAITPOINTS_MAX) + 1);
-        keys.extend(open.into_iter().map(|id| RecordKey::from(WaitKey::Waitpoint(id))));
+        keys.extend(open.into_iter().map(|id| RecordKey::from(WaitKey::Waitpoint(execution.id.uuid(), id))));
         let records = self.env.backend.load(partition, &keys, &[]).await.map_err(self.store_failed(OP))?.records;
         let mut records = keys.iter().zip(records);
         let waits = match records.next() {
@@ -152,7 +166,7 @@ impl EngineHandle {
         limit: usize,
     ) -> EngineResult<SuspendedPage> {
         let index = self.flow_partition(partition)?;
-        if let Some(stranger) = cursor.filter(|cursor| cursor.execution_id.partition() != index) {
+        if let Some(stranger) = cursor.filter(|cursor| cursor.execution_id.home() != index) {
             let id = stranger.execution_id;
             return Err(EngineError::invalid_input(format!("cursor {id} is not in partition {partition}")));
         }
@@ -160,7 +174,7 @@ impl EngineHandle {
         let page = paging::page(cursor, limit, place, |after, limit| async move {
             let after = after
                 .map(|after| RecordKey::Wait(WaitKey::Suspended(after.suspended_at_ms, after.execution_id.uuid())));
-            let records = backend.scan_kept(index, KeptKind::Suspended, after.as_ref(), limit).await?;
+            let records = backend.scan_kept(index, KeptKind::Suspended.into(), after.as_ref(), limit).await?;
             records.into_iter().map(suspended).collect::<Result<Vec<_>, _>>().map_err(StoreError::Corrupt)
         });
         let (entries, next_cursor) = page.await.map_err(self.store_failed("list_suspended"))?;
@@ -242,7 +256,7 @@ mod tests {
     }
 
     fn stored(key: SignalKey, bytes: &[u8]) -> SignalBytes {
-        SignalBytes { key, bytes: bytes.to_vec() }
+        SignalBytes { key, bytes: bytes.to_vec(), execution_id: ExecutionId::from_parts(0, uuid::Uuid::nil()) }
     }
 
     #[test]

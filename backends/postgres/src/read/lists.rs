@@ -6,9 +6,13 @@ use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::log;
 use crate::write::number;
-use leasehold_backend::{ExpiredLease, ExpiredLeaseCursor, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex};
+use async_trait::async_trait;
+use leasehold_backend::{
+    Ended, ExpiredLease, ExpiredLeaseCursor, Lists, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex,
+};
 use leasehold_core::event::EventId;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{Attempt, Execution};
 use leasehold_core::time::TimestampMs;
 use sqlx::postgres::PgRow;
@@ -31,6 +35,10 @@ const EXPIRED: &str = "SELECT id, record, partition FROM @executions \
     WHERE queue = 'active' AND lease_expires_at <= ? AND (lease_expires_at, partition, id) > (?, ?, ?) \
     ORDER BY lease_expires_at, partition, id LIMIT ?";
 
+/// Ended executions by time of completion.
+const ENDED: &str = "SELECT score, partition, id FROM @executions_done \
+    WHERE (score, partition, id) > (?, ?, ?) ORDER BY score, partition, id LIMIT ?";
+
 /// Former attempts of an execution.
 const ATTEMPTS: &str = "SELECT idx, record FROM @attempts \
     WHERE execution = ? AND partition = ? AND idx > ? ORDER BY idx LIMIT ?";
@@ -46,136 +54,180 @@ const EVENTS: &str = "SELECT epoch, number, record FROM @events \
 const INDEX: &str = "SELECT queue, lane, score, due_at FROM @executions WHERE partition = ? AND id = ? \
     UNION ALL SELECT 'terminal', lane, score, NULL FROM @executions_done WHERE partition = ? AND id = ?";
 
-pub(crate) async fn list_executions(
-    store: &PostgresBackend,
-    partition: u16,
-    after: Option<Uuid>,
-    limit: usize,
-) -> StoreResult<Vec<Arc<Execution>>> {
-    let rows = store
-        .read(EXECUTIONS, || {
-            let mut binds = Binds::default();
-            for _ in 0..2 {
-                binds.partition(partition);
-                bind_after(after, &mut binds);
+#[async_trait]
+impl Lists for PostgresBackend {
+    async fn list_executions(
+        &self,
+        partition: Partition,
+        after: Option<Uuid>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Execution>>> {
+        let rows = self
+            .read(EXECUTIONS, || {
+                let mut binds = Binds::default();
+                for _ in 0..2 {
+                    binds.partition(partition);
+                    bind_after(after, &mut binds);
+                    binds.int(page(limit));
+                }
                 binds.int(page(limit));
-            }
-            binds.int(page(limit));
-            binds
-        })
-        .await?;
-    rows.iter().map(|row| execution(row, partition)).collect()
-}
-
-pub(crate) async fn list_expired_leases(
-    store: &PostgresBackend,
-    as_of: TimestampMs,
-    after: Option<&ExpiredLeaseCursor>,
-    limit: usize,
-) -> StoreResult<Vec<ExpiredLease>> {
-    let rows = store
-        .read(EXPIRED, || {
-            let mut binds = Binds::default();
-            binds.int(as_of.0);
-            if let Some(after) = after {
-                binds.int(after.expires_at.0);
-                binds.partition(after.execution_id.partition());
-                binds.uuid(after.execution_id.uuid());
-            } else {
-                binds.int(i64::MIN);
-                binds.partition(0);
-                binds.uuid(Uuid::nil());
-            }
-            binds.int(page(limit));
-            binds
-        })
-        .await?;
-    rows.iter()
-        .map(|row| {
-            let partition = Column::of(row, "executions", &"active").partition(2, "partition")?;
-            let execution = execution(row, partition)?;
-            let column = Column::of(row, "executions", &execution.id);
-            let lease = execution.lease.as_ref().ok_or_else(|| column.corrupt("record", "active without a lease"))?;
-            Ok(ExpiredLease {
-                execution_id: execution.id,
-                lease_id: lease.lease_id,
-                lease_epoch: lease.lease_epoch,
-                worker_instance_id: lease.worker_instance_id.clone(),
-                expires_at: lease.expires_at,
-                attempt_index: execution.current_attempt_index(),
+                binds
             })
-        })
-        .collect()
-}
-
-pub(crate) async fn list_attempts(
-    store: &PostgresBackend,
-    execution: ExecutionId,
-    after: Option<AttemptIndex>,
-    limit: usize,
-) -> StoreResult<Vec<Arc<Attempt>>> {
-    let rows = store
-        .read(ATTEMPTS, || {
-            let mut binds = Binds::default();
-            binds.uuid(execution.uuid());
-            binds.partition(execution.partition());
-            binds.int(after.map_or(-1, |index| i64::from(index.0)));
-            binds.int(page(limit));
-            binds
-        })
-        .await?;
-    rows.iter().map(|row| Column::of(row, "attempts", &execution).decode(1, "record").map(Arc::new)).collect()
-}
-
-pub(crate) async fn list_lanes(
-    store: &PostgresBackend,
-    after: Option<&LaneId>,
-    limit: usize,
-) -> StoreResult<Vec<LaneId>> {
-    let rows = store
-        .read(LANES, || {
-            let mut binds = Binds::default();
-            binds.text(after.map_or("", LaneId::as_str));
-            binds.int(page(limit));
-            binds
-        })
-        .await?;
-    rows.iter()
-        .map(|row| {
-            let column = Column::of(row, "lanes", &"?");
-            LaneId::try_new(column.text(0, "lane")?).map_err(|error| column.corrupt("lane", error))
-        })
-        .collect()
-}
-
-pub(crate) async fn read_events(
-    store: &PostgresBackend,
-    partition: u16,
-    after: Option<EventId>,
-    limit: usize,
-) -> StoreResult<Vec<LoggedEvent>> {
-    let after = after.unwrap_or(EventId { epoch: 0, number: 0 });
-    let (epoch, event) = (number("ownership epoch", after.epoch)?, number("event number", after.number)?);
-    let rows = store
-        .read(EVENTS, || {
-            let mut binds = Binds::default();
-            binds.partition(partition);
-            binds.int(epoch);
-            binds.int(event);
-            binds.int(page(limit));
-            binds
-        })
-        .await?;
-    let mut found = Vec::with_capacity(rows.len());
-    for row in &rows {
-        found.extend(logged(row, partition)?.into_iter().filter(|event| event.id > after));
+            .await?;
+        rows.iter().map(|row| execution(row, partition)).collect()
     }
-    found.truncate(limit.min(PAGE_MAX));
-    Ok(found)
+
+    async fn list_ended(&self, after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>> {
+        let rows = self
+            .read(ENDED, || {
+                let mut binds = Binds::default();
+                binds.int(after.map_or(i64::MIN, |after| after.completed_at.0));
+                binds.partition(after.map_or(Partition::flow(0), |after| after.execution_id.home()));
+                binds.uuid(after.map_or(Uuid::nil(), |after| after.execution_id.uuid()));
+                binds.int(page(limit));
+                binds
+            })
+            .await?;
+        rows.iter()
+            .map(|row| {
+                let column = Column::of(row, "executions", &"ended");
+                let execution_id = ExecutionId::from_parts(column.index(1, "partition")?, column.uuid(2, "id")?);
+                Ok(Ended { completed_at: TimestampMs(column.int(0, "score")?), execution_id })
+            })
+            .collect()
+    }
+
+    async fn list_expired_leases(
+        &self,
+        as_of: TimestampMs,
+        after: Option<&ExpiredLeaseCursor>,
+        limit: usize,
+    ) -> StoreResult<Vec<ExpiredLease>> {
+        let rows = self
+            .read(EXPIRED, || {
+                let mut binds = Binds::default();
+                binds.int(as_of.0);
+                if let Some(after) = after {
+                    binds.int(after.expires_at.0);
+                    binds.partition(after.execution_id.home());
+                    binds.uuid(after.execution_id.uuid());
+                } else {
+                    binds.int(i64::MIN);
+                    binds.partition(Partition::flow(0));
+                    binds.uuid(Uuid::nil());
+                }
+                binds.int(page(limit));
+                binds
+            })
+            .await?;
+        rows.iter()
+            .map(|row| {
+                let partition = Column::of(row, "executions", &"active").partition(2, "partition")?;
+                let execution = execution(row, partition)?;
+                let column = Column::of(row, "executions", &execution.id);
+                let lease =
+                    execution.lease.as_ref().ok_or_else(|| column.corrupt("record", "active without a lease"))?;
+                Ok(ExpiredLease {
+                    execution_id: execution.id,
+                    lease_id: lease.lease_id,
+                    lease_epoch: lease.lease_epoch,
+                    worker_instance_id: lease.worker_instance_id.clone(),
+                    expires_at: lease.expires_at,
+                    attempt_index: execution.current_attempt_index(),
+                })
+            })
+            .collect()
+    }
+
+    async fn list_attempts(
+        &self,
+        execution: ExecutionId,
+        after: Option<AttemptIndex>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Attempt>>> {
+        let rows = self
+            .read(ATTEMPTS, || {
+                let mut binds = Binds::default();
+                binds.uuid(execution.uuid());
+                binds.partition(execution.home());
+                binds.int(after.map_or(-1, |index| i64::from(index.0)));
+                binds.int(page(limit));
+                binds
+            })
+            .await?;
+        rows.iter().map(|row| Column::of(row, "attempts", &execution).decode(1, "record").map(Arc::new)).collect()
+    }
+
+    async fn list_lanes(&self, after: Option<&LaneId>, limit: usize) -> StoreResult<Vec<LaneId>> {
+        let rows = self
+            .read(LANES, || {
+                let mut binds = Binds::default();
+                binds.text(after.map_or("", LaneId::as_str));
+                binds.int(page(limit));
+                binds
+            })
+            .await?;
+        rows.iter()
+            .map(|row| {
+                let column = Column::of(row, "lanes", &"?");
+                LaneId::try_new(column.text(0, "lane")?).map_err(|error| column.corrupt("lane", error))
+            })
+            .collect()
+    }
+
+    async fn read_events(
+        &self,
+        partition: Partition,
+        after: Option<EventId>,
+        limit: usize,
+    ) -> StoreResult<Vec<LoggedEvent>> {
+        let after = after.unwrap_or(EventId { epoch: 0, number: 0 });
+        let (epoch, event) = (number("ownership epoch", after.epoch)?, number("event number", after.number)?);
+        let rows = self
+            .read(EVENTS, || {
+                let mut binds = Binds::default();
+                binds.partition(partition);
+                binds.int(epoch);
+                binds.int(event);
+                binds.int(page(limit));
+                binds
+            })
+            .await?;
+        let mut found = Vec::with_capacity(rows.len());
+        for row in &rows {
+            found.extend(logged(row, partition)?.into_iter().filter(|event| event.id > after));
+        }
+        found.truncate(limit.min(PAGE_MAX));
+        Ok(found)
+    }
+
+    async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
+        let rows = self
+            .read(INDEX, || {
+                let mut binds = Binds::default();
+                for _ in 0..2 {
+                    binds.partition(execution.home());
+                    binds.uuid(execution.uuid());
+                }
+                binds
+            })
+            .await?;
+        let Some(row) = rows.first() else { return Ok(None) };
+        let column = Column::of(row, "executions", &execution);
+        if rows.len() > 1 {
+            return Err(column.corrupt("queue", "it stands among those that have ended and those that have not"));
+        }
+        Ok(Some(StoredIndex {
+            queue: column.text(0, "queue")?.to_owned(),
+            lane_id: LaneId::try_new(column.text(1, "lane")?).map_err(|error| column.corrupt("lane", error))?,
+            score: column.int(2, "score")?,
+            due_at: column.maybe_int(3, "due_at")?.map(TimestampMs),
+        }))
+    }
 }
 
 /// The events of a row, which has the number of the last.
-fn logged(row: &PgRow, partition: u16) -> StoreResult<Vec<LoggedEvent>> {
+fn logged(row: &PgRow, partition: Partition) -> StoreResult<Vec<LoggedEvent>> {
     let column = Column::of(row, "events", &partition);
     let (epoch, last) = (column.count(0, "epoch")?, column.count(1, "number")?);
     let place = format!("{partition}/{epoch}/{last}");
@@ -184,28 +236,4 @@ fn logged(row: &PgRow, partition: u16) -> StoreResult<Vec<LoggedEvent>> {
     let first = (last + 1).checked_sub(events.len() as u64);
     let first = first.ok_or_else(|| column.corrupt("number", format!("it is the last of {}", events.len())))?;
     Ok((first..).zip(events).map(|(number, event)| LoggedEvent { id: EventId { epoch, number }, event }).collect())
-}
-
-pub(crate) async fn stored_index(store: &PostgresBackend, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
-    let rows = store
-        .read(INDEX, || {
-            let mut binds = Binds::default();
-            for _ in 0..2 {
-                binds.partition(execution.partition());
-                binds.uuid(execution.uuid());
-            }
-            binds
-        })
-        .await?;
-    let Some(row) = rows.first() else { return Ok(None) };
-    let column = Column::of(row, "executions", &execution);
-    if rows.len() > 1 {
-        return Err(column.corrupt("queue", "it stands among those that have ended and those that have not"));
-    }
-    Ok(Some(StoredIndex {
-        queue: column.text(0, "queue")?.to_owned(),
-        lane_id: LaneId::try_new(column.text(1, "lane")?).map_err(|error| column.corrupt("lane", error))?,
-        score: column.int(2, "score")?,
-        due_at: column.maybe_int(3, "due_at")?.map(TimestampMs),
-    }))
 }

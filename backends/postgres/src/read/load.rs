@@ -6,8 +6,10 @@
 use super::Column;
 use crate::PostgresBackend;
 use crate::binds::Binds;
-use leasehold_backend::{Loaded, StoreError, StoreResult, kept_name, kept_record};
+use async_trait::async_trait;
+use leasehold_backend::{Loaded, Loads, StoreError, StoreResult, kept_name, kept_record};
 use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, Idempotency, IdempotencyKey, Lane, Record, RecordKey};
 use leasehold_core::state::LaneState;
 use leasehold_core::time::TimestampMs;
@@ -149,46 +151,44 @@ impl<'k> Wanted<'k> {
     }
 }
 
-pub(crate) async fn load(
-    store: &PostgresBackend,
-    partition: u16,
-    keys: &[RecordKey],
-    blobs: &[BlobKey],
-) -> StoreResult<Loaded> {
-    let mut loaded = Loaded { records: vec![None; keys.len()], blobs: vec![None; blobs.len()] };
-    if keys.len() + blobs.len() > KEYS_MAX {
-        return Err(StoreError::permanent(format!(
-            "{} keys in one load, at most {KEYS_MAX} are possible",
-            keys.len() + blobs.len()
-        )));
-    }
-    let wanted = Wanted::of(keys, blobs)?;
-    let kinds = || Kind::ALL.into_iter().filter(|kind| wanted.count(*kind) > 0);
-    let used: u32 = kinds().map(Kind::bit).sum();
-    if used == 0 {
-        return Ok(loaded);
-    }
-    let text = store.texts().made_of("load", used, || template(used));
-    let rows = store
-        .read_text(&text, || {
-            let mut binds = Binds::default();
-            binds.partition(partition);
-            kinds().for_each(|kind| wanted.bind(kind, &mut binds));
-            binds
-        })
-        .await?;
-    for row in &rows {
-        let column = Column::of(row, "load", &partition);
-        let (kind, at) = (column.small_int(0, "kind")?, column.small_int(1, "position")? as usize);
-        if kind == Kind::Blob as i32 {
-            if let Some(place) = loaded.blobs.get_mut(at) {
-                *place = Some(column.bytes(2, "bytes")?.to_vec().into());
-            }
-        } else if let (Some(place), Some(key)) = (loaded.records.get_mut(at), keys.get(at)) {
-            *place = Some(record(row, partition, key)?);
+#[async_trait]
+impl Loads for PostgresBackend {
+    async fn load(&self, partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {
+        let mut loaded = Loaded { records: vec![None; keys.len()], blobs: vec![None; blobs.len()] };
+        if keys.len() + blobs.len() > KEYS_MAX {
+            return Err(StoreError::permanent(format!(
+                "{} keys in one load, at most {KEYS_MAX} are possible",
+                keys.len() + blobs.len()
+            )));
         }
+        let wanted = Wanted::of(keys, blobs)?;
+        let kinds = || Kind::ALL.into_iter().filter(|kind| wanted.count(*kind) > 0);
+        let used: u32 = kinds().map(Kind::bit).sum();
+        if used == 0 {
+            return Ok(loaded);
+        }
+        let text = self.texts().made_of("load", used, || template(used));
+        let rows = self
+            .read_text(&text, || {
+                let mut binds = Binds::default();
+                binds.partition(partition);
+                kinds().for_each(|kind| wanted.bind(kind, &mut binds));
+                binds
+            })
+            .await?;
+        for row in &rows {
+            let column = Column::of(row, "load", &partition);
+            let (kind, at) = (column.small_int(0, "kind")?, column.small_int(1, "position")? as usize);
+            if kind == Kind::Blob as i32 {
+                if let Some(place) = loaded.blobs.get_mut(at) {
+                    *place = Some(column.bytes(2, "bytes")?.to_vec().into());
+                }
+            } else if let (Some(place), Some(key)) = (loaded.records.get_mut(at), keys.get(at)) {
+                *place = Some(record(row, partition, key)?);
+            }
+        }
+        Ok(loaded)
     }
-    Ok(loaded)
 }
 
 /// One `SELECT` per kind that is asked for, as one statement. The execution's
@@ -204,10 +204,10 @@ fn template(used: u32) -> String {
     text
 }
 
-fn record(row: &PgRow, partition: u16, key: &RecordKey) -> StoreResult<Record> {
+fn record(row: &PgRow, partition: Partition, key: &RecordKey) -> StoreResult<Record> {
     match key {
         RecordKey::Execution(id) => {
-            let id = ExecutionId::from_parts(partition, *id);
+            let id = ExecutionId::from_parts(partition.index, *id);
             Ok(Record::Execution(Arc::new(Column::of(row, "executions", &id).decode(2, "record")?)))
         }
         RecordKey::Attempt(key) => {
@@ -220,7 +220,7 @@ fn record(row: &PgRow, partition: u16, key: &RecordKey) -> StoreResult<Record> {
             let execution = column.uuid(4, "execution")?;
             Ok(Record::Idempotency(Arc::new(Idempotency {
                 key: key.clone(),
-                execution_id: ExecutionId::from_parts(column.partition(5, "execution_partition")?, execution),
+                execution_id: ExecutionId::from_parts(column.index(5, "execution_partition")?, execution),
                 expires_at: TimestampMs(column.int(6, "expires_at")?),
             })))
         }
@@ -232,7 +232,7 @@ fn record(row: &PgRow, partition: u16, key: &RecordKey) -> StoreResult<Record> {
     }
 }
 
-fn stored_lane(row: &PgRow, partition: u16, lane: &LaneId) -> StoreResult<Lane> {
+fn stored_lane(row: &PgRow, partition: Partition, lane: &LaneId) -> StoreResult<Lane> {
     let place = format!("{partition}/{lane}");
     let column = Column::of(row, "lanes", &place);
     let state = column.text(3, "state")?;

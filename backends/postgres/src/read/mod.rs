@@ -6,16 +6,13 @@ mod load;
 mod ready;
 mod scans;
 
-pub(crate) use inbox::{inbox, inbox_of};
-pub(crate) use lists::{list_attempts, list_executions, list_expired_leases, list_lanes, read_events, stored_index};
-pub(crate) use load::load;
-pub(crate) use ready::{group_text, ready_groups, scan_eligible, scan_ready};
-pub(crate) use scans::{scan_active, scan_due, scan_kept};
+pub(crate) use ready::group_text;
 
 use crate::errors;
 use leasehold_backend::{PAGE_MAX, StoreError, StoreResult};
 use leasehold_core::codec;
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use sqlx::postgres::{PgRow, Postgres};
 use sqlx::{Decode, Row, Type};
@@ -81,13 +78,22 @@ impl<'r> Column<'r> {
         self.get(index, column)
     }
 
-    pub(crate) fn partition(&self, index: usize, column: &str) -> StoreResult<u16> {
+    pub(crate) fn partition(&self, index: usize, column: &str) -> StoreResult<Partition> {
+        self.numbered(self.small_int(index, column)?.into(), column)
+    }
+
+    pub(crate) fn numbered(&self, number: i64, column: &str) -> StoreResult<Partition> {
+        Partition::from_number(number).ok_or_else(|| self.corrupt(column, format!("{number} is no partition")))
+    }
+
+    /// Reads an index within a family of partitions, or their count.
+    pub(crate) fn index(&self, index: usize, column: &str) -> StoreResult<u16> {
         u16::try_from(self.small_int(index, column)?).map_err(|error| self.corrupt(column, error))
     }
 
-    pub(crate) fn partitions(&self, index: usize, column: &str) -> StoreResult<BTreeSet<u16>> {
+    pub(crate) fn partitions(&self, index: usize, column: &str) -> StoreResult<BTreeSet<Partition>> {
         let numbers: Vec<i32> = self.get(index, column)?;
-        let parse = |number| u16::try_from(number).map_err(|error| self.corrupt(column, error));
+        let parse = |number: i32| self.numbered(number.into(), column);
         numbers.into_iter().map(parse).collect()
     }
 
@@ -104,9 +110,9 @@ impl<'r> Column<'r> {
 
 /// The execution in a row of (id, record), which must be the one the key
 /// names.
-fn execution(row: &PgRow, partition: u16) -> StoreResult<Arc<Execution>> {
+fn execution(row: &PgRow, partition: Partition) -> StoreResult<Arc<Execution>> {
     let id = Column::of(row, "executions", &"?").uuid(0, "id")?;
-    let id = ExecutionId::from_parts(partition, id);
+    let id = ExecutionId::from_parts(partition.index, id);
     let column = Column::of(row, "executions", &id);
     let execution: Execution = column.decode(1, "record")?;
     if execution.id != id {

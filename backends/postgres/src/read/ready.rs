@@ -3,10 +3,12 @@
 use super::{Column, execution, page};
 use crate::PostgresBackend;
 use crate::binds::Binds;
-use leasehold_backend::{ReadyGroup, StoreResult};
+use async_trait::async_trait;
+use leasehold_backend::{Queues, ReadyGroup, StoreResult};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::codec;
 use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use sqlx::postgres::PgRow;
 use std::sync::Arc;
@@ -61,27 +63,74 @@ pub(crate) fn group_text(requirements: &CapabilitySet) -> String {
     text
 }
 
-pub(crate) async fn ready_groups(
-    store: &PostgresBackend,
-    partition: u16,
-    after: Option<&ReadyGroup>,
-    limit: usize,
-) -> StoreResult<Vec<ReadyGroup>> {
-    // No lane is empty, so every group follows the empty one.
-    let lane = after.map_or("", |after| after.lane_id.as_str());
-    let requirements = after.map(|after| group_text(&after.requirements)).unwrap_or_default();
-    let rows = store
-        .read(GROUPS, || {
-            let mut binds = Binds::default();
-            binds.partition(partition);
-            binds.text(lane);
-            binds.text(&requirements);
-            binds.partition(partition);
-            binds.int(page(limit));
-            binds
-        })
-        .await?;
-    rows.iter().map(group).collect()
+#[async_trait]
+impl Queues for PostgresBackend {
+    async fn ready_groups(
+        &self,
+        partition: Partition,
+        after: Option<&ReadyGroup>,
+        limit: usize,
+    ) -> StoreResult<Vec<ReadyGroup>> {
+        // No lane is empty, so every group follows the empty one.
+        let lane = after.map_or("", |after| after.lane_id.as_str());
+        let requirements = after.map(|after| group_text(&after.requirements)).unwrap_or_default();
+        let rows = self
+            .read(GROUPS, || {
+                let mut binds = Binds::default();
+                binds.partition(partition);
+                binds.text(lane);
+                binds.text(&requirements);
+                binds.partition(partition);
+                binds.int(page(limit));
+                binds
+            })
+            .await?;
+        rows.iter().map(group).collect()
+    }
+
+    async fn scan_ready(
+        &self,
+        partition: Partition,
+        group: &ReadyGroup,
+        after: Option<(i64, Uuid)>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Execution>>> {
+        let requirements = group_text(&group.requirements);
+        let (rank, id) = after.unwrap_or((i64::MIN, Uuid::nil()));
+        let rows = self
+            .read(READY, || {
+                let mut binds = Binds::default();
+                binds.partition(partition);
+                binds.text(group.lane_id.as_str());
+                binds.text(&requirements);
+                binds.int(rank);
+                binds.uuid(id);
+                binds.int(page(limit));
+                binds
+            })
+            .await?;
+        rows.iter().map(|row| execution(row, partition)).collect()
+    }
+
+    async fn scan_eligible(&self, partition: Partition, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>> {
+        let rows = self
+            .read(ELIGIBLE, || {
+                let mut binds = Binds::default();
+                for _ in 0..3 {
+                    binds.partition(partition);
+                    binds.text(lane.as_str());
+                }
+                binds.int(page(limit));
+                binds.int(page(limit));
+                binds
+            })
+            .await?;
+        rows.iter()
+            .map(|row| {
+                Ok(ExecutionId::from_parts(partition.index, Column::of(row, "executions", &"ready").uuid(0, "id")?))
+            })
+            .collect()
+    }
 }
 
 fn group(row: &PgRow) -> StoreResult<ReadyGroup> {
@@ -96,51 +145,4 @@ fn group(row: &PgRow) -> StoreResult<ReadyGroup> {
             .map_err(|error| column.corrupt("requirements", error))?,
     };
     Ok(ReadyGroup { lane_id, requirements })
-}
-
-pub(crate) async fn scan_ready(
-    store: &PostgresBackend,
-    partition: u16,
-    group: &ReadyGroup,
-    after: Option<(i64, Uuid)>,
-    limit: usize,
-) -> StoreResult<Vec<Arc<Execution>>> {
-    let requirements = group_text(&group.requirements);
-    let (rank, id) = after.unwrap_or((i64::MIN, Uuid::nil()));
-    let rows = store
-        .read(READY, || {
-            let mut binds = Binds::default();
-            binds.partition(partition);
-            binds.text(group.lane_id.as_str());
-            binds.text(&requirements);
-            binds.int(rank);
-            binds.uuid(id);
-            binds.int(page(limit));
-            binds
-        })
-        .await?;
-    rows.iter().map(|row| execution(row, partition)).collect()
-}
-
-pub(crate) async fn scan_eligible(
-    store: &PostgresBackend,
-    partition: u16,
-    lane: &LaneId,
-    limit: usize,
-) -> StoreResult<Vec<ExecutionId>> {
-    let rows = store
-        .read(ELIGIBLE, || {
-            let mut binds = Binds::default();
-            for _ in 0..3 {
-                binds.partition(partition);
-                binds.text(lane.as_str());
-            }
-            binds.int(page(limit));
-            binds.int(page(limit));
-            binds
-        })
-        .await?;
-    rows.iter()
-        .map(|row| Ok(ExecutionId::from_parts(partition, Column::of(row, "executions", &"ready").uuid(0, "id")?)))
-        .collect()
 }

@@ -3,8 +3,10 @@
 use super::{Column, execution, page};
 use crate::PostgresBackend;
 use crate::binds::Binds;
-use leasehold_backend::{DueEntry, StoreResult, kept_bounds, kept_record};
-use leasehold_core::record::{Execution, KeptKind, Record, RecordKey};
+use async_trait::async_trait;
+use leasehold_backend::{DueEntry, Scans, StoreResult, kept_bounds, kept_record};
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{Execution, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -18,75 +20,79 @@ const ACTIVE: &str = "SELECT id, record FROM @executions \
     WHERE queue = 'active' AND partition = ? AND id >= ? AND (? OR id <> ?) ORDER BY id LIMIT ?";
 
 /// Kept records of one kind by name.
-const KEPT: &str = "SELECT name, record FROM @kept WHERE partition = ? AND name > ? AND name < ? ORDER BY name LIMIT ?";
+const KEPT: &str =
+    "SELECT name, record FROM @kept WHERE partition = ? AND name >= ? AND name < ? ORDER BY name LIMIT ?";
 
-pub(crate) async fn scan_due(
-    store: &PostgresBackend,
-    partition: u16,
-    after: Option<(TimestampMs, Uuid)>,
-    limit: usize,
-) -> StoreResult<Vec<DueEntry>> {
-    let (at, id) = after.unwrap_or((TimestampMs(i64::MIN), Uuid::nil()));
-    let rows = store
-        .read(DUE, || {
-            let mut binds = Binds::default();
-            binds.partition(partition);
-            binds.int(at.0);
-            binds.uuid(id);
-            binds.int(page(limit));
-            binds
-        })
-        .await?;
-    rows.iter()
-        .map(|row| {
-            let column = Column::of(row, "executions", &"due");
-            Ok(DueEntry { due_at: TimestampMs(column.int(0, "due_at")?), execution: column.uuid(1, "id")? })
-        })
-        .collect()
-}
+#[async_trait]
+impl Scans for PostgresBackend {
+    async fn scan_due(
+        &self,
+        partition: Partition,
+        after: Option<(TimestampMs, Uuid)>,
+        limit: usize,
+    ) -> StoreResult<Vec<DueEntry>> {
+        let (at, id) = after.unwrap_or((TimestampMs(i64::MIN), Uuid::nil()));
+        let rows = self
+            .read(DUE, || {
+                let mut binds = Binds::default();
+                binds.partition(partition);
+                binds.int(at.0);
+                binds.uuid(id);
+                binds.int(page(limit));
+                binds
+            })
+            .await?;
+        rows.iter()
+            .map(|row| {
+                let column = Column::of(row, "executions", &"due");
+                Ok(DueEntry { due_at: TimestampMs(column.int(0, "due_at")?), execution: column.uuid(1, "id")? })
+            })
+            .collect()
+    }
 
-pub(crate) async fn scan_active(
-    store: &PostgresBackend,
-    partition: u16,
-    after: Option<Uuid>,
-    limit: usize,
-) -> StoreResult<Vec<Arc<Execution>>> {
-    let rows = store
-        .read(ACTIVE, || {
-            let mut binds = Binds::default();
-            binds.partition(partition);
-            bind_after(after, &mut binds);
-            binds.int(page(limit));
-            binds
-        })
-        .await?;
-    rows.iter().map(|row| execution(row, partition)).collect()
-}
+    async fn scan_active(
+        &self,
+        partition: Partition,
+        after: Option<Uuid>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Execution>>> {
+        let rows = self
+            .read(ACTIVE, || {
+                let mut binds = Binds::default();
+                binds.partition(partition);
+                bind_after(after, &mut binds);
+                binds.int(page(limit));
+                binds
+            })
+            .await?;
+        rows.iter().map(|row| execution(row, partition)).collect()
+    }
 
-pub(crate) async fn scan_kept(
-    store: &PostgresBackend,
-    partition: u16,
-    kind: KeptKind,
-    after: Option<&RecordKey>,
-    limit: usize,
-) -> StoreResult<Vec<Record>> {
-    let (lower, upper) = kept_bounds(kind, after)?;
-    let rows = store
-        .read(KEPT, || {
-            let mut binds = Binds::default();
-            binds.partition(partition);
-            binds.bytes(&lower);
-            binds.bytes(&upper);
-            binds.int(page(limit));
-            binds
-        })
-        .await?;
-    rows.iter()
-        .map(|row| {
-            let column = Column::of(row, "kept", &partition);
-            kept_record(partition, kind, column.bytes(0, "name")?, column.bytes(1, "record")?)
-        })
-        .collect()
+    async fn scan_kept(
+        &self,
+        partition: Partition,
+        range: KeptRange,
+        after: Option<&RecordKey>,
+        limit: usize,
+    ) -> StoreResult<Vec<Record>> {
+        let names = kept_bounds(range, after)?;
+        let rows = self
+            .read(KEPT, || {
+                let mut binds = Binds::default();
+                binds.partition(partition);
+                binds.bytes(&names.start);
+                binds.bytes(&names.end);
+                binds.int(page(limit));
+                binds
+            })
+            .await?;
+        rows.iter()
+            .map(|row| {
+                let column = Column::of(row, "kept", &partition);
+                kept_record(partition, range.kind, column.bytes(0, "name")?, column.bytes(1, "record")?)
+            })
+            .collect()
+    }
 }
 
 /// A place among ids: a lower bound that the index knows, and whether the

@@ -6,6 +6,7 @@
 use super::rows::number;
 use crate::binds::Binds;
 use leasehold_backend::{Batch, Part, StoreResult};
+use leasehold_core::partition::Partition;
 use std::collections::BTreeSet;
 
 /// The advance of the head, which opens the statement: only where the node's
@@ -19,7 +20,7 @@ pub(super) const ADVANCE: &str = "\
 pub(super) struct Advance<'b> {
     pub(super) batch: &'b Batch,
     /// The partitions whose parts are left out.
-    pub(super) refused: &'b BTreeSet<u16>,
+    pub(super) refused: &'b BTreeSet<Partition>,
     /// The fence that must stand.
     pub(super) fence: i64,
 }

@@ -28,54 +28,70 @@ mod standing;
 mod statement;
 mod values;
 
-pub(crate) use landed::landed;
 pub(crate) use rows::number;
 pub(crate) use standing::Standings;
 
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::stats::Counters;
+use async_trait::async_trait;
 use head::Advance;
-use leasehold_backend::{Batch, PartOutcome, StoreError, StoreResult};
+use leasehold_backend::{Batch, Commits, PartOutcome, StoreError, StoreResult};
 use rows::Rows;
 use statement::Shape;
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
 
 /// Maximum tries of a batch that races with takeovers. Each retry requires another takeover.
 const TRIES_MAX: usize = 16;
 
-/// Applies a batch.
-pub(crate) async fn commit(store: &PostgresBackend, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
-    let mut rows = Rows::of(batch)?;
-    let mut refused = BTreeSet::new();
-    let mut standing = store.standings().of(store, batch).await?;
-    for _ in 0..TRIES_MAX {
-        let Some(stands) = standing else {
-            store.place().lost_by(batch.node);
-            return Ok(vec![PartOutcome::Refused; batch.parts.len()]);
-        };
-        let lost = stands.lost(batch);
-        if !lost.is_subset(&refused) {
-            rows.drop_partitions(&lost);
-            refused.extend(lost);
-        }
-        let Err(error) = send(store, &Advance { batch, refused: &refused, fence: stands.fence }, &rows).await else {
-            Counters::add(&store.counters().commits, 1);
-            Counters::add(&store.counters().rows_written, rows.len() as u64);
-            let outcome =
-                |partition| if refused.contains(partition) { PartOutcome::Refused } else { PartOutcome::Applied };
-            return Ok(batch.parts.iter().map(|part| outcome(&part.expected.partition)).collect());
-        };
-        if !matches!(error, StoreError::Corrupt(_) | StoreError::Permanent { .. }) {
-            return Err(error);
-        }
-        // What the store holds is no fault of a batch that came too late.
-        standing = store.standings().anew(store, batch).await?;
-        if standing.as_ref().is_some_and(|now| now.fence == stands.fence) {
-            return Err(error);
-        }
+#[async_trait]
+impl Commits for PostgresBackend {
+    fn committers(&self) -> usize {
+        1
     }
-    Err(StoreError::busy("the partitions of the batch are being taken over all the time"))
+
+    fn is_full(&self) -> bool {
+        self.full.load(Relaxed)
+    }
+
+    /// Applies a batch.
+    async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
+        let mut rows = Rows::of(batch)?;
+        let mut refused = BTreeSet::new();
+        let mut standing = self.standings().of(self, batch).await?;
+        for _ in 0..TRIES_MAX {
+            let Some(stands) = standing else {
+                self.place().lost_by(batch.node);
+                return Ok(vec![PartOutcome::Refused; batch.parts.len()]);
+            };
+            let lost = stands.lost(batch);
+            if !lost.is_subset(&refused) {
+                rows.drop_partitions(&lost);
+                refused.extend(lost);
+            }
+            let Err(error) = send(self, &Advance { batch, refused: &refused, fence: stands.fence }, &rows).await else {
+                Counters::add(&self.counters().commits, 1);
+                Counters::add(&self.counters().rows_written, rows.len() as u64);
+                let outcome =
+                    |partition| if refused.contains(partition) { PartOutcome::Refused } else { PartOutcome::Applied };
+                return Ok(batch.parts.iter().map(|part| outcome(&part.expected.partition)).collect());
+            };
+            if !matches!(error, StoreError::Corrupt(_) | StoreError::Permanent { .. }) {
+                return Err(error);
+            }
+            // What the store holds is no fault of a batch that came too late.
+            standing = self.standings().anew(self, batch).await?;
+            if standing.as_ref().is_some_and(|now| now.fence == stands.fence) {
+                return Err(error);
+            }
+        }
+        Err(StoreError::busy("the partitions of the batch are being taken over all the time"))
+    }
+
+    async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>> {
+        landed::landed(self, batch).await
+    }
 }
 
 async fn send(store: &PostgresBackend, advance: &Advance<'_>, rows: &Rows) -> StoreResult<()> {

@@ -7,6 +7,7 @@ use leasehold_core::decision::Change;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::LaneId;
 use leasehold_core::index::{self, IndexEntries};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{
     Attempt, AttemptKey, Blob, BlobKey, BlobKind, Execution, Idempotency, IdempotencyKey, Lane, Record, RecordKey,
 };
@@ -15,7 +16,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// A row with the partition it belongs to.
-pub(super) type In<T> = (u16, T);
+pub(super) type In<T> = (Partition, T);
 
 /// An execution with its encoding and its index entries.
 pub(super) struct EncodedExecution {
@@ -135,7 +136,7 @@ impl Rows {
 
     /// An execution that ends moves to the other table, one that is replayed
     /// moves back.
-    fn add_execution(&mut self, partition: u16, id: Uuid, change: &Change) -> StoreResult<()> {
+    fn add_execution(&mut self, partition: Partition, id: Uuid, change: &Change) -> StoreResult<()> {
         let (from, to) = (place(change.old.as_ref()), place(change.new.as_ref()));
         if from != to {
             match from {
@@ -157,7 +158,7 @@ impl Rows {
         Ok(())
     }
 
-    fn add_other(&mut self, partition: u16, change: &Change) -> StoreResult<()> {
+    fn add_other(&mut self, partition: Partition, change: &Change) -> StoreResult<()> {
         match (&change.new, &change.key) {
             (Some(Record::Attempt(attempt)), _) => {
                 self.attempts.push((partition, (attempt.key(), encode::<Attempt>(attempt)?)));
@@ -223,8 +224,8 @@ impl Rows {
     }
 
     /// Leaves out what belongs to the given partitions.
-    pub(super) fn drop_partitions(&mut self, refused: &BTreeSet<u16>) {
-        fn keep<T>(rows: &mut Vec<In<T>>, refused: &BTreeSet<u16>) {
+    pub(super) fn drop_partitions(&mut self, refused: &BTreeSet<Partition>) {
+        fn keep<T>(rows: &mut Vec<In<T>>, refused: &BTreeSet<Partition>) {
             rows.retain(|(partition, _)| !refused.contains(partition));
         }
         for table in [&mut self.hot, &mut self.done] {

@@ -207,7 +207,7 @@ pub(super) static SECTIONS: [Section; 20] = [
             binds.partitions(rows.iter().map(|(partition, _)| *partition));
             binds.texts(rows.iter().map(|(_, row)| row.key.namespace.as_str()));
             binds.texts(rows.iter().map(|(_, row)| &*row.key.key));
-            binds.partitions(rows.iter().map(|(_, row)| row.execution_id.partition()));
+            binds.partitions(rows.iter().map(|(_, row)| row.execution_id.home()));
             binds.uuids(rows.iter().map(|(_, row)| row.execution_id.uuid()));
             binds.ints(rows.iter().map(|(_, row)| row.expires_at.0));
         },

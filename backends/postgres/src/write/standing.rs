@@ -9,6 +9,7 @@ use crate::binds::Binds;
 use crate::read::Column;
 use leasehold_backend::{Batch, Expected, StoreResult};
 use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -24,7 +25,7 @@ pub(super) struct Standing {
     node: NodeId,
     pub(super) fence: i64,
     /// Epoch and nonce by partition.
-    owned: HashMap<u16, (u64, u64)>,
+    owned: HashMap<Partition, (u64, u64)>,
 }
 
 impl Standing {
@@ -59,7 +60,7 @@ impl Standing {
     }
 
     /// The partitions of a batch that belong to somebody else.
-    pub(super) fn lost(&self, batch: &Batch) -> BTreeSet<u16> {
+    pub(super) fn lost(&self, batch: &Batch) -> BTreeSet<Partition> {
         let lost = batch.parts.iter().map(|part| &part.expected).filter(|expected| !self.owns(expected));
         lost.map(|expected| expected.partition).collect()
     }

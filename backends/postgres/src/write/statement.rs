@@ -171,13 +171,14 @@ mod tests {
     use super::*;
     use leasehold_backend::Batch;
     use leasehold_core::ids::NodeId;
+    use leasehold_core::partition::Partition;
     use std::collections::BTreeSet;
     use uuid::Uuid;
 
     fn kept(deleted: usize, inbox: usize) -> Rows {
         Rows {
-            deleted_kept: vec![(0, vec![1]); deleted],
-            inbox: (0..inbox).map(|number| (0, number as i64)).collect(),
+            deleted_kept: vec![(Partition::flow(0), vec![1]); deleted],
+            inbox: (0..inbox).map(|number| (Partition::flow(0), number as i64)).collect(),
             ..Rows::default()
         }
     }

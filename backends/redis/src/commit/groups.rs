@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 /// A command of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Verb {
+pub(crate) enum Verb {
     HSet,
     HDel,
     ZAdd,
@@ -31,14 +31,14 @@ impl Verb {
 
 /// Arguments of one command.
 #[derive(Debug, Default)]
-pub(super) struct Arguments {
+pub(crate) struct Arguments {
     bytes: Vec<u8>,
     ends: Vec<usize>,
 }
 
 impl Arguments {
     /// Adds an argument.
-    pub(super) fn push(&mut self, argument: &[u8]) {
+    pub(crate) fn push(&mut self, argument: &[u8]) {
         self.bytes.extend_from_slice(argument);
         self.ends.push(self.bytes.len());
     }
@@ -48,7 +48,7 @@ impl Arguments {
     /// # Errors
     ///
     /// Those of `write`.
-    pub(super) fn push_with(&mut self, write: impl FnOnce(&mut Vec<u8>) -> StoreResult<()>) -> StoreResult<()> {
+    pub(crate) fn push_with(&mut self, write: impl FnOnce(&mut Vec<u8>) -> StoreResult<()>) -> StoreResult<()> {
         write(&mut self.bytes)?;
         self.ends.push(self.bytes.len());
         Ok(())
@@ -68,21 +68,21 @@ impl Arguments {
 /// Everything one part writes, by key, command and, where one command does not
 /// take all of it, turn.
 #[derive(Debug, Default)]
-pub(super) struct Groups(BTreeMap<(Kind, Verb, usize), Arguments>);
+pub(crate) struct Groups(BTreeMap<(Kind, Verb, usize), Arguments>);
 
 impl Groups {
     /// The arguments of a command.
-    pub(super) fn of(&mut self, kind: Kind, verb: Verb) -> &mut Arguments {
+    pub(crate) fn of(&mut self, kind: Kind, verb: Verb) -> &mut Arguments {
         self.turn(kind, verb, 0)
     }
 
     /// The arguments of the nth of several commands.
-    pub(super) fn turn(&mut self, kind: Kind, verb: Verb, turn: usize) -> &mut Arguments {
+    pub(crate) fn turn(&mut self, kind: Kind, verb: Verb, turn: usize) -> &mut Arguments {
         self.0.entry((kind, verb, turn)).or_default()
     }
 
     /// Forgets the arguments and keeps their memory for the next part.
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.0.values_mut().for_each(Arguments::clear);
     }
 
@@ -92,20 +92,20 @@ impl Groups {
     }
 
     /// The keys that are written, in order and each once.
-    pub(super) fn kinds(&self) -> impl Iterator<Item = Kind> {
+    pub(crate) fn kinds(&self) -> impl Iterator<Item = Kind> {
         let mut before = None;
         self.filled().map(|(kind, _, _)| kind).filter(move |kind| before.replace(*kind) != Some(*kind))
     }
 
     /// Returns the number of arguments and their approximate size in bytes.
-    pub(super) fn size(&self) -> (usize, usize) {
+    pub(crate) fn size(&self) -> (usize, usize) {
         self.filled().fold((0, 0), |(count, bytes), (_, _, arguments)| {
             (count + 3 + arguments.ends.len(), bytes + 12 + arguments.bytes.len())
         })
     }
 
     /// Adds them to a call; `place_of` tells where a key stands in it.
-    pub(super) fn write(&self, call: &mut Cmd, place_of: impl Fn(Kind) -> usize) {
+    pub(crate) fn write(&self, call: &mut Cmd, place_of: impl Fn(Kind) -> usize) {
         for (kind, verb, arguments) in self.filled() {
             call.arg(verb.as_str()).arg(place_of(kind)).arg(arguments.ends.len());
             for argument in arguments.iter() {

@@ -19,52 +19,70 @@
 //!
 //! An unanswered pipeline is not sent again. Its outcome is unknown, and the committer resolves it through `landed`.
 
-mod groups;
+pub(crate) mod groups;
 mod landed;
 mod ops;
-
-pub(crate) use landed::landed;
 
 use crate::RedisBackend;
 use crate::errors;
 use crate::keys::tag_of;
+use crate::options::Durability;
 use crate::stats::Counters;
 use crate::wire::{Answer, Call, How, Lane};
+use async_trait::async_trait;
 use groups::Groups;
-use leasehold_backend::{Batch, Part, PartOutcome, StoreError, StoreResult};
+use leasehold_backend::{Batch, Commits, Part, PartOutcome, StoreError, StoreResult};
 use leasehold_core::ids::ExecutionId;
 use ops::Operations;
 use redis::{ServerError, Value};
 use std::mem::discriminant;
 
-/// Applies a batch.
-pub(crate) async fn commit(store: &RedisBackend, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
-    let ascending = batch.parts.array_windows().all(|[one, two]| one.expected.partition < two.expected.partition);
-    if !ascending {
-        return Err(StoreError::permanent("the parts of a batch are not in ascending order of partition"));
+#[async_trait]
+impl Commits for RedisBackend {
+    fn committers(&self) -> usize {
+        // While the server executes one batch, the other is built or taken
+        // apart. A wait for the disk or for replicas holds up the connection
+        // and with it the second batch, which would only be shorter for it.
+        if self.options.durability == Durability::Acknowledged { 2 } else { 1 }
     }
-    let mut groups = Groups::default();
-    let mut operations = Vec::with_capacity(batch.parts.len());
-    let mut calls = Vec::with_capacity(batch.parts.len());
-    for part in &batch.parts {
-        groups.clear();
-        let one = Operations::of(part, &mut groups)?;
-        let call = one.call(part, &store.keys, &groups);
-        calls.push(Call::new(&tag_of(part.expected.partition), vec![call]));
-        operations.push(one);
+
+    fn is_full(&self) -> bool {
+        self.memory.is_full()
     }
-    let how = How { lane: Lane::Writes, repeatable: false, wait: store.wait() };
-    let answers = store.wire.calls(&how, calls).await;
-    let outcomes: Vec<StoreResult<PartOutcome>> = answers
-        .into_iter()
-        .zip(batch.parts.iter().zip(&operations))
-        .map(|(answer, (part, operations))| outcome(answer, part, operations))
-        .collect();
-    if outcomes.iter().any(|outcome| matches!(outcome, Err(StoreError::Full { .. }))) {
-        store.memory.set_full();
+
+    /// Applies a batch.
+    async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
+        let ascending = batch.parts.array_windows().all(|[one, two]| one.expected.partition < two.expected.partition);
+        if !ascending {
+            return Err(StoreError::permanent("the parts of a batch are not in ascending order of partition"));
+        }
+        let mut groups = Groups::default();
+        let mut operations = Vec::with_capacity(batch.parts.len());
+        let mut calls = Vec::with_capacity(batch.parts.len());
+        for part in &batch.parts {
+            groups.clear();
+            let one = Operations::of(part, &mut groups)?;
+            let call = one.call(part, &self.keys, &groups);
+            calls.push(Call::new(&tag_of(part.expected.partition), vec![call]));
+            operations.push(one);
+        }
+        let how = How { lane: Lane::Writes, repeatable: false, wait: self.wait() };
+        let answers = self.wire.calls(&how, calls).await;
+        let outcomes: Vec<StoreResult<PartOutcome>> = answers
+            .into_iter()
+            .zip(batch.parts.iter().zip(&operations))
+            .map(|(answer, (part, operations))| outcome(answer, part, operations))
+            .collect();
+        if outcomes.iter().any(|outcome| matches!(outcome, Err(StoreError::Full { .. }))) {
+            self.memory.set_full();
+        }
+        count(self, &outcomes, &operations);
+        together(outcomes)
     }
-    count(store, &outcomes, &operations);
-    together(outcomes)
+
+    async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>> {
+        landed::landed(self, batch).await
+    }
 }
 
 /// Converts the server's answer to the outcome of one part.
@@ -87,7 +105,7 @@ fn of_part(error: &ServerError, part: &Part, operations: &Operations) -> StoreEr
     let named = |ids: &[uuid::Uuid]| {
         let place = error.details().and_then(|text| text.split_whitespace().next()?.parse::<usize>().ok());
         let id = place.and_then(|place| ids.get(place.checked_sub(1)?));
-        id.map_or_else(|| errors::text(error), |id| ExecutionId::from_parts(partition, *id).to_string())
+        id.map_or_else(|| errors::text(error), |id| ExecutionId::from_parts(partition.index, *id).to_string())
     };
     match error.code() {
         "EXISTS" => StoreError::permanent(format!("execution {} is created and exists", named(&operations.created))),

@@ -191,6 +191,15 @@ impl Writer<'_> {
 
     /// Removes the index entries that only the old version has, and adds those that only the new one has.
     fn follow(&mut self, id: Uuid, old: Option<&Execution>, new: Option<&Execution>) {
+        let (ended_before, ended_after) = (old.and_then(keys::ended_member), new.and_then(keys::ended_member));
+        if ended_before != ended_after {
+            if let Some(member) = ended_before {
+                self.remove_member(Kind::Ended, &member);
+            }
+            if let Some(member) = ended_after {
+                self.put_member(Kind::Ended, &member);
+            }
+        }
         let members = |execution: Option<&Execution>| execution.map(|execution| keys::members(execution, id));
         let (before, after) = (members(old).unwrap_or_default(), members(new).unwrap_or_default());
         for member in before.iter().flatten() {

@@ -5,7 +5,9 @@ use crate::keys::{self, Kind, tag_of};
 use crate::library::Function;
 use crate::values::{self, Place};
 use crate::wire::{Call, How};
-use leasehold_backend::{Loaded, StoreError, StoreResult};
+use async_trait::async_trait;
+use leasehold_backend::{Loaded, Loads, StoreError, StoreResult};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, Idempotency, Lane, Record, RecordKey};
 use redis::Value;
 use std::sync::Arc;
@@ -20,43 +22,41 @@ struct Wanted {
     fields: Vec<Vec<u8>>,
 }
 
-/// Loads from one snapshot, in one round trip.
-pub(crate) async fn load(
-    store: &RedisBackend,
-    partition: u16,
-    record_keys: &[RecordKey],
-    blobs: &[BlobKey],
-) -> StoreResult<Loaded> {
-    let mut loaded = Loaded { records: vec![None; record_keys.len()], blobs: vec![None; blobs.len()] };
-    let count = record_keys.len() + blobs.len();
-    if count > KEYS_MAX {
-        return Err(StoreError::permanent(format!("{count} keys in one load, at most {KEYS_MAX} are possible")));
-    }
-    if count == 0 {
-        return Ok(loaded);
-    }
-    let wanted = wanted(record_keys, blobs)?;
-    let mut names = vec![store.keys.of(partition, Kind::Head)];
-    names.extend(wanted.iter().map(|hash| store.keys.of(partition, hash.kind)));
-    let names: Vec<&[u8]> = names.iter().map(Vec::as_slice).collect();
-    let mut command = Function::Load.call(&names);
-    for hash in &wanted {
-        command.arg(hash.fields.len()).arg(&hash.fields);
-    }
-    let answer = store.wire.call(&How::READ, Call::new(&tag_of(partition), vec![command])).await;
-    let place = Place::new("load", &partition);
-    let results = place.list(super::of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?;
-    for (hash, values) in wanted.into_iter().zip(results) {
-        for (at, value) in hash.places.into_iter().zip(place.list(values)?) {
-            let Some(bytes) = place.maybe_bytes(value)? else { continue };
-            if hash.kind == Kind::Blob {
-                loaded.blobs[at] = Some(bytes.into());
-            } else {
-                loaded.records[at] = Some(record(partition, &record_keys[at], &bytes)?);
+#[async_trait]
+impl Loads for RedisBackend {
+    /// Loads from one snapshot, in one round trip.
+    async fn load(&self, partition: Partition, record_keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {
+        let mut loaded = Loaded { records: vec![None; record_keys.len()], blobs: vec![None; blobs.len()] };
+        let count = record_keys.len() + blobs.len();
+        if count > KEYS_MAX {
+            return Err(StoreError::permanent(format!("{count} keys in one load, at most {KEYS_MAX} are possible")));
+        }
+        if count == 0 {
+            return Ok(loaded);
+        }
+        let wanted = wanted(record_keys, blobs)?;
+        let mut names = vec![self.keys.of(partition, Kind::Head)];
+        names.extend(wanted.iter().map(|hash| self.keys.of(partition, hash.kind)));
+        let names: Vec<&[u8]> = names.iter().map(Vec::as_slice).collect();
+        let mut command = Function::Load.call(&names);
+        for hash in &wanted {
+            command.arg(hash.fields.len()).arg(&hash.fields);
+        }
+        let answer = self.wire.call(&How::READ, Call::new(&tag_of(partition), vec![command])).await;
+        let place = Place::new("load", &partition);
+        let results = place.list(super::of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?;
+        for (hash, values) in wanted.into_iter().zip(results) {
+            for (at, value) in hash.places.into_iter().zip(place.list(values)?) {
+                let Some(bytes) = place.maybe_bytes(value)? else { continue };
+                if hash.kind == Kind::Blob {
+                    loaded.blobs[at] = Some(bytes.into());
+                } else {
+                    loaded.records[at] = Some(record(partition, &record_keys[at], &bytes)?);
+                }
             }
         }
+        Ok(loaded)
     }
-    Ok(loaded)
 }
 
 fn wanted(record_keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Vec<Wanted>> {
@@ -84,7 +84,7 @@ fn wanted(record_keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Vec<Wante
     Ok(wanted)
 }
 
-fn record(partition: u16, key: &RecordKey, bytes: &[u8]) -> StoreResult<Record> {
+fn record(partition: Partition, key: &RecordKey, bytes: &[u8]) -> StoreResult<Record> {
     let name = format!("{partition}/{key:?}");
     let place = Place::new(key.kind(), &name);
     let record = match key {

@@ -5,13 +5,10 @@
 //! kept over all partitions is read from all of them, one pipeline per
 //! primary, and merged.
 
+mod ended;
 mod lists;
 mod load;
 mod scans;
-
-pub(crate) use lists::{list_attempts, list_executions, list_expired_leases, list_lanes, read_events, stored_index};
-pub(crate) use load::load;
-pub(crate) use scans::{ready_groups, scan_active, scan_due, scan_eligible, scan_kept, scan_ready};
 
 use crate::RedisBackend;
 use crate::errors;
@@ -20,6 +17,7 @@ use crate::library::Function;
 use crate::values::Place;
 use crate::wire::{Answer, Call, How};
 use leasehold_backend::{PAGE_MAX, StoreError, StoreResult};
+use leasehold_core::partition::Partition;
 use redis::{Cmd, Value};
 
 /// A page's length.
@@ -31,7 +29,7 @@ pub(crate) const fn page(limit: usize) -> usize {
 /// to.
 fn scan_call(
     store: &RedisBackend,
-    partition: u16,
+    partition: Partition,
     (set, records): (Kind, Kind),
     window: &Window,
     limit: usize,
@@ -44,7 +42,7 @@ fn scan_call(
 }
 
 /// Members with their records, from the answer to a scan.
-fn scanned(partition: u16, set: Kind, answer: Answer) -> StoreResult<Vec<(Vec<u8>, Vec<u8>)>> {
+fn scanned(partition: Partition, set: Kind, answer: Answer) -> StoreResult<Vec<(Vec<u8>, Vec<u8>)>> {
     let place = Place::new(set.as_str(), &partition);
     let mut values = place.list(of_partition(partition, answer)?.pop().unwrap_or(Value::Nil))?.into_iter();
     let mut found = Vec::with_capacity(values.len() / 2);
@@ -60,16 +58,16 @@ fn scanned(partition: u16, set: Kind, answer: Answer) -> StoreResult<Vec<(Vec<u8
 }
 
 /// A plain command behind the look whether the partition is whole.
-async fn guarded(store: &RedisBackend, partition: u16, command: Cmd) -> StoreResult<Value> {
+async fn guarded(store: &RedisBackend, partition: Partition, command: Cmd) -> StoreResult<Value> {
     let answer = store.wire.call(&How::READ, guarded_call(store, partition, command)).await;
     guarded_answer(partition, answer)
 }
 
-fn guarded_call(store: &RedisBackend, partition: u16, command: Cmd) -> Call {
+fn guarded_call(store: &RedisBackend, partition: Partition, command: Cmd) -> Call {
     Call::new(&tag_of(partition), vec![mark(store, partition), command])
 }
 
-fn guarded_answer(partition: u16, answer: Answer) -> StoreResult<Value> {
+fn guarded_answer(partition: Partition, answer: Answer) -> StoreResult<Value> {
     let mut values = of_partition(partition, answer)?;
     let value = values.pop().unwrap_or(Value::Nil);
     refuse_broken(partition, values.first())?;
@@ -78,18 +76,18 @@ fn guarded_answer(partition: u16, answer: Answer) -> StoreResult<Value> {
 
 /// Asks whether a partition was left half written. The mark stays once it is
 /// there, so this need not be one step with what follows.
-fn mark(store: &RedisBackend, partition: u16) -> Cmd {
+fn mark(store: &RedisBackend, partition: Partition) -> Cmd {
     redis::cmd("HGET").arg(store.keys.of(partition, Kind::Head)).arg("broken").clone()
 }
 
-fn refuse_broken(partition: u16, mark: Option<&Value>) -> StoreResult<()> {
+fn refuse_broken(partition: Partition, mark: Option<&Value>) -> StoreResult<()> {
     match mark.and_then(crate::values::text) {
         Some(why) => Err(errors::half_written(partition, &why)),
         None => Ok(()),
     }
 }
 
-fn of_partition(partition: u16, answer: Answer) -> StoreResult<Vec<Value>> {
+fn of_partition(partition: Partition, answer: Answer) -> StoreResult<Vec<Value>> {
     answer.read().map_err(|error| match error {
         StoreError::Corrupt(why) => errors::corrupt("partition", partition, "answer", why),
         other => other,

@@ -4,8 +4,8 @@
 use super::cut::Cut;
 use super::runs::{Run, Runs};
 use crate::address::Endpoint;
-use crate::server::field;
 use crate::stats::Counters;
+use crate::values::field;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Pipeline, Value};
 use std::sync::Arc;

@@ -9,7 +9,7 @@
 //! Connections belong to a generation. A new one begins when a server may have
 //! changed, so that no read goes to a former primary over an old connection.
 
-use crate::server::field;
+use crate::values::field;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Mutex, PoisonError};

@@ -3,7 +3,8 @@
 use super::{Column, page};
 use crate::SqliteBackend;
 use crate::binds::Binds;
-use leasehold_backend::{INBOX_PAGE_BYTES, InboxEntry, StoreResult};
+use async_trait::async_trait;
+use leasehold_backend::{Hints, INBOX_PAGE_BYTES, Inbox, InboxEntry, StoreResult};
 use leasehold_core::ids::ExecutionId;
 use sqlx::sqlite::SqliteRow;
 
@@ -19,24 +20,35 @@ pub(super) const PAGE: &str = "WITH sized AS \
 pub(super) const OF: &str = "SELECT number, partition, execution, create_bytes FROM inbox \
     WHERE partition = ? AND execution = ? ORDER BY number LIMIT 1";
 
-pub(crate) async fn inbox(store: &SqliteBackend, after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>> {
-    let mut binds = Binds::with_capacity(3);
-    binds.int(after.unwrap_or(i64::MIN));
-    binds.int(page(limit));
-    binds.int(INBOX_PAGE_BYTES as i64);
-    store.read(PAGE.into(), binds).await?.iter().map(entry).collect()
-}
+#[async_trait]
+impl Inbox for SqliteBackend {
+    async fn inbox(&self, after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>> {
+        let mut binds = Binds::with_capacity(3);
+        binds.int(after.unwrap_or(i64::MIN));
+        binds.int(page(limit));
+        binds.int(INBOX_PAGE_BYTES as i64);
+        self.read(PAGE.into(), binds).await?.iter().map(entry).collect()
+    }
 
-pub(crate) async fn inbox_of(store: &SqliteBackend, execution: ExecutionId) -> StoreResult<Option<InboxEntry>> {
-    let mut binds = Binds::with_capacity(2);
-    binds.int(i64::from(execution.partition()));
-    binds.uuid(execution.uuid());
-    store.read(OF.into(), binds).await?.first().map(entry).transpose()
+    async fn inbox_of(&self, execution: ExecutionId) -> StoreResult<Option<InboxEntry>> {
+        let mut binds = Binds::with_capacity(2);
+        binds.partition(execution.home());
+        binds.uuid(execution.uuid());
+        self.read(OF.into(), binds).await?.first().map(entry).transpose()
+    }
+
+    /// SQLite does not tell one connection what another one does.
+    fn watch(&self) -> Option<Hints> {
+        Some(Hints::never())
+    }
+
+    /// The file belongs to one node, which has heard it already.
+    fn announce(&self) {}
 }
 
 fn entry(row: &SqliteRow) -> StoreResult<InboxEntry> {
     let number = Column::of(row, "inbox", &"?").int(0, "number")?;
     let column = Column::of(row, "inbox", &number);
-    let execution = ExecutionId::from_parts(column.partition(1, "partition")?, column.uuid(2, "execution")?);
+    let execution = ExecutionId::from_parts(column.index(1, "partition")?, column.uuid(2, "execution")?);
     Ok(InboxEntry { number, execution, create: column.bytes(3, "create_bytes")?.to_vec() })
 }

@@ -4,9 +4,11 @@ use super::{Column, execution, page};
 use crate::SqliteBackend;
 use crate::binds::Binds;
 use crate::write::number;
-use leasehold_backend::{ExpiredLease, ExpiredLeaseCursor, LoggedEvent, StoreResult, StoredIndex};
+use async_trait::async_trait;
+use leasehold_backend::{Ended, ExpiredLease, ExpiredLeaseCursor, Lists, LoggedEvent, StoreResult, StoredIndex};
 use leasehold_core::event::EventId;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{Attempt, Execution};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
@@ -23,6 +25,10 @@ pub(super) const EXPIRED: &str = "SELECT id, record, partition FROM executions \
     WHERE queue = 'active' AND lease_expires_at <= ? AND (lease_expires_at, partition, id) > (?, ?, ?) \
     ORDER BY lease_expires_at, partition, id LIMIT ?";
 
+/// Ended executions by time of completion.
+pub(super) const ENDED: &str = "SELECT score, partition, id FROM executions \
+    WHERE queue = 'terminal' AND (score, partition, id) > (?, ?, ?) ORDER BY score, partition, id LIMIT ?";
+
 /// Former attempts of an execution.
 pub(super) const ATTEMPTS: &str = "SELECT idx, record FROM attempts \
     WHERE execution = ? AND partition = ? AND idx > ? ORDER BY idx LIMIT ?";
@@ -37,122 +43,138 @@ pub(super) const EVENTS: &str = "SELECT epoch, number, record FROM events \
 /// The index columns of one execution.
 pub(super) const INDEX: &str = "SELECT queue, lane, score, due_at FROM executions WHERE partition = ? AND id = ?";
 
-pub(crate) async fn list_executions(
-    store: &SqliteBackend,
-    partition: u16,
-    after: Option<Uuid>,
-    limit: usize,
-) -> StoreResult<Vec<Arc<Execution>>> {
-    let mut binds = Binds::with_capacity(3);
-    binds.int(i64::from(partition));
-    binds.bytes(after.map_or_else(Vec::new, |id| id.as_bytes().to_vec()));
-    binds.int(page(limit));
-    store.read(EXECUTIONS.into(), binds).await?.iter().map(|row| execution(row, partition)).collect()
-}
-
-pub(crate) async fn list_expired_leases(
-    store: &SqliteBackend,
-    as_of: TimestampMs,
-    after: Option<&ExpiredLeaseCursor>,
-    limit: usize,
-) -> StoreResult<Vec<ExpiredLease>> {
-    let mut binds = Binds::with_capacity(5);
-    binds.int(as_of.0);
-    if let Some(after) = after {
-        binds.int(after.expires_at.0);
-        binds.int(i64::from(after.execution_id.partition()));
-        binds.uuid(after.execution_id.uuid());
-    } else {
-        binds.int(i64::MIN);
-        binds.int(-1);
-        binds.bytes(Vec::new());
+#[async_trait]
+impl Lists for SqliteBackend {
+    async fn list_executions(
+        &self,
+        partition: Partition,
+        after: Option<Uuid>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Execution>>> {
+        let mut binds = Binds::with_capacity(3);
+        binds.partition(partition);
+        binds.bytes(after.map_or_else(Vec::new, |id| id.as_bytes().to_vec()));
+        binds.int(page(limit));
+        self.read(EXECUTIONS.into(), binds).await?.iter().map(|row| execution(row, partition)).collect()
     }
-    binds.int(page(limit));
-    let rows = store.read(EXPIRED.into(), binds).await?;
-    rows.iter()
-        .map(|row| {
-            let partition = Column::of(row, "executions", &"active").partition(2, "partition")?;
-            let execution = execution(row, partition)?;
-            let column = Column::of(row, "executions", &execution.id);
-            let lease = execution.lease.as_ref().ok_or_else(|| column.corrupt("record", "active without a lease"))?;
-            Ok(ExpiredLease {
-                execution_id: execution.id,
-                lease_id: lease.lease_id,
-                lease_epoch: lease.lease_epoch,
-                worker_instance_id: lease.worker_instance_id.clone(),
-                expires_at: lease.expires_at,
-                attempt_index: execution.current_attempt_index(),
+
+    async fn list_ended(&self, after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>> {
+        let mut binds = Binds::default();
+        binds.int(after.map_or(i64::MIN, |after| after.completed_at.0));
+        binds.partition(after.map_or(Partition::flow(0), |after| after.execution_id.home()));
+        binds.uuid(after.map_or(Uuid::nil(), |after| after.execution_id.uuid()));
+        binds.int(page(limit));
+        let rows = self.read(ENDED.into(), binds).await?;
+        rows.iter()
+            .map(|row| {
+                let column = Column::of(row, "executions", &"ended");
+                let execution_id = ExecutionId::from_parts(column.index(1, "partition")?, column.uuid(2, "id")?);
+                Ok(Ended { completed_at: TimestampMs(column.int(0, "score")?), execution_id })
             })
-        })
-        .collect()
-}
+            .collect()
+    }
 
-pub(crate) async fn list_attempts(
-    store: &SqliteBackend,
-    execution: ExecutionId,
-    after: Option<AttemptIndex>,
-    limit: usize,
-) -> StoreResult<Vec<Arc<Attempt>>> {
-    let mut binds = Binds::with_capacity(4);
-    binds.uuid(execution.uuid());
-    binds.int(i64::from(execution.partition()));
-    binds.int(after.map_or(-1, |index| i64::from(index.0)));
-    binds.int(page(limit));
-    let rows = store.read(ATTEMPTS.into(), binds).await?;
-    rows.iter().map(|row| Column::of(row, "attempts", &execution).decode(1, "record").map(Arc::new)).collect()
-}
+    async fn list_expired_leases(
+        &self,
+        as_of: TimestampMs,
+        after: Option<&ExpiredLeaseCursor>,
+        limit: usize,
+    ) -> StoreResult<Vec<ExpiredLease>> {
+        let mut binds = Binds::with_capacity(5);
+        binds.int(as_of.0);
+        if let Some(after) = after {
+            binds.int(after.expires_at.0);
+            binds.partition(after.execution_id.home());
+            binds.uuid(after.execution_id.uuid());
+        } else {
+            binds.int(i64::MIN);
+            binds.int(-1);
+            binds.bytes(Vec::new());
+        }
+        binds.int(page(limit));
+        let rows = self.read(EXPIRED.into(), binds).await?;
+        rows.iter()
+            .map(|row| {
+                let partition = Column::of(row, "executions", &"active").partition(2, "partition")?;
+                let execution = execution(row, partition)?;
+                let column = Column::of(row, "executions", &execution.id);
+                let lease =
+                    execution.lease.as_ref().ok_or_else(|| column.corrupt("record", "active without a lease"))?;
+                Ok(ExpiredLease {
+                    execution_id: execution.id,
+                    lease_id: lease.lease_id,
+                    lease_epoch: lease.lease_epoch,
+                    worker_instance_id: lease.worker_instance_id.clone(),
+                    expires_at: lease.expires_at,
+                    attempt_index: execution.current_attempt_index(),
+                })
+            })
+            .collect()
+    }
 
-pub(crate) async fn list_lanes(
-    store: &SqliteBackend,
-    after: Option<&LaneId>,
-    limit: usize,
-) -> StoreResult<Vec<LaneId>> {
-    let mut binds = Binds::with_capacity(2);
-    binds.text(after.map_or("", LaneId::as_str));
-    binds.int(page(limit));
-    let rows = store.read(LANES.into(), binds).await?;
-    rows.iter()
-        .map(|row| {
-            let column = Column::of(row, "lanes", &"?");
-            LaneId::try_new(column.text(0, "lane")?).map_err(|error| column.corrupt("lane", error))
-        })
-        .collect()
-}
+    async fn list_attempts(
+        &self,
+        execution: ExecutionId,
+        after: Option<AttemptIndex>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Attempt>>> {
+        let mut binds = Binds::with_capacity(4);
+        binds.uuid(execution.uuid());
+        binds.partition(execution.home());
+        binds.int(after.map_or(-1, |index| i64::from(index.0)));
+        binds.int(page(limit));
+        let rows = self.read(ATTEMPTS.into(), binds).await?;
+        rows.iter().map(|row| Column::of(row, "attempts", &execution).decode(1, "record").map(Arc::new)).collect()
+    }
 
-pub(crate) async fn read_events(
-    store: &SqliteBackend,
-    partition: u16,
-    after: Option<EventId>,
-    limit: usize,
-) -> StoreResult<Vec<LoggedEvent>> {
-    let mut binds = Binds::with_capacity(4);
-    let after = after.unwrap_or(EventId { epoch: 0, number: 0 });
-    binds.int(i64::from(partition));
-    binds.int(number("ownership epoch", after.epoch)?);
-    binds.int(number("event number", after.number)?);
-    binds.int(page(limit));
-    let rows = store.read(EVENTS.into(), binds).await?;
-    rows.iter()
-        .map(|row| {
-            let column = Column::of(row, "events", &partition);
-            let id = EventId { epoch: column.count(0, "epoch")?, number: column.count(1, "number")? };
-            let place = format!("{partition}/{}/{}", id.epoch, id.number);
-            Ok(LoggedEvent { id, event: Column::of(row, "events", &place).decode(2, "record")? })
-        })
-        .collect()
-}
+    async fn list_lanes(&self, after: Option<&LaneId>, limit: usize) -> StoreResult<Vec<LaneId>> {
+        let mut binds = Binds::with_capacity(2);
+        binds.text(after.map_or("", LaneId::as_str));
+        binds.int(page(limit));
+        let rows = self.read(LANES.into(), binds).await?;
+        rows.iter()
+            .map(|row| {
+                let column = Column::of(row, "lanes", &"?");
+                LaneId::try_new(column.text(0, "lane")?).map_err(|error| column.corrupt("lane", error))
+            })
+            .collect()
+    }
 
-pub(crate) async fn stored_index(store: &SqliteBackend, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
-    let mut binds = Binds::with_capacity(2);
-    binds.int(i64::from(execution.partition()));
-    binds.uuid(execution.uuid());
-    let rows = store.read(INDEX.into(), binds).await?;
-    let Some(row) = rows.first() else { return Ok(None) };
-    let column = Column::of(row, "executions", &execution);
-    Ok(Some(StoredIndex {
-        queue: column.text(0, "queue")?.to_owned(),
-        lane_id: LaneId::try_new(column.text(1, "lane")?).map_err(|error| column.corrupt("lane", error))?,
-        score: column.int(2, "score")?,
-        due_at: column.maybe_int(3, "due_at")?.map(TimestampMs),
-    }))
+    async fn read_events(
+        &self,
+        partition: Partition,
+        after: Option<EventId>,
+        limit: usize,
+    ) -> StoreResult<Vec<LoggedEvent>> {
+        let mut binds = Binds::with_capacity(4);
+        let after = after.unwrap_or(EventId { epoch: 0, number: 0 });
+        binds.partition(partition);
+        binds.int(number("ownership epoch", after.epoch)?);
+        binds.int(number("event number", after.number)?);
+        binds.int(page(limit));
+        let rows = self.read(EVENTS.into(), binds).await?;
+        rows.iter()
+            .map(|row| {
+                let column = Column::of(row, "events", &partition);
+                let id = EventId { epoch: column.count(0, "epoch")?, number: column.count(1, "number")? };
+                let place = format!("{partition}/{}/{}", id.epoch, id.number);
+                Ok(LoggedEvent { id, event: Column::of(row, "events", &place).decode(2, "record")? })
+            })
+            .collect()
+    }
+
+    async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
+        let mut binds = Binds::with_capacity(2);
+        binds.partition(execution.home());
+        binds.uuid(execution.uuid());
+        let rows = self.read(INDEX.into(), binds).await?;
+        let Some(row) = rows.first() else { return Ok(None) };
+        let column = Column::of(row, "executions", &execution);
+        Ok(Some(StoredIndex {
+            queue: column.text(0, "queue")?.to_owned(),
+            lane_id: LaneId::try_new(column.text(1, "lane")?).map_err(|error| column.corrupt("lane", error))?,
+            score: column.int(2, "score")?,
+            due_at: column.maybe_int(3, "due_at")?.map(TimestampMs),
+        }))
+    }
 }

@@ -8,8 +8,10 @@ use super::Column;
 use crate::SqliteBackend;
 use crate::binds::Binds;
 use crate::texts::size_for;
-use leasehold_backend::{Loaded, StoreResult, kept_name, kept_record};
+use async_trait::async_trait;
+use leasehold_backend::{Loaded, Loads, StoreResult, kept_name, kept_record};
 use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, Idempotency, Lane, Record, RecordKey};
 use leasehold_core::state::LaneState;
 use leasehold_core::time::TimestampMs;
@@ -88,43 +90,41 @@ const fn kind_of(key: &RecordKey) -> Kind {
     }
 }
 
-pub(crate) async fn load(
-    store: &SqliteBackend,
-    partition: u16,
-    keys: &[RecordKey],
-    blobs: &[BlobKey],
-) -> StoreResult<Loaded> {
-    let mut loaded = Loaded { records: vec![None; keys.len()], blobs: vec![None; blobs.len()] };
-    if keys.len() + blobs.len() > KEYS_MAX {
-        return Err(leasehold_backend::StoreError::permanent(format!(
-            "{} keys in one load, at most {KEYS_MAX} are possible",
-            keys.len() + blobs.len()
-        )));
-    }
-    if keys.is_empty() && blobs.is_empty() {
-        return Ok(loaded);
-    }
-    let (sql, binds) = statement(partition, keys, blobs)?;
-    for row in &store.read(sql, binds).await? {
-        let column = Column::of(row, "load", &partition);
-        let (kind, at) = (column.count(0, "kind")?, column.count(1, "position")? as usize);
-        if kind == Kind::Blob as u64 {
-            if let Some(place) = loaded.blobs.get_mut(at) {
-                *place = Some(column.bytes(2, "bytes")?.to_vec().into());
-            }
-        } else if let (Some(place), Some(key)) = (loaded.records.get_mut(at), keys.get(at)) {
-            *place = Some(record(row, partition, key)?);
+#[async_trait]
+impl Loads for SqliteBackend {
+    async fn load(&self, partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {
+        let mut loaded = Loaded { records: vec![None; keys.len()], blobs: vec![None; blobs.len()] };
+        if keys.len() + blobs.len() > KEYS_MAX {
+            return Err(leasehold_backend::StoreError::permanent(format!(
+                "{} keys in one load, at most {KEYS_MAX} are possible",
+                keys.len() + blobs.len()
+            )));
         }
+        if keys.is_empty() && blobs.is_empty() {
+            return Ok(loaded);
+        }
+        let (sql, binds) = statement(partition, keys, blobs)?;
+        for row in &self.read(sql, binds).await? {
+            let column = Column::of(row, "load", &partition);
+            let (kind, at) = (column.count(0, "kind")?, column.count(1, "position")? as usize);
+            if kind == Kind::Blob as u64 {
+                if let Some(place) = loaded.blobs.get_mut(at) {
+                    *place = Some(column.bytes(2, "bytes")?.to_vec().into());
+                }
+            } else if let (Some(place), Some(key)) = (loaded.records.get_mut(at), keys.get(at)) {
+                *place = Some(record(row, partition, key)?);
+            }
+        }
+        Ok(loaded)
     }
-    Ok(loaded)
 }
 
 /// One `SELECT` per kind that is asked for, as one statement. Positions are
 /// written into the text of a size, so that few texts exist: position `n` of
 /// a kind is bound beside its key.
-fn statement(partition: u16, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<(Arc<str>, Binds)> {
+fn statement(partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<(Arc<str>, Binds)> {
     let mut binds = Binds::with_capacity(1 + (keys.len() + blobs.len()) * 6);
-    binds.int(i64::from(partition));
+    binds.partition(partition);
     let mut sql = String::new();
     // Every value is numbered, since the partition is used many times.
     let mut next = 2;
@@ -193,10 +193,10 @@ fn bind_blob(at: usize, key: &BlobKey, binds: &mut Binds) {
     binds.text(key.kind.as_str());
 }
 
-fn record(row: &SqliteRow, partition: u16, key: &RecordKey) -> StoreResult<Record> {
+fn record(row: &SqliteRow, partition: Partition, key: &RecordKey) -> StoreResult<Record> {
     match key {
         RecordKey::Execution(id) => {
-            let id = ExecutionId::from_parts(partition, *id);
+            let id = ExecutionId::from_parts(partition.index, *id);
             Ok(Record::Execution(Arc::new(Column::of(row, "executions", &id).decode(2, "record")?)))
         }
         RecordKey::Attempt(key) => {
@@ -209,7 +209,7 @@ fn record(row: &SqliteRow, partition: u16, key: &RecordKey) -> StoreResult<Recor
             let execution: Uuid = column.uuid(2, "execution")?;
             Ok(Record::Idempotency(Arc::new(Idempotency {
                 key: key.clone(),
-                execution_id: ExecutionId::from_parts(column.partition(3, "execution_partition")?, execution),
+                execution_id: ExecutionId::from_parts(column.index(3, "execution_partition")?, execution),
                 expires_at: TimestampMs(column.int(4, "expires_at")?),
             })))
         }
@@ -221,7 +221,7 @@ fn record(row: &SqliteRow, partition: u16, key: &RecordKey) -> StoreResult<Recor
     }
 }
 
-fn stored_lane(row: &SqliteRow, partition: u16, lane: &LaneId) -> StoreResult<Lane> {
+fn stored_lane(row: &SqliteRow, partition: Partition, lane: &LaneId) -> StoreResult<Lane> {
     let place = format!("{partition}/{lane}");
     let column = Column::of(row, "lanes", &place);
     let state = column.text(2, "state")?;

@@ -11,16 +11,11 @@ mod plans;
 mod ready;
 mod scans;
 
-pub(crate) use inbox::{inbox, inbox_of};
-pub(crate) use lists::{list_attempts, list_executions, list_expired_leases, list_lanes, read_events, stored_index};
-pub(crate) use load::load;
-pub(crate) use ready::{ready_groups, scan_eligible, scan_ready};
-pub(crate) use scans::{scan_active, scan_due, scan_kept};
-
 use crate::errors;
 use leasehold_backend::{PAGE_MAX, StoreError, StoreResult};
 use leasehold_core::codec;
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use sqlx::Row;
 use sqlx::sqlite::SqliteRow;
@@ -75,7 +70,16 @@ impl<'r> Column<'r> {
         Uuid::from_slice(bytes).map_err(|error| self.corrupt(column, error))
     }
 
-    pub(crate) fn partition(&self, index: usize, column: &str) -> StoreResult<u16> {
+    pub(crate) fn partition(&self, index: usize, column: &str) -> StoreResult<Partition> {
+        self.numbered(self.int(index, column)?, column)
+    }
+
+    pub(crate) fn numbered(&self, number: i64, column: &str) -> StoreResult<Partition> {
+        Partition::from_number(number).ok_or_else(|| self.corrupt(column, format!("{number} is no partition")))
+    }
+
+    /// Reads an index within a family of partitions, or their count.
+    pub(crate) fn index(&self, index: usize, column: &str) -> StoreResult<u16> {
         let number = self.int(index, column)?;
         u16::try_from(number).map_err(|error| self.corrupt(column, error))
     }
@@ -93,10 +97,10 @@ impl<'r> Column<'r> {
 
 /// The execution in a row of (id, record), which must be the one the key
 /// names.
-fn execution(row: &SqliteRow, partition: u16) -> StoreResult<Arc<Execution>> {
+fn execution(row: &SqliteRow, partition: Partition) -> StoreResult<Arc<Execution>> {
     let nameless = "?";
     let id = Column::of(row, "executions", &nameless).uuid(0, "id")?;
-    let id = ExecutionId::from_parts(partition, id);
+    let id = ExecutionId::from_parts(partition.index, id);
     let column = Column::of(row, "executions", &id);
     let execution: Execution = column.decode(1, "record")?;
     if execution.id != id {

@@ -15,6 +15,7 @@ async fn pages_are_read_in_index_order_without_visiting_other_rows() {
         (scans::KEPT, "partition=? AND name>? AND name<?"),
         (lists::EXECUTIONS, "executions_id (partition=? AND id>?)"),
         (lists::ATTEMPTS, "execution=? AND partition=? AND idx>?"),
+        (lists::ENDED, "executions_ended ((score,partition,id)>(?,?,?))"),
         (lists::LANES, "lane>?"),
         (lists::EVENTS, "partition=? AND (epoch,number)>(?,?)"),
         (lists::INDEX, "partition=? AND id=?"),

@@ -3,9 +3,11 @@
 use super::{Column, execution, page};
 use crate::SqliteBackend;
 use crate::binds::Binds;
-use leasehold_backend::{PAGE_MAX, ReadyGroup, StoreResult};
+use async_trait::async_trait;
+use leasehold_backend::{PAGE_MAX, Queues, ReadyGroup, StoreResult};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use sqlx::sqlite::SqliteRow;
 use std::sync::Arc;
@@ -50,24 +52,70 @@ pub(super) const READY: &str = "SELECT id, record FROM executions \
 pub(super) const RANKS: &str = "SELECT score, id FROM executions \
     WHERE queue = 'ready' AND partition = ? AND lane = ? AND requirements = ? ORDER BY score, id LIMIT ?";
 
-pub(crate) async fn ready_groups(
-    store: &SqliteBackend,
-    partition: u16,
-    after: Option<&ReadyGroup>,
-    limit: usize,
-) -> StoreResult<Vec<ReadyGroup>> {
-    let mut binds = Binds::with_capacity(4);
-    binds.int(i64::from(partition));
-    if let Some(after) = after {
-        binds.text(after.lane_id.as_str());
-        binds.text(&after.requirements.to_csv());
-    } else {
-        // No lane is empty, so every group follows this one.
-        binds.text("");
-        binds.text("");
+#[async_trait]
+impl Queues for SqliteBackend {
+    async fn ready_groups(
+        &self,
+        partition: Partition,
+        after: Option<&ReadyGroup>,
+        limit: usize,
+    ) -> StoreResult<Vec<ReadyGroup>> {
+        let mut binds = Binds::with_capacity(4);
+        binds.partition(partition);
+        if let Some(after) = after {
+            binds.text(after.lane_id.as_str());
+            binds.text(&after.requirements.to_csv());
+        } else {
+            // No lane is empty, so every group follows this one.
+            binds.text("");
+            binds.text("");
+        }
+        binds.int(page(limit));
+        self.read(GROUPS.into(), binds).await?.iter().map(group).collect()
     }
-    binds.int(page(limit));
-    store.read(GROUPS.into(), binds).await?.iter().map(group).collect()
+
+    async fn scan_ready(
+        &self,
+        partition: Partition,
+        group: &ReadyGroup,
+        after: Option<(i64, Uuid)>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Execution>>> {
+        let mut binds = Binds::with_capacity(6);
+        binds.partition(partition);
+        binds.text(group.lane_id.as_str());
+        binds.text(&group.requirements.to_csv());
+        if let Some((score, id)) = after {
+            binds.int(score);
+            binds.uuid(id);
+        } else {
+            binds.int(i64::MIN);
+            binds.bytes(Vec::new());
+        }
+        binds.int(page(limit));
+        self.read(READY.into(), binds).await?.iter().map(|row| execution(row, partition)).collect()
+    }
+
+    /// The groups of a lane are each in rank order; their first entries, merged,
+    /// are the first of the lane. A lane has few groups, usually one.
+    async fn scan_eligible(&self, partition: Partition, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>> {
+        let limit = limit.min(PAGE_MAX);
+        let mut found: Vec<(i64, Uuid)> = Vec::new();
+        for requirements in groups_of(self, partition, lane).await? {
+            let mut binds = Binds::with_capacity(4);
+            binds.partition(partition);
+            binds.text(lane.as_str());
+            binds.text(&requirements.to_csv());
+            binds.int(page(limit));
+            for row in self.read(RANKS.into(), binds).await? {
+                let column = Column::of(&row, "executions", &"ready");
+                found.push((column.int(0, "score")?, column.uuid(1, "id")?));
+            }
+            found.sort_unstable();
+            found.truncate(limit);
+        }
+        Ok(found.into_iter().map(|(_, id)| ExecutionId::from_parts(partition.index, id)).collect())
+    }
 }
 
 fn group(row: &SqliteRow) -> StoreResult<ReadyGroup> {
@@ -79,61 +127,13 @@ fn group(row: &SqliteRow) -> StoreResult<ReadyGroup> {
     Ok(ReadyGroup { lane_id, requirements })
 }
 
-pub(crate) async fn scan_ready(
-    store: &SqliteBackend,
-    partition: u16,
-    group: &ReadyGroup,
-    after: Option<(i64, Uuid)>,
-    limit: usize,
-) -> StoreResult<Vec<Arc<Execution>>> {
-    let mut binds = Binds::with_capacity(6);
-    binds.int(i64::from(partition));
-    binds.text(group.lane_id.as_str());
-    binds.text(&group.requirements.to_csv());
-    if let Some((score, id)) = after {
-        binds.int(score);
-        binds.uuid(id);
-    } else {
-        binds.int(i64::MIN);
-        binds.bytes(Vec::new());
-    }
-    binds.int(page(limit));
-    store.read(READY.into(), binds).await?.iter().map(|row| execution(row, partition)).collect()
-}
-
-/// The groups of a lane are each in rank order; their first entries, merged,
-/// are the first of the lane. A lane has few groups, usually one.
-pub(crate) async fn scan_eligible(
-    store: &SqliteBackend,
-    partition: u16,
-    lane: &LaneId,
-    limit: usize,
-) -> StoreResult<Vec<ExecutionId>> {
-    let limit = limit.min(PAGE_MAX);
-    let mut found: Vec<(i64, Uuid)> = Vec::new();
-    for requirements in groups_of(store, partition, lane).await? {
-        let mut binds = Binds::with_capacity(4);
-        binds.int(i64::from(partition));
-        binds.text(lane.as_str());
-        binds.text(&requirements.to_csv());
-        binds.int(page(limit));
-        for row in store.read(RANKS.into(), binds).await? {
-            let column = Column::of(&row, "executions", &"ready");
-            found.push((column.int(0, "score")?, column.uuid(1, "id")?));
-        }
-        found.sort_unstable();
-        found.truncate(limit);
-    }
-    Ok(found.into_iter().map(|(_, id)| ExecutionId::from_parts(partition, id)).collect())
-}
-
-async fn groups_of(store: &SqliteBackend, partition: u16, lane: &LaneId) -> StoreResult<Vec<CapabilitySet>> {
+async fn groups_of(store: &SqliteBackend, partition: Partition, lane: &LaneId) -> StoreResult<Vec<CapabilitySet>> {
     // Nothing precedes the empty set, so the search goes on from it and never
     // finds it.
     let mut sets = vec![CapabilitySet::EMPTY];
     loop {
         let mut binds = Binds::with_capacity(4);
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.text(lane.as_str());
         binds.text(&sets.last().map(CapabilitySet::to_csv).unwrap_or_default());
         binds.int(page(PAGE_MAX));

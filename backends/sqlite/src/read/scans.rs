@@ -3,8 +3,10 @@
 use super::{Column, execution, page};
 use crate::SqliteBackend;
 use crate::binds::Binds;
-use leasehold_backend::{DueEntry, StoreResult, kept_bounds, kept_record};
-use leasehold_core::record::{Execution, KeptKind, Record, RecordKey};
+use async_trait::async_trait;
+use leasehold_backend::{DueEntry, Scans, StoreResult, kept_bounds, kept_record};
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{Execution, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -19,64 +21,67 @@ pub(super) const ACTIVE: &str = "SELECT id, record FROM executions \
 
 /// Kept records of one kind by name.
 pub(super) const KEPT: &str =
-    "SELECT name, record FROM kept WHERE partition = ? AND name > ? AND name < ? ORDER BY name LIMIT ?";
+    "SELECT name, record FROM kept WHERE partition = ? AND name >= ? AND name < ? ORDER BY name LIMIT ?";
 
-pub(crate) async fn scan_due(
-    store: &SqliteBackend,
-    partition: u16,
-    after: Option<(TimestampMs, Uuid)>,
-    limit: usize,
-) -> StoreResult<Vec<DueEntry>> {
-    let mut binds = Binds::with_capacity(4);
-    binds.int(i64::from(partition));
-    if let Some((at, id)) = after {
-        binds.int(at.0);
-        binds.uuid(id);
-    } else {
-        binds.int(i64::MIN);
-        binds.bytes(Vec::new());
+#[async_trait]
+impl Scans for SqliteBackend {
+    async fn scan_due(
+        &self,
+        partition: Partition,
+        after: Option<(TimestampMs, Uuid)>,
+        limit: usize,
+    ) -> StoreResult<Vec<DueEntry>> {
+        let mut binds = Binds::with_capacity(4);
+        binds.partition(partition);
+        if let Some((at, id)) = after {
+            binds.int(at.0);
+            binds.uuid(id);
+        } else {
+            binds.int(i64::MIN);
+            binds.bytes(Vec::new());
+        }
+        binds.int(page(limit));
+        let rows = self.read(DUE.into(), binds).await?;
+        rows.iter()
+            .map(|row| {
+                let column = Column::of(row, "executions", &"due");
+                Ok(DueEntry { due_at: TimestampMs(column.int(0, "due_at")?), execution: column.uuid(1, "id")? })
+            })
+            .collect()
     }
-    binds.int(page(limit));
-    let rows = store.read(DUE.into(), binds).await?;
-    rows.iter()
-        .map(|row| {
-            let column = Column::of(row, "executions", &"due");
-            Ok(DueEntry { due_at: TimestampMs(column.int(0, "due_at")?), execution: column.uuid(1, "id")? })
-        })
-        .collect()
-}
 
-pub(crate) async fn scan_active(
-    store: &SqliteBackend,
-    partition: u16,
-    after: Option<Uuid>,
-    limit: usize,
-) -> StoreResult<Vec<Arc<Execution>>> {
-    let mut binds = Binds::with_capacity(3);
-    binds.int(i64::from(partition));
-    binds.bytes(after.map_or_else(Vec::new, |id| id.as_bytes().to_vec()));
-    binds.int(page(limit));
-    store.read(ACTIVE.into(), binds).await?.iter().map(|row| execution(row, partition)).collect()
-}
+    async fn scan_active(
+        &self,
+        partition: Partition,
+        after: Option<Uuid>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Execution>>> {
+        let mut binds = Binds::with_capacity(3);
+        binds.partition(partition);
+        binds.bytes(after.map_or_else(Vec::new, |id| id.as_bytes().to_vec()));
+        binds.int(page(limit));
+        self.read(ACTIVE.into(), binds).await?.iter().map(|row| execution(row, partition)).collect()
+    }
 
-pub(crate) async fn scan_kept(
-    store: &SqliteBackend,
-    partition: u16,
-    kind: KeptKind,
-    after: Option<&RecordKey>,
-    limit: usize,
-) -> StoreResult<Vec<Record>> {
-    let (lower, upper) = kept_bounds(kind, after)?;
-    let mut binds = Binds::with_capacity(4);
-    binds.int(i64::from(partition));
-    binds.bytes(lower);
-    binds.bytes(upper);
-    binds.int(page(limit));
-    let rows = store.read(KEPT.into(), binds).await?;
-    rows.iter()
-        .map(|row| {
-            let column = Column::of(row, "kept", &partition);
-            kept_record(partition, kind, column.bytes(0, "name")?, column.bytes(1, "record")?)
-        })
-        .collect()
+    async fn scan_kept(
+        &self,
+        partition: Partition,
+        range: KeptRange,
+        after: Option<&RecordKey>,
+        limit: usize,
+    ) -> StoreResult<Vec<Record>> {
+        let names = kept_bounds(range, after)?;
+        let mut binds = Binds::with_capacity(4);
+        binds.partition(partition);
+        binds.bytes(names.start);
+        binds.bytes(names.end);
+        binds.int(page(limit));
+        let rows = self.read(KEPT.into(), binds).await?;
+        rows.iter()
+            .map(|row| {
+                let column = Column::of(row, "kept", &partition);
+                kept_record(partition, range.kind, column.bytes(0, "name")?, column.bytes(1, "record")?)
+            })
+            .collect()
+    }
 }

@@ -24,7 +24,7 @@ pub(super) static DELETE: Shape = Shape {
 pub(super) fn put(writer: &mut Writer, rows: Vec<In<(BlobKey, Vec<u8>)>>) -> Vec<Step> {
     writer.steps(&PUT, rows, false, |(partition, (key, bytes)), binds| {
         binds.uuid(key.execution);
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.text(key.kind.as_str());
         binds.bytes(bytes);
     })
@@ -33,7 +33,7 @@ pub(super) fn put(writer: &mut Writer, rows: Vec<In<(BlobKey, Vec<u8>)>>) -> Vec
 pub(super) fn delete(writer: &mut Writer, rows: Vec<In<BlobKey>>) -> Vec<Step> {
     writer.steps(&DELETE, rows, false, |(partition, key), binds| {
         binds.uuid(key.execution);
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.text(key.kind.as_str());
     })
 }

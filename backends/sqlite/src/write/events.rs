@@ -14,7 +14,7 @@ pub(super) static APPEND: Shape = Shape {
 
 pub(super) fn append(writer: &mut Writer, rows: Vec<In<EncodedEvent>>) -> Vec<Step> {
     writer.steps(&APPEND, rows, false, |(partition, event), binds| {
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.int(event.epoch);
         binds.int(event.number);
         binds.uuid(event.execution);

@@ -45,7 +45,7 @@ pub(super) fn insert(writer: &mut Writer, mut rows: Vec<In<EncodedExecution>>) -
     rows.sort_unstable_by_key(|(_, row)| row.execution.id.uuid());
     writer.steps(&INSERT, rows, false, |(partition, row), binds| {
         let execution = &*row.execution;
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.uuid(execution.id.uuid());
         binds.text(execution.spec.namespace.as_str());
         binds.shared(&execution.spec.kind);
@@ -58,7 +58,7 @@ pub(super) fn insert(writer: &mut Writer, mut rows: Vec<In<EncodedExecution>>) -
 
 pub(super) fn update(writer: &mut Writer, rows: Vec<In<EncodedExecution>>) -> Vec<Step> {
     writer.steps(&UPDATE, rows, true, |(partition, row), binds| {
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.uuid(row.execution.id.uuid());
         bind_changing(&row.execution, binds);
         binds.bytes(row.record);
@@ -67,7 +67,7 @@ pub(super) fn update(writer: &mut Writer, rows: Vec<In<EncodedExecution>>) -> Ve
 
 pub(super) fn delete(writer: &mut Writer, rows: Vec<In<Uuid>>) -> Vec<Step> {
     writer.steps(&DELETE, rows, false, |(partition, id), binds| {
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.uuid(id);
     })
 }

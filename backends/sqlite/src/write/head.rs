@@ -5,11 +5,11 @@
 
 use super::rows::number;
 use crate::binds::Binds;
-use crate::errors;
+use crate::read::Column;
 use crate::texts::{Shape, size_for};
 use crate::writer::{Step, Writer};
 use leasehold_backend::{Batch, Part, StoreResult};
-use sqlx::Row;
+use leasehold_core::partition::Partition;
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -69,7 +69,7 @@ const PARTS_MAX: usize = crate::texts::ROWS_MAX;
 /// Opens the transaction and advances the head. None when the node is dead,
 /// unknown or elsewhere in its sequence; otherwise the partitions whose parts
 /// are refused.
-pub(super) async fn advance(writer: &mut Writer, batch: &Batch) -> StoreResult<Option<HashSet<u16>>> {
+pub(super) async fn advance(writer: &mut Writer, batch: &Batch) -> StoreResult<Option<HashSet<Partition>>> {
     let (first, rest) = batch.parts.split_at(batch.parts.len().min(PARTS_MAX));
     let size = size_for(first.len());
     let mut binds = Binds::with_capacity(3 + 3 * size);
@@ -117,7 +117,7 @@ pub(super) fn bind_expected(batch: &Batch, binds: &mut Binds) -> StoreResult<()>
 
 fn bind_parts(parts: &[Part], size: usize, binds: &mut Binds) -> StoreResult<()> {
     for part in parts {
-        binds.int(i64::from(part.expected.partition));
+        binds.partition(part.expected.partition);
         binds.int(number("ownership epoch", part.expected.epoch)?);
         binds.int(part.expected.nonce.cast_signed());
     }
@@ -125,19 +125,16 @@ fn bind_parts(parts: &[Part], size: usize, binds: &mut Binds) -> StoreResult<()>
     Ok(())
 }
 
-fn collect(answers: Vec<crate::writer::Answer>, refused: &mut HashSet<u16>) -> StoreResult<()> {
+fn collect(answers: Vec<crate::writer::Answer>, refused: &mut HashSet<Partition>) -> StoreResult<()> {
     for row in answers.into_iter().flat_map(|answer| answer.rows) {
-        let partition: i64 = row.try_get(0).map_err(errors::of_read)?;
-        refused.insert(
-            u16::try_from(partition).map_err(|error| errors::corrupt("partitions", partition, "partition", error))?,
-        );
+        refused.insert(Column::of(&row, "partitions", &"refused").partition(0, "partition")?);
     }
     Ok(())
 }
 
 /// Notes which parts are left out.
-pub(super) async fn note_refused(writer: &mut Writer, batch: &Batch, refused: &HashSet<u16>) -> StoreResult<()> {
-    let list: Vec<String> = refused.iter().map(u16::to_string).collect();
+pub(super) async fn note_refused(writer: &mut Writer, batch: &Batch, refused: &HashSet<Partition>) -> StoreResult<()> {
+    let list: Vec<String> = refused.iter().map(|partition| partition.number().to_string()).collect();
     let mut binds = Binds::with_capacity(2);
     binds.text(&list.join(","));
     binds.uuid(batch.node.as_uuid());

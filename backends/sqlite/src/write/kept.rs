@@ -22,15 +22,15 @@ pub(super) static DELETE: Shape = Shape {
 
 pub(super) fn put(writer: &mut Writer, rows: Vec<In<(Vec<u8>, Vec<u8>)>>) -> Vec<Step> {
     writer.steps(&PUT, rows, false, |(partition, (name, record)), binds| {
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.bytes(name);
         binds.bytes(record);
     })
 }
 
-pub(super) fn delete(writer: &mut Writer, rows: Vec<In<Vec<u8>>>) -> Vec<Step> {
+pub(crate) fn delete(writer: &mut Writer, rows: Vec<In<Vec<u8>>>) -> Vec<Step> {
     writer.steps(&DELETE, rows, false, |(partition, name), binds| {
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.bytes(name);
     })
 }

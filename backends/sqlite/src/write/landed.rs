@@ -6,6 +6,7 @@ use crate::binds::Binds;
 use crate::read::Column;
 use crate::writer::Step;
 use leasehold_backend::{Batch, StoreError, StoreResult};
+use leasehold_core::partition::Partition;
 use sqlx::sqlite::SqliteRow;
 use std::collections::HashSet;
 
@@ -47,12 +48,12 @@ struct Landed {
 fn by_part(row: &SqliteRow, batch: &Batch, seq: i64) -> StoreResult<Landed> {
     let column = Column::of(row, "nodes", &batch.node);
     let steps = column.int(0, "commit_seq")?.saturating_sub(seq);
-    let refused: HashSet<u16> = column
+    let refused: HashSet<Partition> = column
         .maybe_text(1, "refused")?
         .unwrap_or_default()
         .split(',')
         .filter(|text| !text.is_empty())
-        .map(|text| text.parse().map_err(|error| column.corrupt("refused", error)))
+        .map(|text| column.numbered(text.parse().map_err(|error| column.corrupt("refused", error))?, "refused"))
         .collect::<StoreResult<_>>()?;
     let landed = |partition| match steps {
         ..=0 => false,

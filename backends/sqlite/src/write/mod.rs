@@ -36,7 +36,7 @@ mod events;
 mod executions;
 mod head;
 mod inbox;
-mod kept;
+pub(crate) mod kept;
 mod landed;
 mod others;
 #[cfg(test)]
@@ -44,40 +44,56 @@ mod plans;
 mod rows;
 mod whole;
 
-pub(crate) use landed::landed;
 pub(crate) use rows::number;
 
 use crate::SqliteBackend;
 use crate::errors;
 use crate::stats::Counters;
 use crate::writer::{Step, Writer};
-use leasehold_backend::{Batch, PartOutcome, StoreResult};
+use async_trait::async_trait;
+use leasehold_backend::{Batch, Commits, PartOutcome, StoreResult};
+use leasehold_core::partition::Partition;
 use rows::Rows;
 use std::collections::HashSet;
 
-/// Applies a batch.
-pub(crate) async fn commit(store: &SqliteBackend, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
-    let rows = Rows::of(batch)?;
-    let mut writer = store.writer().await?;
-    let mut count = rows.counts().iter().sum();
-    let mut rows = Some(rows);
-    let outcomes = if whole::commit(&mut writer, batch, &mut rows).await? {
-        vec![PartOutcome::Applied; batch.parts.len()]
-    } else {
-        let rows = match rows {
-            Some(rows) => rows,
-            None => Rows::of(batch)?,
+#[async_trait]
+impl Commits for SqliteBackend {
+    fn committers(&self) -> usize {
+        1
+    }
+
+    fn is_full(&self) -> bool {
+        self.is_wal_over_limit()
+    }
+
+    /// Applies a batch.
+    async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
+        let rows = Rows::of(batch)?;
+        let mut writer = self.writer().await?;
+        let mut count = rows.counts().iter().sum();
+        let mut rows = Some(rows);
+        let outcomes = if whole::commit(&mut writer, batch, &mut rows).await? {
+            vec![PartOutcome::Applied; batch.parts.len()]
+        } else {
+            let rows = match rows {
+                Some(rows) => rows,
+                None => Rows::of(batch)?,
+            };
+            let Some((outcomes, written)) = by_trips(&mut writer, batch, rows).await? else {
+                return Ok(vec![PartOutcome::Refused; batch.parts.len()]);
+            };
+            count = written;
+            outcomes
         };
-        let Some((outcomes, written)) = by_trips(&mut writer, batch, rows).await? else {
-            return Ok(vec![PartOutcome::Refused; batch.parts.len()]);
-        };
-        count = written;
-        outcomes
-    };
-    Counters::add(&store.counters().commits, 1);
-    Counters::add(&store.counters().rows_written, count as u64);
-    store.after_commit(&mut writer, count as u64).await;
-    Ok(outcomes)
+        Counters::add(&self.counters().commits, 1);
+        Counters::add(&self.counters().rows_written, count as u64);
+        self.after_commit(&mut writer, count as u64).await;
+        Ok(outcomes)
+    }
+
+    async fn landed(&self, batch: &Batch) -> StoreResult<Vec<bool>> {
+        landed::landed(self, batch).await
+    }
 }
 
 /// Applies a batch in one trip per statement, with how many rows it wrote.
@@ -104,7 +120,7 @@ async fn by_trips(
     Ok(Some((batch.parts.iter().map(|part| outcome(&refused, part.expected.partition)).collect(), count)))
 }
 
-fn outcome(refused: &HashSet<u16>, partition: u16) -> PartOutcome {
+fn outcome(refused: &HashSet<Partition>, partition: Partition) -> PartOutcome {
     if refused.contains(&partition) { PartOutcome::Refused } else { PartOutcome::Applied }
 }
 

@@ -60,7 +60,7 @@ pub(super) fn put_attempts(writer: &mut Writer, rows: Vec<In<(Arc<Attempt>, Vec<
     writer.steps(&PUT_ATTEMPTS, rows, false, |(partition, (attempt, record)), binds| {
         let key = attempt.key();
         binds.uuid(key.execution);
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.int(i64::from(key.index.0));
         binds.bytes(record);
     })
@@ -69,14 +69,14 @@ pub(super) fn put_attempts(writer: &mut Writer, rows: Vec<In<(Arc<Attempt>, Vec<
 pub(super) fn delete_attempts(writer: &mut Writer, rows: Vec<In<AttemptKey>>) -> Vec<Step> {
     writer.steps(&DELETE_ATTEMPTS, rows, false, |(partition, key), binds| {
         binds.uuid(key.execution);
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.int(i64::from(key.index.0));
     })
 }
 
 pub(super) fn put_idempotency(writer: &mut Writer, rows: Vec<In<Arc<Idempotency>>>) -> Vec<Step> {
     writer.steps(&PUT_IDEMPOTENCY, rows, false, |(partition, idempotency), binds| {
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.text(idempotency.key.namespace.as_str());
         binds.shared(&idempotency.key.key);
         binds.int(i64::from(idempotency.execution_id.partition()));
@@ -87,7 +87,7 @@ pub(super) fn put_idempotency(writer: &mut Writer, rows: Vec<In<Arc<Idempotency>
 
 pub(super) fn delete_idempotency(writer: &mut Writer, rows: Vec<In<IdempotencyKey>>) -> Vec<Step> {
     writer.steps(&DELETE_IDEMPOTENCY, rows, false, |(partition, key), binds| {
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.text(key.namespace.as_str());
         binds.shared(&key.key);
     })
@@ -96,7 +96,7 @@ pub(super) fn delete_idempotency(writer: &mut Writer, rows: Vec<In<IdempotencyKe
 pub(super) fn put_lanes(writer: &mut Writer, rows: Vec<In<Arc<Lane>>>) -> Vec<Step> {
     writer.steps(&PUT_LANES, rows, false, |(partition, lane), binds| {
         binds.text(lane.lane_id.as_str());
-        binds.int(i64::from(partition));
+        binds.partition(partition);
         binds.text(lane.state.as_str());
         binds.int(lane.registered_at.0);
     })
@@ -105,6 +105,6 @@ pub(super) fn put_lanes(writer: &mut Writer, rows: Vec<In<Arc<Lane>>>) -> Vec<St
 pub(super) fn delete_lanes(writer: &mut Writer, rows: Vec<In<LaneId>>) -> Vec<Step> {
     writer.steps(&DELETE_LANES, rows, false, |(partition, lane), binds| {
         binds.text(lane.as_str());
-        binds.int(i64::from(partition));
+        binds.partition(partition);
     })
 }

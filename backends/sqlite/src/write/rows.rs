@@ -6,6 +6,7 @@ use leasehold_backend::{Batch, Part, StoreError, StoreResult, kept_name, kept_ro
 use leasehold_core::codec;
 use leasehold_core::decision::Change;
 use leasehold_core::ids::LaneId;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{
     Attempt, AttemptKey, BlobKey, Execution, Idempotency, IdempotencyKey, Lane, Record, RecordKey,
 };
@@ -14,7 +15,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// A row with the partition it belongs to.
-pub(super) type In<T> = (u16, T);
+pub(super) type In<T> = (Partition, T);
 
 /// An execution with its encoding.
 pub(super) struct EncodedExecution {
@@ -89,7 +90,7 @@ impl Rows {
         Ok(())
     }
 
-    fn add_change(&mut self, partition: u16, change: &Change) -> StoreResult<()> {
+    fn add_change(&mut self, partition: Partition, change: &Change) -> StoreResult<()> {
         match &change.new {
             Some(Record::Execution(execution)) => {
                 let row = EncodedExecution { execution: Arc::clone(execution), record: encode(&**execution)? };
@@ -155,8 +156,8 @@ impl Rows {
     }
 
     /// Leaves out what belongs to the given partitions.
-    pub(super) fn drop_partitions(&mut self, refused: &HashSet<u16>) {
-        fn keep<T>(rows: &mut Vec<In<T>>, refused: &HashSet<u16>) {
+    pub(super) fn drop_partitions(&mut self, refused: &HashSet<Partition>) {
+        fn keep<T>(rows: &mut Vec<In<T>>, refused: &HashSet<Partition>) {
             rows.retain(|(partition, _)| !refused.contains(partition));
         }
         keep(&mut self.created, refused);

@@ -49,14 +49,12 @@ impl Decide for CloseWaitpoint {
     }
 
     fn wait_keys(&self) -> Vec<WaitKey> {
-        vec![WaitKey::Waits(self.execution_id.uuid()), WaitKey::Waitpoint(self.waitpoint_id)]
+        vec![WaitKey::Waits(self.execution_id.uuid()), WaitKey::Waitpoint(self.execution_id.uuid(), self.waitpoint_id)]
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<CloseWaitpointOutcome, Rejection> {
-        let waitpoint = view
-            .waitpoint(self.waitpoint_id)
-            .filter(|waitpoint| waitpoint.execution_id == self.execution_id)
-            .ok_or(ContentionKind::WaitpointNotFound)?;
+        let waitpoint =
+            view.waitpoint(self.execution_id, self.waitpoint_id).ok_or(ContentionKind::WaitpointNotFound)?;
         match waitpoint.state {
             WaitpointState::Closed => return Ok(CloseWaitpointOutcome::AlreadyClosed),
             WaitpointState::Active => return Err(StateKind::WaitpointNotPending.into()),

@@ -50,11 +50,19 @@ impl Decide for CreateWaitpoint {
     }
 
     fn wait_keys(&self) -> Vec<WaitKey> {
-        vec![WaitKey::Waits(self.execution_id.uuid()), WaitKey::Waitpoint(self.waitpoint_id), WaitKey::Keyring]
+        vec![
+            WaitKey::Waits(self.execution_id.uuid()),
+            WaitKey::Waitpoint(self.execution_id.uuid(), self.waitpoint_id),
+            WaitKey::WaitpointOwner(self.waitpoint_id),
+            WaitKey::Keyring,
+        ]
     }
 
     fn minted(&self) -> Vec<RecordKey> {
-        vec![WaitKey::Waitpoint(self.waitpoint_id).into()]
+        vec![
+            WaitKey::Waitpoint(self.execution_id.uuid(), self.waitpoint_id).into(),
+            WaitKey::WaitpointOwner(self.waitpoint_id).into(),
+        ]
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<PendingWaitpoint, Rejection> {
@@ -69,7 +77,7 @@ impl Decide for CreateWaitpoint {
             Override::Nobody,
             OnLapse::Mark,
         )?;
-        if view.waitpoint(self.waitpoint_id).is_some() {
+        if view.waitpoint_owner(self.waitpoint_id).is_some() {
             return Err(ConflictKind::WaitpointAlreadyExists.into());
         }
         let now = context.now;
@@ -80,6 +88,7 @@ impl Decide for CreateWaitpoint {
         }
         let bound = Bound { waitpoint_id: self.waitpoint_id, waitpoint_key: &self.waitpoint_key, created_at: now };
         let token = view.keyring().mint(&bound)?;
+        view.reserve_waitpoint(self.execution_id, self.waitpoint_id);
         view.put_waitpoint(Waitpoint {
             waitpoint_id: self.waitpoint_id,
             execution_id: self.execution_id,

@@ -79,9 +79,12 @@ impl Decide for DeliverApprovalSignal {
         let waitpoint_id = self.waitpoint_id;
         vec![
             WaitKey::Waits(self.execution_id.uuid()),
-            WaitKey::Waitpoint(waitpoint_id),
-            WaitKey::Signal(SignalKey { waitpoint_id, signal_id: self.signal_id }),
-            WaitKey::SignalDedup(SignalDedupKey { waitpoint_id, key: self.idempotency_key().into() }),
+            WaitKey::Waitpoint(self.execution_id.uuid(), waitpoint_id),
+            WaitKey::Signal(self.execution_id.uuid(), SignalKey { waitpoint_id, signal_id: self.signal_id }),
+            WaitKey::SignalDedup(
+                self.execution_id.uuid(),
+                SignalDedupKey { waitpoint_id, key: self.idempotency_key().into() },
+            ),
         ]
     }
 
@@ -91,8 +94,8 @@ impl Decide for DeliverApprovalSignal {
         text::label("source_identity", &self.source_identity)?;
         let execution = view.execution(self.execution_id)?;
         let waitpoint = view
-            .waitpoint(self.waitpoint_id)
-            .filter(|waitpoint| waitpoint.execution_id == self.execution_id && waitpoint.token.is_some())
+            .waitpoint(self.execution_id, self.waitpoint_id)
+            .filter(|waitpoint| waitpoint.token.is_some())
             .ok_or_else(|| EngineError::not_found(Entity::Waitpoint))?;
         if execution.lane_id != self.lane_id {
             let detail =

@@ -132,7 +132,7 @@ impl DeliverSignal {
     /// Checks the token against the waitpoint, if there is one of this
     /// execution. A failure is noted, although the call fails.
     fn authenticate(&self, view: &mut View<'_>, now: TimestampMs) -> Result<Arc<Waitpoint>, Rejection> {
-        let waitpoint = view.waitpoint(self.waitpoint_id).filter(|found| found.execution_id == self.execution_id);
+        let waitpoint = view.waitpoint(self.execution_id, self.waitpoint_id);
         let bound = waitpoint.as_ref().map(|waitpoint| waitpoint.bound());
         let verdict = view.keyring().verify(&self.waitpoint_token, bound.as_ref(), now);
         match (verdict, waitpoint) {
@@ -152,9 +152,9 @@ impl DeliverSignal {
     /// The signal that was accepted before under the same key or id.
     fn known(&self, view: &mut View<'_>, now: TimestampMs) -> Option<SignalId> {
         self.dedup_key()
-            .and_then(|key| view.signal_dedup(key, now))
+            .and_then(|key| view.signal_dedup(self.execution_id, key, now))
             .map(|dedup| dedup.signal_id)
-            .or_else(|| view.signal(self.key()).map(|signal| signal.key.signal_id))
+            .or_else(|| view.signal(self.execution_id, self.key()).map(|signal| signal.key.signal_id))
     }
 
     fn store(&self, view: &mut View<'_>, effect: SignalEffect, now: TimestampMs) {
@@ -162,7 +162,7 @@ impl DeliverSignal {
             if bytes.len() <= INLINE_PAYLOAD_BYTES_MAX {
                 return SignalPayload::Inline(bytes.to_vec());
             }
-            let stored = SignalBytes { key: self.key(), bytes: bytes.to_vec() };
+            let stored = SignalBytes { key: self.key(), bytes: bytes.to_vec(), execution_id: self.execution_id };
             view.put_wait(WaitRecord::SignalBytes(Arc::new(stored)));
             SignalPayload::Stored(bytes.len() as u32)
         });
@@ -188,6 +188,7 @@ impl DeliverSignal {
                 key,
                 signal_id: self.signal_id,
                 expires_at,
+                execution_id: self.execution_id,
             })));
         }
     }
@@ -340,19 +341,19 @@ impl Decide for DeliverSignal {
     fn wait_keys(&self) -> Vec<WaitKey> {
         let mut keys = vec![
             WaitKey::Waits(self.execution_id.uuid()),
-            WaitKey::Waitpoint(self.waitpoint_id),
-            WaitKey::Signal(self.key()),
+            WaitKey::Waitpoint(self.execution_id.uuid(), self.waitpoint_id),
+            WaitKey::Signal(self.execution_id.uuid(), self.key()),
             WaitKey::Keyring,
         ];
-        keys.extend(self.dedup_key().map(WaitKey::SignalDedup));
+        keys.extend(self.dedup_key().map(|key| WaitKey::SignalDedup(self.execution_id.uuid(), key)));
         if self.payload.as_ref().is_some_and(|bytes| bytes.len() > INLINE_PAYLOAD_BYTES_MAX) {
-            keys.push(WaitKey::SignalBytes(self.key()));
+            keys.push(WaitKey::SignalBytes(self.execution_id.uuid(), self.key()));
         }
         keys
     }
 
     fn minted(&self) -> Vec<RecordKey> {
-        vec![WaitKey::Signal(self.key()).into()]
+        vec![WaitKey::Signal(self.execution_id.uuid(), self.key()).into()]
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<SignalOutcome, Rejection> {

@@ -162,7 +162,7 @@ impl ExpireSuspension {
             payload_encoding: super::deliver_signal::DEFAULT_SIGNAL_ENCODING.to_owned(),
             observed_effect: SignalEffect::NoOp,
         })));
-        if let Some(waitpoint) = view.waitpoint(key.waitpoint_id) {
+        if let Some(waitpoint) = view.waitpoint(self.execution_id, key.waitpoint_id) {
             let mut waitpoint = (*waitpoint).clone();
             waitpoint.signal_count += 1;
             waitpoint.last_signal_at = Some(now);

@@ -90,7 +90,7 @@ pub use waiting::{BUFFERED_SIGNALS_MAX, OPEN_WAITPOINTS_MAX};
 use crate::decision::{ChangeSet, Context};
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, FlowId};
-use crate::partition::PartitionConfig;
+use crate::partition::{Partition, PartitionConfig};
 use crate::record::{RecordKey, SuspendOutcome, WaitKey};
 use crate::view::{Need, Source};
 use flow::{FlowCommand, FlowReply, FlowView, Halt, Limits, On, member_step};
@@ -154,7 +154,7 @@ macro_rules! commands {
                 match self {
                     $(Self::$name(args) => Subject::Execution(args.execution_id()),)+
                     Self::Flow(command) => Subject::Flow(command.flow_id()),
-                    Self::Keyring(command) => Subject::Partition(command.partition()),
+                    Self::Keyring(command) => Subject::Partition(Partition::flow(command.partition())),
                 }
             }
 
@@ -260,15 +260,15 @@ pub enum Subject {
     /// A flow, in the partition that its id belongs to.
     Flow(FlowId),
     /// A partition.
-    Partition(u16),
+    Partition(Partition),
 }
 
 impl Subject {
     /// The partition in which it is decided.
-    pub fn partition(&self, config: &PartitionConfig) -> u16 {
+    pub fn partition(&self, config: &PartitionConfig) -> Partition {
         match self {
-            Self::Execution(id) => id.partition(),
-            Self::Flow(id) => config.of_flow(*id),
+            Self::Execution(id) => id.home(),
+            Self::Flow(id) => Partition::flow(config.of_flow(*id)),
             Self::Partition(partition) => *partition,
         }
     }

@@ -82,6 +82,14 @@ impl Suspend {
         Some(SuspendDedupKey { execution: self.execution_id.uuid(), key: key.into() })
     }
 
+    /// Returns the ids of the waitpoints that this call makes.
+    fn fresh(&self) -> impl Iterator<Item = WaitpointId> {
+        self.waitpoints
+            .iter()
+            .filter(|binding| matches!(binding, WaitpointBinding::Fresh { .. }))
+            .map(WaitpointBinding::waitpoint_id)
+    }
+
     fn dedup_ttl_ms(&self) -> u64 {
         self.timeout_at.map_or(DEDUP_MS_MAX, |at| at.since(self.now).saturating_add(DEDUP_MARGIN_MS).min(DEDUP_MS_MAX))
     }
@@ -102,10 +110,11 @@ impl Suspend {
         waitpoint_key: &str,
         now: TimestampMs,
     ) -> Result<Waitpoint, EngineError> {
-        if view.waitpoint(waitpoint_id).is_some() {
+        if view.waitpoint_owner(waitpoint_id).is_some() {
             return Err(ConflictKind::WaitpointAlreadyExists.into());
         }
         let token = view.keyring().mint(&Bound { waitpoint_id, waitpoint_key, created_at: now })?;
+        view.reserve_waitpoint(execution.id, waitpoint_id);
         Ok(Waitpoint {
             waitpoint_id,
             execution_id: execution.id,
@@ -136,7 +145,11 @@ impl Suspend {
         waitpoint_id: WaitpointId,
         now: TimestampMs,
     ) -> Result<Waitpoint, EngineError> {
-        let pending = view.waitpoint(waitpoint_id).ok_or(ContentionKind::WaitpointNotFound)?;
+        // The waitpoint of another execution is refused with errors of its own.
+        let pending = view
+            .waitpoint(execution.id, waitpoint_id)
+            .or_else(|| view.waitpoint_owner(waitpoint_id).and_then(|owner| view.waitpoint(owner, waitpoint_id)))
+            .ok_or(ContentionKind::WaitpointNotFound)?;
         if pending.state != WaitpointState::Pending {
             return Err(StateKind::WaitpointNotPending.into());
         }
@@ -254,16 +267,16 @@ impl Decide for Suspend {
     fn wait_keys(&self) -> Vec<WaitKey> {
         let mut keys = vec![WaitKey::Waits(self.execution_id.uuid()), WaitKey::Keyring];
         keys.extend(self.dedup_key().map(WaitKey::SuspendDedup));
-        keys.extend(self.waitpoints.iter().map(|binding| WaitKey::Waitpoint(binding.waitpoint_id())));
+        keys.extend(
+            self.waitpoints.iter().map(|binding| WaitKey::Waitpoint(self.execution_id.uuid(), binding.waitpoint_id())),
+        );
+        keys.extend(self.fresh().map(WaitKey::WaitpointOwner));
         keys
     }
 
     fn minted(&self) -> Vec<RecordKey> {
-        let fresh = |binding: &WaitpointBinding| match binding {
-            WaitpointBinding::Fresh { waitpoint_id, .. } => Some(WaitKey::Waitpoint(*waitpoint_id)),
-            WaitpointBinding::UsePending { .. } => None,
-        };
-        let waitpoints = self.waitpoints.iter().filter_map(fresh);
+        let waitpoints =
+            self.fresh().flat_map(|id| [WaitKey::Waitpoint(self.execution_id.uuid(), id), WaitKey::WaitpointOwner(id)]);
         waitpoints.chain(self.dedup_key().map(WaitKey::SuspendDedup)).map(RecordKey::Wait).collect()
     }
 
@@ -311,7 +324,7 @@ fn replay(
         }
         let key = SignalKey { waitpoint_id: waitpoint.waitpoint_id, signal_id };
         let signal = view
-            .signal(key)
+            .signal(waitpoint.execution_id, key)
             .ok_or_else(|| EngineError::corruption("waitpoint", "buffered", &format!("{signal_id} is missing")))?;
         let effect = suspension.progress.hear(&suspension.condition, &signal.heard(&waitpoint.waitpoint_key));
         let matched = effect.is_match();

@@ -31,7 +31,7 @@ pub(super) fn close_waitpoints(
     now: TimestampMs,
 ) {
     for &id in ids {
-        if let Some(waitpoint) = view.waitpoint(id).filter(|waitpoint| waitpoint.is_open()) {
+        if let Some(waitpoint) = view.waitpoint(waits.execution_id, id).filter(|waitpoint| waitpoint.is_open()) {
             let mut next = (*waitpoint).clone();
             next.close(reason, now);
             view.put_waitpoint(next);

@@ -8,31 +8,35 @@ use super::flow::{FlowKey, FlowRecord};
 use super::{Record, RecordKey, SignalDedupKey, SuspendDedupKey, WaitKey, WaitRecord};
 use crate::codec::{decode, encode};
 use crate::error::EngineError;
-use crate::ids::FlowId;
+use crate::ids::WaitpointId;
 use crate::time::TimestampMs;
 use std::sync::Arc;
 use uuid::Uuid;
 
 /// The kinds of kept records. The number opens every name and never changes.
+///
+/// Format 1 used 2 to 5 for waitpoints and signals, named without their execution. Those numbers stay reserved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum KeptKind {
     /// The waits of an execution.
     Waits = 1,
-    /// A waitpoint.
-    Waitpoint = 2,
-    /// A signal.
-    Signal = 3,
-    /// The bytes of a signal's payload.
-    SignalBytes = 4,
-    /// The record of a signal's idempotency key.
-    SignalDedup = 5,
     /// The record of a suspend's idempotency key.
     SuspendDedup = 6,
     /// A suspended execution, in the list of them.
     Suspended = 7,
     /// The key ring.
     Keyring = 8,
+    /// A waitpoint.
+    Waitpoint = 9,
+    /// A signal.
+    Signal = 10,
+    /// The bytes of a signal's payload.
+    SignalBytes = 11,
+    /// The record of a signal's idempotency key.
+    SignalDedup = 12,
+    /// The execution of a waitpoint.
+    WaitpointOwner = 13,
     /// The header of a flow.
     Flow = 32,
     /// The counts of a flow.
@@ -58,28 +62,52 @@ pub enum KeptKind {
 }
 
 impl KeptKind {
-    /// The least key of a kind that stores must be able to list by name; none
-    /// for the other kinds. Names of a listed kind all have the same length.
-    pub fn first(self) -> Option<RecordKey> {
-        const NO_FLOW: FlowId = FlowId::from_uuid(Uuid::nil());
-        match self {
-            Self::Suspended => Some(RecordKey::Wait(WaitKey::Suspended(TimestampMs(i64::MIN), Uuid::nil()))),
-            Self::Flow => Some(RecordKey::Flow(FlowKey::Flow(NO_FLOW))),
-            Self::Continuation => Some(RecordKey::Flow(FlowKey::Continuation(NO_FLOW))),
-            Self::PendingCancels => Some(RecordKey::Flow(FlowKey::PendingCancels(NO_FLOW))),
-            Self::Build => Some(RecordKey::Flow(FlowKey::Build(NO_FLOW))),
-            _ => None,
-        }
+    /// Returns true if stores can scan this kind. On Redis that costs an index entry for each record.
+    pub const fn is_listed(self) -> bool {
+        matches!(
+            self,
+            Self::SuspendDedup
+                | Self::Suspended
+                | Self::Waitpoint
+                | Self::Signal
+                | Self::SignalBytes
+                | Self::SignalDedup
+                | Self::Flow
+                | Self::Continuation
+                | Self::PendingCancels
+                | Self::Build
+        )
     }
 
-    /// Returns true if a store must be able to list the records of this kind.
-    pub fn is_listed(self) -> bool {
-        self.first().is_some()
+    /// Returns the records of this kind whose names begin with the id of an execution or a flow.
+    pub const fn under(self, id: Uuid) -> KeptRange {
+        KeptRange { kind: self, under: Some(id) }
     }
 
     /// The byte that opens the names of this kind.
     pub const fn byte(self) -> u8 {
         self as u8
+    }
+}
+
+/// Records of one kind whose names are adjacent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct KeptRange {
+    /// The kind.
+    pub kind: KeptKind,
+    under: Option<Uuid>,
+}
+
+impl From<KeptKind> for KeptRange {
+    fn from(kind: KeptKind) -> Self {
+        Self { kind, under: None }
+    }
+}
+
+impl KeptRange {
+    /// Returns the bytes that open every name in the range.
+    pub fn prefix(&self) -> Vec<u8> {
+        name(self.kind, &[self.under.as_ref().map_or(&[][..], |id| id.as_bytes())])
     }
 }
 
@@ -101,17 +129,21 @@ impl WaitKey {
     fn kept(&self) -> (KeptKind, Vec<u8>) {
         let of = |kind, parts: &[&[u8]]| (kind, name(kind, parts));
         let uuid = |id: &Uuid| *id.as_bytes();
+        let of_waitpoint = |kind, execution: &Uuid, id: WaitpointId, rest: &[u8]| {
+            of(kind, &[&uuid(execution), &uuid(&id.as_uuid()), rest])
+        };
         match self {
             Self::Waits(id) => of(KeptKind::Waits, &[&uuid(id)]),
-            Self::Waitpoint(id) => of(KeptKind::Waitpoint, &[&uuid(&id.as_uuid())]),
-            Self::Signal(key) => {
-                of(KeptKind::Signal, &[&uuid(&key.waitpoint_id.as_uuid()), &uuid(&key.signal_id.as_uuid())])
+            Self::WaitpointOwner(id) => of(KeptKind::WaitpointOwner, &[&uuid(&id.as_uuid())]),
+            Self::Waitpoint(execution, id) => of_waitpoint(KeptKind::Waitpoint, execution, *id, &[]),
+            Self::Signal(execution, key) => {
+                of_waitpoint(KeptKind::Signal, execution, key.waitpoint_id, &uuid(&key.signal_id.as_uuid()))
             }
-            Self::SignalBytes(key) => {
-                of(KeptKind::SignalBytes, &[&uuid(&key.waitpoint_id.as_uuid()), &uuid(&key.signal_id.as_uuid())])
+            Self::SignalBytes(execution, key) => {
+                of_waitpoint(KeptKind::SignalBytes, execution, key.waitpoint_id, &uuid(&key.signal_id.as_uuid()))
             }
-            Self::SignalDedup(SignalDedupKey { waitpoint_id, key }) => {
-                of(KeptKind::SignalDedup, &[&uuid(&waitpoint_id.as_uuid()), key.as_bytes()])
+            Self::SignalDedup(execution, SignalDedupKey { waitpoint_id, key }) => {
+                of_waitpoint(KeptKind::SignalDedup, execution, *waitpoint_id, key.as_bytes())
             }
             Self::SuspendDedup(SuspendDedupKey { execution, key }) => {
                 of(KeptKind::SuspendDedup, &[&uuid(execution), key.as_bytes()])
@@ -176,7 +208,7 @@ macro_rules! codecs {
 }
 
 codecs! {
-    Wait WaitRecord: Waits Waitpoint Signal SignalBytes SignalDedup SuspendDedup Suspended Keyring;
+    Wait WaitRecord: Waits Waitpoint WaitpointOwner Signal SignalBytes SignalDedup SuspendDedup Suspended Keyring;
     Flow FlowRecord:
         Flow Summary MemberPage Member Edge OutPage InPage Continuation SiblingCancels PendingCancels
         Build;
@@ -211,7 +243,7 @@ impl Record {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{EdgeId, SignalId, WaitpointId};
+    use crate::ids::{EdgeId, ExecutionId, FlowId, SignalId};
     use crate::record::SignalKey;
 
     fn uuid(number: u128) -> Uuid {
@@ -232,17 +264,19 @@ mod tests {
     fn names_of_different_records_differ() {
         let (waitpoint, flow) = (WaitpointId::from_uuid(uuid(1)), FlowId::from_uuid(uuid(1)));
         let signal = SignalKey { waitpoint_id: waitpoint, signal_id: SignalId::from_uuid(uuid(1)) };
-        let dedup = |key: &str| WaitKey::SignalDedup(SignalDedupKey { waitpoint_id: waitpoint, key: key.into() });
+        let dedup =
+            |key: &str| WaitKey::SignalDedup(uuid(1), SignalDedupKey { waitpoint_id: waitpoint, key: key.into() });
         let keys: Vec<RecordKey> = vec![
             WaitKey::Waits(uuid(1)).into(),
-            WaitKey::Waitpoint(waitpoint).into(),
-            WaitKey::Signal(signal).into(),
-            WaitKey::SignalBytes(signal).into(),
+            WaitKey::Waitpoint(uuid(1), waitpoint).into(),
+            WaitKey::Signal(uuid(1), signal).into(),
+            WaitKey::SignalBytes(uuid(1), signal).into(),
             dedup("a").into(),
             dedup("ab").into(),
             WaitKey::SuspendDedup(SuspendDedupKey { execution: uuid(1), key: "a".into() }).into(),
             WaitKey::Suspended(TimestampMs(1), uuid(1)).into(),
             WaitKey::Keyring.into(),
+            WaitKey::WaitpointOwner(waitpoint).into(),
             FlowKey::Flow(flow).into(),
             FlowKey::Summary(flow).into(),
             FlowKey::MemberPage(flow, 1).into(),
@@ -264,32 +298,24 @@ mod tests {
     #[test]
     fn a_record_is_read_back_under_its_own_name_and_under_no_other() {
         let key = SignalKey { waitpoint_id: WaitpointId::from_uuid(uuid(1)), signal_id: SignalId::from_uuid(uuid(2)) };
-        let bytes = crate::record::SignalBytes { key, bytes: vec![1, 2, 3] };
+        let bytes =
+            crate::record::SignalBytes { key, bytes: vec![1, 2, 3], execution_id: ExecutionId::from_parts(0, uuid(1)) };
         let record = Record::Wait(WaitRecord::SignalBytes(Arc::new(bytes)));
         let (kind, name) = record.key().kept().unwrap();
         let encoded = record.kept_bytes().unwrap().unwrap();
         assert_eq!(Record::from_kept(kind, &name, &encoded).unwrap(), record);
         let other = SignalKey { signal_id: SignalId::from_uuid(uuid(3)), ..key };
-        let (_, other) = RecordKey::from(WaitKey::SignalBytes(other)).kept().unwrap();
+        let (_, other) = RecordKey::from(WaitKey::SignalBytes(uuid(1), other)).kept().unwrap();
         assert!(Record::from_kept(kind, &other, &encoded).is_err());
         assert!(Record::from_kept(KeptKind::Keyring, &name, &encoded).is_err());
     }
 
     #[test]
-    fn listed_kinds_have_names_of_one_length() {
-        for (a, b) in [
-            (
-                RecordKey::from(WaitKey::Suspended(TimestampMs(1), uuid(1))),
-                RecordKey::from(WaitKey::Suspended(TimestampMs(i64::MAX), uuid(u128::MAX))),
-            ),
-            (
-                FlowKey::Flow(FlowId::from_uuid(uuid(0))).into(),
-                FlowKey::Flow(FlowId::from_uuid(uuid(u128::MAX))).into(),
-            ),
-        ] {
-            let (kind, name) = a.kept().unwrap();
-            assert!(kind.is_listed());
-            assert_eq!(name.len(), b.kept().unwrap().1.len());
-        }
+    fn a_name_begins_with_its_kind_and_its_execution() {
+        let key = RecordKey::from(WaitKey::Waitpoint(Uuid::max(), WaitpointId::from_uuid(uuid(0))));
+        let (kind, name) = key.kept().unwrap();
+        assert_eq!(name, [&[9][..], &[255; 16], &[0; 16]].concat());
+        assert_eq!(kind.under(Uuid::max()).prefix(), name[..17]);
+        assert_eq!(KeptRange::from(kind).prefix(), [9]);
     }
 }

@@ -22,7 +22,7 @@ pub use attempt::{Attempt, AttemptKey, Lineage};
 pub use execution::{AttemptTimeout, Execution, ExecutionSpec, Pending, Progress, ResultRef};
 pub use grant::{Grant, GrantPurpose};
 pub use idempotency::{Idempotency, IdempotencyKey};
-pub use kept::KeptKind;
+pub use kept::{KeptKind, KeptRange};
 pub use lane::Lane;
 pub use lease::{Holder, Lease, renewal_advice_ms};
 pub use signal::{
@@ -34,7 +34,7 @@ pub use suspension::{
     Suspended, Suspension, SuspensionReason, SuspensionTimeout, TimeoutBehavior, Waits, WaitsMark,
 };
 pub use wait::{WaitKey, WaitRecord};
-pub use waitpoint::{Waitpoint, WaitpointState};
+pub use waitpoint::{Waitpoint, WaitpointOwner, WaitpointState};
 
 use crate::ids::LaneId;
 use flow::{FlowKey, FlowRecord};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 /// Payloads up to this many bytes live inside the signal's record.
 pub const INLINE_PAYLOAD_BYTES_MAX: usize = 256;
 
-/// Names a signal within its partition.
+/// Names a signal within its execution.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode)]
 pub struct SignalKey {
     /// The waitpoint it was sent to.
@@ -33,6 +33,8 @@ pub struct SignalBytes {
     pub key: SignalKey,
     /// The payload.
     pub bytes: Vec<u8>,
+    /// The execution that received the signal.
+    pub execution_id: ExecutionId,
 }
 
 /// A signal that was accepted; never changes.
@@ -99,4 +101,6 @@ pub struct SignalDedup {
     pub signal_id: SignalId,
     /// From then on the key is free again.
     pub expires_at: TimestampMs,
+    /// The execution that received the signal.
+    pub execution_id: ExecutionId,
 }

@@ -3,26 +3,28 @@
 use super::signal::{Signal, SignalBytes, SignalDedup, SignalDedupKey, SignalKey};
 use super::suspend_dedup::{SuspendDedup, SuspendDedupKey};
 use super::suspension::{Suspended, Waits};
-use super::waitpoint::Waitpoint;
+use super::waitpoint::{Waitpoint, WaitpointOwner};
 use crate::ids::WaitpointId;
 use crate::time::TimestampMs;
 use crate::token::Keyring;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// Names a record of suspension within its partition.
+/// Names a record of suspension within its partition. Each `Uuid` is an execution's.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum WaitKey {
     /// The waits of an execution, by the execution's uuid.
     Waits(Uuid),
     /// A waitpoint.
-    Waitpoint(WaitpointId),
+    Waitpoint(Uuid, WaitpointId),
+    /// The execution of a waitpoint.
+    WaitpointOwner(WaitpointId),
     /// A signal.
-    Signal(SignalKey),
+    Signal(Uuid, SignalKey),
     /// The bytes of a signal's payload.
-    SignalBytes(SignalKey),
+    SignalBytes(Uuid, SignalKey),
     /// The record of a signal's idempotency key.
-    SignalDedup(SignalDedupKey),
+    SignalDedup(Uuid, SignalDedupKey),
     /// The record of a suspend's idempotency key.
     SuspendDedup(SuspendDedupKey),
     /// The entry of a suspended execution in the list of them.
@@ -36,11 +38,12 @@ impl WaitKey {
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Waits(_) => "waits",
-            Self::Waitpoint(_) => "waitpoint",
-            Self::Signal(_) => "signal",
-            Self::SignalBytes(_) => "signal_bytes",
+            Self::Waitpoint(..) => "waitpoint",
+            Self::WaitpointOwner(_) => "waitpoint_owner",
+            Self::Signal(..) => "signal",
+            Self::SignalBytes(..) => "signal_bytes",
             Self::Suspended(..) => "suspended",
-            Self::SignalDedup(_) => "signal_dedup",
+            Self::SignalDedup(..) => "signal_dedup",
             Self::SuspendDedup(_) => "suspend_dedup",
             Self::Keyring => "keyring",
         }
@@ -54,6 +57,8 @@ pub enum WaitRecord {
     Waits(Arc<Waits>),
     /// A waitpoint.
     Waitpoint(Arc<Waitpoint>),
+    /// The execution of a waitpoint.
+    WaitpointOwner(Arc<WaitpointOwner>),
     /// A signal.
     Signal(Arc<Signal>),
     /// The bytes of a signal's payload.
@@ -73,11 +78,12 @@ impl WaitRecord {
     pub fn key(&self) -> WaitKey {
         match self {
             Self::Waits(waits) => WaitKey::Waits(waits.execution_id.uuid()),
-            Self::Waitpoint(waitpoint) => WaitKey::Waitpoint(waitpoint.waitpoint_id),
-            Self::Signal(signal) => WaitKey::Signal(signal.key),
-            Self::SignalBytes(bytes) => WaitKey::SignalBytes(bytes.key),
+            Self::Waitpoint(waitpoint) => WaitKey::Waitpoint(waitpoint.execution_id.uuid(), waitpoint.waitpoint_id),
+            Self::WaitpointOwner(owner) => WaitKey::WaitpointOwner(owner.waitpoint_id),
+            Self::Signal(signal) => WaitKey::Signal(signal.execution_id.uuid(), signal.key),
+            Self::SignalBytes(bytes) => WaitKey::SignalBytes(bytes.execution_id.uuid(), bytes.key),
             Self::Suspended(entry) => WaitKey::Suspended(entry.since, entry.execution_id.uuid()),
-            Self::SignalDedup(dedup) => WaitKey::SignalDedup(dedup.key.clone()),
+            Self::SignalDedup(dedup) => WaitKey::SignalDedup(dedup.execution_id.uuid(), dedup.key.clone()),
             Self::SuspendDedup(dedup) => WaitKey::SuspendDedup(dedup.key()),
             Self::Keyring(_) => WaitKey::Keyring,
         }

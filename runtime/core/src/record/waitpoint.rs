@@ -60,7 +60,21 @@ pub struct Waitpoint {
     pub buffered: Vec<SignalId>,
 }
 
+/// Leads from a waitpoint's id to its execution, and keeps that id unique in the partition. Never changes.
+#[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct WaitpointOwner {
+    /// The waitpoint.
+    pub waitpoint_id: WaitpointId,
+    /// The execution under which it is stored.
+    pub execution_id: ExecutionId,
+}
+
 impl Waitpoint {
+    /// Returns the record that leads to this waitpoint.
+    pub const fn owner(&self) -> WaitpointOwner {
+        WaitpointOwner { waitpoint_id: self.waitpoint_id, execution_id: self.execution_id }
+    }
+
     /// Returns the values that its token signs.
     pub fn bound(&self) -> Bound<'_> {
         Bound { waitpoint_id: self.waitpoint_id, waitpoint_key: &self.waitpoint_key, created_at: self.created_at }

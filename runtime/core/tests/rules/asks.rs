@@ -83,7 +83,7 @@ fn an_execution_that_waited_is_looked_through_once_it_ends() {
     let pending = w.create_waitpoint(id, "later").waitpoint_id;
     w.run(complete_args(id, fence)).unwrap();
     let record = |key: WaitKey| vec![Need::Record(RecordKey::Wait(key))];
-    assert_eq!(w.asked, [record(WaitKey::Waits(id.uuid())), record(WaitKey::Waitpoint(pending))]);
+    assert_eq!(w.asked, [record(WaitKey::Waits(id.uuid())), record(WaitKey::Waitpoint(id.uuid(), pending))]);
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn a_settle_looks_at_waits_only_when_they_are_due() {
     w.run(Settle { execution_id: id, holder_gone: None }).unwrap();
     let record = |key: WaitKey| vec![Need::Record(RecordKey::Wait(key))];
     let bound = details.primary.waitpoint_id;
-    assert_eq!(w.asked, [record(WaitKey::Waits(id.uuid())), record(WaitKey::Waitpoint(bound))]);
+    assert_eq!(w.asked, [record(WaitKey::Waits(id.uuid())), record(WaitKey::Waitpoint(id.uuid(), bound))]);
 }
 
 #[test]

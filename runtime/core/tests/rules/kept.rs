@@ -90,17 +90,12 @@ fn the_names_and_bytes_of_every_record_are_these() {
 }
 
 #[test]
-fn every_kept_kind_is_there_and_only_four_are_listed() {
+fn every_kept_kind_is_there_and_these_are_listed() {
     let kinds: Vec<_> = kept().into_keys().collect();
     let bytes: Vec<u8> = kinds.iter().map(|kind| kind.byte()).collect();
-    assert_eq!(bytes, [1, 2, 3, 4, 5, 6, 7, 8, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41]);
-    let listed: Vec<_> = kinds.into_iter().filter(|kind| kind.is_listed()).collect();
-    assert_eq!(listed, [KeptKind::Suspended, KeptKind::Flow, KeptKind::Continuation, KeptKind::PendingCancels]);
-    for kind in listed {
-        let (own, first) = kind.first().unwrap().kept().unwrap();
-        assert_eq!(own, kind);
-        assert!(first <= kept()[&kind].key().kept().unwrap().1, "nothing comes before the first");
-    }
+    assert_eq!(bytes, [1, 6, 7, 8, 9, 10, 11, 12, 13, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41]);
+    let listed: Vec<_> = kinds.into_iter().filter(|kind| kind.is_listed()).map(KeptKind::byte).collect();
+    assert_eq!(listed, [6, 7, 9, 10, 11, 12, 32, 39, 41]);
 }
 
 /// Walking the names of a kind gives the list in its order.

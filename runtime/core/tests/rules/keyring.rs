@@ -5,6 +5,7 @@ use crate::waits::fixture::{K1, K2};
 use leasehold_core::command::{
     Command, KeyringCommand, Operation, RotateWaitpointHmacSecret, SeedWaitpointHmacSecret, Subject,
 };
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{RecordKey, WaitKey};
 use leasehold_core::token::{Rotated, SecretHex, Seeded};
 use std::fmt::Write as _;
@@ -75,7 +76,7 @@ fn the_commands_name_their_partition_and_its_ring() {
         (seed("k1", K1).into_command(), "seed_waitpoint_hmac_secret"),
         (rotate("k1", K1, 0).into_command(), "rotate_waitpoint_hmac_secret_all"),
     ] {
-        assert_eq!((command.name(), command.subject()), (name, Subject::Partition(7)));
+        assert_eq!((command.name(), command.subject()), (name, Subject::Partition(Partition::flow(7))));
         assert_eq!(command.keys(), [RecordKey::Wait(WaitKey::Keyring)]);
         assert!(!command.grows() && !command.mints());
         assert!(matches!(command, Command::Keyring(KeyringCommand::Seed(_) | KeyringCommand::Rotate(_))));

@@ -184,7 +184,7 @@ async fn stories(
     loop {
         let page = engine.list_executions(Partition::flow(partition), cursor, PAGE).await?;
         let keys: Vec<_> = page.executions.iter().map(|id| RecordKey::Execution(id.uuid())).collect();
-        let loaded = engine.env().backend.load(partition, &keys, &[]).await.map_err(unreadable)?;
+        let loaded = engine.env().backend.load(Partition::flow(partition), &keys, &[]).await.map_err(unreadable)?;
         for (id, record) in page.executions.iter().zip(loaded.records) {
             let Some(Record::Execution(execution)) = record else {
                 return Err(EngineError::corruption("execution", "record", "listed, but missing"));
@@ -199,7 +199,8 @@ async fn stories(
     }
     let mut after = None;
     loop {
-        let events = engine.env().backend.read_events(partition, after, PAGE).await.map_err(unreadable)?;
+        let events =
+            engine.env().backend.read_events(Partition::flow(partition), after, PAGE).await.map_err(unreadable)?;
         let Some(last) = events.last() else { break };
         after = Some(last.id);
         for logged in &events {

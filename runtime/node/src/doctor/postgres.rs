@@ -85,6 +85,7 @@ mod tests {
                 partitions: PartitionConfig::default(),
             },
             known_version: 2,
+            upgrade: None,
             clock: ClockReading { before: TIME, store: TIME, after: TIME },
             holdings: Some(Holdings::default()),
         }

@@ -121,6 +121,9 @@ fn schema(report: &Report, config: &PartitionConfig) -> Finding {
             Contents::Empty => {
                 format!("nothing under `{prefix}:`; it is set up at the next start or by `leasehold migrate`")
             }
+            Contents::Store { partitions, .. } if report.upgrade.is_some() => {
+                format!("`{prefix}:` is upgraded at the next start or by `leasehold migrate`, {}", counts(*partitions))
+            }
             Contents::Store { version, partitions, store_id } => {
                 format!("`{prefix}:` has version {version}, {}, identity {store_id}", counts(*partitions))
             }

@@ -67,6 +67,7 @@ mod tests {
             partitions: Some(config),
             owner: Some("pid 7".to_owned()),
             known_version: 2,
+            upgrade: None,
         };
         for (kind, verdict, told) in [
             (FileKind::Missing, Verdict::Ok, "will be made"),

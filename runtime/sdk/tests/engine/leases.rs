@@ -288,7 +288,7 @@ async fn completed_with_a_dying_partition(fault: CommitFault) {
     rig.faults.next_commit(fault);
     stage.gate.add_permits(1);
     rig.settle().await;
-    let partition = rig.engine.router().routes().get(id.partition()).unwrap();
+    let partition = rig.engine.router().routes().get(id.home()).unwrap();
     partition.send(PartitionMsg::Panic).unwrap();
     let outcome = rig.outcome(id).await;
     assert_eq!(outcome.result.as_deref(), Some(&b"held"[..]));
@@ -302,7 +302,7 @@ async fn completed_with_a_dying_partition(fault: CommitFault) {
     let attempts = rig.attempts(id).await;
     assert_eq!((attempts.len(), attempts[0].lease_epoch.0), (1, 1));
     assert!(signals.cancelled.try_recv().is_err());
-    let log = rig.engine.env().backend.read_events(id.partition(), None, 100).await.unwrap();
+    let log = rig.engine.env().backend.read_events(id.home(), None, 100).await.unwrap();
     let completions = log.iter().flat_map(|logged| &logged.event.facts);
     let completions = completions.filter(|fact| matches!(fact, Fact::Completed { .. })).count();
     assert_eq!(completions, 1);
@@ -327,7 +327,7 @@ async fn a_partition_that_dies_with_a_claim_takes_no_slot_with_it() {
     let worker = rig.worker().slots(1).lease_ttl(Duration::from_secs(1)).on("fine", || async { "fine" });
     worker.start().await.unwrap();
     rig.settle().await;
-    rig.engine.router().routes().get(id.partition()).unwrap().send(PartitionMsg::Panic).unwrap();
+    rig.engine.router().routes().get(id.home()).unwrap().send(PartitionMsg::Panic).unwrap();
     assert!(rig.outcome(id).await.is_success());
     assert_eq!(rig.attempts(id).await.len(), 2, "the claim that nobody heard of was reclaimed");
 }

@@ -93,7 +93,7 @@ async fn a_signal_that_is_sent_again_by_its_clone_is_a_duplicate_to_a_partition_
     let sent = rig.until(signal.clone().send()).await.unwrap();
     let SignalOutcome::Accepted { signal_id, .. } = sent else { panic!("not accepted: {sent:?}") };
     assert!(rig.outcome(id).await.is_success());
-    rig.engine.router().routes().get(id.partition()).unwrap().send(PartitionMsg::Panic).unwrap();
+    rig.engine.router().routes().get(id.home()).unwrap().send(PartitionMsg::Panic).unwrap();
     rig.settle().await;
     let again = rig.until(signal.send()).await.unwrap();
     assert_eq!(again, SignalOutcome::Duplicate { existing_signal_id: signal_id });

@@ -114,7 +114,13 @@ broken_by! {
         bench.run(key()).await;
         let held = bench.running().await;
         let suspend = suspension(bench, &held);
-        bench.run_but(suspend, |set| forget(set, |key| matches!(key, WaitKey::Waitpoint(_)))).await;
+        bench.run_but(suspend, |set| forget(set, |key| matches!(key, WaitKey::Waitpoint(..)))).await;
+    };
+    a_waitpoint_without_its_owner_is_found: Waitpoint, async |bench: &mut Workbench| {
+        bench.run(key()).await;
+        let held = bench.running().await;
+        let suspend = suspension(bench, &held);
+        bench.run_but(suspend, |set| forget(set, |key| matches!(key, WaitKey::WaitpointOwner(_)))).await;
     };
     a_pending_waitpoint_without_its_timer_is_found: Waitpoint, async |bench: &mut Workbench| {
         bench.run(key()).await;
@@ -127,7 +133,7 @@ broken_by! {
     a_waitpoint_that_stays_open_is_found: Waitpoint, async |bench: &mut Workbench| {
         let (id, to) = suspended(bench).await;
         let go = signal(bench, id, &to, "go");
-        bench.run_but(go, |set| forget(set, |key| matches!(key, WaitKey::Waitpoint(_)))).await;
+        bench.run_but(go, |set| forget(set, |key| matches!(key, WaitKey::Waitpoint(..)))).await;
     };
     a_token_of_another_key_is_found: Token, async |bench: &mut Workbench| {
         bench.run(key()).await;
@@ -168,7 +174,7 @@ broken_by! {
     a_signal_that_is_told_and_not_stored_is_found: SignalRecord, async |bench: &mut Workbench| {
         let (id, to) = suspended(bench).await;
         let other = signal(bench, id, &to, "other");
-        bench.run_but(other, |set| forget(set, |key| matches!(key, WaitKey::Signal(_)))).await;
+        bench.run_but(other, |set| forget(set, |key| matches!(key, WaitKey::Signal(..)))).await;
     };
     a_signal_that_nothing_waits_for_is_found: SignalRecord, async |bench: &mut Workbench| {
         let (id, to) = suspended(bench).await;

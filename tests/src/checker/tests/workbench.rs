@@ -2,7 +2,8 @@
 
 use crate::checker::{Report, check_store};
 use bytes::Bytes;
-use leasehold_backend::{Backend, Batch, Expected, ManualClock, Part, PartOutcome};
+use leasehold_backend::prelude::*;
+use leasehold_backend::{Batch, Expected, ManualClock, Part, PartOutcome};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::{
     CancelExecution, Claim, ClaimOutcome, ClaimedExecution, CommandSource, CompleteExecution, CreateExecution, Delay,
@@ -12,7 +13,7 @@ use leasehold_core::command::{
 use leasehold_core::decision::{ChangeSet, Context};
 use leasehold_core::event::Fact;
 use leasehold_core::ids::{AttemptId, ExecutionId, LaneId, LeaseId, Namespace, NodeId, WorkerId, WorkerInstanceId};
-use leasehold_core::partition::PartitionConfig;
+use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::{Blob, BlobKey, Execution, Holder, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use leasehold_core::view::{Need, Source};
@@ -35,11 +36,11 @@ impl Read {
         for need in needs {
             match need {
                 Need::Record(key) => {
-                    let loaded = backend.load(0, std::slice::from_ref(key), &[]).await.unwrap();
+                    let loaded = backend.load(Partition::flow(0), std::slice::from_ref(key), &[]).await.unwrap();
                     self.records.insert(key.clone(), loaded.records.into_iter().next().flatten());
                 }
                 Need::Blob(key) => {
-                    let loaded = backend.load(0, &[], &[*key]).await.unwrap();
+                    let loaded = backend.load(Partition::flow(0), &[], &[*key]).await.unwrap();
                     self.blobs.insert(*key, loaded.blobs.into_iter().next().flatten());
                 }
             }
@@ -76,8 +77,8 @@ impl Workbench {
         let node = NodeId::from_uuid(Uuid::from_u128(1));
         backend.prepare(&config).await.unwrap();
         backend.register_node(node, LEASE_TTL_MS).await.unwrap();
-        let taken = backend.take_partitions(node, 7, &[0], 1).await.unwrap();
-        let head = Expected { partition: 0, epoch: taken[0].epoch, nonce: 7, seq: 0 };
+        let taken = backend.take_partitions(node, 7, &[Partition::flow(0)], 1).await.unwrap();
+        let head = Expected { partition: Partition::flow(0), epoch: taken[0].epoch, nonce: 7, seq: 0 };
         Self { backend, clock, node, head, next_event: 1, minted: 100 }
     }
 

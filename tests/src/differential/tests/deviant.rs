@@ -3,15 +3,15 @@
 use crate::harness::watched::delegate_backend;
 use async_trait::async_trait;
 use leasehold_backend::{
-    Backend, Batch, DueEntry, ExpiredLease, ExpiredLeaseCursor, Hints, InboxEntry, Loaded, LoggedEvent, NodeRow,
+    Backend, Batch, DueEntry, Ended, ExpiredLease, ExpiredLeaseCursor, Hints, InboxEntry, Loaded, LoggedEvent, NodeRow,
     PartOutcome, ReadyGroup, StoreIdentity, StoreResult, StoredIndex, Taken,
 };
 use leasehold_core::decision::ChangeSet;
 use leasehold_core::event::EventId;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, NodeId};
-use leasehold_core::partition::PartitionConfig;
-use leasehold_core::record::{Attempt, BlobKey, Execution, KeptKind, Record, RecordKey};
+use leasehold_core::partition::{Partition, PartitionConfig};
+use leasehold_core::record::{Attempt, BlobKey, Execution, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeSet;
 use std::ops::Deref;
@@ -81,7 +81,7 @@ impl Layer {
 
     async fn scan_ready(
         &self,
-        partition: u16,
+        partition: Partition,
         group: &ReadyGroup,
         after: Option<(i64, Uuid)>,
         limit: usize,
@@ -93,11 +93,11 @@ impl Layer {
         Ok(found)
     }
 
-    async fn scan_eligible(&self, partition: u16, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>> {
+    async fn scan_eligible(&self, partition: Partition, lane: &LaneId, limit: usize) -> StoreResult<Vec<ExecutionId>> {
         let mut found = self.store.scan_eligible(partition, lane, limit).await?;
         if self.deviation == Deviation::StaleEntry {
             let listed = self.listed.lock().expect("nobody panics while holding it");
-            let stale = listed.iter().filter(|(id, at)| id.partition() == partition && at == lane);
+            let stale = listed.iter().filter(|(id, at)| id.home() == partition && at == lane);
             let stale: Vec<_> = stale.map(|(id, _)| *id).filter(|id| !found.contains(id)).collect();
             found.extend(stale);
         }

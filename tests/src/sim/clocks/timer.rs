@@ -2,7 +2,8 @@
 
 use super::{HOUR_MS, PARTITIONS, Stage, TICK_MS};
 use bytes::Bytes;
-use leasehold_backend::{Backend, Clock, Entropy};
+use leasehold_backend::prelude::*;
+use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::{
     ClaimPolicy, CreateExecution, EngineError, EngineResult, Executions, FailureReason, Handle, Leases,
 };
@@ -132,7 +133,7 @@ impl Timer {
     }
 
     async fn has_fired(&self, stage: &Stage) -> bool {
-        let loaded = stage.backend.load(self.id.partition(), &[RecordKey::Execution(self.id.uuid())], &[]).await;
+        let loaded = stage.backend.load(self.id.home(), &[RecordKey::Execution(self.id.uuid())], &[]).await;
         let records = loaded.expect("a store without faults").records;
         let vector = records[0].as_ref().and_then(Record::as_execution).expect("an acknowledged execution").vector();
         match self.kind {

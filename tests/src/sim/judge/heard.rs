@@ -70,8 +70,12 @@ pub async fn compare(
     });
     for key in kept.iter().copied().chain(told) {
         let Some(waitpoint_key) = key_of(&key) else { continue };
-        let record =
-            sim::kept::load(backend, waits.execution_id.partition(), &[RecordKey::from(WaitKey::Signal(key))]).await;
+        let record = sim::kept::load(
+            backend,
+            waits.execution_id.partition(),
+            &[RecordKey::from(WaitKey::Signal(waits.execution_id.uuid(), key))],
+        )
+        .await;
         signals.extend(sim::kept::as_signal(record.into_iter().next().flatten()).map(|signal| (waitpoint_key, signal)));
     }
     let heard: Vec<Heard<'_>> = signals.iter().map(|(key, signal)| (*key, &**signal)).collect();

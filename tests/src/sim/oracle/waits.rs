@@ -130,7 +130,10 @@ impl WaitsOracle {
     ) -> BTreeMap<WaitpointId, Arc<Waitpoint>> {
         let mut waitpoints = BTreeMap::new();
         for (id, (execution, key)) in &self.waitpoints {
-            let record = kept::load(backend, execution.partition(), &[WaitKey::Waitpoint(*id).into()]).await.pop();
+            let record =
+                kept::load(backend, execution.partition(), &[WaitKey::Waitpoint(execution.uuid(), *id).into()])
+                    .await
+                    .pop();
             let Some(waitpoint) = kept::as_waitpoint(record.flatten()) else {
                 found.push(format!("waitpoint {id} of {execution} was acknowledged and does not exist"));
                 continue;
@@ -176,7 +179,7 @@ impl WaitsOracle {
         let all: Vec<_> = acknowledged.chain(logged).collect();
         let mut accepted = BTreeMap::new();
         for (key, id, effect) in all {
-            let record = RecordKey::from(WaitKey::Signal(key));
+            let record = RecordKey::from(WaitKey::Signal(id.uuid(), key));
             let Some(signal) = kept::as_signal(kept::load(backend, id.partition(), &[record]).await.pop().flatten())
             else {
                 found.push(format!("{key:?} of {id} was accepted and does not exist"));
@@ -205,7 +208,7 @@ impl WaitsOracle {
         }
         for key in &self.heard_of {
             let Some((execution, _)) = self.waitpoints.get(&key.waitpoint_id) else { continue };
-            let record = RecordKey::from(WaitKey::Signal(*key));
+            let record = RecordKey::from(WaitKey::Signal(execution.uuid(), *key));
             if kept::load(backend, execution.partition(), &[record]).await.pop().flatten().is_none() {
                 found.push(format!("{key:?} was said to be there and is not"));
             }

@@ -122,15 +122,22 @@ impl World {
         self.find_waits(id).expect("waits").current.clone().expect("a suspension")
     }
 
+    fn owner(&self, id: WaitpointId) -> uuid::Uuid {
+        match self.wait_record(WaitKey::WaitpointOwner(id)) {
+            Some(WaitRecord::WaitpointOwner(owner)) => owner.execution_id.uuid(),
+            other => panic!("the owner of {id} is {other:?}"),
+        }
+    }
+
     pub fn waitpoint(&self, id: WaitpointId) -> Arc<Waitpoint> {
-        match self.wait_record(WaitKey::Waitpoint(id)) {
+        match self.wait_record(WaitKey::Waitpoint(self.owner(id), id)) {
             Some(WaitRecord::Waitpoint(waitpoint)) => waitpoint.clone(),
             other => panic!("{id} is {other:?}"),
         }
     }
 
     pub fn signal(&self, key: SignalKey) -> Arc<Signal> {
-        match self.wait_record(WaitKey::Signal(key)) {
+        match self.wait_record(WaitKey::Signal(self.owner(key.waitpoint_id), key)) {
             Some(WaitRecord::Signal(signal)) => signal.clone(),
             other => panic!("{key:?} is {other:?}"),
         }
@@ -138,7 +145,7 @@ impl World {
 
     /// The bytes beside a signal.
     pub fn signal_bytes(&self, key: SignalKey) -> Option<&[u8]> {
-        match self.wait_record(WaitKey::SignalBytes(key)) {
+        match self.wait_record(WaitKey::SignalBytes(self.owner(key.waitpoint_id), key)) {
             Some(WaitRecord::SignalBytes(stored)) => Some(&stored.bytes),
             _ => None,
         }

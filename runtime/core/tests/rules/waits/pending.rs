@@ -196,7 +196,7 @@ fn only_a_fitting_pending_waitpoint_is_used() {
     let missing = w.waitpoint_id();
     assert_eq!(ask(&mut w, missing), "waitpoint_not_found");
     assert_eq!(ask(&mut w, foreign), "invalid_waitpoint_for_execution");
-    let good = w.wait_record(WaitKey::Waitpoint(pending)).unwrap().clone();
+    let good = w.wait_record(WaitKey::Waitpoint(id.uuid(), pending)).unwrap().clone();
     let WaitRecord::Waitpoint(stored) = &good else { panic!() };
     let mut of_attempt = (**stored).clone();
     of_attempt.attempt_index = AttemptIndex(9);

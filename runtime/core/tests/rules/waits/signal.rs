@@ -172,7 +172,7 @@ fn a_key_without_time_to_live_is_ignored() {
             args.dedup_ttl_ms = 0;
         });
     }
-    assert!(w.wait_records().all(|record| !matches!(record.key(), WaitKey::SignalDedup(_))));
+    assert!(w.wait_records().all(|record| !matches!(record.key(), WaitKey::SignalDedup(..))));
     assert_eq!(w.waitpoint(to).signal_count, 2);
 }
 

@@ -1,0 +1,97 @@
+//! Converts the waitpoints and signals of format 1, whose names begin with the waitpoint's id.
+
+use super::{Move, Row};
+use crate::{Backend, StoreResult, kept_name, kept_row};
+use leasehold_core::codec::{Stored, decode};
+use leasehold_core::error::EngineError;
+use leasehold_core::ids::{ExecutionId, SignalId, WaitpointId};
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{
+    Record, RecordKey, SignalBytes, SignalDedup, SignalDedupKey, SignalKey, WaitKey, WaitRecord, Waitpoint,
+};
+use leasehold_core::time::TimestampMs;
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use uuid::Uuid;
+
+const WAITPOINT: u8 = 2;
+const SIGNAL: u8 = 3;
+const SIGNAL_BYTES: u8 = 4;
+const SIGNAL_DEDUP: u8 = 5;
+
+/// Waitpoints come first, because payloads and idempotency keys find their execution through them.
+pub(super) const PASSES: [RangeInclusive<u8>; 2] = [WAITPOINT..=WAITPOINT, SIGNAL..=SIGNAL_DEDUP];
+
+#[derive(bincode::Encode, bincode::Decode)]
+struct OldBytes(SignalKey, Vec<u8>);
+
+impl Stored for OldBytes {
+    const KIND: &'static str = SignalBytes::KIND;
+}
+
+#[derive(bincode::Encode, bincode::Decode)]
+struct OldDedup(SignalDedupKey, SignalId, TimestampMs);
+
+impl Stored for OldDedup {
+    const KIND: &'static str = SignalDedup::KIND;
+}
+
+type Owners = BTreeMap<WaitpointId, ExecutionId>;
+
+/// Returns the moves for the rows of one turn.
+pub(super) async fn convert(store: &dyn Backend, partition: Partition, rows: &[Row]) -> StoreResult<Vec<Move>> {
+    let owners = owners(store, partition, rows).await?;
+    let mut moves = Vec::new();
+    for (name, bytes) in rows {
+        let records = successors(name, bytes, &owners).unwrap_or_else(|error| {
+            tracing::warn!(%partition, waitpoint = ?waitpoint_of(name), %error, "a damaged record stays as it is");
+            Vec::new()
+        });
+        for record in records.into_iter().map(Record::Wait) {
+            let listed = kept_name(&record.key())?.0.is_listed();
+            moves.push(Move { from: name.clone(), to: kept_row(&record)?, listed });
+        }
+    }
+    Ok(moves)
+}
+
+fn waitpoint_of(name: &[u8]) -> Option<WaitpointId> {
+    Uuid::from_slice(name.get(1..17)?).ok().map(WaitpointId::from_uuid)
+}
+
+async fn owners(store: &dyn Backend, partition: Partition, rows: &[Row]) -> StoreResult<Owners> {
+    let lacking = rows.iter().filter(|(name, _)| matches!(name[..], [SIGNAL_BYTES | SIGNAL_DEDUP, ..]));
+    let keys: Vec<RecordKey> =
+        lacking.filter_map(|(name, _)| Some(WaitKey::WaitpointOwner(waitpoint_of(name)?).into())).collect();
+    let mut owners = Owners::new();
+    for keys in keys.chunks(crate::PAGE_MAX) {
+        for record in store.load(partition, keys, &[]).await?.records {
+            if let Some(Record::Wait(WaitRecord::WaitpointOwner(owner))) = record {
+                owners.insert(owner.waitpoint_id, owner.execution_id);
+            }
+        }
+    }
+    Ok(owners)
+}
+
+fn successors(name: &[u8], bytes: &[u8], owners: &Owners) -> Result<Vec<WaitRecord>, EngineError> {
+    let owner = |id| owners.get(&id).copied().ok_or_else(|| EngineError::corruption("signal", "waitpoint", "missing"));
+    Ok(match name {
+        [WAITPOINT, ..] => {
+            let waitpoint: Waitpoint = decode(bytes)?;
+            vec![WaitRecord::WaitpointOwner(Arc::new(waitpoint.owner())), WaitRecord::Waitpoint(Arc::new(waitpoint))]
+        }
+        [SIGNAL, ..] => vec![WaitRecord::Signal(Arc::new(decode(bytes)?))],
+        [SIGNAL_BYTES, ..] => {
+            let OldBytes(key, bytes) = decode(bytes)?;
+            vec![WaitRecord::SignalBytes(Arc::new(SignalBytes { key, bytes, execution_id: owner(key.waitpoint_id)? }))]
+        }
+        [SIGNAL_DEDUP, ..] => {
+            let OldDedup(key, signal_id, expires_at) = decode(bytes)?;
+            let execution_id = owner(key.waitpoint_id)?;
+            vec![WaitRecord::SignalDedup(Arc::new(SignalDedup { key, signal_id, expires_at, execution_id }))]
+        }
+        _ => return Err(EngineError::corruption("kept", "name", "of a kind that does not move")),
+    })
+}

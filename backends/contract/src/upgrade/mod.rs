@@ -1,0 +1,161 @@
+//! Upgrades a store from format 1 to format 2.
+//!
+//! # Model
+//!
+//! 1. Waits until no node of an older program lives, and shuts those programs out in the same step.
+//! 2. Moves waitpoints and signals under their execution, partition by partition, in bounded turns.
+//! 3. Builds the indexes that format 1 lacks, and marks the store as upgraded.
+//!
+//! # Failures
+//!
+//! Each turn is atomic and has no effect when repeated. The store itself shows the remaining work. A killed
+//! upgrade therefore goes on at the next start, and several may run at once without a lock. A record that
+//! cannot be read stays where it is and is logged.
+
+mod format_1;
+
+use crate::{Backend, Clock, NodeRow, Silence, StoreResult};
+use async_trait::async_trait;
+use leasehold_core::partition::{Partition, PartitionConfig};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// The format that this program writes.
+pub const FORMAT: u32 = 2;
+
+/// Records in one turn. The largest has 64 KiB.
+pub const TURN_RECORDS: usize = 128;
+
+/// The pause between two looks at older nodes.
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+
+/// The least time between two reports of progress.
+const REPORT_EVERY: Duration = Duration::from_secs(2);
+
+/// The default node lease of older programs.
+const OLDER_LEASE: Duration = Duration::from_secs(15);
+
+/// The name and the bytes of a stored record.
+pub type Row = (Vec<u8>, Vec<u8>);
+
+/// The records of one turn.
+#[derive(Default)]
+pub struct Turn {
+    /// The records. There may be none although more follow.
+    pub rows: Vec<Row>,
+    /// The cursor of the next turn; `None` after the last.
+    pub next: Option<Vec<u8>>,
+}
+
+impl Turn {
+    /// Wraps a page that is in the order of names.
+    pub fn ordered(rows: Vec<Row>) -> Self {
+        Self { next: rows.get(TURN_RECORDS - 1).map(|(name, _)| name.clone()), rows }
+    }
+}
+
+/// A record of format 2 and the record that it replaces. One record may become several.
+pub struct Move {
+    /// The old name.
+    pub from: Vec<u8>,
+    /// The new name and bytes.
+    pub to: Row,
+    /// True if stores scan the new record's kind.
+    pub listed: bool,
+}
+
+/// The remaining work of an upgrade, as an inspection finds it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Remaining {
+    /// Partitions with records to convert.
+    pub partitions: usize,
+    /// Nodes of older programs whose lease still runs.
+    pub nodes: Vec<NodeRow>,
+}
+
+/// The steps that a store provides for [`run`].
+#[async_trait]
+pub trait Upgrade: Backend {
+    /// Buries all nodes of older programs and bars such programs from registering, atomically.
+    ///
+    /// Returns no nodes once that is done. If an unburied node differs from every row of `gone`, it changes
+    /// nothing and returns all unburied nodes.
+    async fn shut_out(&self, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>>;
+
+    /// Returns the partitions with records to convert. No older program can write to them afterwards.
+    async fn unconverted(&self, config: &PartitionConfig) -> StoreResult<Vec<Partition>>;
+
+    /// Reads about [`TURN_RECORDS`] kept records whose names open with one of these bytes.
+    async fn old_records(
+        &self,
+        partition: Partition,
+        kinds: RangeInclusive<u8>,
+        cursor: Option<&[u8]>,
+    ) -> StoreResult<Turn>;
+
+    /// Applies the moves atomically. A late repeat must not undo what a node has written since.
+    async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()>;
+
+    /// Builds the indexes that the store keeps for each partition.
+    async fn finish_partition(&self, partition: Partition) -> StoreResult<()>;
+
+    /// Builds the indexes that span partitions.
+    async fn finish(&self) -> StoreResult<()>;
+}
+
+/// Runs or resumes the upgrade, and logs its progress.
+pub async fn run(store: &dyn Upgrade, config: &PartitionConfig, clock: &dyn Clock) -> StoreResult<()> {
+    wait_for_older_nodes(store, clock).await?;
+    let partitions = store.unconverted(config).await?;
+    tracing::info!(format = FORMAT, partitions = partitions.len(), "upgrading the store");
+    let (mut records, mut reported) = (0, clock.monotonic());
+    for (done, &partition) in partitions.iter().enumerate() {
+        for kinds in format_1::PASSES {
+            let mut cursor = None;
+            loop {
+                let turn = store.old_records(partition, kinds.clone(), cursor.as_deref()).await?;
+                let moves = format_1::convert(store, partition, &turn.rows).await?;
+                if !moves.is_empty() {
+                    store.apply_moves(partition, &moves).await?;
+                    tracing::debug!(%partition, records = turn.rows.len(), "a turn of the upgrade is stored");
+                }
+                records += turn.rows.len();
+                if clock.monotonic() >= reported + REPORT_EVERY {
+                    tracing::info!(partitions = done, of = partitions.len(), records, "converted so far");
+                    reported = clock.monotonic();
+                }
+                cursor = turn.next;
+                if cursor.is_none() {
+                    break;
+                }
+            }
+        }
+        store.finish_partition(partition).await?;
+    }
+    tracing::info!(records, "all records are converted; completing the indexes");
+    store.finish().await?;
+    tracing::info!(format = FORMAT, "the store is upgraded");
+    Ok(())
+}
+
+async fn wait_for_older_nodes(store: &dyn Upgrade, clock: &dyn Clock) -> StoreResult<()> {
+    let (silence, mut gone, mut named) = (Silence::default(), Vec::new(), Vec::new());
+    loop {
+        let unburied = store.shut_out(&gone).await?;
+        if unburied.is_empty() {
+            return Ok(());
+        }
+        let now = store.now().await?;
+        let silent = silence.dead(&unburied, now, clock.monotonic(), OLDER_LEASE);
+        let is_gone = |row: &NodeRow| store.exclusive() || row.expires_at <= now || silent.contains(&row.node);
+        let living: Vec<NodeRow>;
+        (gone, living) = unburied.into_iter().partition(is_gone);
+        for row in living.iter().filter(|row| !named.contains(&row.node)) {
+            tracing::warn!(node = %row.node, "the upgrade of the store waits for a node of an older program; stop it");
+        }
+        named = living.iter().map(|row| row.node).collect();
+        if !living.is_empty() {
+            clock.sleep(LOOK_EVERY).await;
+        }
+    }
+}

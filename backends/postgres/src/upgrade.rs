@@ -1,0 +1,136 @@
+//! Provides the steps of an upgrade on PostgreSQL.
+
+use crate::binds::Binds;
+use crate::pool::Transaction;
+use crate::read::Column;
+use crate::schema::{MIGRATIONS, UNCONVERTED, UPGRADING};
+use crate::{PostgresBackend, inspect, ownership, prepare};
+use async_trait::async_trait;
+use leasehold_backend::upgrade::{Move, TURN_RECORDS, Turn, Upgrade};
+use leasehold_backend::{NodeRow, StoreResult};
+use leasehold_core::partition::{Partition, PartitionConfig};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+/// Bounds the statement that indexes all ended executions.
+const INDEX_TIME_MAX: Duration = Duration::from_hours(6);
+
+/// Lets one process at a time change the schema. Others can still read its version.
+const LOCK_VERSION: &str = "LOCK TABLE @migrations IN EXCLUSIVE MODE";
+
+/// Waits for commits in flight, and holds back heartbeats and registrations.
+const LOCK_NODES: &str = "LOCK TABLE @nodes IN ACCESS EXCLUSIVE MODE";
+
+const OLD: &str = "SELECT name, record FROM @kept WHERE partition = ? AND name > ? AND name < ? ORDER BY name LIMIT ?";
+
+/// Deletes records, and writes the successors of those that still existed.
+const MOVE: &str = "\
+    WITH gone AS (DELETE FROM @kept WHERE partition = ? AND name = ANY (?::bytea[]) RETURNING partition, name) \
+    INSERT INTO @kept (partition, name, record) SELECT g.partition, v.name, v.record \
+    FROM unnest(?::bytea[], ?::bytea[], ?::bytea[]) AS v(former, name, record) JOIN gone AS g ON g.name = v.former";
+
+#[async_trait]
+impl Upgrade for PostgresBackend {
+    async fn shut_out(&self, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
+        // The first look locks nothing, so that waiting never disturbs a live node.
+        let mut transaction = self.ownership_transaction().await?;
+        let early = self.early_answer(&mut transaction, gone).await?;
+        transaction.commit().await?;
+        if let Some(unburied) = early {
+            return Ok(unburied);
+        }
+        let mut transaction = self.patient_transaction().await?;
+        for lock in [LOCK_VERSION, LOCK_NODES] {
+            transaction.run_plain(&self.texts().get(lock)).await?;
+        }
+        match self.early_answer(&mut transaction, gone).await? {
+            Some(unburied) => transaction.commit().await.map(|()| unburied),
+            None => self.migrate_to(transaction, UPGRADING).await.map(|()| Vec::new()),
+        }
+    }
+
+    async fn unconverted(&self, _: &PartitionConfig) -> StoreResult<Vec<Partition>> {
+        let rows = self.read(UNCONVERTED, Binds::default).await?;
+        rows.iter().map(|row| Column::of(row, "partitions", &"?").partition(0, "partition")).collect()
+    }
+
+    async fn old_records(
+        &self,
+        partition: Partition,
+        kinds: RangeInclusive<u8>,
+        cursor: Option<&[u8]>,
+    ) -> StoreResult<Turn> {
+        let rows = self
+            .read(OLD, || {
+                let mut binds = Binds::default();
+                binds.partition(partition);
+                binds.bytes(cursor.unwrap_or(&[*kinds.start()]));
+                binds.bytes(&[kinds.end() + 1]);
+                binds.int(TURN_RECORDS as i64);
+                binds
+            })
+            .await?;
+        let rows = rows.iter().map(|row| {
+            let column = Column::of(row, "kept", &partition);
+            Ok((column.bytes(0, "name")?.to_vec(), column.bytes(1, "record")?.to_vec()))
+        });
+        rows.collect::<StoreResult<_>>().map(Turn::ordered)
+    }
+
+    async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()> {
+        let moved = self.own_again(MOVE, || {
+            let mut binds = Binds::default();
+            binds.partition(partition);
+            for _ in 0..2 {
+                binds.byte_strings(moves.iter().map(|one| &one.from[..]));
+            }
+            binds.byte_strings(moves.iter().map(|one| &one.to.0[..]));
+            binds.byte_strings(moves.iter().map(|one| &one.to.1[..]));
+            binds
+        });
+        moved.await.map(drop)
+    }
+
+    /// All indexes span partitions.
+    async fn finish_partition(&self, _: Partition) -> StoreResult<()> {
+        Ok(())
+    }
+
+    async fn finish(&self) -> StoreResult<()> {
+        let mut transaction = self.patient_transaction().await?;
+        transaction.run_plain(&self.texts().get(LOCK_VERSION)).await?;
+        self.migrate_to(transaction, MIGRATIONS.len()).await
+    }
+}
+
+impl PostgresBackend {
+    /// Returns the answer of `shut_out` if the schema is to stay as it is.
+    async fn early_answer(
+        &self,
+        transaction: &mut Transaction<'_>,
+        gone: &[NodeRow],
+    ) -> StoreResult<Option<Vec<NodeRow>>> {
+        // The version is read last: if it is still old, so are the nodes.
+        let mut unburied = ownership::nodes_in(self, transaction).await?;
+        if inspect::version(self, transaction).await? as usize >= UPGRADING {
+            return Ok(Some(Vec::new()));
+        }
+        unburied.retain(|row| !row.dead);
+        Ok(unburied.iter().any(|row| !gone.contains(row)).then_some(unburied))
+    }
+
+    /// Opens a transaction that may build an index, or wait for another process that does.
+    async fn patient_transaction(&self) -> StoreResult<Transaction<'_>> {
+        let mut transaction = self.ownership_transaction().await?;
+        transaction.allow(INDEX_TIME_MAX).await?;
+        Ok(transaction)
+    }
+
+    async fn migrate_to(&self, mut transaction: Transaction<'_>, version: usize) -> StoreResult<()> {
+        let from = inspect::version(self, &mut transaction).await? as usize;
+        for (index, migration) in MIGRATIONS.iter().enumerate().take(version).skip(from) {
+            prepare::apply(self, &mut transaction, index, migration).await?;
+        }
+        transaction.commit().await
+    }
+}

@@ -1,0 +1,11 @@
+//! Tests the PostgreSQL store.
+
+mod commits;
+mod fencing;
+mod inbox;
+mod opening;
+mod pooler;
+mod records;
+mod suite;
+mod support;
+mod watch;

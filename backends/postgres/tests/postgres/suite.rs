@@ -1,0 +1,6 @@
+//! Runs the shared store suite on PostgreSQL.
+
+use crate::support::Place;
+
+leasehold_backend_suite::every_store!(Place);
+leasehold_backend_suite::whole_batches!(Place);

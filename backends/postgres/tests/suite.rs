@@ -1,8 +1,0 @@
-//! Runs the shared store suite on PostgreSQL.
-
-mod support;
-
-use support::Place;
-
-leasehold_backend_suite::every_store!(Place);
-leasehold_backend_suite::whole_batches!(Place);

@@ -1,0 +1,174 @@
+//! Provides the steps of an upgrade on Redis and Valkey.
+//!
+//! The field `format` of a head marks its partition as converted. It is written last and on the same server
+//! as the records. A failover that loses a turn therefore loses the mark too, and the partition is converted again.
+
+use crate::commit::groups::{Groups, Verb};
+use crate::keys::{self, Kind, tag_of};
+use crate::library::Function;
+use crate::values::Place;
+use crate::wire::{Call, How, Lane};
+use crate::{RedisBackend, nodes};
+use async_trait::async_trait;
+use leasehold_backend::upgrade::Row;
+use leasehold_backend::upgrade::{Move, TURN_RECORDS, Turn, Upgrade};
+use leasehold_backend::{NodeRow, StoreError, StoreResult};
+use leasehold_core::codec;
+use leasehold_core::partition::{Partition, PartitionConfig};
+use leasehold_core::record::{Execution, KeptKind};
+use redis::Value;
+use std::ops::RangeInclusive;
+
+/// The keys that a turn may write, the head first.
+const WRITTEN: [Kind; 4] = [Kind::Head, Kind::Kept, Kind::Listed, Kind::Ended];
+
+/// Returns the partitions that an older program has taken and that are not converted. Broken ones are left out.
+pub(crate) async fn unconverted(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Vec<Partition>> {
+    let calls = config.flows().map(|partition| {
+        let mut get = redis::cmd("HMGET");
+        get.arg(store.keys.of(partition, Kind::Head)).arg(&["epoch", "format", "broken"]);
+        Call::new(&tag_of(partition), vec![get])
+    });
+    let answers = store.wire.calls(&How::READ, calls.collect()).await;
+    let mut found = Vec::new();
+    for (partition, answer) in config.flows().zip(answers) {
+        let head = Place::new("head", &partition).list(answer.read()?.pop().unwrap_or(Value::Nil))?;
+        if matches!(head[..], [Value::BulkString(_), Value::Nil, Value::Nil]) {
+            found.push(partition);
+        }
+    }
+    Ok(found)
+}
+
+#[async_trait]
+impl Upgrade for RedisBackend {
+    async fn shut_out(&self, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
+        let mut call = Function::ShutOut.call(&[&self.keys.meta(), &self.keys.older_nodes(), &self.keys.nodes()]);
+        for row in gone {
+            call.arg(row.node.to_string()).arg(row.expires_at.0);
+        }
+        nodes::node_rows(nodes::system(self, true, call).await?)
+    }
+
+    async fn unconverted(&self, config: &PartitionConfig) -> StoreResult<Vec<Partition>> {
+        let partitions = unconverted(self, config).await?;
+        // A commit checks only its head, so a buried node that thaws must find another nonce there.
+        self.write_turn(&partitions, &head_field(b"nonce", b"0")).await?;
+        Ok(partitions)
+    }
+
+    async fn old_records(
+        &self,
+        partition: Partition,
+        kinds: RangeInclusive<u8>,
+        cursor: Option<&[u8]>,
+    ) -> StoreResult<Turn> {
+        self.read_turn(partition, Kind::Kept, &[b'[', *kinds.start(), b'-', *kinds.end(), b']', b'*'], cursor).await
+    }
+
+    async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()> {
+        let mut groups = Groups::default();
+        for Move { from, to: (name, bytes), listed } in moves {
+            push_pair(&mut groups, Kind::Kept, Verb::HSet, name, bytes);
+            groups.of(Kind::Kept, Verb::HDel).push(from);
+            if *listed {
+                push_pair(&mut groups, Kind::Listed, Verb::ZAdd, b"0", name);
+            }
+        }
+        self.write_turn(&[partition], &groups).await
+    }
+
+    async fn finish_partition(&self, partition: Partition) -> StoreResult<()> {
+        let suspend_keys = [KeptKind::SuspendDedup.byte(), b'*'];
+        self.fill_set(partition, (Kind::Kept, Kind::Listed), &suspend_keys, |(name, _)| Some(name)).await?;
+        let ended = |(_, bytes): Row| match codec::decode::<Execution>(&bytes) {
+            Ok(execution) => keys::ended_member(&execution).map(Vec::from),
+            Err(error) => {
+                tracing::warn!(%partition, %error, "a damaged execution is not indexed");
+                None
+            }
+        };
+        self.fill_set(partition, (Kind::Execution, Kind::Ended), b"*", ended).await?;
+        self.write_turn(&[partition], &head_field(b"format", b"2")).await
+    }
+
+    /// No index spans partitions.
+    async fn finish(&self) -> StoreResult<()> {
+        Ok(())
+    }
+}
+
+impl RedisBackend {
+    /// Derives the members of a sorted set from the matching fields of a hash.
+    async fn fill_set(
+        &self,
+        partition: Partition,
+        (hash, set): (Kind, Kind),
+        pattern: &[u8],
+        member: impl Fn(Row) -> Option<Vec<u8>>,
+    ) -> StoreResult<()> {
+        let mut cursor = None;
+        loop {
+            let turn = self.read_turn(partition, hash, pattern, cursor.as_deref()).await?;
+            let mut groups = Groups::default();
+            for member in turn.rows.into_iter().filter_map(&member) {
+                push_pair(&mut groups, set, Verb::ZAdd, b"0", &member);
+            }
+            self.write_turn(&[partition], &groups).await?;
+            cursor = turn.next;
+            if cursor.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    async fn read_turn(
+        &self,
+        partition: Partition,
+        hash: Kind,
+        pattern: &[u8],
+        cursor: Option<&[u8]>,
+    ) -> StoreResult<Turn> {
+        let mut scan = redis::cmd("HSCAN");
+        scan.arg(self.keys.of(partition, hash)).arg(cursor.unwrap_or(b"0"));
+        scan.arg("MATCH").arg(pattern).arg("COUNT").arg(TURN_RECORDS);
+        let answer = self.wire.call(&How::READ, Call::new(&tag_of(partition), vec![scan])).await;
+        let place = Place::new(hash.as_str(), &partition);
+        let mut page = place.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
+        let mut fields = place.bytes_list(page.pop().unwrap_or(Value::Nil))?.into_iter();
+        let next = place.bytes(page.pop().unwrap_or(Value::Nil))?;
+        let rows = std::iter::from_fn(|| fields.next().zip(fields.next())).collect();
+        Ok(Turn { rows, next: (next != b"0").then_some(next) })
+    }
+
+    async fn write_turn(&self, partitions: &[Partition], groups: &Groups) -> StoreResult<()> {
+        if groups.kinds().next().is_none() {
+            return Ok(());
+        }
+        // Another run of a server has other cursors, and may lack earlier turns.
+        if self.wire.runs().have_changed() {
+            return Err(StoreError::busy("a server was restarted or replaced during the upgrade; start again"));
+        }
+        let calls = partitions.iter().map(|&partition| {
+            let keys = WRITTEN.map(|kind| self.keys.of(partition, kind));
+            let mut call = Function::Upgrade.call(&keys.each_ref().map(Vec::as_slice));
+            groups.write(&mut call, |kind| 1 + WRITTEN.iter().take_while(|other| **other != kind).count());
+            Call::new(&tag_of(partition), vec![call])
+        });
+        // The takeover that follows waits until all of this is durable.
+        let how = How { lane: Lane::Writes, repeatable: false, wait: None };
+        self.wire.calls(&how, calls.collect()).await.into_iter().try_for_each(|answer| answer.write().map(drop))
+    }
+}
+
+fn push_pair(groups: &mut Groups, kind: Kind, verb: Verb, first: &[u8], second: &[u8]) {
+    let arguments = groups.of(kind, verb);
+    arguments.push(first);
+    arguments.push(second);
+}
+
+fn head_field(field: &[u8], value: &[u8]) -> Groups {
+    let mut groups = Groups::default();
+    push_pair(&mut groups, Kind::Head, Verb::HSet, field, value);
+    groups
+}

@@ -1,0 +1,84 @@
+//! Provides the steps of an upgrade on SQLite.
+
+use crate::SqliteBackend;
+use crate::binds::Binds;
+use crate::prepare::migrate_to;
+use crate::read::Column;
+use crate::schema::{MIGRATIONS, UNCONVERTED, UPGRADING};
+use crate::texts::Shape;
+use async_trait::async_trait;
+use leasehold_backend::upgrade::{Move, TURN_RECORDS, Turn, Upgrade};
+use leasehold_backend::{NodeRow, StoreResult};
+use leasehold_core::partition::{Partition, PartitionConfig};
+use std::ops::RangeInclusive;
+
+const OLD: &str = "SELECT name, record FROM kept WHERE partition = ? AND name > ? AND name < ? ORDER BY name LIMIT ?";
+
+/// Writes the successors of records that still exist.
+static PUT: Shape = Shape {
+    name: "put successors",
+    head: "INSERT INTO kept (partition, name, record) SELECT v.column1, v.column3, v.column4 FROM (VALUES ",
+    columns: 4,
+    tail: ") AS v CROSS JOIN kept AS k ON k.partition = v.column1 AND k.name = v.column2",
+};
+
+#[async_trait]
+impl Upgrade for SqliteBackend {
+    /// The lock on the file proves that all other nodes are gone.
+    async fn shut_out(&self, _: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
+        migrate_to(self, UPGRADING).await?;
+        Ok(Vec::new())
+    }
+
+    async fn unconverted(&self, _: &PartitionConfig) -> StoreResult<Vec<Partition>> {
+        let rows = self.read(UNCONVERTED.into(), Binds::default()).await?;
+        rows.iter().map(|row| Column::of(row, "partitions", &"?").partition(0, "partition")).collect()
+    }
+
+    async fn old_records(
+        &self,
+        partition: Partition,
+        kinds: RangeInclusive<u8>,
+        cursor: Option<&[u8]>,
+    ) -> StoreResult<Turn> {
+        let mut binds = Binds::default();
+        binds.partition(partition);
+        binds.bytes(cursor.unwrap_or(&[*kinds.start()]).to_vec());
+        binds.bytes(vec![kinds.end() + 1]);
+        binds.int(TURN_RECORDS as i64);
+        let rows = self.read(OLD.into(), binds).await?;
+        let rows = rows.iter().map(|row| {
+            let column = Column::of(row, "kept", &partition);
+            Ok((column.bytes(0, "name")?.to_vec(), column.bytes(1, "record")?.to_vec()))
+        });
+        rows.collect::<StoreResult<_>>().map(Turn::ordered)
+    }
+
+    async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()> {
+        let mut writer = self.writer().await?;
+        let mut steps = writer.steps(&PUT, moves.iter().collect(), false, |one: &Move, binds| {
+            binds.partition(partition);
+            for bytes in [&one.from, &one.to.0, &one.to.1] {
+                binds.bytes(bytes.clone());
+            }
+        });
+        let old = moves.iter().map(|one| (partition, one.from.clone())).collect();
+        steps.extend(crate::write::kept::delete(&mut writer, old));
+        writer.append_commit(&mut steps);
+        writer.run_plain("BEGIN IMMEDIATE").await?;
+        for step in steps {
+            writer.run(step).await?;
+        }
+        self.after_commit(&mut writer, 2 * moves.len() as u64).await;
+        Ok(())
+    }
+
+    /// All indexes span partitions.
+    async fn finish_partition(&self, _: Partition) -> StoreResult<()> {
+        Ok(())
+    }
+
+    async fn finish(&self) -> StoreResult<()> {
+        migrate_to(self, MIGRATIONS.len()).await
+    }
+}
