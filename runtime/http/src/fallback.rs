@@ -29,6 +29,6 @@ mod tests {
         let answer = api.send(Method::DELETE, "/v1/executions", None).await;
         assert_eq!(answer.status, StatusCode::METHOD_NOT_ALLOWED);
         assert_eq!(answer.body, json!({"error": "method not allowed: DELETE"}));
-        assert_eq!(answer.header("allow"), Some("GET,HEAD,POST"));
+        assert_eq!(answer.header("allow"), Some("POST,GET,HEAD"));
     }
 }

@@ -174,4 +174,6 @@ impl Shared {
 }
 
 #[cfg(test)]
+mod client_tests;
+#[cfg(test)]
 mod tests;

@@ -3,6 +3,8 @@
 //! Time stands still until it is advanced, and no timer fires by itself: each
 //! step is driven by a request.
 
+mod documented;
+
 use crate::options::{Extras, HttpOptions};
 use crate::router::router_with;
 use axum::Router;
@@ -126,7 +128,7 @@ impl Harness {
         let mut options = HttpOptions::new(partitions, entropy);
         let mut extras = Extras::default();
         change(&mut options, &mut extras);
-        let router = router_with(Arc::new(engine), options, extras);
+        let router = router_with(Arc::new(engine), options, extras).layer(axum::middleware::from_fn(documented::check));
         Self { router, clock, faults }
     }
 

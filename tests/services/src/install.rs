@@ -208,7 +208,7 @@ fn libraries(root: &Path) -> Option<OsString> {
 
 /// The folder for what is fetched: the named one, or `services` in the build folder of the
 /// sources; for root a folder that others can reach.
-fn directory() -> ServiceResult<PathBuf> {
+pub(crate) fn directory() -> ServiceResult<PathBuf> {
     let of_build = || Path::new(env!("CARGO_MANIFEST_DIR")).join("../../target/services");
     let wanted = env::var_os(DIRECTORY_VARIABLE).map_or_else(of_build, PathBuf::from);
     let made = make(&wanted)?;

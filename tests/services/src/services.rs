@@ -37,7 +37,11 @@ impl Services {
     ///
     /// When some cannot be fetched.
     pub fn install(kinds: &[Kind]) -> ServiceResult {
-        kinds.iter().try_for_each(|kind| kind.programs().map(drop))
+        kinds.iter().try_for_each(|kind| kind.programs().map(drop))?;
+        if kinds.contains(&Kind::Python) {
+            crate::pip::python_packages()?;
+        }
+        Ok(())
     }
 
     /// Starts all of them, side by side.

@@ -1,5 +1,6 @@
 //! Runs the examples of the documentation. Needs `sh`, `curl` and `python3`.
 
+mod client;
 mod curl;
 mod worker;
 

@@ -27,13 +27,19 @@ const LEASE_MS: i64 = 150;
 
 /// The worker's process, with the handlers of `jobs.py`.
 fn start(server: SocketAddr, token: &str) -> Child {
+    command(server, token, include_str!("jobs.py")).spawn().unwrap()
+}
+
+/// Builds the command that runs the worker with another ending.
+fn command(server: SocketAddr, token: &str, ending: &str) -> Command {
     let (worker, _) = super::blocks(PAGE, "python").next().unwrap().split_once("if __name__").unwrap();
     let mut command = Command::new("python3");
     command.envs(Kind::Python.programs().unwrap().variables());
-    command.arg("-c").arg([worker, include_str!("jobs.py")].concat()).kill_on_drop(true);
+    command.arg("-c").arg([worker, ending].concat()).kill_on_drop(true);
     command.env("LEASEHOLD_URL", format!("http://{server}")).env("LEASEHOLD_TOKEN", token);
     command.env("LEASE_MS", LEASE_MS.to_string()).env("no_proxy", "*");
-    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
+    command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    command
 }
 
 /// Collects the worker's log, and notifies when it has handled the signal.
@@ -153,6 +159,29 @@ async fn a_thousand_executions_are_done_once_and_reported_rightly_over_broken_co
             Some(reason) => assert!(info["failure_reason"].as_str().unwrap().contains(reason), "{info}"),
         }
     }
+}
+
+#[tokio::test]
+async fn the_worker_runs_on_types_generated_from_the_document() {
+    let (folder, packages) = (tempfile::tempdir().unwrap(), leasehold_services::python_packages().unwrap());
+    std::os::unix::fs::symlink(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs"), folder.path().join("docs")).unwrap();
+    let mut generate = Command::new("sh");
+    generate
+        .arg("-c")
+        .arg(super::blocks(PAGE, "sh").next().unwrap())
+        .envs(Kind::Python.programs().unwrap().variables());
+    let generated = generate.current_dir(&folder).env("PYTHONPATH", &packages).output().await.unwrap();
+    assert!(generated.status.success(), "{generated:?}");
+
+    let api = Harness::new().await;
+    let done = api.create_with("default", json!({"execution_kind": "resize", "payload": {"id": 7}})).await;
+    let failed = api.create("default").await;
+    let server = listen(api.router.clone(), ConnectionLimits::default()).await;
+    let ending = include_str!("typed.py");
+    let ended = command(server, "", ending).current_dir(&folder).env("PYTHONPATH", &packages).output().await.unwrap();
+    assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stderr));
+    assert_eq!(api.result(&done).await, r#"{"resized": {"id": 7}}"#);
+    assert_eq!(api.info(&failed).await["failure_reason"], "no handler for the kind 'send'");
 }
 
 #[tokio::test]

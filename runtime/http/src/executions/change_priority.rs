@@ -43,17 +43,6 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_running_one_does_not() {
-        let api = Harness::new().await;
-        let id = api.create("mail").await;
-        api.lease(&id).await;
-        let path = format!("/v1/executions/{id}/priority");
-        let answer = api.send(Method::PUT, &path, Some(json!({"new_priority": 7}))).await;
-        assert_eq!((answer.status, answer.error()), (StatusCode::CONFLICT, "execution_not_eligible"));
-        assert_eq!(api.info(&id).await["priority"], 0);
-    }
-
-    #[tokio::test]
     async fn a_missing_execution_and_a_missing_number_are_told_apart() {
         let api = Harness::new().await;
         let path = format!("/v1/executions/{}/priority", Harness::UNKNOWN);

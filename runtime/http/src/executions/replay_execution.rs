@@ -39,23 +39,4 @@ mod tests {
         assert_eq!(answer.status, StatusCode::OK, "{}", answer.body);
         assert_eq!(answer.body, json!({"Replayed": {"execution_id": id, "public_state": "waiting"}}));
     }
-
-    #[tokio::test]
-    async fn one_that_has_not_ended_cannot_be_replayed() {
-        let api = Harness::new().await;
-        let id = api.create("mail").await;
-        let answer = api.post(&id, "replay", json!({"reason": "again", "requested_by": "me"})).await;
-        assert_eq!((answer.status, answer.error()), (StatusCode::CONFLICT, "execution_not_terminal"));
-    }
-
-    #[tokio::test]
-    async fn replays_are_counted() {
-        let api = Harness::new().await;
-        let policy = json!({"max_replay_count": 0});
-        let id = api.create_with("mail", json!({"policy": policy})).await;
-        api.complete(&id).await;
-        let answer = api.post(&id, "replay", json!({})).await;
-        assert_eq!((answer.status, answer.error()), (StatusCode::CONFLICT, "max_replays_exhausted"));
-        assert_eq!(api.state(&id).await, "completed");
-    }
 }

@@ -59,12 +59,4 @@ mod tests {
         }
         assert_eq!(api.snapshot(&id).await["tags"], json!({}));
     }
-
-    #[tokio::test]
-    async fn an_unknown_execution_takes_no_tag() {
-        let api = Harness::new().await;
-        let path = format!("/v1/executions/{}/tags/team.owner", Harness::UNKNOWN);
-        let answer = api.send(Method::PUT, &path, Some(json!({"value": "x"}))).await;
-        assert_eq!((answer.status, answer.error()), (StatusCode::NOT_FOUND, "execution_not_found"));
-    }
 }

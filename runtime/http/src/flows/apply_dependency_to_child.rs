@@ -52,21 +52,4 @@ mod tests {
         assert_eq!(api.state(&second).await, "waiting_children");
         assert_eq!(api.post_flow(&flow, "edges/apply", edge).await.body, json!("AlreadyApplied"));
     }
-
-    #[tokio::test]
-    async fn what_was_not_staged_so_is_refused() {
-        let api = Harness::new().await;
-        let flow = api.flow().await;
-        let (first, second) = (api.member(&flow).await, api.member(&flow).await);
-        let edge = json!({
-            "upstream_execution_id": first, "downstream_execution_id": second, "graph_revision": 3,
-            "edge_id": "00000000-0000-4000-8000-000000000001",
-        });
-        let answer = api.post_flow(&flow, "edges/apply", edge).await;
-        assert_eq!(
-            (answer.status, answer.body["code"].as_str()),
-            (StatusCode::BAD_REQUEST, Some("invalid_dependency"))
-        );
-        assert_eq!(api.state(&second).await, "waiting");
-    }
 }

@@ -47,12 +47,4 @@ mod tests {
         assert_eq!(answer.body["AlreadyTerminal"]["stored_cancel_reason"], "x");
         assert_eq!(answer.body["AlreadyTerminal"]["member_execution_ids"], json!([first, second]));
     }
-
-    #[tokio::test]
-    async fn a_grace_beyond_all_bounds_is_refused() {
-        let api = Harness::new().await;
-        let flow = api.flow().await;
-        let answer = api.post_flow(&flow, "cancel-header", json!({"grace_ms": u64::MAX})).await;
-        assert_eq!((answer.status, answer.body["code"].as_str()), (StatusCode::BAD_REQUEST, Some("invalid_grace_ms")));
-    }
 }

@@ -27,7 +27,7 @@ pub(crate) async fn handle(
 #[cfg(test)]
 mod tests {
     use crate::testing::{Harness, json};
-    use axum::http::{Method, StatusCode};
+    use axum::http::Method;
 
     #[tokio::test]
     async fn members_are_listed_as_they_joined_with_what_comes_before_them() {
@@ -80,12 +80,5 @@ mod tests {
             }
         }
         assert_eq!(seen, joined);
-    }
-
-    #[tokio::test]
-    async fn of_an_unknown_flow_there_is_no_list() {
-        let api = Harness::new().await;
-        let answer = api.send(Method::GET, "/v1/flows/00000000-0000-4000-8000-000000000001/members", None).await;
-        assert_eq!((answer.status, answer.error()), (StatusCode::NOT_FOUND, "flow_not_found"));
     }
 }

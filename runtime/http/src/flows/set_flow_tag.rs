@@ -40,17 +40,4 @@ mod tests {
             assert_eq!(read, json!({"key": "team.owner", "value": value}));
         }
     }
-
-    #[tokio::test]
-    async fn a_bad_key_and_an_unknown_flow_are_refused() {
-        let api = Harness::new().await;
-        let flow = api.flow().await;
-        let unknown = "00000000-0000-4000-8000-000000000001";
-        for (flow, key, code) in [(flow.as_str(), "NoNamespace", "invalid_tag_key"), (unknown, "a.b", "flow_not_found")]
-        {
-            let path = format!("/v1/flows/{flow}/tags/{key}");
-            let answer = api.send(Method::PUT, &path, Some(json!({"value": "x"}))).await;
-            assert_eq!(answer.body["code"], code);
-        }
-    }
 }

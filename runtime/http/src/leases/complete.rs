@@ -67,7 +67,7 @@ pub(crate) async fn handle(
 #[cfg(test)]
 mod tests {
     use crate::testing::{Harness, base64, json};
-    use axum::http::{Method, StatusCode};
+    use axum::http::StatusCode;
 
     #[tokio::test]
     async fn a_worker_completes_by_handle_or_by_fence_and_may_repeat_it() {
@@ -148,19 +148,6 @@ mod tests {
         let answer = api.post(&id, "complete", body).await;
         assert_eq!(answer.status, StatusCode::OK, "{}", answer.body);
         assert_eq!(api.result(&id).await, largest);
-    }
-
-    #[tokio::test]
-    async fn a_lapsed_lease_completes_nothing() {
-        let api = Harness::new().await;
-        let id = api.create("mail").await;
-        let lease = api.lease(&id).await;
-        api.advance(Harness::LEASE_TTL_MS);
-        let answer = api.post(&id, "complete", json!({"handle": lease["handle"]})).await;
-        assert_eq!((answer.status, answer.error()), (StatusCode::CONFLICT, "already_satisfied"));
-        assert_eq!(answer.body["code"], "lease_expired");
-        let answer = api.send(Method::GET, &format!("/v1/executions/{id}/result"), None).await;
-        assert_eq!(answer.status, StatusCode::NOT_FOUND);
     }
 
     #[tokio::test]

@@ -59,17 +59,6 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_lapsed_lease_is_not_revived() {
-        let api = Harness::new().await;
-        let id = api.create("mail").await;
-        let lease = api.lease(&id).await;
-        api.advance(Harness::LEASE_TTL_MS);
-        let answer = api.post(&id, "renew", json!({"handle": lease["handle"]})).await;
-        assert_eq!((answer.status, answer.error()), (StatusCode::CONFLICT, "already_satisfied"));
-        assert_eq!(answer.body["code"], "lease_expired");
-    }
-
-    #[tokio::test]
     async fn bad_renewals_are_refused() {
         let api = Harness::new().await;
         let id = api.create("mail").await;

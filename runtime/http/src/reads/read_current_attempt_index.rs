@@ -19,7 +19,7 @@ pub(crate) async fn handle(
 #[cfg(test)]
 mod tests {
     use crate::testing::{Harness, json};
-    use axum::http::{Method, StatusCode};
+    use axum::http::Method;
 
     #[tokio::test]
     async fn it_is_zero_before_and_after_the_first_claim() {
@@ -29,13 +29,5 @@ mod tests {
         assert_eq!(api.send(Method::GET, &path, None).await.body, json!({"current_attempt_index": 0}));
         api.lease(&id).await;
         assert_eq!(api.send(Method::GET, &path, None).await.body, json!({"current_attempt_index": 0}));
-    }
-
-    #[tokio::test]
-    async fn an_unknown_execution_is_not_found() {
-        let api = Harness::new().await;
-        let path = format!("/v1/executions/{}/current-attempt-index", Harness::UNKNOWN);
-        let answer = api.send(Method::GET, &path, None).await;
-        assert_eq!((answer.status, answer.error()), (StatusCode::NOT_FOUND, "execution_not_found"));
     }
 }

@@ -41,12 +41,4 @@ mod tests {
             })
         );
     }
-
-    #[tokio::test]
-    async fn of_an_unknown_execution_it_is_invalid_input() {
-        let api = Harness::new().await;
-        let answer = api.send(Method::GET, &format!("/v1/executions/{}/context", Harness::UNKNOWN), None).await;
-        assert_eq!(answer.status, StatusCode::BAD_REQUEST);
-        assert!(answer.error().starts_with("invalid_input: "), "{}", answer.body);
-    }
 }

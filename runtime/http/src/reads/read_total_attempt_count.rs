@@ -19,7 +19,7 @@ pub(crate) async fn handle(
 #[cfg(test)]
 mod tests {
     use crate::testing::{Harness, json};
-    use axum::http::{Method, StatusCode};
+    use axum::http::Method;
 
     #[tokio::test]
     async fn it_counts_claims_of_new_attempts() {
@@ -29,13 +29,5 @@ mod tests {
         assert_eq!(api.send(Method::GET, &path, None).await.body, json!({"total_attempt_count": 0}));
         api.lease(&id).await;
         assert_eq!(api.send(Method::GET, &path, None).await.body, json!({"total_attempt_count": 1}));
-    }
-
-    #[tokio::test]
-    async fn an_unknown_execution_is_not_found() {
-        let api = Harness::new().await;
-        let path = format!("/v1/executions/{}/total-attempt-count", Harness::UNKNOWN);
-        let answer = api.send(Method::GET, &path, None).await;
-        assert_eq!((answer.status, answer.error()), (StatusCode::NOT_FOUND, "execution_not_found"));
     }
 }

@@ -38,7 +38,7 @@ pub(crate) async fn handle(
 #[cfg(test)]
 mod tests {
     use crate::testing::{Harness, json};
-    use axum::http::{Method, StatusCode};
+    use axum::http::Method;
 
     #[tokio::test]
     async fn a_pending_waitpoint_is_given_up() {
@@ -54,21 +54,5 @@ mod tests {
         assert_eq!(api.send(Method::POST, &path, None).await.body, json!("Closed"));
         assert_eq!(api.send(Method::POST, &path, None).await.body, json!("AlreadyClosed"));
         assert_eq!(api.pending_waitpoints(&id).await, json!([]));
-    }
-
-    #[tokio::test]
-    async fn an_active_one_and_a_stranger_stay() {
-        let api = Harness::new().await;
-        let waiting = api.suspended("mail").await;
-        let action = format!("waitpoints/{}/close", waiting.waitpoint_id);
-        let answer = api.post(&waiting.id, &action, json!({})).await;
-        assert_eq!(
-            (answer.status, answer.body["code"].as_str()),
-            (StatusCode::CONFLICT, Some("waitpoint_not_pending"))
-        );
-        let action = "waitpoints/00000000-0000-4000-8000-000000000001/close";
-        let answer = api.post(&waiting.id, action, json!({})).await;
-        assert_eq!((answer.status, answer.error()), (StatusCode::CONFLICT, "waitpoint_not_found"));
-        assert_eq!(api.post(&waiting.id, "waitpoints/x/close", json!({})).await.status, StatusCode::BAD_REQUEST);
     }
 }

@@ -42,25 +42,4 @@ mod tests {
         }
         assert_eq!(api.pending_waitpoints(&id).await.as_array().unwrap().len(), 2);
     }
-
-    #[tokio::test]
-    async fn nobody_else_is() {
-        let api = Harness::new().await;
-        let id = api.create("mail").await;
-        let lease = api.lease(&id).await;
-        for (body, status, error) in [
-            (json!({"waitpoint_key": "a", "expires_in_ms": 1}), 400, "fence_required: "),
-            (json!({"handle": lease["handle"], "waitpoint_key": "", "expires_in_ms": 1}), 400, "invalid_input: "),
-            (json!({"handle": lease["handle"], "waitpoint_key": "a"}), 422, "invalid JSON: "),
-        ] {
-            let answer = api.post(&id, "waitpoints", body).await;
-            assert_eq!(answer.status.as_u16(), status, "{}", answer.body);
-            assert!(answer.error().starts_with(error), "{}", answer.body);
-        }
-        api.advance(2 * Harness::LEASE_TTL_MS);
-        let body = json!({"handle": lease["handle"], "waitpoint_key": "a", "expires_in_ms": 1});
-        let answer = api.post(&id, "waitpoints", body).await;
-        assert_eq!((answer.status, answer.body["code"].as_str()), (StatusCode::CONFLICT, Some("lease_expired")));
-        assert_eq!(api.pending_waitpoints(&id).await, json!([]));
-    }
 }

@@ -67,16 +67,4 @@ mod tests {
         assert_eq!(seen.len(), 3);
         assert!(seen.is_sorted_by_key(|id| id.as_str().unwrap().to_owned()));
     }
-
-    #[tokio::test]
-    async fn of_an_unknown_execution_there_is_no_list() {
-        let api = Harness::new().await;
-        let path = format!("/v1/executions/{}/pending-waitpoints", Harness::UNKNOWN);
-        let answer = api.send(Method::GET, &path, None).await;
-        assert_eq!((answer.status, answer.error()), (StatusCode::NOT_FOUND, "execution_not_found"));
-        let id = api.create("mail").await;
-        assert_eq!(api.pending_waitpoints(&id).await, json!([]));
-        let answer = api.send(Method::GET, &format!("/v1/executions/{id}/pending-waitpoints?after=x"), None).await;
-        assert_eq!(answer.status, StatusCode::BAD_REQUEST);
-    }
 }

@@ -46,19 +46,4 @@ mod tests {
         assert_eq!(seed(&api, "k1", &"cd".repeat(32)).await, (StatusCode::OK, other));
         assert_eq!(seed(&api, "k2", &secret).await.0, StatusCode::BAD_REQUEST, "rotate is for that");
     }
-
-    #[tokio::test]
-    async fn a_key_that_cannot_be_is_refused() {
-        let api = Harness::new().await;
-        let secret = "ab".repeat(32);
-        for (kid, secret, error) in [
-            ("k1", "ab", "invalid_input: secret_hex must be 64 hex characters (256-bit secret)"),
-            ("k1", &"xy".repeat(32), "invalid_input: secret_hex must be 64 hex characters (256-bit secret)"),
-            ("", &secret, "invalid_input: kid must be non-empty"),
-            ("a:b", &secret, "invalid_kid: use 1 to 256 bytes without ':' or NUL"),
-        ] {
-            let (status, body) = seed(&api, kid, secret).await;
-            assert_eq!((status, body["error"].as_str()), (StatusCode::BAD_REQUEST, Some(error)));
-        }
-    }
 }

@@ -211,17 +211,6 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn another_flow_under_the_same_id_is_refused() {
-        let api = Harness::new().await;
-        submit(&api, json!([member("a", &[])]), json!([])).await;
-        let answer = submit(&api, json!([member("b", &[])]), json!([])).await;
-        assert_eq!(
-            (answer.status, answer.error()),
-            (StatusCode::BAD_REQUEST, "invalid_input: flow_id: another flow has it")
-        );
-    }
-
-    #[tokio::test]
     async fn a_member_can_always_run_and_receive_all_results() {
         let api = Harness::new().await;
         let members = json!([

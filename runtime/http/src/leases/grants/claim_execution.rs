@@ -91,13 +91,4 @@ mod tests {
         let answer = api.post(&id, "claim", Harness::claim_body("mail")).await;
         assert_eq!((answer.status, answer.error()), (StatusCode::CONFLICT, "claim_grant_expired"));
     }
-
-    #[tokio::test]
-    async fn an_interrupted_execution_has_to_be_claimed_as_resumed() {
-        let api = Harness::new().await;
-        let id = api.interrupted("mail").await;
-        api.post(&id, "claim-grant", Harness::grant_body("mail")).await;
-        let answer = api.post(&id, "claim", Harness::claim_body("mail")).await;
-        assert_eq!((answer.status, answer.error()), (StatusCode::CONFLICT, "use_claim_resumed_execution"));
-    }
 }

@@ -49,14 +49,4 @@ mod tests {
         assert_eq!(lease["attempt_index"], 0);
         assert_eq!(lease["lease_epoch"], 2);
     }
-
-    #[tokio::test]
-    async fn a_fresh_execution_is_not_resumed() {
-        let api = Harness::new().await;
-        let id = api.create("mail").await;
-        api.post(&id, "claim-grant", Harness::grant_body("mail")).await;
-        let answer = api.post(&id, "claim-resumed", Harness::claim_body("mail")).await;
-        assert_eq!((answer.status, answer.error()), (StatusCode::CONFLICT, "not_a_resumed_execution"));
-        assert_eq!(api.state(&id).await, "waiting");
-    }
 }

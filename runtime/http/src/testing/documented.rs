@@ -1,0 +1,105 @@
+//! Checks every answer and every accepted request of the tests against the OpenAPI document.
+
+use axum::body::Body;
+use axum::extract::{MatchedPath, Query, Request};
+use axum::http::Uri;
+use axum::http::header::CONTENT_TYPE;
+use axum::middleware::Next;
+use axum::response::Response;
+use http_body_util::BodyExt;
+use jsonschema::Validator;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+
+const JSON: &str = "application/json";
+
+static DOCUMENT: LazyLock<Value> = LazyLock::new(|| crate::router::document().unwrap());
+
+/// Returns the violations of a schema, which is compiled on first use.
+fn violations(schema: &Value, value: &Value) -> Vec<String> {
+    static COMPILED: Mutex<BTreeMap<String, Validator>> = Mutex::new(BTreeMap::new());
+    let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+    let validator = compiled.entry(schema.to_string()).or_insert_with(|| {
+        let mut whole = schema.clone();
+        whole["components"] = DOCUMENT["components"].clone();
+        jsonschema::draft202012::new(&whole).unwrap()
+    });
+    validator.iter_errors(value).map(|error| format!("{}: {error}", error.instance_path())).collect()
+}
+
+fn check_body(uri: &Uri, described: &Value, bytes: &[u8]) {
+    // A few tests send bodies that are compressed, in UTF-16, or beyond what a `Value` holds.
+    let Ok(value) = serde_json::from_slice(bytes) else { return };
+    let found = violations(&described["content"][JSON]["schema"], &value);
+    assert!(found.is_empty(), "{uri} departs from the document: {found:#?}");
+}
+
+fn check_request(uri: &Uri, operation: &Value, body: &[u8]) {
+    let Query(mut query) = Query::<BTreeMap<String, String>>::try_from_uri(uri).unwrap();
+    for parameter in operation["parameters"].as_array().unwrap().iter().filter(|given| given["in"] == "query") {
+        let fits = |value: Value| violations(&parameter["schema"], &value).is_empty();
+        let given = query.remove(parameter["name"].as_str().unwrap());
+        let is_valid =
+            given.map_or(parameter["required"] == false, |text| fits(json!(text)) || text.parse().is_ok_and(fits));
+        assert!(is_valid, "{uri} departs from {parameter}");
+    }
+    assert!(query.keys().all(|name| name == "now"), "{uri}: the document lacks {query:?}");
+    assert!(!body.is_empty() || operation["requestBody"]["required"] != true, "{uri} needs no body");
+    check_body(uri, &operation["requestBody"], body);
+}
+
+/// Panics if an exchange departs from the document.
+pub(super) async fn check(request: Request, next: Next) -> Response {
+    let route = request.extensions().get::<MatchedPath>().map_or("", MatchedPath::as_str);
+    // A test may nest the router under a prefix.
+    let route = &route[route.find("/v1/").unwrap_or(0)..];
+    let operation = &DOCUMENT["paths"][route][request.method().as_str().to_lowercase()];
+    if ["HEAD", "OPTIONS"].contains(&request.method().as_str()) {
+        return next.run(request).await;
+    }
+    // The body is copied as it passes, because tests of the limits never finish theirs.
+    let (uri, sent) = (request.uri().clone(), Arc::new(Mutex::new(Vec::new())));
+    let copy = sent.clone();
+    let request = request.map(|body| {
+        Body::new(body.map_frame(move |frame| {
+            copy.lock().unwrap().extend_from_slice(frame.data_ref().map_or(&[], |data| data));
+            frame
+        }))
+    });
+    let (head, body) = next.run(request).await.into_parts();
+    let described = if head.status.is_success() {
+        check_request(&uri, operation, &sent.lock().unwrap());
+        &operation["responses"][head.status.as_str()]
+    } else {
+        &DOCUMENT["components"]["responses"]["Refusal"]
+    };
+    let media = head.headers.get(CONTENT_TYPE).map(|media| media.to_str().unwrap());
+    assert!(
+        media.map_or(described, |media| &described["content"][media]).is_object(),
+        "{uri}: the document lacks {head:?}"
+    );
+    if media != Some(JSON) {
+        return Response::from_parts(head, body);
+    }
+    let bytes = body.collect().await.unwrap().to_bytes();
+    check_body(&uri, described, &bytes);
+    Response::from_parts(head, bytes.into())
+}
+
+#[test]
+fn the_schemas_tell_right_from_wrong() {
+    for (name, right, wrong) in [
+        ("CreateExecutionRequest", json!({"kind": "a"}), json!({"lane": "a"})),
+        ("CompleteRequest", json!({"result": [1]}), json!({"output": [1]})),
+        (
+            "ResumeExecutionAnswer",
+            json!({"Resumed": {"public_state": "delayed"}}),
+            json!({"Resumed": {"public_state": "late"}}),
+        ),
+        ("PollTasksAnswer", json!({"tasks": []}), json!({"tasks": [{}]})),
+    ] {
+        let schema = json!({"$ref": format!("#/components/schemas/{name}")});
+        assert_eq!([right, wrong].map(|value| violations(&schema, &value).is_empty()), [true, false], "{name}");
+    }
+}
