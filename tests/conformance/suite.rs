@@ -41,6 +41,7 @@ macro_rules! targets {
     };
     () => {
         crate::suite::targets!(in_process);
+        crate::suite::targets!(http = Http);
     };
     ($($name:ident = $target:ident),+) => {
         $(#[test]

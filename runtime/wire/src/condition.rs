@@ -10,9 +10,18 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Condition {
-    Single { waitpoint_key: String, matcher: SignalMatcher },
+    /// One signal resumes it.
+    Single {
+        /// The key by which conditions refer to the waitpoint.
+        waitpoint_key: String,
+        /// Selects the signals that count.
+        matcher: SignalMatcher,
+    },
+    /// Only an operator resumes it.
     OperatorOnly,
+    /// Only the timeout ends the wait.
     TimeoutOnly,
+    /// Several signals resume it.
     Composite(Composite),
 }
 
@@ -20,14 +29,21 @@ pub enum Condition {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Composite {
+    /// All members must hold.
     AllOf {
+        /// The conditions.
         #[schema(no_recursion)]
         members: Vec<Condition>,
     },
+    /// A number of signals must arrive.
     Count {
+        /// The number that must be reached.
         n: u32,
+        /// The thing that is counted.
         count_kind: CountKind,
+        /// Selects the signals that count.
         matcher: Option<SignalMatcher>,
+        /// The keys of the waitpoints whose signals count.
         waitpoints: Vec<String>,
     },
 }

@@ -15,25 +15,36 @@ use utoipa::ToSchema;
 /// A refusal. Programs read `code` where it is present, and show `message`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Envelope {
+    /// The name of the error, sometimes with its detail. Several codes may share a name.
     pub error: String,
+    /// The stable code of the error.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<String>,
+    /// A text for people.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// The store's current trouble, such as a full disk.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
+    /// The kind of trouble, on contention, 429 and 5xx.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
+    /// True if another try may succeed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retryable: Option<bool>,
+    /// The advised pause before another try.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retry_after_ms: Option<u64>,
+    /// The state that the call conflicts with.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub details: Option<Details>,
+    /// The limit that the body exceeds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limit_bytes: Option<usize>,
+    /// The route whose limit the body exceeds.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub route: Option<String>,
+    /// The values that the message names.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub facts: Option<Facts>,
 }
@@ -48,8 +59,10 @@ pub enum Details {
     Existing(Box<EdgeView>),
     /// The execution that an idempotency key stands for.
     Different {
+        /// The execution.
         #[serde(flatten)]
         execution: Named,
+        /// The parts of the request that differ: `kind`, `payload`, `lane`, `policy`.
         differs: Vec<String>,
     },
 }
@@ -212,6 +225,7 @@ impl Envelope {
 pub struct ItemError {
     /// The status that it would have had by itself.
     pub status: u16,
+    /// The refusal.
     #[serde(flatten)]
     pub envelope: Envelope,
 }

@@ -18,16 +18,26 @@ use utoipa::ToSchema;
 /// A dependency.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct EdgeView {
+    /// The dependency.
     pub edge_id: EdgeId,
+    /// The flow.
     pub flow_id: FlowId,
+    /// The member that must succeed.
     pub upstream_execution_id: ExecutionId,
+    /// The member that waits.
     pub downstream_execution_id: ExecutionId,
+    /// Always `success_only`.
     pub dependency_kind: String,
+    /// Always `all_required`.
     pub satisfaction_condition: String,
+    /// If not empty, the upstream's result becomes the downstream's payload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_passing_ref: Option<String>,
+    /// Always `pending`; the list of members shows the actual state.
     pub edge_state: String,
+    /// The time of creation.
     pub created_at: TimestampMs,
+    /// Always `engine`.
     pub created_by: String,
 }
 
@@ -68,42 +78,62 @@ impl From<EdgeView> for EdgeSnapshot {
 /// The query of `list_edges`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ListEdgesQuery {
+    /// Lists the dependencies that leave this member.
     pub outgoing: Option<String>,
+    /// Lists the dependencies that enter this member.
     pub incoming: Option<String>,
 }
 
 /// The answer of `list_edges`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListEdgesAnswer {
+    /// The dependencies.
     pub edges: Vec<EdgeView>,
 }
 
 /// The answer of `describe_flow`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct DescribeFlowAnswer {
+    /// The flow.
     pub flow_id: FlowId,
+    /// A label chosen by the flow's creator.
     pub flow_kind: String,
+    /// The tenant.
     pub namespace: Namespace,
+    /// The state of the flow.
     pub public_flow_state: PublicFlowState,
+    /// Grows with every member and dependency.
     pub graph_revision: u64,
+    /// The number of members.
     pub node_count: u32,
+    /// The number of dependencies.
     pub edge_count: u32,
+    /// The time of creation.
     pub created_at: TimestampMs,
+    /// The time of the last change.
     pub last_mutation_at: TimestampMs,
+    /// The time of the cancellation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancelled_at: Option<TimestampMs>,
+    /// The reason given for the cancellation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancel_reason: Option<String>,
+    /// The policy of the cancellation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancellation_policy: Option<CancellationPolicy>,
+    /// The instants of this answer as RFC 3339.
     pub times: Times,
+    /// Labels with keys of the form `namespace.name`.
     pub tags: BTreeMap<String, String>,
+    /// The number of members in each state as `members_<state>`, and `total_members`.
     pub summary: BTreeMap<String, u32>,
     /// The part of `members_waiting` that waits to be resumed.
     #[serde(default)]
     #[schema(required)]
     pub resumable_count: u32,
+    /// The time at which a member last changed its state.
     pub last_summary_update_at: TimestampMs,
+    /// The joins, one for each member that has dependencies.
     pub edge_groups: Vec<EdgeGroupSnapshot>,
 }
 
@@ -185,26 +215,36 @@ fn counts(summary: &BTreeMap<String, u32>, resumable: u32) -> StateCounts {
 /// The query of `list_flow_members`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ListFlowMembersQuery {
+    /// The cursor that the previous page returned.
     pub cursor: Option<u32>,
+    /// The largest number of entries in the page.
     pub limit: Option<usize>,
 }
 
 /// A member with its dependencies.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct MemberView {
+    /// The execution.
     #[serde(flatten)]
     pub execution: Named,
+    /// The member's place in the order of joining, from 0.
     pub ordinal: u32,
+    /// The member's name within its flow.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    /// Selects the handler.
     pub execution_kind: String,
+    /// The lane.
     pub lane_id: LaneId,
+    /// The state of the execution.
     pub public_state: PublicState,
     /// The cause of its wait or of its bad end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// The member's join.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub edge_group: Option<EdgeGroupSnapshot>,
+    /// The dependencies that the member waits for.
     pub inbound: Vec<InboundEdge>,
 }
 
@@ -248,7 +288,9 @@ impl From<MemberView> for MemberStatus {
 /// The answer of `list_flow_members`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListFlowMembersAnswer {
+    /// The members.
     pub members: Vec<MemberView>,
+    /// The cursor of the next page; absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<u32>,
 }
@@ -268,11 +310,17 @@ impl From<ListFlowMembersAnswer> for MemberStatusPage {
 /// A flow in the list of all flows.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RecentFlowView {
+    /// The flow.
     pub flow_id: FlowId,
+    /// A label chosen by the flow's creator.
     pub flow_kind: String,
+    /// The tenant.
     pub namespace: Namespace,
+    /// The state of the flow.
     pub public_flow_state: PublicFlowState,
+    /// The number of members.
     pub node_count: u32,
+    /// The time of creation.
     pub created_at: Rfc3339,
 }
 
@@ -292,7 +340,9 @@ impl From<RecentFlowView> for RecentFlow {
 /// The answer of `list_recent_flows`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListRecentFlowsAnswer {
+    /// The entries of this page.
     pub items: Vec<RecentFlowView>,
+    /// The cursor of the next page; null on the last page.
     pub next: Option<FlowId>,
 }
 
@@ -305,8 +355,11 @@ impl From<ListRecentFlowsAnswer> for RecentFlowPage {
 /// The query of `list_flows`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ListFlowsQuery {
+    /// The number of the partition.
     pub partition: Option<u16>,
+    /// The cursor that the previous page returned.
     pub cursor: Option<String>,
+    /// The largest number of entries in the page.
     pub limit: Option<usize>,
 }
 
@@ -314,24 +367,29 @@ pub struct ListFlowsQuery {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]
 pub enum ListFlowsAnswer {
+    /// The flows of one partition, by id.
     OfPartition(FlowPage),
+    /// All flows, newest first.
     Recent(ListRecentFlowsAnswer),
 }
 
 /// The answer of `evaluate_flow_eligibility`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct EvaluateFlowEligibilityAnswer {
+    /// `eligible`, or the reason why the execution cannot run.
     pub status: FlowEligibility,
 }
 
 /// The answer of `project_flow_summary`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ProjectFlowSummaryAnswer {
+    /// True if the flow has anything to summarize.
     pub projected: bool,
 }
 
 /// The answer of `resolve_execution_flow_id`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ResolveExecutionFlowIdAnswer {
+    /// The flow.
     pub flow_id: Option<FlowId>,
 }

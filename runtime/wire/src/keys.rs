@@ -18,7 +18,9 @@ fn reveal<S: Serializer>(secret: &SecretHex, serializer: S) -> Result<S::Ok, S::
 /// The request of `seed_waitpoint_hmac_secret`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct SeedWaitpointHmacSecretRequest {
+    /// The id of the key.
     pub kid: String,
+    /// 64 hexadecimal digits.
     #[serde(serialize_with = "reveal", deserialize_with = "secret")]
     #[schema(value_type = String, format = Password)]
     pub secret_hex: SecretHex,
@@ -36,10 +38,13 @@ pub type SeedWaitpointHmacSecretAnswer = Seeded;
 /// The request of `rotate_waitpoint_hmac_secret_all`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RotateWaitpointHmacSecretAllRequest {
+    /// The id of the new key.
     pub new_kid: String,
+    /// An even number of hexadecimal digits.
     #[serde(serialize_with = "reveal", deserialize_with = "secret")]
     #[schema(value_type = String, format = Password)]
     pub new_secret_hex: SecretHex,
+    /// The time for which the previous key still verifies tokens.
     pub grace_ms: Option<u64>,
     /// Lists the result of each partition, also if all have failed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -64,6 +69,7 @@ pub struct RotateWaitpointHmacSecretAllAnswer {
     pub rotated: u16,
     /// The others.
     pub failed: Vec<u16>,
+    /// The id of the new key.
     pub new_kid: String,
     /// Present with `per_partition`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -74,8 +80,20 @@ pub struct RotateWaitpointHmacSecretAllAnswer {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]
 pub enum RotationView {
-    Accepted { partition: u16, result: Rotated },
-    Refused { partition: u16, error: Box<ItemError> },
+    /// The engine carried it out.
+    Accepted {
+        /// The number of the partition.
+        partition: u16,
+        /// The effect of the rotation.
+        result: Rotated,
+    },
+    /// The engine refused it.
+    Refused {
+        /// The number of the partition.
+        partition: u16,
+        /// The refusal.
+        error: Box<ItemError>,
+    },
 }
 
 impl From<RotationView> for PartitionRotation {
@@ -92,6 +110,7 @@ impl From<RotationView> for PartitionRotation {
 /// The query of `list_waitpoint_hmac_kids`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ListWaitpointHmacKidsQuery {
+    /// The number of the partition.
     #[serde(default)]
     pub partition: u16,
 }

@@ -13,8 +13,11 @@ use utoipa::ToSchema;
 /// A fence as a request gives it. A part of one is for the engine to refuse.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Fence {
+    /// The lease.
     pub lease_id: Option<String>,
+    /// Grows with every lease of the execution.
     pub lease_epoch: Option<u64>,
+    /// The attempt.
     pub attempt_id: Option<String>,
 }
 
@@ -31,29 +34,45 @@ impl From<FenceTriple> for Fence {
 /// A request that only proves its lease.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct LeaseRequest {
+    /// Must name the execution of the path, if given.
     pub execution_id: Option<String>,
+    /// The handle that came with the lease.
     pub handle: Option<Base64>,
+    /// Proves the lease, instead of `handle`.
     pub fence: Option<Fence>,
 }
 
 /// A lease in an answer.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct LeaseView {
+    /// The execution.
     #[serde(flatten)]
     pub execution: Named,
+    /// The opaque proof of the lease.
     pub handle: Base64,
+    /// The way in which the handle was issued.
     pub kind: HandleKind,
+    /// The three values that prove the lease.
     pub fence: LeaseFence,
+    /// The lease.
     pub lease_id: LeaseId,
+    /// Grows with every lease of the execution.
     pub lease_epoch: LeaseEpoch,
+    /// The attempt.
     pub attempt_id: AttemptId,
+    /// The index of the attempt, from 0.
     pub attempt_index: AttemptIndex,
+    /// The reason for the attempt. Absent where the operation returns only a handle.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attempt_type: Option<AttemptType>,
+    /// The time at which the lease lapses. Absent where the operation returns only a handle.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lease_expires_at: Option<TimestampMs>,
+    /// The duration of the lease.
     pub lease_ttl_ms: u64,
+    /// The lane.
     pub lane_id: LaneId,
+    /// The worker's process.
     pub worker_instance_id: WorkerInstanceId,
 }
 

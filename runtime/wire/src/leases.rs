@@ -20,23 +20,33 @@ use utoipa::ToSchema;
 /// The request of `claim`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ClaimRequest {
+    /// The worker's process.
     pub worker_instance_id: String,
+    /// The lane.
     pub lane_id: String,
+    /// The capabilities that the worker offers.
     #[serde(default)]
     pub capabilities: Vec<String>,
+    /// The duration of the lease.
     pub lease_ttl_ms: u32,
     /// Without it an answer is given at once.
     pub max_wait_ms: Option<u64>,
+    /// A UUID. A repeat with the same one returns the same work.
     pub request_id: Option<String>,
 }
 
 /// The request of `renew`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct RenewRequest {
+    /// Must name the execution of the path, if given.
     pub execution_id: Option<String>,
+    /// The handle that came with the lease.
     pub handle: Option<Base64>,
+    /// Proves the lease, instead of `handle`.
     pub fence: Option<Fence>,
+    /// The index of the attempt, from 0.
     pub attempt_index: Option<AttemptIndex>,
+    /// The duration of the lease.
     pub lease_ttl_ms: Option<u64>,
 }
 
@@ -56,14 +66,22 @@ tagged!(RenewAnswer: Renewed(Renewed));
 /// The request of `complete`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct CompleteRequest {
+    /// Must name the execution of the path, if given.
     pub execution_id: Option<String>,
+    /// The handle that came with the lease.
     pub handle: Option<Base64>,
+    /// Proves the lease, instead of `handle`.
     pub fence: Option<Fence>,
+    /// The index of the attempt, from 0.
     pub attempt_index: Option<AttemptIndex>,
+    /// The result as bytes.
     pub result_payload: Option<Base64>,
+    /// The result as JSON, instead of `result_payload`.
     #[serde(default, alias = "result_json", skip_serializing_if = "JsonPayload::is_absent")]
     pub result: JsonPayload,
+    /// A label of the result's encoding; not interpreted.
     pub result_encoding: Option<String>,
+    /// `lease_holder` by default; `operator_override` needs no proof of the lease.
     pub source: Option<String>,
 }
 
@@ -85,18 +103,27 @@ tagged!(CompleteAnswer: Completed(Completed));
 /// The request of `fail`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct FailRequest {
+    /// Must name the execution of the path, if given.
     pub execution_id: Option<String>,
+    /// The handle that came with the lease.
     pub handle: Option<Base64>,
+    /// Proves the lease, instead of `handle`.
     pub fence: Option<Fence>,
+    /// The index of the attempt, from 0.
     pub attempt_index: Option<AttemptIndex>,
+    /// A text for people. The server cuts it to 4 KiB.
     #[serde(default, deserialize_with = "any_text")]
     #[schema(nullable)]
     pub failure_reason: String,
+    /// The category that `retryable_categories` of the policy is matched against.
     #[serde(default, deserialize_with = "any_text")]
     #[schema(nullable)]
     pub failure_category: String,
+    /// `transient`, `permanent`, `infra_crash`, `timeout` or `cancelled`; required with a handle.
     pub failure_class: Option<String>,
+    /// Overrides the stored retry policy, unless it is empty.
     pub retry_policy_json: Option<String>,
+    /// `lease_holder` by default; `operator_override` needs no proof of the lease.
     pub source: Option<String>,
 }
 
@@ -148,9 +175,13 @@ pub type FailAnswer = FailOutcome;
 /// The request of `delay`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct DelayRequest {
+    /// Must name the execution of the path, if given.
     pub execution_id: Option<String>,
+    /// The handle that came with the lease.
     pub handle: Option<Base64>,
+    /// Proves the lease, instead of `handle`.
     pub fence: Option<Fence>,
+    /// The time before which the execution does not run.
     pub delay_until: Instant,
 }
 
@@ -159,11 +190,14 @@ tagged!(DelayAnswer: Delayed(Delayed));
 /// The request of `revoke_lease`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct RevokeLeaseRequest {
+    /// Must name the execution of the path, if given.
     pub execution_id: Option<String>,
+    /// Refuses the call if another lease is in force.
     pub expected_lease_id: Option<String>,
     /// The worker process that must hold the lease; empty matches any.
     #[serde(default)]
     pub worker_instance_id: String,
+    /// The reason, for people.
     pub reason: Option<String>,
 }
 
@@ -181,8 +215,18 @@ impl From<RevokeLease> for RevokeLeaseRequest {
 /// The answer of `revoke_lease`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub enum RevokeLeaseAnswer {
-    Revoked { lease_id: LeaseId, lease_epoch: LeaseEpoch },
-    AlreadySatisfied { reason: String },
+    /// The lease has ended.
+    Revoked {
+        /// The lease.
+        lease_id: LeaseId,
+        /// Grows with every lease of the execution.
+        lease_epoch: LeaseEpoch,
+    },
+    /// Nothing was left to do.
+    AlreadySatisfied {
+        /// A code such as `already_revoked`.
+        reason: String,
+    },
 }
 
 impl From<RevokeLeaseAnswer> for RevokeOutcome {
@@ -197,14 +241,20 @@ impl From<RevokeLeaseAnswer> for RevokeOutcome {
 /// The request of `mark_lease_expired_if_due`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct MarkLeaseExpiredIfDueRequest {
+    /// Must name the execution of the path, if given.
     pub execution_id: Option<String>,
 }
 
 /// The answer of `mark_lease_expired_if_due`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub enum MarkLeaseExpiredIfDueAnswer {
+    /// The execution can now be reclaimed.
     MarkedExpired,
-    AlreadySatisfied { reason: String },
+    /// Nothing was left to do.
+    AlreadySatisfied {
+        /// A code such as `not_yet_expired`.
+        reason: String,
+    },
 }
 
 impl From<MarkLeaseExpiredIfDueAnswer> for MarkExpiredOutcome {
@@ -221,9 +271,13 @@ impl From<MarkLeaseExpiredIfDueAnswer> for MarkExpiredOutcome {
 /// The query of `list_expired_leases`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ListExpiredLeasesQuery {
+    /// Lists leases that ran out by this time; now by default.
     pub as_of: Option<Instant>,
+    /// The cursor that the previous page returned.
     pub cursor: Option<String>,
+    /// The largest number of entries in the page.
     pub limit: Option<usize>,
+    /// The tenant.
     pub namespace: Option<String>,
 }
 
@@ -241,12 +295,18 @@ impl From<ListExpiredLeases> for ListExpiredLeasesQuery {
 /// A lease that ran out.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ExpiredLeaseView {
+    /// The execution.
     #[serde(flatten)]
     pub execution: Named,
+    /// The lease.
     pub lease_id: LeaseId,
+    /// Grows with every lease of the execution.
     pub lease_epoch: LeaseEpoch,
+    /// The worker's process.
     pub worker_instance_id: WorkerInstanceId,
+    /// The time at which the lease ran out.
     pub expires_at: TimestampMs,
+    /// The index of the attempt, from 0.
     pub attempt_index: AttemptIndex,
 }
 
@@ -279,7 +339,9 @@ impl From<ExpiredLeaseView> for ExpiredLeaseEntry {
 /// The answer of `list_expired_leases`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListExpiredLeasesAnswer {
+    /// The entries of this page.
     pub entries: Vec<ExpiredLeaseView>,
+    /// The cursor of the next page; absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
 }
@@ -313,8 +375,11 @@ pub fn read_lease_cursor(text: &str) -> EngineResult<(TimestampMs, ExecutionId)>
 /// The request of `block_execution_for_admission`, or without a reason of `block_route`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct BlockRequest {
+    /// Must name the execution of the path, if given.
     pub execution_id: Option<String>,
+    /// A blocking reason such as `waiting_for_quota`; absent if no worker fits.
     pub reason: Option<String>,
+    /// An explanation for people.
     pub detail: Option<String>,
 }
 
@@ -330,6 +395,7 @@ pub type BlockAnswer = BlockOutcome;
 /// The request of `unblock_execution`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct UnblockExecutionRequest {
+    /// Must name the execution of the path, if given.
     pub execution_id: Option<String>,
     /// Refused when it was put aside for another reason.
     pub expected_reason: Option<String>,

@@ -8,8 +8,6 @@
 //!   `{"outcome": …}` and lists as `{"items": […], "next": …}`.
 //! * A new field of a request is left out while unset, because an older server refuses unknown fields.
 
-#![expect(missing_docs, reason = "a field without a comment has the meaning of the contract's field of that name")]
-
 mod base64;
 mod condition;
 mod error;

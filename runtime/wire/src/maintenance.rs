@@ -14,38 +14,46 @@ pub type PrepareAnswer = Prepared;
 /// The answer of `ping`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct PingAnswer {
+    /// `sqlite`, `postgres`, `valkey` or `memory`.
     pub backend: String,
 }
 
 /// The answer of `server_time_ms`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ServerTimeMsAnswer {
+    /// The time on the store's clock.
     pub server_time_ms: TimestampMs,
 }
 
 /// The request of `shutdown_prepare`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ShutdownPrepareRequest {
+    /// The longest wait; 15,000 by default, 60,000 at most.
     pub grace_ms: Option<u64>,
 }
 
 /// The answer of `shutdown_prepare`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub enum ShutdownPrepareAnswer {
+    /// No work is under way any more.
     Ok,
 }
 
 /// The store and the version of an engine.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct IdentityView {
+    /// `sqlite`, `postgres`, `valkey` or `memory`.
     pub family: String,
+    /// The version of the server.
     pub version: Version,
 }
 
 /// The answer of `capabilities`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct CapabilitiesAnswer {
+    /// The store and the version.
     pub identity: IdentityView,
+    /// The operations that the engine carries out, by name.
     pub supports: BTreeMap<String, bool>,
 }
 
@@ -70,7 +78,9 @@ impl From<CapabilitiesAnswer> for Capabilities {
 /// The answer of a healthy node, with the details that it adds.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct HealthAnswer {
+    /// Always `ok`.
     pub status: String,
+    /// The fields that the node adds.
     #[serde(flatten)]
     pub details: BTreeMap<String, Value>,
 }

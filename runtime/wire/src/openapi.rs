@@ -35,7 +35,9 @@ impl Shape {
 /// The body of an answer.
 #[derive(Clone, Copy, Debug)]
 pub enum Content {
+    /// No body.
     Empty,
+    /// JSON of this type.
     Json(Shape),
     /// Any content of this media type.
     Media(&'static str),
@@ -44,13 +46,19 @@ pub enum Content {
 /// One method on one path.
 #[derive(Clone, Debug, Default)]
 pub struct Endpoint {
+    /// The group under which the document lists it.
     pub concern: &'static str,
+    /// The `operationId`.
     pub name: &'static str,
+    /// The HTTP method, in upper case.
     pub method: &'static str,
+    /// The path, with `{parameters}`.
     pub path: &'static str,
     /// A struct whose fields are the parameters of the query.
     pub query: Option<Shape>,
+    /// The type of the request's body.
     pub body: Option<Shape>,
+    /// False if the body may be empty.
     pub is_body_required: bool,
     /// The answers by status, without refusals.
     pub answers: Vec<(u16, Content)>,

@@ -12,7 +12,9 @@ use utoipa::ToSchema;
 /// The request of `reschedule_execution`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct RescheduleExecutionRequest {
+    /// Must name the execution of the path, if given.
     pub execution_id: Option<String>,
+    /// The time before which the execution does not run.
     pub delay_until: Option<Instant>,
     /// Counts from now on the store's clock.
     pub delay_ms: Option<u64>,
@@ -31,9 +33,12 @@ impl From<RescheduleExecution> for RescheduleExecutionRequest {
 /// The answer of `reschedule_execution`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct RescheduleExecutionAnswer {
+    /// Always `rescheduled`.
     pub outcome: String,
+    /// The execution.
     #[serde(flatten)]
     pub execution: Named,
+    /// The state of the execution.
     pub public_state: PublicState,
     /// Null if it may run at once.
     pub due_at: Option<Rfc3339>,
@@ -59,9 +64,13 @@ pub struct CompareExecutionAnswer {
 /// The request of `replay_flow`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ReplayFlowRequest {
+    /// Must name the flow of the path, if given.
     pub flow_id: Option<String>,
+    /// The member to start at; the failed members by default.
     pub from: Option<String>,
+    /// The party that requested it.
     pub requested_by: Option<String>,
+    /// The reason, for people.
     pub reason: Option<String>,
 }
 
@@ -74,7 +83,9 @@ impl From<ReplayFlow> for ReplayFlowRequest {
 /// A member that runs again.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReplayedMemberView {
+    /// The member's name within its flow.
     pub name: Option<String>,
+    /// The execution.
     #[serde(flatten)]
     pub execution: Named,
 }
@@ -88,7 +99,10 @@ impl From<ReplayedMemberView> for ReplayedMember {
 /// The answer of `replay_flow`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReplayFlowAnswer {
+    /// `replayed` or `nothing_to_replay`.
     pub outcome: String,
+    /// The flow.
     pub flow_id: FlowId,
+    /// The members that run again.
     pub members: Vec<ReplayedMemberView>,
 }

@@ -30,7 +30,9 @@ impl<'de> Deserialize<'de> for JsonPayload {
 
 /// Bytes from one of the two forms, with their encoding.
 pub struct Given {
+    /// The content, if either form was given.
     pub bytes: Option<Bytes>,
+    /// The label of the content's encoding.
     pub encoding: Option<String>,
 }
 

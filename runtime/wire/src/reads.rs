@@ -15,28 +15,37 @@ use utoipa::ToSchema;
 /// The answer of `describe_execution`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct DescribeExecutionAnswer {
+    /// The execution with its attempt, lease and tags.
     #[serde(flatten)]
     pub snapshot: ExecutionSnapshot,
+    /// The execution's id without braces.
     pub id: String,
+    /// The instants of this answer as RFC 3339.
     pub times: Times,
 }
 
 /// The answer of `read_execution_info`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReadExecutionInfoAnswer {
+    /// The state with its reason and the progress.
     #[serde(flatten)]
     pub status: ExecutionStatus,
+    /// The instants of this answer as RFC 3339.
     pub times: Times,
 }
 
 /// The answer of `read_execution_context`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReadExecutionContextAnswer {
+    /// The payload as bytes.
     pub input_payload: Base64,
+    /// The payload as JSON, if common parsers can read it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Value>)]
     pub payload_json: Option<Box<RawValue>>,
+    /// Selects the handler.
     pub execution_kind: String,
+    /// Labels with keys of the form `namespace.name`.
     pub tags: BTreeMap<String, String>,
 }
 
@@ -55,27 +64,32 @@ impl TryFrom<ReadExecutionContextAnswer> for ExecutionContext {
 /// The answer of `get_execution_namespace`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct GetExecutionNamespaceAnswer {
+    /// The tenant.
     pub namespace: Namespace,
 }
 
 /// The answer of `read_current_attempt_index`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReadCurrentAttemptIndexAnswer {
+    /// The index of the live or last attempt.
     pub current_attempt_index: AttemptIndex,
 }
 
 /// The answer of `read_total_attempt_count`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ReadTotalAttemptCountAnswer {
+    /// The number of attempts so far.
     pub total_attempt_count: u32,
 }
 
 /// The answer of `list_executions`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct ListExecutionsAnswer {
+    /// The executions, in order.
     pub executions: Vec<ExecutionId>,
     /// The same in the spelling without braces.
     pub ids: Vec<String>,
+    /// The cursor of the next page; absent on the last page.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<ExecutionId>,
 }
@@ -89,6 +103,7 @@ impl From<ListExecutionsAnswer> for ExecutionPage {
 /// The query of `read_exec_core_fields`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ReadExecCoreFieldsQuery {
+    /// The names of the fields, separated by commas.
     pub names: String,
     /// The execution's own, if it is given.
     pub partition: Option<u16>,

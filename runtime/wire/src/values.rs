@@ -11,6 +11,7 @@ use utoipa::ToSchema;
 /// An execution's id in both spellings, to be flattened into an answer.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct Named {
+    /// The execution.
     pub execution_id: ExecutionId,
     /// Has no braces, so shells and `curl` leave it alone.
     #[serde(default)]
@@ -27,16 +28,22 @@ impl From<ExecutionId> for Named {
 /// The instants of an answer as RFC 3339, where its own `…_at` fields are milliseconds.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct Times {
+    /// The time of creation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub created_at: Option<Rfc3339>,
+    /// The time that a delayed execution waits for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub due_at: Option<Rfc3339>,
+    /// The time of the first claim.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_at: Option<Rfc3339>,
+    /// The time of the end.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Rfc3339>,
+    /// The time of the last change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_mutation_at: Option<Rfc3339>,
+    /// The time of the cancellation.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancelled_at: Option<Rfc3339>,
 }
@@ -44,22 +51,29 @@ pub struct Times {
 /// The query of a list.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct PageQuery {
+    /// The cursor that the previous page returned.
     pub cursor: Option<String>,
+    /// The largest number of entries in the page.
     pub limit: Option<usize>,
 }
 
 /// The query of a list of one partition.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct PartitionPageQuery {
+    /// The number of the partition.
     pub partition: u16,
+    /// The cursor that the previous page returned.
     pub cursor: Option<String>,
+    /// The largest number of entries in the page.
     pub limit: Option<usize>,
 }
 
 /// One tag.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct TagAnswer {
+    /// The name of the tag.
     pub key: String,
+    /// The value of the tag.
     pub value: String,
 }
 
@@ -80,6 +94,7 @@ macro_rules! tagged {
         /// An answer with one possible outcome.
         #[derive(Clone, Debug, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
         pub enum $answer {
+            /// The call took effect.
             $outcome($result),
         }
 

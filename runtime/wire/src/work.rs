@@ -19,12 +19,16 @@ use utoipa::ToSchema;
 /// The request of `poll_tasks`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct PollTasksRequest {
+    /// The worker's process.
     pub worker_instance_id: String,
+    /// The lanes to take work from, 1 to 64.
     pub lanes: Vec<String>,
+    /// The capabilities that the worker offers.
     #[serde(default)]
     pub capabilities: Vec<String>,
     /// The number of tasks that the worker can start now.
     pub credits: u32,
+    /// The duration of the lease.
     pub lease_ttl_ms: u64,
     /// At most 60,000; the default is 30,000.
     pub max_wait_ms: Option<u64>,
@@ -52,20 +56,31 @@ impl From<PollTasks> for PollTasksRequest {
 /// A task with all a worker needs.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct TaskView {
+    /// The lease.
     #[serde(flatten)]
     pub lease: LeaseView,
+    /// The tenant.
     pub namespace: Namespace,
+    /// Selects the handler.
     pub execution_kind: Arc<str>,
+    /// The payload as bytes.
     pub payload: Base64,
+    /// The payload as JSON, if common parsers can read it.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Value>)]
     pub payload_json: Option<Box<RawValue>>,
+    /// A label of the payload's encoding; not interpreted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub payload_encoding: Option<Arc<str>>,
+    /// Labels with keys of the form `namespace.name`.
     pub tags: Arc<BTreeMap<String, String>>,
+    /// 0 to 9000; higher runs first.
     pub priority: i32,
+    /// The time of creation.
     pub created_at: TimestampMs,
+    /// The retries before this attempt.
     pub retry_count: u32,
+    /// The reclaims so far, this one included.
     pub lease_reclaim_count: u32,
 }
 
@@ -110,23 +125,33 @@ impl TryFrom<TaskView> for Task {
 /// The answer of `poll_tasks`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct PollTasksAnswer {
+    /// The claimed work; empty if none came in time.
     pub tasks: Vec<TaskView>,
 }
 
 /// The request of `poll_tasks` if it has `credits`, or of `claim_for_worker` if it has `grant_ttl_ms`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ClaimOrPollRequest {
+    /// The worker's process.
     pub worker_instance_id: String,
+    /// The capabilities that the worker offers.
     #[serde(default)]
     pub capabilities: Vec<String>,
+    /// The number of tasks that the worker can start now.
     pub credits: Option<u32>,
+    /// The lanes to take work from, 1 to 64.
     pub lanes: Option<Vec<String>>,
+    /// The duration of the lease.
     pub lease_ttl_ms: Option<u64>,
+    /// The longest wait for work; 30,000 by default, 60,000 at most.
     pub max_wait_ms: Option<u64>,
+    /// A UUID. A repeat with the same one returns the same work.
     pub request_id: Option<String>,
     /// False leaves the JSON form of payloads out of the answer.
     pub payload_json: Option<bool>,
+    /// The lane.
     pub lane_id: Option<String>,
+    /// The lifetime of the grant, 1 to 60,000.
     pub grant_ttl_ms: Option<u64>,
 }
 
@@ -134,7 +159,9 @@ pub struct ClaimOrPollRequest {
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(untagged)]
 pub enum ClaimOrPollAnswer {
+    /// The answer to a request with `credits`.
     Tasks(PollTasksAnswer),
+    /// The answer to a request with `grant_ttl_ms`.
     Grant(ClaimForWorkerAnswer),
 }
 
@@ -144,12 +171,15 @@ pub const WAIT_MAX_MS: u64 = 60_000;
 /// The query of `wait_terminal`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct WaitTerminalQuery {
+    /// The longest wait; 30,000 by default, 60,000 at most.
     pub timeout_ms: Option<u64>,
 }
 
 /// The answer of `wait_terminal`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct WaitTerminalAnswer {
+    /// The execution.
     pub execution_id: ExecutionId,
+    /// The state of the execution.
     pub public_state: PublicState,
 }

@@ -50,6 +50,6 @@ pub async fn credits_are_not_lost_with_a_partition(case: &mut Case) {
 }
 
 crate::suite::cases! {
-    what_a_poll_that_hung_up_was_to_get_goes_to_the_next
+    #[in_process] what_a_poll_that_hung_up_was_to_get_goes_to_the_next // A socket delays the hang-up.
     credits_are_not_lost_with_a_partition
 }

@@ -266,6 +266,6 @@ crate::suite::cases! {
     others_cancel_live_and_revoked_work_without_a_fence
     a_fence_restricts_others_to_that_lease
     a_cascade_is_told_as_one
-    without_a_name_the_execution_itself_is_named
+    #[in_process] without_a_name_the_execution_itself_is_named // HTTP reads an empty source as an operator.
     #[pure] texts_no_store_can_keep_are_refused
 }

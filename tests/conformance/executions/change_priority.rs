@@ -85,7 +85,7 @@ crate::suite::cases! {
     a_delayed_execution_keeps_its_time_and_takes_the_priority
     it_is_scored_anew_and_told
     the_queue_follows
-    priorities_are_clamped
+    #[in_process] priorities_are_clamped // HTTP refuses this input at its edge.
     the_same_priority_is_fine_and_nothing_changes
     an_interrupted_execution_that_is_eligible_moves_too
     #[pure] what_is_not_eligible_keeps_its_priority

@@ -232,7 +232,7 @@ crate::suite::cases! {
     a_time_to_come_delays_it
     a_time_that_has_come_delays_nothing
     the_delay_is_the_arguments_or_the_policys
-    priorities_are_clamped
+    #[in_process] priorities_are_clamped // HTTP refuses this input at its edge.
     the_priority_of_the_policy_is_not_looked_at
     the_deadline_is_the_arguments_or_the_policys
     an_id_makes_no_second_execution
@@ -255,9 +255,9 @@ crate::suite::cases! {
     requirements_that_are_none_are_refused
     the_ceilings_of_requirements_are_inclusive
     requirements_are_a_sorted_set
-    unknown_fields_of_a_policy_are_ignored
+    #[in_process] unknown_fields_of_a_policy_are_ignored // HTTP refuses this input at its edge.
     tag_keys_follow_the_grammar
     tags_are_limited
-    a_duplicate_is_found_before_its_policy_is_read
+    #[in_process] a_duplicate_is_found_before_its_policy_is_read // HTTP refuses this input at its edge.
     a_refused_create_leaves_neither_key_nor_lane
 }

@@ -167,7 +167,7 @@ pub async fn an_unknown_execution_is_an_answer(case: &mut Case) {
 
 crate::suite::cases! {
     past_its_deadline_a_waiting_execution_ends
-    past_its_deadline_it_ends_wherever_it_waits
+    #[in_process] past_its_deadline_it_ends_wherever_it_waits // HTTP refuses this input at its edge.
     past_its_deadline_a_running_execution_ends_and_is_not_retried
     an_attempt_over_its_time_ends_the_execution
     a_lapsed_lease_does_not_stop_the_clocks

@@ -140,7 +140,8 @@ pub async fn payloads_too_many_for_one_part_are_built_too(case: &mut Case) {
 
 /// Builds a part or two and is then cut off; how many nodes there are.
 pub async fn begun(case: &Case, spec: &FlowSpec) -> usize {
-    let mut submit = case.engine.submit_flow(spec.clone());
+    // Only a call in this process can be stopped between two parts.
+    let mut submit = leasehold_contract::Flows::submit_flow(&case.handle, spec.clone());
     loop {
         // Nothing is sent while the store is looked at.
         if let std::task::Poll::Ready(outcome) = futures::poll!(&mut submit) {

@@ -265,7 +265,7 @@ crate::suite::cases! {
     a_grant_that_ran_out_is_reported_and_removed
     another_next_attempt_than_expected_is_refused
     a_repeat_finds_it_leased
-    of_two_at_once_one_gets_it
+    #[in_process] of_two_at_once_one_gets_it // Sockets do not keep the order of calls.
     a_retry_is_a_new_attempt_that_knows_the_last
     a_replay_is_a_new_attempt_that_knows_the_last
     epochs_and_indexes_go_on_over_retries_and_replays

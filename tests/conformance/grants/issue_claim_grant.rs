@@ -186,6 +186,6 @@ crate::suite::cases! {
     a_flood_of_mismatches_leaves_one_mark
     a_worker_that_offers_enough_is_promised_it
     checks_run_in_their_order
-    a_promise_lasts_at_least_a_millisecond
+    #[in_process] a_promise_lasts_at_least_a_millisecond // HTTP refuses this input at its edge.
     #[pure] texts_no_store_can_keep_are_refused
 }

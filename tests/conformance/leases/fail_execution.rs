@@ -286,7 +286,7 @@ crate::suite::cases! {
     a_retry_is_scheduled_behind_its_backoff
     without_a_policy_the_execution_fails_for_good
     retries_end_when_they_are_used_up
-    backoff_follows_the_policy
+    #[in_process] backoff_follows_the_policy // HTTP refuses this input at its edge.
     jitter_shortens_and_varies
     the_class_may_rule_a_retry_out
     only_named_categories_are_retried

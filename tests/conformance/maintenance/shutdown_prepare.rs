@@ -66,7 +66,7 @@ crate::suite::cases! {
     codes [timeout]
     an_idle_engine_is_ready_at_once
     holders_end_their_work_and_nobody_begins_any
-    what_is_under_way_is_waited_for
-    beyond_its_grace_nothing_is_waited_for
+    #[in_process] what_is_under_way_is_waited_for // Sockets do not keep the order of calls.
+    #[in_process] beyond_its_grace_nothing_is_waited_for // Sockets do not keep the order of calls.
     an_engine_started_anew_takes_work
 }

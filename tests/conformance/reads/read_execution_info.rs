@@ -8,7 +8,7 @@ use leasehold_tests::harness::act::completion;
 use leasehold_tests::harness::{LANE, NAMESPACE};
 
 pub async fn a_new_execution_shows_what_it_was_created_with(case: &mut Case) {
-    let id = case.created(|args| args.priority = 9001).await;
+    let id = case.created(|args| args.priority = 9000).await;
     let expected = ExecutionInfo {
         execution_id: id,
         namespace: Namespace::new(NAMESPACE),

@@ -102,5 +102,5 @@ crate::suite::cases! {
     one_whose_time_is_out_closes_and_not_before
     one_that_is_part_of_a_suspension_stays_open
     a_missing_waitpoint_is_not_found
-    of_two_at_once_one_closes
+    #[in_process] of_two_at_once_one_closes // Sockets do not keep the order of calls.
 }

@@ -204,7 +204,7 @@ crate::suite::cases! {
     it_may_stay_pending_for_ever
     #[pure] another_attempt_index_is_stale
     a_key_no_store_can_keep_is_refused
-    a_thousand_and_24_may_be_open
+    #[in_process] a_thousand_and_24_may_be_open // HTTP would need 2,000 open files.
     without_a_key_no_token_is_minted
     the_first_token_makes_the_first_key
     an_end_by_any_door_closes_it

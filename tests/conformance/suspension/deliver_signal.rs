@@ -347,7 +347,7 @@ crate::suite::cases! {
     a_pending_waitpoint_keeps_it_for_later
     a_repeat_to_a_pending_waitpoint_is_a_duplicate
     a_closed_one_keeps_nothing
-    a_pending_waitpoint_keeps_a_thousand_and_24
+    #[in_process] a_pending_waitpoint_keeps_a_thousand_and_24 // Sockets do not keep the order of calls.
     a_single_condition_takes_any_signal_or_those_of_a_name
     all_members_must_hold
     members_may_be_composite_themselves

@@ -253,6 +253,6 @@ crate::suite::cases! {
     without_a_deadline_nothing_is_due
     what_is_not_suspended_is_left_alone
     an_unknown_execution_is_an_answer
-    of_two_at_once_one_acts
+    #[in_process] of_two_at_once_one_acts // Sockets do not keep the order of calls.
     a_pending_waitpoint_goes_with_the_execution_and_stays_with_the_living
 }

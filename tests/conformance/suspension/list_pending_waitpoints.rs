@@ -152,6 +152,6 @@ crate::suite::cases! {
     only_open_ones_are_shown
     those_of_others_are_not_shown
     pages_follow_each_other_by_id
-    a_page_has_a_hundred_unless_asked_and_a_thousand_at_most
+    #[in_process] a_page_has_a_hundred_unless_asked_and_a_thousand_at_most // HTTP would need 2,000 open files.
     an_unknown_execution_is_not_found
 }

@@ -260,7 +260,7 @@ crate::suite::cases! {
     an_empty_key_is_none
     without_a_deadline_a_key_lasts_a_week
     a_key_lasts_a_minute_longer_than_its_suspension_may
-    the_callers_clock_says_how_long_a_key_lasts
+    #[in_process] the_callers_clock_says_how_long_a_key_lasts // HTTP ignores the caller's clock.
     a_key_that_lapsed_serves_again
     a_refusal_uses_up_no_key
     a_pending_waitpoint_keeps_its_token_and_its_creation
@@ -283,7 +283,7 @@ crate::suite::cases! {
     texts_no_store_can_keep_are_refused
     a_suspension_has_256_waitpoints_at_most
     a_condition_has_a_thousand_and_24_items_at_most
-    checks_run_in_their_order
+    #[in_process] checks_run_in_their_order // HTTP reads the handle first.
     a_suspended_execution_is_not_suspended_again
     a_waitpoint_id_is_used_once
     without_a_key_no_token_is_minted

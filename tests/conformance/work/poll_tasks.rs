@@ -180,7 +180,7 @@ crate::suite::cases! {
     only_work_of_its_lanes_and_within_its_reach_is_given
     polls_at_once_share_the_work
     a_repeated_request_is_given_the_same_tasks
-    what_a_poll_that_hung_up_was_to_get_is_given_back
+    #[in_process] what_a_poll_that_hung_up_was_to_get_is_given_back // A socket delays the hang-up.
     #[pure] arguments_out_of_bounds_are_refused
     #[pure] an_engine_that_is_going_down_gives_none
 }

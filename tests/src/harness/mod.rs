@@ -19,6 +19,7 @@
 
 pub mod act;
 mod entropy;
+mod http;
 mod inspect;
 mod options;
 mod scene;
@@ -36,9 +37,11 @@ pub use waits::{Waiting, abandonment, by_name, keyed, resumption, seed};
 
 use crate::checker::{Assumptions, check_store_assuming};
 use entropy::Reseeded;
+use http::Http;
 use leasehold_actors::{EngineHandle, Env};
 use leasehold_backend::{Backend, Clock, ManualClock};
 use leasehold_contract::Engine;
+use leasehold_http::HttpOptions;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use target::Store;
@@ -63,6 +66,7 @@ pub struct Harness {
     entropy: Arc<Reseeded>,
     minted: AtomicU32,
     calls: Arc<Calls>,
+    http: Option<Http>,
 }
 
 impl std::fmt::Debug for Harness {
@@ -83,7 +87,7 @@ pub async fn start(target: Target, options: Options) -> Harness {
     let backend = options.wrapped(store.open(&options, clock.clone()).await);
     let calls = Arc::new(Calls::default());
     let handle = serve(&backend, &calls, clock.clone(), &entropy, &options).await;
-    Harness {
+    let mut harness = Harness {
         engine: Arc::new(handle.clone()),
         handle,
         backend,
@@ -95,7 +99,10 @@ pub async fn start(target: Target, options: Options) -> Harness {
         entropy,
         minted: AtomicU32::new(0),
         calls,
-    }
+        http: None,
+    };
+    harness.connect().await;
+    harness
 }
 
 async fn serve(
@@ -156,7 +163,17 @@ impl Harness {
         // Calls of the life before may never end.
         self.calls = Arc::default();
         self.handle = serve(&self.backend, &self.calls, self.clock.clone(), &self.entropy, &self.options).await;
+        self.connect().await;
+    }
+
+    /// Points `engine` at the running engine, through a server if the target asks for one.
+    async fn connect(&mut self) {
         self.engine = Arc::new(self.handle.clone());
+        if self.target == Target::Http {
+            let options = HttpOptions::new(self.options.engine.partitions, self.entropy.clone());
+            let http = self.http.insert(Http::start(self.engine.clone(), options).await);
+            self.engine = Arc::new(http.client.clone());
+        }
     }
 
     /// Ends the engine and checks everything it has left in the store.

@@ -24,10 +24,12 @@ pub enum Target {
     Valkey,
     /// Keys of its own on a Valkey Cluster.
     ValkeyCluster,
+    /// The memory store behind a server, reached through the client.
+    Http,
 }
 
 impl Target {
-    /// All of them.
+    /// The targets that differ by their store; all but [`Target::Http`].
     pub const ALL: &'static [Self] =
         &[Self::Memory, Self::Sqlite, Self::Postgres, Self::Redis, Self::Valkey, Self::ValkeyCluster];
 
@@ -40,6 +42,7 @@ impl Target {
             Self::Redis => "redis",
             Self::Valkey => "valkey",
             Self::ValkeyCluster => "valkey_cluster",
+            Self::Http => "http",
         }
     }
 }
@@ -55,7 +58,7 @@ impl Store {
     /// An empty store.
     pub(super) async fn new(target: Target, options: &Options) -> Self {
         match target {
-            Target::Memory => Self::Memory(MemoryStore::new()),
+            Target::Memory | Target::Http => Self::Memory(MemoryStore::new()),
             Target::Sqlite => Self::Sqlite(tempfile::tempdir().expect("a folder for the database")),
             Target::Postgres => Self::Server(Space::on_postgres(options.engine.partitions).await),
             Target::Redis => Self::Server(Space::on_redis(leasehold_services::REDIS_VARIABLE)),

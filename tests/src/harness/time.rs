@@ -1,6 +1,7 @@
 //! Lets a test control the clock.
 
 use super::Harness;
+use super::http::Http;
 use leasehold_backend::Clock;
 use leasehold_core::time::TimestampMs;
 use std::time::Duration;
@@ -40,12 +41,14 @@ impl Harness {
     pub async fn settle(&self) {
         loop {
             let before = self.calls.seen();
+            let mut was_quiet = true;
             for _ in 0..TURNS {
                 tokio::task::yield_now().await;
+                was_quiet &= self.http.as_ref().is_none_or(Http::is_quiet);
             }
             self.calls.idle().await;
             // A call that ended meanwhile may have set off something more.
-            if self.calls.seen() == before {
+            if was_quiet && self.calls.seen() == before {
                 return;
             }
         }
