@@ -12,7 +12,7 @@ use leasehold_core::error::EngineError;
 use leasehold_core::partition::Partition;
 use tokio::sync::{mpsc, oneshot};
 
-/// Bytes of payloads and tags in the answer to one poll.
+/// Bytes of payloads, tags and suspensions in the answer to one poll.
 const POLL_BYTES_MAX: usize = 16 << 20;
 
 /// Counts the leading tasks that fit into the answer to one poll.
@@ -20,6 +20,7 @@ pub(crate) fn count_fitting(tasks: &[Task]) -> usize {
     let mut bytes = 0;
     let fits = |task: &&Task| {
         bytes += task.payload.len() + task.tags.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
+        bytes += task.suspension.as_deref().map_or(0, crate::last_suspension::bytes);
         bytes <= POLL_BYTES_MAX
     };
     tasks.iter().take_while(fits).count()

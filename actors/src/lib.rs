@@ -7,8 +7,7 @@
 //!  ├── committer task            merges what partitions have staged
 //!  ├── DispatcherActor           matches ready work with workers' credits
 //!  ├── InboxActor                takes in what outside writers left
-//!  ├── PartitionActor × n        the only writers of their records
-//!  └── FleetActor × n            handlers of this process, over all lives
+//!  └── PartitionActor × n        the only writers of their records
 //!
 //! EngineHandle → Router → PartitionActor → Slot → committer → Backend
 //! ```
@@ -38,6 +37,7 @@ pub mod fleet;
 pub mod identity;
 pub mod inbox;
 mod journal;
+mod last_suspension;
 pub mod lease;
 mod messages;
 pub mod node;

@@ -130,8 +130,6 @@ pub enum PartitionMsg {
     Tick,
     /// The next turn of what flows have left to do.
     Advance,
-    /// Records as they are durable, where all of them are at hand.
-    Recall(Vec<RecordKey>, oneshot::Sender<Option<Vec<Option<Record>>>>),
     /// Until when a lease is promised.
     LeaseExpiresAt(Uuid, oneshot::Sender<Option<TimestampMs>>),
     /// Which executions a request has claimed and still holds.

@@ -16,7 +16,7 @@ use leasehold_core::command::{Command, Operation, Reply};
 use leasehold_core::error::{BugKind, EngineError};
 use leasehold_core::ids::{ExecutionId, LaneId, RequestId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, Record, RecordKey};
+use leasehold_core::record::Execution;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -118,21 +118,11 @@ impl Router {
     /// A refusal by the rule of the operation, and the three retryable errors of
     /// the machinery.
     pub async fn submit<O: Operation>(&self, operation: O) -> EngineResult<O::Outcome> {
-        self.submit_as(operation, false).await
-    }
-
-    /// As [`Router::submit`]. `minted`: its ids were minted for this command,
-    /// so what it makes need not be looked for.
-    ///
-    /// # Errors
-    ///
-    /// As [`Router::submit`].
-    pub async fn submit_as<O: Operation>(&self, operation: O, minted: bool) -> EngineResult<O::Outcome> {
-        let reply = self.submit_command(operation.into_command(), minted).await?;
+        let reply = self.submit_command(operation.into_command(), O::MINTED).await?;
         O::outcome(reply).map_err(|_| EngineError::bug(BugKind::Panic, "a reply of another operation"))
     }
 
-    /// As [`Router::submit_as`], untyped.
+    /// As [`Router::submit`], untyped. `minted` is [`Operation::MINTED`].
     pub async fn submit_command(&self, command: Command, minted: bool) -> EngineResult<Reply> {
         let mut replies = self.send(vec![(command, minted)]).await?;
         match replies.pop() {
@@ -227,15 +217,6 @@ impl Router {
             answers[index] = Some(receive(reply).await);
         }
         answers.into_iter().map(|answer| answer.unwrap_or(Err(EngineError::OutcomeUnknown { op: "submit" }))).collect()
-    }
-
-    /// Records of a partition as they are durable, where its owner is here and
-    /// has all of them at hand; none otherwise, and the store knows.
-    pub async fn recall(&self, partition: Partition, keys: Vec<RecordKey>) -> Option<Vec<Option<Record>>> {
-        let handle = self.inner.routes.get(partition)?;
-        let (port, reply) = oneshot::channel();
-        handle.send(PartitionMsg::Recall(keys, port)).ok()?;
-        reply.await.ok().flatten()
     }
 
     /// Until when the owner promises a live lease; none when there is none.

@@ -5,12 +5,14 @@ use async_trait::async_trait;
 use leasehold_contract::{BULK_MAX, EngineResult, Executions, Handle};
 use leasehold_core::command::{
     CancelExecution, Cancelled, ChangePriority, Changed, CommandSource, CreateExecution, CreateOutcome,
-    ExpireExecution, ExpireOutcome, Operation, ProgressUpdated, PromoteDelayed, PromoteOutcome, ReplayExecution,
-    Replayed, SetExecutionTag, TagSet, UpdateProgress,
+    ExpireExecution, ExpireOutcome, Minted, Operation, ProgressUpdated, PromoteDelayed, PromoteOutcome,
+    ReplayExecution, Replayed, SetExecutionTag, TagSet, UpdateProgress,
 };
 use leasehold_core::error::{BugKind, EngineError};
 use leasehold_core::ids::ExecutionId;
 use tracing::instrument;
+
+const CREATE_EXECUTIONS: &str = leasehold_operations::named("create_executions").name;
 
 #[async_trait]
 impl Executions for EngineHandle {
@@ -18,18 +20,9 @@ impl Executions for EngineHandle {
         self.submit(args.execution_id, args).await
     }
 
-    #[instrument(level = "debug", skip_all, fields(count = args.len()))]
     async fn create_executions(&self, args: Vec<CreateExecution>) -> EngineResult<Vec<EngineResult<CreateOutcome>>> {
-        if args.len() > BULK_MAX {
-            return Err(EngineError::invalid_input(format!("{} executions at once, at most {BULK_MAX}", args.len())));
-        }
-        if args.is_empty() {
-            return Ok(Vec::new());
-        }
         // The caller chose the ids, so each may exist already.
-        let commands = args.into_iter().map(|args| (args.into_command(), false)).collect();
-        let replies = self.router.submit_bulk(commands).await;
-        Ok(replies.into_iter().map(|reply| reply.and_then(created)).collect())
+        self.create_new_executions(args.into_iter().map(|args| (args, false)).collect()).await
     }
 
     async fn cancel_execution(&self, args: CancelExecution) -> EngineResult<Cancelled> {
@@ -88,6 +81,27 @@ impl Executions for EngineHandle {
     async fn get_execution_tag(&self, execution_id: ExecutionId, key: &str) -> EngineResult<Option<String>> {
         let execution = self.find("get_execution_tag", execution_id).await?;
         Ok(execution.and_then(|execution| execution.tags.get(key).cloned()))
+    }
+}
+
+impl EngineHandle {
+    /// Runs [`Executions::create_execution`] for an id that was generated for this call, which saves a read.
+    pub async fn create_new_execution(&self, args: CreateExecution) -> EngineResult<CreateOutcome> {
+        self.submit(args.execution_id, Minted(args)).await
+    }
+
+    /// Runs [`Executions::create_executions`]. True beside an item means that its id was generated for this call.
+    #[instrument(name = "engine", level = "debug", skip_all, fields(op = CREATE_EXECUTIONS, count = args.len()))]
+    pub async fn create_new_executions(
+        &self,
+        args: Vec<(CreateExecution, bool)>,
+    ) -> EngineResult<Vec<EngineResult<CreateOutcome>>> {
+        if args.len() > BULK_MAX {
+            return Err(EngineError::invalid_input(format!("{} executions at once, at most {BULK_MAX}", args.len())));
+        }
+        let commands = args.into_iter().map(|(args, minted)| (args.into_command(), minted)).collect();
+        let replies = self.router.submit_bulk(commands).await;
+        Ok(replies.into_iter().map(|reply| reply.and_then(created)).collect())
     }
 }
 

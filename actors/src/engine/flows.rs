@@ -169,13 +169,7 @@ impl EngineHandle {
     /// Sends a write to the owner of a flow and waits until the answer is
     /// durable.
     pub(super) async fn submit_to_flow<O: Operation>(&self, flow_id: FlowId, op: O) -> EngineResult<O::Outcome> {
-        self.submit_to_flow_as(flow_id, op, false).await
-    }
-
-    /// As `submit_to_flow`; `minted` says that its ids were minted for this
-    /// call.
-    async fn submit_to_flow_as<O: Operation>(&self, flow_id: FlowId, op: O, minted: bool) -> EngineResult<O::Outcome> {
         let span = tracing::debug_span!("engine", op = O::NAME, %flow_id);
-        self.router.submit_as(op, minted).instrument(span).await
+        self.router.submit(op).instrument(span).await
     }
 }

@@ -2,21 +2,20 @@
 //!
 //! An operation that takes a handle decodes it, then follows the same path as its service form.
 
-use super::{EngineHandle, limits};
+use super::{EngineHandle, grants, limits};
 use async_trait::async_trait;
 use bytes::Bytes;
-use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{
     ClaimForWorker, ClaimGrant, ClaimPolicy, Claimed, EngineResult, ExpiredLeasesPage, FailureReason, Handle, Leases,
-    ListExpiredLeases, ReclaimClaim, ReclaimGrant, ReclaimGrantOutcome, ResumeToken,
+    ListExpiredLeases, ReclaimClaim, ReclaimGrantOutcome, ResumeToken,
 };
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::{
     AdmissionBlock, BlockExecution, BlockOutcome, ClaimExecution, ClaimResumedExecution, CommandSource,
     CompleteExecution, Completed, Delay, Delayed, FailExecution, FailOutcome, GrantIssued, IssueClaimGrant,
-    IssueGrantAndClaim, IssueReclaimGrant, IssueReclaimOutcome, MarkExpiredOutcome, MarkLeaseExpired, ReclaimExecution,
-    ReclaimOutcome, RenewLease, Renewed, RevokeLease, RevokeOutcome, UnblockExecution, Unblocked, WaitChildren,
+    IssueGrantAndClaim, IssueReclaimGrant, MarkExpiredOutcome, MarkLeaseExpired, ReclaimExecution, RenewLease, Renewed,
+    RevokeLease, RevokeOutcome, UnblockExecution, Unblocked, WaitChildren,
 };
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
@@ -42,12 +41,7 @@ impl Leases for EngineHandle {
         partition: Partition,
         limit: usize,
     ) -> EngineResult<Vec<ExecutionId>> {
-        let index = self.flow_partition(partition)?;
-        if limit == 0 {
-            return Ok(Vec::new());
-        }
-        let scanned = self.env.backend.scan_eligible(index, lane_id, limit.min(PAGE_MAX)).await;
-        scanned.map_err(self.store_failed("scan_eligible_executions"))
+        self.eligible(lane_id, partition, limit).await
     }
 
     async fn issue_claim_grant(&self, args: IssueClaimGrant) -> EngineResult<GrantIssued> {
@@ -165,22 +159,13 @@ impl Leases for EngineHandle {
 
     async fn issue_reclaim_grant(&self, args: IssueReclaimGrant) -> EngineResult<ReclaimGrantOutcome> {
         limits::grant_ttl(args.grant_ttl_ms)?;
-        self.submit(args.execution_id, args).await.map(reclaim_grant)
+        self.submit(args.execution_id, args).await.map(grants::reclaim_grant)
     }
 
     async fn reclaim_execution(&self, args: ReclaimExecution) -> EngineResult<ReclaimClaim> {
         limits::lease_ttl("lease_ttl_ms", args.lease_ttl_ms)?;
         let outcome = self.submit(args.execution_id, args).await?;
-        Ok(match outcome {
-            ReclaimOutcome::Claimed(execution) => ReclaimClaim::Claimed(Box::new(self.claimed(execution))),
-            ReclaimOutcome::NotReclaimable { execution_id, detail } => {
-                ReclaimClaim::NotReclaimable { execution_id, detail }
-            }
-            ReclaimOutcome::ReclaimCapExceeded { execution_id, reclaim_count } => {
-                ReclaimClaim::ReclaimCapExceeded { execution_id, reclaim_count }
-            }
-            ReclaimOutcome::GrantNotFound { .. } => ReclaimClaim::GrantNotFound,
-        })
+        Ok(self.reclaim_claim(outcome))
     }
 
     #[instrument(level = "debug", skip_all)]
@@ -211,26 +196,6 @@ fn failure_category(detail: Option<&Bytes>, class: FailureClass) -> String {
         .to_owned()
 }
 
-fn reclaim_grant(outcome: IssueReclaimOutcome) -> ReclaimGrantOutcome {
-    match outcome {
-        IssueReclaimOutcome::Granted { execution_id, lane_id, expires_at } => {
-            ReclaimGrantOutcome::Granted(ReclaimGrant {
-                execution_id,
-                partition_key: execution_id.home().into(),
-                grant_key: format!("{execution_id}:reclaim"),
-                expires_at_ms: expires_at,
-                lane_id,
-            })
-        }
-        IssueReclaimOutcome::NotReclaimable { execution_id, detail } => {
-            ReclaimGrantOutcome::NotReclaimable { execution_id, detail }
-        }
-        IssueReclaimOutcome::ReclaimCapExceeded { execution_id, reclaim_count } => {
-            ReclaimGrantOutcome::ReclaimCapExceeded { execution_id, reclaim_count }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -246,16 +211,5 @@ mod tests {
             let detail = detail.map(Bytes::from_static);
             assert_eq!(failure_category(detail.as_ref(), FailureClass::InfraCrash), category);
         }
-    }
-
-    #[test]
-    fn a_reclaim_grant_names_its_partition_and_is_told_from_a_claim_grant() {
-        let execution_id = ExecutionId::from_parts(7, uuid::Uuid::nil());
-        let lane_id = LaneId::new("mail");
-        let issued = IssueReclaimOutcome::Granted { execution_id, lane_id, expires_at: TimestampMs(9) };
-        let ReclaimGrantOutcome::Granted(grant) = reclaim_grant(issued) else { panic!("not granted") };
-        assert_eq!(grant.partition_key.as_str(), "{fp:7}");
-        assert_eq!(grant.grant_key, "{fp:7}:00000000-0000-0000-0000-000000000000:reclaim");
-        assert_eq!(grant.expires_at_ms, TimestampMs(9));
     }
 }

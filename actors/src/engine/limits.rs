@@ -1,11 +1,8 @@
 //! Checks the limits of arguments before a command reaches an actor.
 
-use leasehold_contract::EngineResult;
+use leasehold_contract::{EngineResult, LEASE_TTL_MS_MAX};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::error::EngineError;
-
-/// The longest a lease may last: 24 days.
-pub(super) const LEASE_TTL_MS_MAX: u64 = 24 * 86_400_000;
 
 /// The most names one read of fields may ask for.
 pub(super) const FIELD_NAMES_MAX: usize = 64;

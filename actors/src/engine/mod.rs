@@ -2,13 +2,14 @@
 //!
 //! Writes go through the router to the partition's actor and are answered once durable. Most reads go
 //! directly to the store. The expiry of a live lease comes from its owner, because renewals are answered
-//! before they are stored. The reads of a resumed worker try the owner's memory first.
+//! before they are stored.
 
-mod claims;
+mod claim;
 mod executions;
 mod expired;
 mod fields;
 mod flows;
+mod grants;
 mod inbox;
 mod leases;
 mod limits;
@@ -31,11 +32,11 @@ mod fixture;
 use crate::env::Env;
 use crate::router::Router;
 use leasehold_backend::{Loaded, StoreError};
-use leasehold_contract::{Claimed, EngineResult, Handle};
-use leasehold_core::command::{ClaimedExecution, Operation};
+use leasehold_contract::{EngineResult, Handle};
+use leasehold_core::command::Operation;
 use leasehold_core::error::{BugKind, EngineError, Entity};
 use leasehold_core::handle::{BackendTag, HandlePayload};
-use leasehold_core::ids::{ExecutionId, LeaseId};
+use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::{Partition, PartitionFamily};
 use leasehold_core::record::{BlobKey, Execution, RecordKey};
 use leasehold_core::state::OwnershipState;
@@ -44,11 +45,7 @@ use rotation::Rotation;
 pub use start::Node;
 use std::sync::Arc;
 use tracing::Instrument;
-
-/// Refuses a lease that is too short or too long, in ms.
-pub(crate) fn check_lease_ttl(lease_ttl_ms: u64) -> EngineResult<()> {
-    limits::lease_ttl("lease_ttl_ms", lease_ttl_ms)
-}
+pub(crate) use work::worker_spec;
 
 /// A running engine. Clones are cheap and mean the same engine.
 #[derive(Clone)]
@@ -79,22 +76,12 @@ impl EngineHandle {
 
     /// Sends a write to the owner of its execution and waits until the answer
     /// is durable.
-    async fn submit<O: Operation>(&self, execution_id: ExecutionId, op: O) -> EngineResult<O::Outcome> {
-        self.submit_as(execution_id, op, false).await
-    }
-
-    /// As `submit`; `minted` says that its ids were minted for this call.
-    async fn submit_as<O: Operation>(
-        &self,
-        execution_id: ExecutionId,
-        op: O,
-        minted: bool,
-    ) -> EngineResult<O::Outcome> {
+    pub(crate) async fn submit<O: Operation>(&self, execution_id: ExecutionId, op: O) -> EngineResult<O::Outcome> {
         let span = tracing::debug_span!("engine", op = O::NAME, %execution_id);
         let command = op.into_command();
         let again = self.may_find_it_in_the_inbox(&command).then(|| command.clone());
         let reply = async {
-            match (self.router.submit_command(command, minted).await, again) {
+            match (self.router.submit_command(command, O::MINTED).await, again) {
                 (Err(EngineError::NotFound { entity: Entity::Execution }), Some(command)) => {
                     self.take_in(O::NAME, execution_id).await?;
                     self.router.submit_command(command, false).await
@@ -109,16 +96,6 @@ impl EngineHandle {
     /// Decodes a worker's handle, if this engine's store issued it.
     fn open(&self, handle: &Handle) -> EngineResult<HandlePayload> {
         handle.decode(self.tag())
-    }
-
-    /// A new lease with the handle its worker carries.
-    fn claimed(&self, execution: ClaimedExecution) -> Claimed {
-        Claimed { handle: execution.handle(self.tag()), execution }
-    }
-
-    /// A lease id of this process's randomness.
-    fn mint_lease_id(&self) -> LeaseId {
-        LeaseId::from_uuid(self.env.entropy.uuid())
     }
 
     /// Names the operation in a failure of the store.

@@ -4,7 +4,6 @@ use super::EngineHandle;
 use crate::dispatcher::CurrentDispatcher;
 use crate::env::Env;
 use crate::events::{EventHub, Subscription};
-use crate::fleet::{FleetHandle, Fleets};
 use crate::identity::Identity;
 use crate::lease::NodeLease;
 use crate::node::{self, NodeArgs, NodeMsg, NodeStatus};
@@ -12,6 +11,7 @@ use crate::router::Router;
 use crate::routes::Routes;
 use leasehold_backend::StoreResult;
 use leasehold_core::ids::NodeId;
+use leasehold_fleet::{FleetHandle, Fleets};
 use ractor::ActorRef;
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -120,12 +120,6 @@ impl EngineHandle {
     /// The identity of the node's present life.
     pub fn identity(&self) -> Option<NodeId> {
         self.node.identity.get()
-    }
-
-    /// The node's actor, for what is to end with it; none on a handle without
-    /// a node.
-    pub(crate) fn node_cell(&self) -> Option<ractor::ActorCell> {
-        self.node.actor.as_ref().map(ActorRef::get_cell)
     }
 
     /// The worker fleets of this engine that have not ended.

@@ -54,8 +54,8 @@ impl EngineHandle {
         });
     }
 
-    fn runs(&self) -> bool {
-        self.node_cell().is_some_and(|node| node.get_status() < ractor::ActorStatus::Draining)
+    pub(crate) fn runs(&self) -> bool {
+        self.node.actor.as_ref().is_some_and(|node| node.get_status() < ractor::ActorStatus::Draining)
     }
 
     /// Searches one partition, moving `after` along.

@@ -12,7 +12,7 @@ use leasehold_contract::{
 };
 use leasehold_core::command::{
     CloseWaitpoint, CloseWaitpointOutcome, CreateWaitpoint, DeliverApprovalSignal, DeliverSignal, ExpireSuspension,
-    ExpireSuspensionOutcome, FenceTriple, PendingWaitpoint, ResumeExecution, Resumed, SignalOutcome, Suspend,
+    ExpireSuspensionOutcome, FenceTriple, Minted, PendingWaitpoint, ResumeExecution, Resumed, SignalOutcome, Suspend,
 };
 use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::{ExecutionId, WaitpointId};
@@ -40,7 +40,7 @@ impl Suspension for EngineHandle {
             waitpoint_key,
             expires_in_ms,
         };
-        self.submit_as(held.execution_id, create, true).await
+        self.submit(held.execution_id, Minted(create)).await
     }
 
     async fn suspend(&self, handle: &Handle, args: SuspendArgs) -> EngineResult<SuspendOutcome> {
@@ -143,15 +143,20 @@ impl EngineHandle {
     ///
     /// As [`Suspension::deliver_signal`].
     pub async fn deliver_new_signal(&self, args: DeliverSignal) -> EngineResult<SignalOutcome> {
-        self.submit_as(args.execution_id, args, true).await
+        self.submit(args.execution_id, Minted(args)).await
     }
 
     async fn suspend_with(&self, suspend: Suspend) -> EngineResult<SuspendOutcome> {
-        Ok(match *self.submit(suspend.execution_id, suspend).await? {
+        self.submit(suspend.execution_id, suspend).await.map(|outcome| self.suspend_outcome(*outcome))
+    }
+
+    /// Adds the handle to the outcome of the rule.
+    pub(crate) fn suspend_outcome(&self, outcome: record::SuspendOutcome) -> SuspendOutcome {
+        match outcome {
             record::SuspendOutcome::Suspended { details, held } => {
                 SuspendOutcome::Suspended { details, handle: Handle::encode(self.tag(), HandleKind::Suspended, &held) }
             }
             record::SuspendOutcome::AlreadySatisfied { details } => SuspendOutcome::AlreadySatisfied { details },
-        })
+        }
     }
 }

@@ -7,7 +7,7 @@ use crate::dispatcher::WorkerSpec;
 use crate::partition;
 use async_trait::async_trait;
 use bytes::Bytes;
-use leasehold_contract::{CREDITS_MAX, EngineResult, POLL_WAIT_MAX, PollTasks, Reads, Task, Work};
+use leasehold_contract::{EngineResult, PollTasks, Reads, Task, Work};
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::EngineError;
 use leasehold_core::handle::HandleKind;
@@ -18,68 +18,36 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// The shortest lease of a worker that polls.
-const LEASE_TTL_MS_MIN: u64 = 100;
-
 /// Maximum time that received tasks wait for claims still in flight.
 const CLAIMS_WAIT: Duration = Duration::from_millis(100);
 
-/// The most lanes one poll names.
-const LANES_MAX: usize = 64;
-
-fn validate(args: &PollTasks) -> EngineResult<()> {
-    if args.lanes.is_empty() || args.lanes.len() > LANES_MAX {
-        return Err(EngineError::invalid_input(format!("lanes: {}, 1 to {LANES_MAX}", args.lanes.len())));
-    }
-    if args.credits == 0 || args.credits > CREDITS_MAX {
-        return Err(EngineError::invalid_input(format!("credits: {}, 1 to {CREDITS_MAX}", args.credits)));
-    }
-    if args.lease_ttl_ms < LEASE_TTL_MS_MIN {
-        return Err(EngineError::invalid_input(format!(
-            "lease_ttl_ms: {}, at least {LEASE_TTL_MS_MIN}",
-            args.lease_ttl_ms
-        )));
-    }
-    super::limits::lease_ttl("lease_ttl_ms", args.lease_ttl_ms)?;
-    super::limits::offered(&args.capabilities)?;
-    if args.max_wait > POLL_WAIT_MAX {
-        return Err(EngineError::invalid_input(format!(
-            "max_wait: {} ms, at most {}",
-            args.max_wait.as_millis(),
-            POLL_WAIT_MAX.as_millis()
-        )));
-    }
-    Ok(())
+/// Describes the sender of a poll to the dispatcher.
+pub(crate) fn worker_spec(poll: PollTasks, holder: Holder) -> WorkerSpec {
+    let PollTasks { lanes, worker_id, worker_instance_id, capabilities, lease_ttl_ms, request_id, .. } = poll;
+    WorkerSpec { lanes, worker_id, worker_instance_id, holder, capabilities, lease_ttl_ms, request_id }
 }
 
 #[async_trait]
 impl Work for EngineHandle {
     async fn poll_tasks(&self, args: PollTasks) -> EngineResult<Vec<Task>> {
-        validate(&args)?;
+        args.validate()?;
         self.router.admit_claims()?;
         self.requeue_stranded(&args.capabilities);
-        let spec = WorkerSpec {
-            lanes: args.lanes,
-            worker_id: args.worker_id,
-            worker_instance_id: args.worker_instance_id,
-            holder: Holder::Remote,
-            capabilities: args.capabilities,
-            lease_ttl_ms: args.lease_ttl_ms,
-            request_id: args.request_id,
-        };
+        let PollTasks { credits, max_wait, .. } = args;
+        let spec = worker_spec(args, Holder::Remote);
         let clock = self.env.clock.as_ref();
         let reads = self.router.read_lanes(&spec.lanes);
-        let until = clock.monotonic() + args.max_wait;
+        let until = clock.monotonic() + max_wait;
         if let Some(request_id) = spec.request_id {
-            let again = self.claimed_before(request_id, &spec.worker_instance_id, args.credits as usize).await?;
+            let again = self.claimed_before(request_id, &spec.worker_instance_id, credits as usize).await?;
             if !again.is_empty() {
                 return Ok(again);
             }
         }
         reads.ordered(clock).await;
         let dispatcher = self.node.dispatcher.get();
-        let (sink, tasks) = mpsc::channel(args.credits as usize);
-        let worker = dispatcher.open(spec, sink, args.credits);
+        let (sink, tasks) = mpsc::channel(credits as usize);
+        let worker = dispatcher.open(spec, sink, credits);
         // Leaving in any way closes the inbox; what was claimed for it and not
         // taken is given back.
         let mut inbox = PollInbox::new(self.router.clone(), dispatcher.clone(), worker, tasks);

@@ -5,13 +5,16 @@ use super::release::Release;
 use super::state::{State, group_of};
 use super::{ClaimRequest, ClaimSink};
 use crate::dispatcher::Head;
+use crate::last_suspension;
 use leasehold_backend::ReadyGroup;
 use leasehold_contract::Task;
 use leasehold_core::command::{Claim, ClaimOutcome, ClaimedExecution, CommandSource, Delay, Operation, Reply};
+use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::{AttemptId, ExecutionId, LeaseId, RequestId};
 use leasehold_core::index::queue;
 use leasehold_core::record::{BlobKey, BlobKind, Execution, RecordKey};
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use tokio::sync::oneshot;
 use uuid::Uuid;
 
@@ -151,7 +154,11 @@ impl State {
         };
         match outcome {
             Ok(Reply::Claim(ClaimOutcome::Claimed(claimed))) => {
-                let task = self.hot.execution(id).map(|execution| Box::new(task(execution, *claimed, payload)));
+                let task = self.hot.execution(id).map(|execution| {
+                    let has_waited = execution.waits.is_some() && claimed.kind != HandleKind::Fresh;
+                    let suspension = has_waited.then(|| last_suspension::cached(&self.hot, execution.id)).flatten();
+                    Box::new(Task { suspension: suspension.map(Arc::new), ..task(execution, *claimed, payload) })
+                });
                 return One::Decided(task, commit);
             }
             // A candidate that is not claimable does not stand in a window
@@ -316,5 +323,6 @@ pub fn task(execution: &Execution, claimed: ClaimedExecution, payload: bytes::By
         created_at: execution.spec.created_at,
         retry_count: execution.retry_count,
         lease_reclaim_count: execution.lease_reclaim_count,
+        suspension: None,
     }
 }

@@ -3,18 +3,17 @@
 use crate::fixture::Fixture;
 use bytes::Bytes;
 use leasehold_backend::prelude::*;
-use leasehold_contract::{Handle, SuspendArgs, SuspendOutcome, Suspension};
+use leasehold_contract::{SuspendArgs, SuspendOutcome, Suspension, Task};
 use leasehold_core::command::{DeliverSignal, SignalOutcome};
 use leasehold_core::ids::{ExecutionId, SignalId, SuspensionId, WaitpointId};
 use leasehold_core::record::SuspensionReason;
 use leasehold_core::suspension::{ResumeCondition, SignalMatcher, WaitpointBinding};
-use std::time::Duration;
 
 /// Bytes that do not fit into the record of a signal.
 const PAYLOAD: Bytes = Bytes::from_static(&[7; 1000]);
 
 /// An execution that was suspended, signalled and claimed again.
-async fn resumed(fixture: &Fixture) -> (ExecutionId, Handle) {
+async fn resumed(fixture: &Fixture) -> (ExecutionId, Task) {
     let execution_id = fixture.create().await;
     let handle = fixture.claim().await.claimed.handle(fixture.backend.tag());
     let uuid = || fixture.entropy.uuid();
@@ -45,25 +44,23 @@ async fn resumed(fixture: &Fixture) -> (ExecutionId, Handle) {
     };
     let outcome = fixture.engine.deliver_signal(signal).await.unwrap();
     assert!(matches!(outcome, SignalOutcome::Accepted { .. }), "{outcome:?}");
-    (execution_id, fixture.claim().await.claimed.handle(fixture.backend.tag()))
+    (execution_id, fixture.claim().await)
 }
 
 #[tokio::test]
-async fn what_resumed_an_execution_is_told_without_the_store() {
+async fn a_resumed_task_carries_the_suspension_that_the_store_has() {
     let fixture = Fixture::new().await;
-    let (execution_id, handle) = resumed(&fixture).await;
-    fixture.no_reads();
-    let signals = fixture.engine.observe_signals(&handle).await.unwrap();
-    let payloads: Vec<_> = signals.into_iter().map(|signal| signal.payload).collect();
-    assert_eq!(payloads, [Some(PAYLOAD)]);
-    let view = fixture.engine.read_suspension(execution_id).await.unwrap().unwrap();
-    assert_eq!(view.signals.len(), 1);
+    let (execution_id, task) = resumed(&fixture).await;
+    let stored = fixture.engine.read_suspension(execution_id).await.unwrap().unwrap();
+    assert_eq!(stored.signals[0].signal.payload, Some(PAYLOAD));
+    assert_eq!(task.suspension.as_deref(), Some(&stored));
 }
 
 #[tokio::test]
 async fn what_is_not_in_memory_any_more_is_told_by_the_store() {
     let mut fixture = Fixture::new().await;
-    let (execution_id, handle) = resumed(&fixture).await;
+    let (execution_id, task) = resumed(&fixture).await;
+    let handle = task.claimed.handle(fixture.backend.tag());
     fixture.crash().await;
     fixture.no_reads();
     fixture.engine.read_suspension(execution_id).await.unwrap_err();
@@ -71,14 +68,4 @@ async fn what_is_not_in_memory_any_more_is_told_by_the_store() {
     let signals = fixture.engine.observe_signals(&handle).await.unwrap();
     let payloads: Vec<_> = signals.into_iter().map(|signal| signal.payload).collect();
     assert_eq!(payloads, [Some(PAYLOAD)]);
-}
-
-#[tokio::test]
-async fn nothing_is_told_from_memory_once_the_lease_of_the_node_has_lapsed() {
-    let fixture = Fixture::with(|options| options.heartbeat_every = Duration::from_hours(1)).await;
-    let (execution_id, _) = resumed(&fixture).await;
-    fixture.no_reads();
-    fixture.engine.read_suspension(execution_id).await.unwrap().unwrap();
-    fixture.clock.advance(60_000);
-    fixture.engine.read_suspension(execution_id).await.unwrap_err();
 }

@@ -33,5 +33,6 @@ pub use engine::HttpEngine;
 pub use error::Error;
 pub use hyper::{Method, StatusCode};
 pub use message::{DEADLINE_DEFAULT, Download, Request, Response};
+pub use servers::Cause;
 pub use tls::Authority;
 pub use {leasehold_contract as contract, leasehold_core as core, leasehold_wire as wire};

@@ -13,6 +13,27 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+/// The cause of a failed request, in the terms of HTTP.
+#[derive(Clone, Copy, Debug)]
+pub enum Cause<'a> {
+    /// No response came.
+    Unanswered(&'a Error),
+    /// The response has an error status. A proxy's own page has no envelope.
+    Refused(StatusCode, Option<&'a Envelope>),
+}
+
+type Map = dyn Fn(&str, Cause<'_>, EngineError) -> EngineError + Send + Sync;
+
+/// The function of [`HttpEngine::map_errors`](crate::HttpEngine::map_errors).
+#[derive(Clone)]
+pub(crate) struct ErrorMap(pub Arc<Map>);
+
+impl std::fmt::Debug for ErrorMap {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("ErrorMap")
+    }
+}
+
 /// The addresses of one engine; at least one.
 #[derive(Debug)]
 pub(crate) struct Servers {
@@ -33,14 +54,14 @@ impl Servers {
     }
 
     /// Tries each address at most once. Returns the body of the answer, or `None` if the server has nothing.
-    pub async fn send(&self, call: &Call, deadline: Duration) -> EngineResult<Option<Bytes>> {
+    pub async fn send(&self, call: &Call, deadline: Duration, ErrorMap(map): &ErrorMap) -> EngineResult<Option<Bytes>> {
         let _in_flight = self.in_flight.clone();
         let first = if call.is_for_one_node { 0 } else { self.preferred.load(Ordering::Relaxed) };
         let (mut index, mut unknown) = (first, None);
         loop {
             let client = &self.clients[index];
             let (error, was_sent) = match client.send(call.request(deadline)?).await {
-                Ok(response) => match read(call, response) {
+                Ok(response) => match read(call, response, &**map) {
                     Err(error) if is_of_the_address(&error) => (error, true),
                     // This address did not judge the call, so an earlier try may still have taken effect.
                     Err(error) if error.is_retryable() || matches!(error.code(), "unauthorized" | "unavailable") => {
@@ -49,7 +70,10 @@ impl Servers {
                     answer => return answer,
                 },
                 Err(error @ Error::Url { .. }) => return Err(EngineError::invalid_input(error.to_string())),
-                Err(error) => unanswered(call, client, &error),
+                Err(cause) => {
+                    let (error, was_sent) = unanswered(call, client, &cause);
+                    (map(call.name, Cause::Unanswered(&cause), error), was_sent)
+                }
             };
             if matches!(error, EngineError::OutcomeUnknown { .. }) {
                 unknown = Some(error.clone());
@@ -74,14 +98,15 @@ fn is_of_the_address(error: &EngineError) -> bool {
     )
 }
 
-fn read(call: &Call, Response { status, bytes }: Response) -> EngineResult<Option<Bytes>> {
+fn read(call: &Call, Response { status, bytes }: Response, map: &Map) -> EngineResult<Option<Bytes>> {
     if status.is_success() {
         return Ok((status != StatusCode::NO_CONTENT).then_some(bytes));
     }
     // A proxy's own page is not repeated: it may echo the request's headers.
     let foreign =
-        |_| Envelope { error: status.canonical_reason().unwrap_or_default().to_owned(), ..Envelope::default() };
-    let envelope: Envelope = serde_json::from_slice(&bytes).unwrap_or_else(foreign);
+        || Envelope { error: status.canonical_reason().unwrap_or_default().to_owned(), ..Envelope::default() };
+    let own: Option<Envelope> = serde_json::from_slice(&bytes).ok();
+    let envelope = own.clone().unwrap_or_else(foreign);
     let names_a_thing = envelope.error.ends_with("_not_found") && !envelope.error.contains(' ');
     if call.optional && status == StatusCode::NOT_FOUND && names_a_thing {
         return Ok(None);
@@ -89,7 +114,7 @@ fn read(call: &Call, Response { status, bytes }: Response) -> EngineResult<Optio
     if let Some(cause) = &envelope.cause {
         tracing::debug!(op = call.name, ?cause, "the server's store is in trouble");
     }
-    Err(envelope.into_error(status.as_u16(), call.name))
+    Err(map(call.name, Cause::Refused(status, own.as_ref()), envelope.into_error(status.as_u16(), call.name)))
 }
 
 /// Returns the error of a call without a response, and true if the request may have arrived.

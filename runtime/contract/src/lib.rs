@@ -44,7 +44,7 @@ pub use suspension::{
     ResumeSignal, RotateHmacSecret, SeedHmacSecret, SuspendArgs, SuspendOutcome, SuspendedPage, Suspension,
     SuspensionView, WaitpointTokenRead,
 };
-pub use work::{CREDITS_MAX, POLL_WAIT_MAX, PollTasks, Task, Work};
+pub use work::{CREDITS_MAX, LEASE_TTL_MS_MAX, POLL_WAIT_MAX, PollTasks, Task, Work};
 
 pub use leasehold_core::command::flow::{
     AddOutcome, ApplyDependencyToChild, ApplyOutcome, CancelFlow, CancelFlowHeader, CancelFlowOutcome,

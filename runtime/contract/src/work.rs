@@ -1,6 +1,6 @@
 //! Taking work: claims that wait, and the task they hand out.
 
-use crate::EngineResult;
+use crate::{EngineError, EngineResult, SuspensionView};
 use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_core::capability::CapabilitySet;
@@ -17,6 +17,15 @@ pub const CREDITS_MAX: u32 = 1024;
 
 /// The longest a poll waits.
 pub const POLL_WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// The shortest lease of a worker that polls.
+const LEASE_TTL_MS_MIN: u64 = 100;
+
+/// The most lanes one poll names.
+const LANES_MAX: usize = 64;
+
+/// The longest a lease may last: 24 days.
+pub const LEASE_TTL_MS_MAX: u64 = 24 * 86_400_000;
 
 /// A claimed execution with all a handler needs; no second read.
 #[derive(Clone, Debug)]
@@ -41,6 +50,10 @@ pub struct Task {
     pub retry_count: u32,
     /// Reclaims before this attempt, this one included.
     pub lease_reclaim_count: u32,
+    /// The last suspension of a resumed or reclaimed execution, with the signals that ended it.
+    ///
+    /// It is left out if it exceeds 64 KiB or is not in the owner's memory. `read_suspension` returns it then.
+    pub suspension: Option<Arc<SuspensionView>>,
 }
 
 /// Arguments of `poll_tasks`.
@@ -63,6 +76,37 @@ pub struct PollTasks {
     /// A repeat with the same id is given the same tasks again while their
     /// leases live.
     pub request_id: Option<RequestId>,
+}
+
+impl PollTasks {
+    /// Checks the limits of the arguments.
+    pub fn validate(&self) -> EngineResult<()> {
+        if self.lanes.is_empty() || self.lanes.len() > LANES_MAX {
+            return Err(EngineError::invalid_input(format!("lanes: {}, 1 to {LANES_MAX}", self.lanes.len())));
+        }
+        if self.credits == 0 || self.credits > CREDITS_MAX {
+            return Err(EngineError::invalid_input(format!("credits: {}, 1 to {CREDITS_MAX}", self.credits)));
+        }
+        if self.lease_ttl_ms < LEASE_TTL_MS_MIN {
+            return Err(EngineError::invalid_input(format!(
+                "lease_ttl_ms: {}, at least {LEASE_TTL_MS_MIN}",
+                self.lease_ttl_ms
+            )));
+        }
+        if self.lease_ttl_ms > LEASE_TTL_MS_MAX {
+            let detail = format!("lease_ttl_ms: {}, from {LEASE_TTL_MS_MIN} to {LEASE_TTL_MS_MAX}", self.lease_ttl_ms);
+            return Err(EngineError::invalid_input(detail));
+        }
+        CapabilitySet::parse_offered(self.capabilities.iter())?;
+        if self.max_wait > POLL_WAIT_MAX {
+            return Err(EngineError::invalid_input(format!(
+                "max_wait: {} ms, at most {}",
+                self.max_wait.as_millis(),
+                POLL_WAIT_MAX.as_millis()
+            )));
+        }
+        Ok(())
+    }
 }
 
 /// Taking work and waiting for its end.

@@ -93,10 +93,7 @@ impl Api {
             self.check_partition("partition_id", partition)?;
             return Ok(ExecutionId::from_parts(partition, uuid));
         }
-        Ok(match placement.idempotency_key.filter(|key| !key.is_empty()) {
-            Some(key) => ExecutionId::keyed(placement.namespace, key, uuid, &self.partitions),
-            None => ExecutionId::spread(self.new_executions.place(uuid), &self.partitions),
-        })
+        Ok(self.new_executions.execution_id(placement.namespace, placement.idempotency_key, uuid))
     }
 
     fn check_partition(&self, field: &str, partition: u16) -> Result<(), Refusal> {

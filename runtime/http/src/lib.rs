@@ -19,6 +19,7 @@
 mod answer;
 mod api;
 mod auth;
+mod batch;
 mod body;
 mod cors;
 mod error;

@@ -6,7 +6,7 @@ use crate::error::Refusal;
 use crate::options::{Extras, HttpOptions};
 use crate::routes::Routes;
 use crate::signature::Signature as _;
-use crate::{cors, fallback, gate, health, maintenance, suspension, work};
+use crate::{batch, cors, fallback, gate, health, maintenance, suspension, work};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
@@ -51,6 +51,7 @@ fn routes() -> Routes {
     leasehold_operations::operations!(add_rows);
 
     // Second routes of operations.
+    routes.add(Endpoint::new("work", "batch", "POST", leasehold_wire::BATCH_PATH), batch::handle);
     routes.add(
         Endpoint::new("work", "claim_or_poll", "POST", "/v1/workers/{worker_id}/claim"),
         work::claim_or_poll::handle,

@@ -1,4 +1,6 @@
-//! Writing workers and clients against an engine in the same process.
+//! Writing workers and clients against an engine in the same process, and workers of a server.
+//!
+//! With the feature `remote` and without the default feature `engine`, the crate links no engine.
 //!
 //! A [`WorkerRuntime`] runs async functions whose arguments are extracted from
 //! the task; an application's own actor can be a handler too
@@ -24,27 +26,35 @@
 //! # }
 //! ```
 
+#[cfg(feature = "engine")]
 pub mod client;
 #[cfg(feature = "remote")]
 pub mod remote;
 pub mod waits;
 pub mod worker;
 
+#[cfg(feature = "engine")]
 pub use client::{Client, Flow, Outcome, Signal, Submission, Submitted, SubmittedFlow, forward_events};
+#[cfg(feature = "engine")]
+pub use worker::{ActorHandler, ActorTask, Context, Worker, WorkerBuilder, WorkerRuntime};
 pub use worker::{
-    ActorHandler, ActorTask, Call, Cancel, Context, Data, FenceOf, FromCall, HandlerError, IntoHandler, IntoOutcome,
-    Json, Payload, PayloadBytes, Rejection, TaskInfo, Upstreams, Worker, WorkerBuilder, WorkerRuntime, category,
+    Call, Cancel, Data, FenceOf, FromCall, HandlerError, IntoHandler, IntoOutcome, Json, Payload, PayloadBytes,
+    Rejection, TaskInfo, Upstreams, category,
 };
 
 #[cfg(feature = "remote")]
 pub use remote::{RemoteError, RemoteWorker};
 pub use waits::{Answer, Halt, How, Issued, Resumed, Wait, Waits};
 
+#[cfg(feature = "engine")]
 pub use leasehold_actors::events::{Received, Subscription};
-pub use leasehold_actors::fleet::{
-    DrainReport, FleetHealth, FleetOptions, FleetStatus, HandlerContext, HandlerOutcome, SLOTS_MAX,
-};
+#[cfg(feature = "engine")]
+pub use leasehold_actors::fleet::HandlerContext;
 pub use leasehold_contract::Task;
 pub use leasehold_core::backoff::FailureClass;
 pub use leasehold_core::flow::OnSatisfied;
 pub use leasehold_core::record::TimeoutBehavior;
+pub use leasehold_fleet::{DrainReport, FleetHealth, FleetOptions, FleetStatus, HandlerOutcome, SLOTS_MAX};
+
+/// The lane of submissions and workers that name none.
+pub const DEFAULT_LANE: &str = "default";

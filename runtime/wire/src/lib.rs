@@ -9,6 +9,7 @@
 //! * A new field of a request is left out while unset, because an older server refuses unknown fields.
 
 mod base64;
+mod batch;
 mod condition;
 mod error;
 mod executions;
@@ -30,6 +31,7 @@ mod values;
 mod work;
 
 pub use self::base64::*;
+pub use self::batch::*;
 pub use self::condition::*;
 pub use self::error::*;
 pub use self::executions::*;

@@ -4,6 +4,7 @@ use crate::base64::Base64;
 use crate::grants::ClaimForWorkerAnswer;
 use crate::lease::LeaseView;
 use crate::payload::as_json;
+use crate::suspension::SuspensionAnswer;
 use crate::values::millis;
 use leasehold_contract::{EngineError, EngineResult, PollTasks, Task};
 use leasehold_core::handle::BackendTag;
@@ -82,6 +83,9 @@ pub struct TaskView {
     pub retry_count: u32,
     /// The reclaims so far, this one included.
     pub lease_reclaim_count: u32,
+    /// The last suspension, if it is small and in the server's memory. Otherwise `read_suspension` returns it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub suspension: Option<Box<SuspensionAnswer>>,
 }
 
 impl TaskView {
@@ -99,6 +103,7 @@ impl TaskView {
             created_at: task.created_at,
             retry_count: task.retry_count,
             lease_reclaim_count: task.lease_reclaim_count,
+            suspension: task.suspension.map(|last| Box::new(Arc::unwrap_or_clone(last).into())),
         }
     }
 }
@@ -118,6 +123,7 @@ impl TryFrom<TaskView> for Task {
             created_at: task.created_at,
             retry_count: task.retry_count,
             lease_reclaim_count: task.lease_reclaim_count,
+            suspension: task.suspension.map(|last| (*last).try_into().map(Arc::new)).transpose()?,
         })
     }
 }

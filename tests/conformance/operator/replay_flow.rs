@@ -87,7 +87,7 @@ pub async fn a_replay_of_many_commits_outlives_a_crash(case: &mut Case) {
     fail(case, ids[0]).await;
     smallest_step(case).await;
     // The command alone: nobody drives the further steps.
-    case.handle.router().submit_as(args(flow, None), false).await.unwrap();
+    case.handle.router().submit(args(flow, None)).await.unwrap();
     assert!(contents(case, flow).await.continuation.is_some());
     go_on(case).await;
     assert_eq!(counts(case, flow).await, [(Waiting, 1), (WaitingChildren, 30)]);

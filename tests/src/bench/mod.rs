@@ -15,6 +15,7 @@ mod inbox;
 mod latency;
 mod machine;
 mod options;
+mod remote;
 mod report;
 mod rig;
 mod shape;
@@ -46,6 +47,7 @@ pub type BenchResult<T> = Result<T, BenchError>;
 pub async fn run(options: Options) -> BenchResult<()> {
     match &options.command {
         Command::Throughput(args) => throughput::run(args).await,
+        Command::Remote(args) => remote::run(args).await,
         Command::Latency(args) => latency::run(args).await,
         Command::Idle(args) => idle::run(args).await,
         Command::Timers(args) => timers::run(args).await,

@@ -15,6 +15,8 @@ pub struct Options {
 pub(super) enum Command {
     /// Submit, then drain with many workers, beside raw writes.
     Throughput(Throughput),
+    /// Drain with a worker over HTTP, beside a fleet in the node.
+    Remote(Remote),
     /// Submit to handler start to result on an idle node.
     Latency(Latency),
     /// A node with nothing to do.
@@ -113,6 +115,21 @@ pub(super) struct Throughput {
     /// Only submit and drain, for a profiler: no raw figures, no recording.
     #[arg(long)]
     pub(super) drain_only: bool,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Remote {
+    #[command(flatten)]
+    pub(super) common: Common,
+    /// Executions per drain.
+    #[arg(long, default_value = "10000")]
+    pub(super) executions: std::num::NonZeroUsize,
+    /// Slots of either worker.
+    #[arg(long, default_value_t = 256)]
+    pub(super) workers: u32,
+    /// Alternating rounds of the two workers.
+    #[arg(long, default_value_t = 5)]
+    pub(super) rounds: usize,
 }
 
 #[derive(Debug, Args)]

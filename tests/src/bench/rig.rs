@@ -8,7 +8,8 @@ use leasehold_backend::{Backend, Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_contract::EngineResult;
 use leasehold_core::partition::fnv1a64;
 use leasehold_core::time::TimestampMs;
-use leasehold_sdk::{HandlerError, Submission, Submitted};
+use leasehold_sdk::worker::KindHandler;
+use leasehold_sdk::{HandlerError, IntoHandler, Submission, Submitted};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -150,15 +151,10 @@ impl Rig {
     ///
     /// Fails on an engine error, or if a handler still runs after the drain.
     pub(super) async fn drain(&self, count: usize, workers: u32) -> BenchResult<f64> {
-        let started = Arc::new(Started { left: AtomicUsize::new(count), all: Notify::new() });
-        let counted = started.clone();
-        let handler = move |payload: PayloadBytes| {
-            counted.one();
-            std::future::ready(check(&payload.0))
-        };
+        let (handler, all_started) = counting_handler(count);
         let began = self.elapsed();
         let worker = self.worker(workers).on(KIND, handler).start().await?;
-        started.all.notified().await;
+        all_started.notified().await;
         // Ends when the last handler's completion is durable.
         let report = worker.drain(GRACE).await;
         let elapsed = self.elapsed().saturating_sub(began);
@@ -185,18 +181,17 @@ pub(super) async fn submit_all(client: &Client, submissions: Vec<Submission>) ->
     Ok(())
 }
 
-/// Counts handlers down.
-struct Started {
-    left: AtomicUsize,
-    all: Notify,
-}
-
-impl Started {
-    fn one(&self) {
-        if self.left.fetch_sub(1, Ordering::AcqRel) == 1 {
-            self.all.notify_one();
+/// Returns the handler of a drain, and a signal that it has started `count` times.
+pub(super) fn counting_handler(count: usize) -> (Arc<dyn KindHandler>, Arc<Notify>) {
+    let (left, all_started) = (AtomicUsize::new(count), Arc::new(Notify::new()));
+    let signal = all_started.clone();
+    let handler = move |payload: PayloadBytes| {
+        if left.fetch_sub(1, Ordering::AcqRel) == 1 {
+            signal.notify_one();
         }
-    }
+        std::future::ready(check(&payload.0))
+    };
+    (handler.into_handler(), all_started)
 }
 
 /// Verifies the payload's checksum and returns it twice, as sixteen bytes. Every handler does this.

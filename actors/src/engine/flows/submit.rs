@@ -4,6 +4,7 @@
 
 use super::super::EngineHandle;
 use leasehold_contract::{EngineResult, FlowSpec, SubmitFlowOutcome};
+use leasehold_core::command::Minted;
 use leasehold_core::command::flow::{BuildFlow, BuildOutcome, NewEdge, NewNode};
 use leasehold_core::error::{BugKind, EngineError};
 use leasehold_core::flow::Shape;
@@ -94,7 +95,11 @@ impl EngineHandle {
                 nodes: part.nodes,
                 edges: part.edges,
             };
-            let outcome: BuildOutcome = self.submit_to_flow_as(flow_id, build, minted).await?;
+            let outcome: BuildOutcome = if minted {
+                self.submit_to_flow(flow_id, Minted(build)).await?
+            } else {
+                self.submit_to_flow(flow_id, build).await?
+            };
             built = Some(outcome);
             if outcome.sealed {
                 break;

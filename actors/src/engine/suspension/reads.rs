@@ -1,14 +1,12 @@
 //! Reads suspensions and their signals.
-//!
-//! A resumed worker reads from the owner's memory if the records are cached. Lists come from the store.
 
 use super::super::records::{named, typed};
 use super::super::{EngineHandle, paging};
-use bytes::Bytes;
+use crate::last_suspension::{resume_signal, view};
 use leasehold_backend::StoreError;
 use leasehold_contract::{
-    ClosedView, EngineResult, KeyedSignal, ListPendingWaitpoints, PendingWaitpointPage, ResumeSignal, SuspendedPage,
-    SuspensionView, WaitpointTokenRead,
+    EngineResult, ListPendingWaitpoints, PendingWaitpointPage, ResumeSignal, SuspendedPage, SuspensionView,
+    WaitpointTokenRead,
 };
 use leasehold_core::error::EngineError;
 use leasehold_core::handle::HandlePayload;
@@ -46,33 +44,12 @@ impl EngineHandle {
         let Some(suspension) = waits.as_ref().and_then(|waits| waits.current.as_ref()) else { return Ok(None) };
         let keys = suspension.observed();
         let signals = self.signals(OP, execution_id, &keys).await?;
-        let signals = keys.iter().zip(signals).filter_map(|(key, signal)| {
-            let bound = suspension.waitpoints.iter().find(|bound| bound.waitpoint_id == key.waitpoint_id)?;
-            Some(KeyedSignal { waitpoint_key: bound.waitpoint_key.as_ref().to_owned(), signal })
-        });
-        Ok(Some(SuspensionView {
-            suspension_id: suspension.suspension_id,
-            attempt_index: suspension.attempt_index,
-            reason: suspension.reason.clone(),
-            requested_by: suspension.requested_by,
-            created_at: suspension.created_at,
-            timeout: suspension.timeout,
-            continuation_metadata_pointer: suspension.continuation_metadata_pointer.as_deref().map(str::to_owned),
-            satisfied_at: suspension.satisfied_at,
-            closed: suspension.closed.as_ref().map(|closed| ClosedView {
-                at: closed.at,
-                reason: closed.reason,
-                resume_trigger: closed.resume_trigger,
-            }),
-            signals: signals.collect(),
-        }))
+        Ok(Some(view(suspension, &keys, signals)))
     }
 
     /// Reads the waits of an execution for its worker.
     async fn waits(&self, op: &'static str, execution_id: ExecutionId) -> EngineResult<Option<Arc<Waits>>> {
-        let key = RecordKey::from(WaitKey::Waits(execution_id.uuid()));
-        let record = self.read_near(op, execution_id.home(), std::slice::from_ref(&key)).await?.pop().flatten();
-        typed(&key, record)
+        self.read_wait(op, execution_id.home(), WaitKey::Waits(execution_id.uuid())).await
     }
 
     /// Signals with what they carry, in the order of their keys.
@@ -86,7 +63,7 @@ impl EngineHandle {
         let mut signals = Vec::with_capacity(keys.len());
         for keys in keys.chunks(SIGNALS_AT_ONCE) {
             let keys: Vec<RecordKey> = keys.iter().map(|key| WaitKey::Signal(execution.uuid(), *key).into()).collect();
-            let records = self.read_near(op, partition, &keys).await?;
+            let records = self.read(op, partition, &keys).await?;
             let found: Vec<Arc<Signal>> =
                 keys.iter().zip(records).map(|(key, record)| named(key, record)).collect::<Result<_, _>>()?;
             let is_stored = |signal: &&Arc<Signal>| matches!(signal.payload, Some(SignalPayload::Stored(_)));
@@ -95,7 +72,7 @@ impl EngineHandle {
                 .filter(is_stored)
                 .map(|signal| WaitKey::SignalBytes(execution.uuid(), signal.key).into())
                 .collect();
-            let records = self.read_near(op, partition, &keys).await?;
+            let records = self.read(op, partition, &keys).await?;
             let mut stored = keys.iter().zip(records);
             for signal in &found {
                 let bytes = match is_stored(&signal).then(|| stored.next()).flatten() {
@@ -202,79 +179,5 @@ fn suspended(record: Record) -> EngineResult<Arc<Suspended>> {
     match record {
         Record::Wait(WaitRecord::Suspended(entry)) => Ok(entry),
         _ => Err(super::super::records::stranger(&key)),
-    }
-}
-
-fn resume_signal(signal: &Signal, stored: Option<&SignalBytes>) -> EngineResult<ResumeSignal> {
-    let payload = match &signal.payload {
-        None => None,
-        Some(SignalPayload::Inline(bytes)) => Some(Bytes::copy_from_slice(bytes)),
-        Some(SignalPayload::Stored(length)) => Some(stored_payload(signal.key, *length, stored)?),
-    };
-    Ok(ResumeSignal {
-        signal_id: signal.key.signal_id,
-        signal_name: signal.signal_name.clone(),
-        signal_category: signal.signal_category.clone(),
-        source_type: signal.source_type.clone(),
-        source_identity: signal.source_identity.clone(),
-        correlation_id: signal.correlation_id.clone(),
-        accepted_at: signal.accepted_at,
-        payload,
-    })
-}
-
-fn stored_payload(key: SignalKey, length: u32, stored: Option<&SignalBytes>) -> EngineResult<Bytes> {
-    let stored = stored.filter(|stored| stored.bytes.len() == length as usize);
-    let missing = || EngineError::corruption("signal", "payload", &format!("{}: not the bytes stored", key.signal_id));
-    stored.map(|stored| Bytes::copy_from_slice(&stored.bytes)).ok_or_else(missing)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use leasehold_core::suspension::SignalEffect;
-    use leasehold_core::time::TimestampMs;
-    use uuid::Uuid;
-
-    fn signal(payload: Option<SignalPayload>) -> Signal {
-        Signal {
-            key: SignalKey { waitpoint_id: Uuid::from_u128(1).into(), signal_id: Uuid::from_u128(2).into() },
-            execution_id: ExecutionId::from_parts(0, Uuid::from_u128(3)),
-            target_scope: "waitpoint".into(),
-            signal_name: "go".into(),
-            signal_category: "callback".into(),
-            source_type: "service".into(),
-            source_identity: "billing".into(),
-            correlation_id: Some("c-1".into()),
-            idempotency_key: None,
-            created_at: TimestampMs(1),
-            accepted_at: TimestampMs(2),
-            payload,
-            payload_encoding: "json".into(),
-            observed_effect: SignalEffect::ResumeConditionSatisfied,
-        }
-    }
-
-    fn stored(key: SignalKey, bytes: &[u8]) -> SignalBytes {
-        SignalBytes { key, bytes: bytes.to_vec(), execution_id: ExecutionId::from_parts(0, uuid::Uuid::nil()) }
-    }
-
-    #[test]
-    fn a_payload_is_shown_as_it_was_sent_wherever_it_lies() {
-        let inline = signal(Some(SignalPayload::Inline(b"\0x".to_vec())));
-        assert_eq!(resume_signal(&inline, None).unwrap().payload.unwrap(), &b"\0x"[..]);
-        let apart = signal(Some(SignalPayload::Stored(3)));
-        let shown = resume_signal(&apart, Some(&stored(apart.key, b"abc"))).unwrap();
-        assert_eq!(shown.payload.unwrap(), &b"abc"[..]);
-        assert_eq!((shown.accepted_at, shown.correlation_id.as_deref()), (TimestampMs(2), Some("c-1")));
-        assert_eq!(resume_signal(&signal(None), None).unwrap().payload, None);
-    }
-
-    #[test]
-    fn a_payload_that_is_gone_or_cut_is_corruption() {
-        let apart = signal(Some(SignalPayload::Stored(3)));
-        for bytes in [None, Some(stored(apart.key, b"ab"))] {
-            assert_eq!(resume_signal(&apart, bytes.as_ref()).unwrap_err().code(), "corruption");
-        }
     }
 }

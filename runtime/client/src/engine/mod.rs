@@ -7,6 +7,7 @@ macro_rules! call {
     };
 }
 
+mod batch;
 mod executions;
 mod flows;
 mod leases;
@@ -18,7 +19,7 @@ mod work;
 
 use crate::call::Call;
 use crate::client::Client;
-use crate::servers::Servers;
+use crate::servers::{Cause, ErrorMap, Servers};
 use leasehold_contract::{Capabilities, EngineError, EngineResult, Handle, Identity, Supports, Version};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::{Partition, PartitionFamily};
@@ -49,6 +50,8 @@ const DEADLINE: Duration = Duration::from_secs(30);
 pub struct HttpEngine {
     servers: Arc<Servers>,
     deadline: Duration,
+    error_map: ErrorMap,
+    batcher: Option<Arc<batch::Batcher>>,
     /// Serves the two methods of the contract that cannot wait for an answer.
     known: Arc<Mutex<Capabilities>>,
 }
@@ -58,7 +61,13 @@ impl HttpEngine {
     pub fn new(client: Client) -> Self {
         let identity = Identity { family: "unknown", version: Version { major: 0, minor: 0, patch: 0 } };
         let known = Arc::new(Mutex::new(Capabilities { identity, supports: Supports::new() }));
-        Self { servers: Arc::new(Servers::new(vec![client])), deadline: DEADLINE, known }
+        Self {
+            servers: Arc::new(Servers::new(vec![client])),
+            deadline: DEADLINE,
+            error_map: ErrorMap(Arc::new(|_, _, error| error)),
+            batcher: None,
+            known,
+        }
     }
 
     /// Adds the address of another server on the same store.
@@ -72,6 +81,11 @@ impl HttpEngine {
         Self { deadline, ..self }
     }
 
+    /// Passes the error of each failed request through `map`, with the operation's name and the cause.
+    pub fn map_errors(self, map: impl Fn(&str, Cause<'_>, EngineError) -> EngineError + Send + Sync + 'static) -> Self {
+        Self { error_map: ErrorMap(Arc::new(map)), ..self }
+    }
+
     /// Fetches the values of `capabilities` and `backend_label`.
     ///
     /// Before that, no operation is listed. The label is `unknown` until a ping or a task names the store.
@@ -83,7 +97,7 @@ impl HttpEngine {
 
     /// Sends a call and reads its answer. An answer without content reads as `null`.
     pub async fn call<A: DeserializeOwned>(&self, call: Call) -> EngineResult<A> {
-        let body = self.servers.send(&call, self.deadline).await?;
+        let body = self.servers.send(&call, self.deadline, &self.error_map).await?;
         // The parser's message would repeat values, and an answer may hold tokens.
         serde_json::from_slice(body.as_deref().unwrap_or(b"null"))
             .map_err(|error| unreadable(format!("not an answer of {} at column {}", call.name, error.column())))

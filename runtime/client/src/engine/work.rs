@@ -7,7 +7,10 @@ use hyper::Method;
 use leasehold_contract::{EngineError, EngineResult, PollTasks, Task, Work};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
-use leasehold_wire::{PollTasksAnswer, PollTasksRequest, WAIT_MAX_MS, WaitTerminalAnswer, WaitTerminalQuery, millis};
+use leasehold_wire::{
+    BatchCall, BatchOutcome, BatchPoll, PollTasksAnswer, PollTasksRequest, WAIT_MAX_MS, WaitTerminalAnswer,
+    WaitTerminalQuery, millis,
+};
 use std::time::Duration;
 
 #[async_trait]
@@ -16,14 +19,18 @@ impl Work for HttpEngine {
         let (worker, wait) = (args.worker_id.clone(), args.max_wait);
         let request = PollTasksRequest::from(args);
         let send = |call: Call| self.call(call.json(&request).repeatable(request.request_id.is_some()).waiting(wait));
-        let answer = match send(call!(poll_tasks, worker)).await {
-            // An older server has only the alias.
-            Err(EngineError::Unavailable { op }) => {
-                send(Call::route(op, Method::POST, "/v1/workers/{worker_id}/claim", &[&worker])).await
+        let alone = async {
+            match send(call!(poll_tasks, worker)).await {
+                // An older server has only the alias.
+                Err(EngineError::Unavailable { op }) => {
+                    send(Call::route(op, Method::POST, "/v1/workers/{worker_id}/claim", &[&worker])).await
+                }
+                answer => answer,
             }
-            answer => answer,
         };
-        self.tasks(answer?)
+        let call = || BatchCall::PollTasks(BatchPoll { worker_id: worker.to_string(), request: request.clone() });
+        let pick = |outcome| if let BatchOutcome::Polled(answer) = outcome { Some(answer) } else { None };
+        self.tasks(self.batched("poll_tasks", wait.is_zero().then_some(0), call, pick, alone).await?)
     }
 
     async fn wait_terminal(&self, execution_id: ExecutionId, max_wait: Duration) -> EngineResult<Option<PublicState>> {

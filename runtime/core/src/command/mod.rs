@@ -83,7 +83,7 @@ pub use set_execution_tag::{SetExecutionTag, TagSet};
 pub use settle::{Settle, SettleOutcome};
 pub use store_renewal::{RenewalStored, StoreRenewal};
 pub use suspend::Suspend;
-pub use text::{DOCUMENT_BYTES_MAX, KIND_BYTES_MAX, REASON_BYTES_MAX};
+pub use text::{DOCUMENT_BYTES_MAX, KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
 pub use wait_children::WaitChildren;
 pub use waiting::{BUFFERED_SIGNALS_MAX, OPEN_WAITPOINTS_MAX};
 
@@ -103,6 +103,8 @@ pub trait Operation: Sized + Send + 'static {
     type Outcome: Send + 'static;
     /// The one name of the operation.
     const NAME: &'static str;
+    /// True only for [`Minted`].
+    const MINTED: bool = false;
 
     /// As one of all commands.
     fn into_command(self) -> Command;
@@ -112,6 +114,26 @@ pub trait Operation: Sized + Send + 'static {
     ///
     /// Gives the reply back when it belongs to another operation.
     fn outcome(reply: Reply) -> Result<Self::Outcome, Reply>;
+}
+
+/// An operation whose ids were generated for this call. The records that it creates need not be looked up.
+///
+/// A repeat must not be wrapped, because the first try may have stored them.
+#[derive(Debug)]
+pub struct Minted<O>(pub O);
+
+impl<O: Operation> Operation for Minted<O> {
+    type Outcome = O::Outcome;
+    const NAME: &'static str = O::NAME;
+    const MINTED: bool = true;
+
+    fn into_command(self) -> Command {
+        self.0.into_command()
+    }
+
+    fn outcome(reply: Reply) -> Result<O::Outcome, Reply> {
+        O::outcome(reply)
+    }
 }
 
 macro_rules! commands {

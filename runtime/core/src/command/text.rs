@@ -38,8 +38,8 @@ pub(crate) fn document(field: &str, value: &str) -> Result<(), EngineError> {
 
 /// Makes a text storable: replaces NUL and cuts out the middle of what is too long.
 ///
-/// Keeps both ends, because a stack trace has its cause at one of them.
-pub(crate) fn fitted(value: &str, bytes_max: usize) -> String {
+/// Keeps both ends, because a stack trace has its cause at one of them. `bytes_max` must be at least 7.
+pub fn fitted(value: &str, bytes_max: usize) -> String {
     const GAP: &str = " [...] ";
     let mut text = value.replace('\0', "\u{fffd}");
     if text.len() > bytes_max {

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use uuid::Uuid;
 
+use super::{ExecutionId, Namespace};
 use crate::partition::{PartitionConfig, PartitionFamily};
 
 /// The number of consecutive ids that share a partition.
@@ -26,6 +27,14 @@ impl Runs {
     /// Runs over these partitions.
     pub const fn new(config: PartitionConfig) -> Self {
         Self { config, run: AtomicU32::new(0) }
+    }
+
+    /// Builds the id of a new execution. An idempotency key determines the partition, so that a repeat finds it.
+    pub fn execution_id(&self, namespace: &Namespace, idempotency_key: Option<&str>, uuid: Uuid) -> ExecutionId {
+        match idempotency_key.filter(|key| !key.is_empty()) {
+            Some(key) => ExecutionId::keyed(namespace, key, uuid, &self.config),
+            None => ExecutionId::spread(self.place(uuid), &self.config),
+        }
     }
 
     /// The uuid, its last two bytes changed so that it lies beside the one

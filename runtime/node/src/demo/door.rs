@@ -3,12 +3,12 @@
 use futures::{StreamExt, stream};
 use leasehold::{Client, RemoteError, RemoteWorker, Submission};
 use leasehold_cli::DemoArgs;
-use leasehold_cli::http_client::{ClientError, HttpClient, base64, execution_path};
+use leasehold_client::{Authority, HttpEngine};
+use leasehold_contract::{CancelExecution, CommandSource, Executions, FenceTriple, Maintenance, ReplayExecution};
 use leasehold_core::ids::ExecutionId;
-use serde_json::{Value, json};
 use std::error::Error;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The number of submissions that are sent over HTTP at the same time.
 const AT_ONCE: usize = 16;
@@ -18,14 +18,13 @@ pub(super) struct Door {
     pub token: String,
     pub ca_file: Option<PathBuf>,
     client: Client,
-    proxy: Option<HttpClient>,
+    proxy: Option<HttpEngine>,
 }
 
 impl Door {
-    pub fn new(client: Client, address: SocketAddr, args: &DemoArgs) -> Result<Self, ClientError> {
+    pub fn new(client: Client, address: SocketAddr, args: &DemoArgs) -> Result<Self, leasehold_client::Error> {
         let token = client.engine().env().entropy.uuid().to_string();
-        let connect = |url| HttpClient::new(url, Some(&token))?.trusting(args.ca_file.as_deref());
-        let proxy = args.via.as_deref().map(connect).transpose()?;
+        let proxy = args.via.as_deref().map(|url| connect(url, Some(&token), args.ca_file.as_deref())).transpose()?;
         let url = args.via.clone().unwrap_or_else(|| format!("http://{address}"));
         Ok(Self { url, token, ca_file: args.ca_file.clone(), client, proxy })
     }
@@ -37,10 +36,10 @@ impl Door {
     /// Checks that the proxy leads to the demo's own node, so that no other server gets the demo's work.
     pub async fn check(&self) -> Result<(), Box<dyn Error>> {
         let Some(proxy) = &self.proxy else { return Ok(()) };
-        proxy.get("/v1/time").await?;
+        proxy.server_time_ms().await?;
         // Only this node both accepts the demo's token and requires it.
-        match HttpClient::new(&self.url, None)?.trusting(self.ca_file.as_deref())?.get("/v1/time").await {
-            Err(ClientError::Refused(refusal)) if refusal.status == 401 => Ok(()),
+        match connect(&self.url, None, self.ca_file.as_deref())?.server_time_ms().await {
+            Err(error) if error.code() == "unauthorized" => Ok(()),
             Err(error) => Err(error.into()),
             Ok(_) => Err(format!("{} leads to another server; let it forward to --listen", self.url).into()),
         }
@@ -60,8 +59,9 @@ impl Door {
 
     pub async fn cancel(&self, id: ExecutionId, reason: &str) -> Result<(), Box<dyn Error>> {
         if let Some(proxy) = &self.proxy {
+            let (source, fence) = (CommandSource::OperatorOverride, FenceTriple::NONE);
             proxy
-                .post(&execution_path(id, "/cancel"), &json!({"reason": reason, "source": "operator_override"}))
+                .cancel_execution(CancelExecution { execution_id: id, reason: reason.to_owned(), source, fence })
                 .await?;
         } else {
             self.client.cancel(id, reason).await?;
@@ -71,7 +71,13 @@ impl Door {
 
     pub async fn replay(&self, id: ExecutionId, reason: &str) -> Result<(), Box<dyn Error>> {
         if let Some(proxy) = &self.proxy {
-            proxy.post(&execution_path(id, "/replay"), &json!({"reason": reason})).await?;
+            proxy
+                .replay_execution(ReplayExecution {
+                    execution_id: id,
+                    requested_by: None,
+                    reason: Some(reason.to_owned()),
+                })
+                .await?;
         } else {
             self.client.replay(id, reason).await?;
         }
@@ -79,21 +85,21 @@ impl Door {
     }
 }
 
-async fn create(proxy: &HttpClient, submission: Submission) -> Result<ExecutionId, Box<dyn Error>> {
+async fn create(proxy: &HttpEngine, submission: Submission) -> Result<ExecutionId, Box<dyn Error>> {
     let create = submission.into_create()?;
-    let body = json!({
-        "execution_id": create.execution_id,
-        "kind": *create.execution_kind,
-        "lane": create.lane_id,
-        "input_payload": base64(&create.input_payload),
-        "payload_encoding": create.payload_encoding.as_deref(),
-        "priority": create.priority,
-        "creator_identity": *create.creator_identity,
-        "tags": create.tags,
-        "policy": create.policy_json.as_deref().map(serde_json::from_slice::<Value>).transpose()?,
-        "delay_until": create.delay_until,
-        "execution_deadline_at": create.execution_deadline_at,
-    });
-    proxy.post("/v1/executions", &body).await?;
-    Ok(create.execution_id)
+    let id = create.execution_id;
+    proxy.create_execution(create).await?;
+    Ok(id)
+}
+
+pub(super) fn connect(
+    url: &str,
+    token: Option<&str>,
+    ca_file: Option<&Path>,
+) -> Result<HttpEngine, leasehold_client::Error> {
+    let client = leasehold_client::Client::new(url, token)?;
+    Ok(HttpEngine::new(match ca_file {
+        Some(file) => client.trusting(&Authority::from_file(file)?)?,
+        None => client,
+    }))
 }

@@ -75,7 +75,7 @@ pub(super) static REPAIR: Kind =
     Kind { replays: 1, ..kind("repair", "media", 0, PublicState::Completed, "fails, is replayed by an operator") };
 
 /// The kind of the remote worker.
-const REMOTE: &str = "render";
+pub(super) const REMOTE: &str = "render";
 
 /// The kind whose first lease the remote worker lets lapse.
 pub(super) const STALL: &str = "stall";

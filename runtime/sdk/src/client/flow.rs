@@ -6,7 +6,6 @@ use leasehold_contract::{EngineResult, FlowEdgeSpec, FlowNodeSpec, FlowSpec, Flo
 use leasehold_core::error::EngineError;
 use leasehold_core::flow::{EdgeGroupPolicy, OnSatisfied};
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
-use leasehold_core::partition::PartitionFamily;
 use std::collections::{BTreeMap, HashMap};
 
 /// The marker of a dependency whose upstream's result becomes the payload.
@@ -210,8 +209,7 @@ impl Flow {
         let env = self.client.engine().env();
         let mint = || env.new_flows.place(env.entropy.ordered_uuid(env.time.now().0)).into();
         let flow_id = self.given_id.unwrap_or_else(mint);
-        let config = &env.options.partitions;
-        let partition = config.partition_of(PartitionFamily::Flow, flow_id.as_uuid().as_bytes()).index;
+        let partition = env.options.partitions.of_flow(flow_id);
         let (mut nodes, mut edges) = (Vec::with_capacity(self.nodes.len()), Vec::new());
         for Declared { name, submission, upstreams, policy, takes_results } in self.nodes {
             let id = FlowSpec::node_id(flow_id, partition, &name);

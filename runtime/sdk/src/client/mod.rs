@@ -6,6 +6,7 @@ mod operate;
 mod signal;
 mod submission;
 
+pub use crate::DEFAULT_LANE;
 pub use events::forward_events;
 pub use flow::{Flow, SubmittedFlow};
 pub use signal::Signal;
@@ -27,9 +28,6 @@ use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The lane of submissions and workers that name none.
-pub const DEFAULT_LANE: &str = "default";
 
 /// The namespace of submissions that name none.
 pub const DEFAULT_NAMESPACE: &str = "default";

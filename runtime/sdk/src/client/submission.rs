@@ -3,9 +3,8 @@
 use super::Client;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_actors::EngineHandle;
-use leasehold_contract::{CreateExecution, CreateOutcome, EngineResult, Operator};
-use leasehold_core::command::{Operation, Reply};
-use leasehold_core::error::{BugKind, EngineError};
+use leasehold_contract::{CreateExecution, CreateOutcome, EngineResult, Executions, Operator};
+use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
 use leasehold_core::policy::ExecutionPolicy;
 use leasehold_core::time::TimestampMs;
@@ -180,8 +179,9 @@ impl Submission {
     pub async fn send(self) -> EngineResult<Submitted> {
         let client = self.client.clone();
         let (args, minted) = self.finish()?;
-        let router = client.inner.engine.router();
-        submitted(router.submit_command(args.into_command(), minted).await?)
+        let engine = client.engine();
+        if minted { engine.create_new_execution(args).await } else { engine.create_execution(args).await }
+            .map(submitted)
     }
 
     /// Sends it, and names the parts in which a duplicate differs from the existing execution:
@@ -242,13 +242,9 @@ impl Submission {
         if let Some(deadline) = self.deadline {
             args.execution_deadline_at = Some(after(deadline));
         }
-        let partitions = &env.options.partitions;
         args.execution_id = self.given_id.unwrap_or_else(|| {
             let uuid = env.entropy.ordered_uuid(now.0);
-            match args.idempotency_key.as_deref().filter(|key| !key.is_empty()) {
-                Some(key) => ExecutionId::keyed(&args.namespace, key, uuid, partitions),
-                None => ExecutionId::spread(env.new_executions.place(uuid), partitions),
-            }
+            env.new_executions.execution_id(&args.namespace, args.idempotency_key.as_deref(), uuid)
         });
         Ok((args, self.given_id.is_none()))
     }
@@ -273,26 +269,26 @@ pub(super) async fn send_chunk(
     let mut commands = Vec::with_capacity(submissions.size_hint().0);
     for submission in submissions {
         match submission.finish() {
-            Ok((args, minted)) => {
-                commands.push((args.into_command(), minted));
+            Ok(create) => {
+                commands.push(create);
                 // Stands for the answer until it is here.
                 answers.push(Err(EngineError::OutcomeUnknown { op: "create_executions" }));
             }
             Err(error) => answers.push(Err(error)),
         }
     }
-    let replies = engine.router().submit_bulk(commands).await;
+    let count = commands.len();
+    let replies = engine.create_new_executions(commands).await.unwrap_or_else(|error| vec![Err(error); count]);
     let waiting =
         answers[first..].iter_mut().filter(|answer| matches!(answer, Err(EngineError::OutcomeUnknown { .. })));
     for (answer, reply) in waiting.zip(replies) {
-        *answer = reply.and_then(submitted);
+        *answer = reply.map(submitted);
     }
 }
 
-fn submitted(reply: Reply) -> EngineResult<Submitted> {
-    match CreateExecution::outcome(reply) {
-        Ok(CreateOutcome::Created { execution_id, .. }) => Ok(Submitted { execution_id, duplicate: false }),
-        Ok(CreateOutcome::Duplicate { execution_id }) => Ok(Submitted { execution_id, duplicate: true }),
-        Err(_) => Err(EngineError::bug(BugKind::Panic, "a submission was answered by another operation")),
+fn submitted(outcome: CreateOutcome) -> Submitted {
+    match outcome {
+        CreateOutcome::Created { execution_id, .. } => Submitted { execution_id, duplicate: false },
+        CreateOutcome::Duplicate { execution_id } => Submitted { execution_id, duplicate: true },
     }
 }

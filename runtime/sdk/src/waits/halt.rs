@@ -32,7 +32,7 @@ pub enum Halt {
 
 impl Halt {
     /// Converts an engine error into the reason why a wait stops.
-    pub(super) fn of(error: EngineError) -> Self {
+    pub(super) fn of(error: &EngineError, retryable: bool) -> Self {
         let message = error.to_string();
         match error.root() {
             EngineError::Contention { kind: ContentionKind::ExecutionNotActive(_) }
@@ -40,7 +40,7 @@ impl Halt {
             EngineError::State { kind: StateKind::StaleLease | StateKind::LeaseExpired | StateKind::LeaseRevoked } => {
                 Self::LeaseLost(message)
             }
-            _ => Self::Refused { message, retryable: error.is_retryable() },
+            _ => Self::Refused { message, retryable },
         }
     }
 }

@@ -82,8 +82,8 @@ pub use resumed::{Answer, How, Resumed};
 pub use wait::{Issued, Silent, Tell, Telling, Wait};
 
 use crate::worker::{Call, FromCall, Rejection, category};
-pub(crate) use door::{Door, InProcess, Told};
-use leasehold_contract::{SuspendArgs, Task};
+use door::Door;
+use leasehold_contract::{SuspendArgs, SuspendOutcome, Task};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::handle::HandleKind;
 use leasehold_core::suspension::WaitpointBinding;
@@ -92,7 +92,6 @@ use place::Place;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The lifetime of a waitpoint created before its suspension. It bounds the time for notifying the senders.
@@ -103,7 +102,7 @@ const UNTOLD_PAUSE: Duration = Duration::from_secs(5);
 
 /// The waits of one run of a handler; see the [module](self).
 pub struct Waits {
-    door: Arc<dyn Door>,
+    door: Door,
     task: Task,
     /// Steps named in this run.
     named: BTreeSet<String>,
@@ -120,12 +119,12 @@ impl FromCall for Waits {
                 class: FailureClass::Permanent,
             });
         }
-        Ok(Self::new(call.door(), call.task.clone()))
+        Ok(Self::new(Door(call.erased()), call.task.clone()))
     }
 }
 
 impl Waits {
-    fn new(door: Arc<dyn Door>, task: Task) -> Self {
+    fn new(door: Door, task: Task) -> Self {
         Self { door, task, named: BTreeSet::new(), place: None }
     }
 
@@ -207,7 +206,11 @@ impl Waits {
         if self.task.claimed.kind == HandleKind::Fresh {
             return Ok(Place::default());
         }
-        let Some(last) = self.door.read_suspension().await? else { return Ok(Place::default()) };
+        let last = match self.task.suspension.as_deref() {
+            Some(last) => Some(last.clone()),
+            None => self.door.read_suspension().await?,
+        };
+        let Some(last) = last else { return Ok(Place::default()) };
         let (from, to) = (last.attempt_index, self.task.claimed.attempt_index);
         if from != to && !self.door.only_reclaimed(from, to).await? {
             return Ok(Place::default());
@@ -268,7 +271,7 @@ impl Waits {
             // it: without, a repeat learns that the lease is gone.
             idempotency_key: T::TELLS.then(|| suspension_id.to_string()),
         };
-        let Told::Suspended(details) = self.door.suspend(args).await? else {
+        let SuspendOutcome::Suspended { details, .. } = self.door.suspend(args).await? else {
             // Signals came first, which only a waitpoint that was there first
             // can have.
             let last = self.door.read_suspension().await?;
@@ -286,7 +289,7 @@ impl Waits {
                 self.door.begin_anew(UNTOLD_PAUSE).await?;
             }
         }
-        match self.door.leave().await {}
+        match self.door.0.leave().await {}
     }
 }
 

@@ -5,10 +5,10 @@
 pub const HANDLER_ERROR: &str = "handler_error";
 
 /// The handler panicked.
-pub const HANDLER_PANIC: &str = leasehold_actors::fleet::CATEGORY_PANIC;
+pub const HANDLER_PANIC: &str = leasehold_fleet::CATEGORY_PANIC;
 
 /// The engine refuses the handler's result, for instance as too large.
-pub const HANDLER_RESULT: &str = leasehold_actors::fleet::CATEGORY_RESULT;
+pub const HANDLER_RESULT: &str = leasehold_fleet::CATEGORY_RESULT;
 
 /// The handler asks for shared data that the worker was not given.
 pub const EXTRACTOR_MISSING_STATE: &str = "extractor_missing_state";
@@ -35,4 +35,4 @@ pub const WAIT_REFUSED: &str = "wait_refused";
 pub const WAIT_LEASE_LOST: &str = "wait_lease_lost";
 
 /// The engine refuses the suspension that the handler returned.
-pub const HANDLER_SUSPEND: &str = leasehold_actors::fleet::CATEGORY_SUSPEND;
+pub const HANDLER_SUSPEND: &str = leasehold_fleet::CATEGORY_SUSPEND;

@@ -1,12 +1,13 @@
 //! Extractors: what the arguments of a handler are made of.
 
 use super::category;
-use crate::waits::{Door, InProcess};
 use bytes::Bytes;
-use leasehold_actors::fleet::{HandlerContext, HandlerOutcome};
+#[cfg(feature = "engine")]
+use leasehold_actors::fleet::HandlerContext;
 use leasehold_contract::Task;
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::ids::LeaseFence;
+use leasehold_fleet::HandlerOutcome;
 use serde::de::DeserializeOwned;
 use std::any::{Any, TypeId, type_name};
 use std::collections::HashMap;
@@ -33,16 +34,11 @@ impl DataMap {
 #[derive(Clone)]
 pub(crate) enum Origin {
     /// A fleet of the engine's own process.
-    Fleet(HandlerContext),
+    #[cfg(feature = "engine")]
+    Local(HandlerContext),
     /// A worker that reaches the engine by HTTP.
-    #[cfg(feature = "remote")]
-    Remote {
-        /// Cancelled when the lease is lost or given back, or the worker
-        /// stops.
-        token: CancellationToken,
-        /// The way to the engine.
-        door: Arc<dyn Door>,
-    },
+    #[cfg_attr(not(feature = "remote"), allow(dead_code, reason = "only remote workers build it"))]
+    Remote(leasehold_fleet::HandlerContext),
 }
 
 /// One call of a handler: its task, its lease and the worker's shared data.
@@ -65,11 +61,11 @@ impl Call {
     ///
     /// A [`Rejection`] of the category `extractor_not_remote` in a worker that
     /// reaches its engine by HTTP.
+    #[cfg(feature = "engine")]
     pub fn context(&self) -> Result<&HandlerContext, Rejection> {
         match &self.origin {
-            Origin::Fleet(context) => Ok(context),
-            #[cfg(feature = "remote")]
-            Origin::Remote { .. } => Err(Rejection {
+            Origin::Local(context) => Ok(context),
+            Origin::Remote(_) => Err(Rejection {
                 reason: "only a worker in the engine's process has this".to_owned(),
                 category: category::EXTRACTOR_NOT_REMOTE,
                 class: FailureClass::Permanent,
@@ -80,17 +76,18 @@ impl Call {
     /// Cancelled when the lease is lost or given back, or the worker stops.
     pub fn token(&self) -> &CancellationToken {
         match &self.origin {
-            Origin::Fleet(context) => context.token(),
-            #[cfg(feature = "remote")]
-            Origin::Remote { token, .. } => token,
+            #[cfg(feature = "engine")]
+            Origin::Local(context) => context.token(),
+            Origin::Remote(context) => context.token(),
         }
     }
 
-    pub(crate) fn door(&self) -> Arc<dyn Door> {
+    /// Returns the context in the form that all hosts share.
+    pub(crate) fn erased(&self) -> leasehold_fleet::HandlerContext {
         match &self.origin {
-            Origin::Fleet(context) => Arc::new(InProcess::new(context.clone())),
-            #[cfg(feature = "remote")]
-            Origin::Remote { door, .. } => door.clone(),
+            #[cfg(feature = "engine")]
+            Origin::Local(context) => context.erased(),
+            Origin::Remote(context) => context.clone(),
         }
     }
 
@@ -233,23 +230,5 @@ pub struct FenceOf(pub LeaseFence);
 impl FromCall for FenceOf {
     fn from_call(call: &Call) -> Result<Self, Rejection> {
         Ok(Self(call.task.claimed.fence()))
-    }
-}
-
-/// The lease and the way to the engine: progress, handle, partition time.
-#[derive(Clone, Debug)]
-pub struct Context(pub HandlerContext);
-
-impl Deref for Context {
-    type Target = HandlerContext;
-
-    fn deref(&self) -> &HandlerContext {
-        &self.0
-    }
-}
-
-impl FromCall for Context {
-    fn from_call(call: &Call) -> Result<Self, Rejection> {
-        call.context().cloned().map(Self)
     }
 }

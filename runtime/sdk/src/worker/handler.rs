@@ -1,9 +1,13 @@
 //! Async functions as handlers.
 
-use super::extract::{Call, FromCall};
+use super::category;
+use super::extract::{Call, DataMap, FromCall, Origin};
 use super::outcome::IntoOutcome;
 use futures::future::{BoxFuture, FutureExt};
-use leasehold_actors::fleet::HandlerOutcome;
+use leasehold_contract::Task;
+use leasehold_core::backoff::FailureClass;
+use leasehold_fleet::HandlerOutcome;
+use std::collections::HashMap;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
@@ -23,6 +27,33 @@ pub trait IntoHandler<Marker> {
 impl IntoHandler<()> for Arc<dyn KindHandler> {
     fn into_handler(self) -> Arc<dyn KindHandler> {
         self
+    }
+}
+
+/// The handlers of a worker, and the data that they share.
+#[derive(Default)]
+pub(crate) struct Handlers {
+    pub by_kind: HashMap<Arc<str>, Arc<dyn KindHandler>>,
+    data: Arc<DataMap>,
+}
+
+impl Handlers {
+    pub fn share<T: Send + Sync + 'static>(&mut self, value: T) {
+        Arc::make_mut(&mut self.data).insert(value);
+    }
+
+    /// Calls the handler of a task's kind.
+    pub fn run(&self, task: Task, origin: Origin) -> BoxFuture<'static, HandlerOutcome> {
+        match self.by_kind.get(&task.execution_kind) {
+            Some(handler) => handler.call(Call::new(task, origin, self.data.clone())),
+            None => std::future::ready(HandlerOutcome::Fail {
+                reason: format!("no handler for {:?}", task.execution_kind),
+                category: category::RUNTIME_NO_HANDLER.to_owned(),
+                // Another worker of the lane may have one.
+                class: FailureClass::Transient,
+            })
+            .boxed(),
+        }
     }
 }
 

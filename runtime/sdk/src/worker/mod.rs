@@ -1,18 +1,22 @@
 //! Workers: handlers by the kind of execution, run by a fleet.
 
+#[cfg(feature = "engine")]
 mod actor_handler;
 pub mod category;
 mod extract;
 mod handler;
 mod outcome;
+#[cfg(feature = "engine")]
 mod runtime;
 mod upstreams;
 
+#[cfg(feature = "engine")]
 pub use actor_handler::{ActorHandler, ActorTask};
-pub use extract::{Call, Cancel, Context, Data, FenceOf, FromCall, Payload, PayloadBytes, Rejection, TaskInfo};
-#[cfg(feature = "remote")]
-pub(crate) use extract::{DataMap, Origin};
+pub use extract::{Call, Cancel, Data, FenceOf, FromCall, Payload, PayloadBytes, Rejection, TaskInfo};
 pub use handler::{IntoHandler, KindHandler};
 pub use outcome::{HandlerError, IntoOutcome, Json};
-pub use runtime::{Worker, WorkerBuilder, WorkerRuntime};
+#[cfg(feature = "engine")]
+pub use runtime::{Context, Worker, WorkerBuilder, WorkerRuntime};
 pub use upstreams::Upstreams;
+#[cfg(feature = "remote")]
+pub(crate) use {extract::Origin, handler::Handlers};

@@ -2,8 +2,8 @@
 
 use super::category;
 use bytes::Bytes;
-use leasehold_actors::fleet::HandlerOutcome;
 use leasehold_core::backoff::FailureClass;
+use leasehold_fleet::HandlerOutcome;
 use serde::Serialize;
 use std::borrow::Cow;
 use std::error::Error;

@@ -1,19 +1,14 @@
 //! The worker runtime: a fleet whose handlers are chosen by kind.
 
-use super::category;
-use super::extract::{Call, DataMap, Origin};
-use super::handler::{IntoHandler, KindHandler};
-use futures::future::{BoxFuture, FutureExt};
+use super::extract::{Call, FromCall, Origin, Rejection};
+use super::handler::{Handlers, IntoHandler};
 use leasehold_actors::EngineHandle;
-use leasehold_actors::fleet::{
-    DrainReport, FleetHandle, FleetOptions, FleetStatus, Handler, HandlerContext, HandlerOutcome,
-};
-use leasehold_contract::{EngineResult, Task};
-use leasehold_core::backoff::FailureClass;
+use leasehold_actors::fleet::{DrainReport, FleetHandle, FleetOptions, FleetStatus, HandlerContext};
+use leasehold_contract::EngineResult;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{LaneId, WorkerId, WorkerInstanceId};
-use std::collections::HashMap;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,7 +26,7 @@ impl WorkerRuntime {
         let instance_id =
             WorkerInstanceId::try_new(format!("worker-{instance}")).unwrap_or_else(|_| WorkerInstanceId::new("worker"));
         let options = FleetOptions::new(worker_id, instance_id, vec![LaneId::new(crate::client::DEFAULT_LANE)]);
-        WorkerBuilder { engine, options, handlers: HashMap::new(), data: DataMap::default(), refused: None }
+        WorkerBuilder { engine, options, handlers: Handlers::default(), refused: None }
     }
 }
 
@@ -39,8 +34,7 @@ impl WorkerRuntime {
 pub struct WorkerBuilder {
     engine: EngineHandle,
     options: FleetOptions,
-    handlers: HashMap<Arc<str>, Arc<dyn KindHandler>>,
-    data: DataMap,
+    handlers: Handlers,
     /// The first refused argument; told by [`Self::start`].
     refused: Option<EngineError>,
 }
@@ -117,7 +111,7 @@ impl WorkerBuilder {
     /// of each type.
     #[must_use]
     pub fn data<T: Send + Sync + 'static>(mut self, value: T) -> Self {
-        self.data.insert(value);
+        self.handlers.share(value);
         self
     }
 
@@ -125,7 +119,7 @@ impl WorkerBuilder {
     /// earlier.
     #[must_use]
     pub fn on<Marker>(mut self, kind: impl Into<Arc<str>>, handler: impl IntoHandler<Marker>) -> Self {
-        self.handlers.insert(kind.into(), handler.into_handler());
+        self.handlers.by_kind.insert(kind.into(), handler.into_handler());
         self
     }
 
@@ -139,8 +133,8 @@ impl WorkerBuilder {
         if let Some(error) = self.refused {
             return Err(error);
         }
-        let router = KindRouter { handlers: self.handlers, data: Arc::new(self.data) };
-        let fleet = FleetHandle::start(self.engine, self.options, Arc::new(router)).await?;
+        let handler = move |task, context| self.handlers.run(task, Origin::Local(context));
+        let fleet = FleetHandle::start(self.engine, self.options, Arc::new(handler)).await?;
         Ok(Worker { fleet })
     }
 }
@@ -149,29 +143,8 @@ impl std::fmt::Debug for WorkerBuilder {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("WorkerBuilder")
             .field("options", &self.options)
-            .field("kinds", &self.handlers.keys())
+            .field("kinds", &self.handlers.by_kind.keys())
             .finish_non_exhaustive()
-    }
-}
-
-/// Finds the handler of a task's kind.
-struct KindRouter {
-    handlers: HashMap<Arc<str>, Arc<dyn KindHandler>>,
-    data: Arc<DataMap>,
-}
-
-impl Handler for KindRouter {
-    fn run(&self, task: Task, context: HandlerContext) -> BoxFuture<'static, HandlerOutcome> {
-        match self.handlers.get(&task.execution_kind) {
-            Some(handler) => handler.call(Call::new(task, Origin::Fleet(context), self.data.clone())),
-            None => std::future::ready(HandlerOutcome::Fail {
-                reason: format!("no handler for {:?}", task.execution_kind),
-                category: category::RUNTIME_NO_HANDLER.to_owned(),
-                // Another worker of the lane may have one.
-                class: FailureClass::Transient,
-            })
-            .boxed(),
-        }
     }
 }
 
@@ -211,5 +184,23 @@ impl Worker {
     /// The fleet behind it.
     pub fn fleet(&self) -> &FleetHandle {
         &self.fleet
+    }
+}
+
+/// The lease and the way to the engine: progress, handle, partition time.
+#[derive(Clone, Debug)]
+pub struct Context(pub HandlerContext);
+
+impl Deref for Context {
+    type Target = HandlerContext;
+
+    fn deref(&self) -> &HandlerContext {
+        &self.0
+    }
+}
+
+impl FromCall for Context {
+    fn from_call(call: &Call) -> Result<Self, Rejection> {
+        call.context().cloned().map(Self)
     }
 }

@@ -117,7 +117,7 @@ async fn words_the_engine_would_refuse_are_cut_or_fail_the_attempt() {
     assert_eq!(rig.failures(id).await, [Some("handler_result".to_owned())]);
     let id = rig.submit("wordy", &plain()).await;
     assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
-    assert_eq!(rig.failures(id).await, [Some("c".repeat(256))]);
+    assert_eq!(rig.failures(id).await, [Some(format!("{0} [...] {0}", "c".repeat(124)))]);
 }
 
 #[tokio::test]

@@ -7,4 +7,6 @@ mod inputs;
 mod leases;
 mod mistakes;
 mod rig;
+mod spans;
+mod trips;
 mod waits;

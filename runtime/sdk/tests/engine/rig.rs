@@ -26,20 +26,31 @@ pub struct Rig {
     pub client: Client,
     pub clock: Arc<ManualClock>,
     pub faults: FaultPlan,
+    pub backend: Arc<MemoryBackend>,
 }
 
 impl Rig {
     pub async fn start() -> Self {
+        Self::on(MemoryStore::new(), 7).await
+    }
+
+    /// Returns a new node on the same store, with nothing in memory.
+    pub async fn restarted(self) -> Self {
+        self.engine.shutdown().await;
+        Self::on(self.backend.store().clone(), self.engine.env().entropy.next_u64()).await
+    }
+
+    async fn on(store: MemoryStore, seed: u64) -> Self {
         let clock = Arc::new(ManualClock::new(TimestampMs(1_700_000_000_000)));
         let faults = FaultPlan::new();
-        let backend = MemoryBackend::with_faults(MemoryStore::new(), clock.clone(), faults.clone()).exclusively();
+        let backend = Arc::new(MemoryBackend::with_faults(store, clock.clone(), faults.clone()).exclusively());
         let options = EngineOptions {
             partitions: PartitionConfig { num_flow_partitions: 4, ..PartitionConfig::default() },
             ..EngineOptions::default()
         };
-        let env = Env::new(Arc::new(backend), clock.clone(), Arc::new(SeededEntropy::new(7)), options);
+        let env = Env::new(backend.clone(), clock.clone(), Arc::new(SeededEntropy::new(seed)), options);
         let engine = EngineHandle::start(env).await.unwrap();
-        Self { client: Client::new(engine.clone()), engine, clock, faults }
+        Self { client: Client::new(engine.clone()), engine, clock, faults, backend }
     }
 
     pub fn worker(&self) -> WorkerBuilder {
@@ -63,7 +74,9 @@ impl Rig {
                 value = &mut signal => return value,
                 () = self.settle() => {
                     assert!(self.clock.monotonic() < end, "the signal did not come");
-                    self.clock.advance(STEP_MS);
+                    // Steps in which no timer ends are taken together.
+                    let idle = self.clock.next_wake().unwrap_or_default().saturating_sub(self.clock.monotonic());
+                    self.clock.advance((idle.as_millis() as u64).max(1).next_multiple_of(STEP_MS));
                 }
             }
         }

@@ -1,18 +1,27 @@
-//! Workers behind a proxy that fails one request.
+//! Workers behind a proxy that counts requests and fails one.
 
 use crate::{PATIENCE, Rig};
-use leasehold_contract::Reads;
-use leasehold_sdk::RemoteWorker;
+use leasehold_contract::{Reads, ResumeExecution};
+use leasehold_core::record::ResumeTrigger;
+use leasehold_sdk::{HandlerError, Payload, RemoteError, RemoteWorker};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+/// Stands for the answer of a proxy that only counts.
+const PASS: &str = "pass";
+
 /// Answers the first request for `route` itself, and counts all of them.
 async fn proxy(rig: &Rig, route: &'static str, answer: &'static str) -> (RemoteWorker, watch::Receiver<u32>) {
+    let (url, counted) = listen(rig, route, answer).await;
+    (RemoteWorker::new(&url, None).unwrap(), counted)
+}
+
+async fn listen(rig: &Rig, route: &'static str, answer: &'static str) -> (String, watch::Receiver<u32>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let worker = RemoteWorker::new(&format!("http://{}", listener.local_addr().unwrap()), None).unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
     let (to, (count, counted)) = (rig.url.replace("http://", ""), watch::channel(0));
     tokio::spawn(async move {
         loop {
@@ -20,7 +29,7 @@ async fn proxy(rig: &Rig, route: &'static str, answer: &'static str) -> (RemoteW
             tokio::spawn(relay(client, TcpStream::connect(&to).await.unwrap(), route, answer, count.clone()));
         }
     });
-    (worker, counted)
+    (url, counted)
 }
 
 async fn relay(
@@ -41,7 +50,7 @@ async fn relay(
         }
         if String::from_utf8_lossy(&up).contains(route) {
             count.send_modify(|count| *count += 1);
-            if *count.borrow() == 1 {
+            if *count.borrow() == 1 && answer != PASS {
                 client.write_all(answer.as_bytes()).await?;
                 return client.read_to_end(&mut up).await.map(drop);
             }
@@ -79,4 +88,103 @@ async fn a_renewal_without_an_answer_does_not_hide_that_the_lease_is_over() {
     tokio::spawn(worker.slots(1).lease_ttl(Duration::from_secs(1)).on("work", handler).run(CancellationToken::new()));
     rig.client.submit("work", "").await.unwrap();
     tokio::time::timeout(PATIENCE, started.recv().await.unwrap().cancelled()).await.unwrap();
+}
+
+/// Runs a backlog on 64 slots. Every fourth fails; each must end with its first attempt.
+async fn drain(rig: &Rig, worker: RemoteWorker, count: u32) {
+    let submissions: Vec<_> = (0..count).map(|number| rig.client.submit_json("work", &(number % 4 > 0))).collect();
+    let submitted = rig.client.submit_many(submissions).await;
+    let work =
+        |Payload(succeeds): Payload<bool>| async move { succeeds.then_some(()).ok_or(HandlerError::permanent("no")) };
+    tokio::spawn(worker.on("work", work).run(CancellationToken::new()));
+    for (number, one) in submitted.into_iter().enumerate() {
+        let id = one.unwrap().execution_id;
+        assert_eq!(rig.client.wait(id, PATIENCE).await.unwrap().is_success(), number % 4 > 0);
+        assert_eq!(rig.engine.list_attempts(id, None, 10).await.unwrap().attempts.len(), 1);
+    }
+}
+
+#[tokio::test]
+async fn a_busy_worker_sends_less_than_one_request_for_five_executions() {
+    let rig = Rig::start().await;
+    let (worker, requests) = proxy(&rig, " HTTP/1.1", PASS).await;
+    drain(&rig, worker, 640).await;
+    assert!((10..128).contains(&*requests.borrow()), "{requests:?}");
+}
+
+#[tokio::test]
+async fn the_calls_of_a_batch_that_is_refused_or_lost_still_arrive() {
+    for answer in [
+        "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 20\r\n\r\n{\"error\":\"no route\"}",
+        "HTTP/1.1 413 Payload Too Large\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
+        "HTTP/1.1 502 Bad Gateway\r\nconnection: close\r\ncontent-length: 0\r\n\r\n",
+    ] {
+        let rig = Rig::start().await;
+        let (worker, batches) = proxy(&rig, "/v1/batch HTTP", answer).await;
+        drain(&rig, worker, 80).await;
+        assert!(*batches.borrow() > 0);
+    }
+}
+
+#[tokio::test]
+async fn a_refused_token_ends_the_worker_and_an_outage_does_not() {
+    let rig = Rig::start().await;
+    let (worker, _) = proxy(&rig, "/poll-tasks HTTP", "HTTP/1.1 401 No\r\ncontent-length: 0\r\n\r\n").await;
+    let error = worker.run(CancellationToken::new()).await.unwrap_err();
+    assert!(matches!(error, RemoteError::Refused { status: 401, .. }), "{error}");
+    let outage = "HTTP/1.1 503 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+    drain(&rig, proxy(&rig, "/poll-tasks HTTP", outage).await.0, 4).await;
+}
+
+#[tokio::test]
+async fn a_result_that_a_firewall_refuses_fails_the_attempt() {
+    let rig = Rig::start().await;
+    let refusal = "HTTP/1.1 403 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+    let (worker, _) = proxy(&rig, "/complete HTTP", refusal).await;
+    tokio::spawn(worker.on("work", || async { "done" }).run(CancellationToken::new()));
+    let id = rig.client.submit("work", "").await.unwrap().execution_id;
+    rig.client.wait(id, PATIENCE).await.unwrap();
+    let attempts = rig.engine.list_attempts(id, None, 10).await.unwrap().attempts;
+    assert_eq!(attempts[0].failure_category.as_deref(), Some("handler_result"));
+}
+
+#[tokio::test]
+async fn a_resumed_handler_gets_its_suspension_with_the_task() {
+    let rig = Rig::start().await;
+    let (worker, reads) = proxy(&rig, "/suspension HTTP", PASS).await;
+    let mut events = rig.client.subscribe().unwrap();
+    let handler = |mut waits: crate::Waits| async move {
+        Ok::<_, HandlerError>(format!("{:?}", waits.wait("step", crate::Wait::operator()).await?.how))
+    };
+    tokio::spawn(worker.on("work", handler).run(CancellationToken::new()));
+    let execution_id = rig.client.submit("work", "").await.unwrap().execution_id;
+    rig.suspended(&mut events, execution_id).await;
+    rig.client
+        .ask(ResumeExecution { execution_id, trigger: ResumeTrigger::Operator, resume_delay_ms: 0 })
+        .await
+        .unwrap();
+    assert_eq!(rig.client.wait(execution_id, PATIENCE).await.unwrap().result.unwrap(), "Overridden");
+    assert_eq!(*reads.borrow(), 0);
+}
+
+#[tokio::test]
+async fn renewals_that_are_pending_together_share_a_request_and_keep_their_own_answers() {
+    use leasehold_contract::{Leases, RenewLease, Work};
+    let rig = Rig::start().await;
+    let (url, requests) = listen(&rig, " HTTP/1.1", PASS).await;
+    let engine = leasehold_client::HttpEngine::new(leasehold_client::Client::new(&url, None).unwrap()).batching();
+    rig.client.submit("work", "").await.unwrap();
+    let options = leasehold_sdk::FleetOptions::new(
+        "w".parse().unwrap(),
+        "w-1".parse().unwrap(),
+        vec!["default".parse().unwrap()],
+    );
+    let lease = rig.engine.poll_tasks(options.poll(1, PATIENCE)).await.unwrap().remove(0).claimed;
+    let (execution_id, attempt_index) = (lease.execution_id, lease.attempt_index);
+    let renew = |lease_ttl_ms| {
+        engine.renew_lease(RenewLease { execution_id, attempt_index, fence: lease.fence().into(), lease_ttl_ms })
+    };
+    let answers = futures::future::join_all([60_000, 0, 60_000].map(renew)).await;
+    let codes: Vec<_> = answers.into_iter().map(|answer| answer.err().map(|error| error.code())).collect();
+    assert_eq!((codes, *requests.borrow()), (vec![None, Some("invalid_input"), None], 1));
 }

@@ -1,59 +1,37 @@
-//! Calls that are repeated until the node has answered.
+//! Repeats calls until the node has answered, and logs every try that failed.
 
-use crate::kills::Fallible;
 use crate::kills::acks::{Ack, AckLog};
-use http_body_util::{BodyExt, Full};
-use hyper::body::Bytes;
-use hyper::{Method, Request, StatusCode};
-use hyper_util::client::legacy::connect::HttpConnector;
-use hyper_util::client::legacy::{Client, Error};
-use hyper_util::rt::TokioExecutor;
-use serde_json::Value;
+use leasehold_client::{Client, HttpEngine};
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_fleet::Fault;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-/// A call that takes longer has an unknown outcome.
-const CALL_MAX: Duration = Duration::from_secs(30);
-
 /// The pause before a repeat, unless the node has another port sooner.
 const PAUSE: Duration = Duration::from_millis(20);
-
-/// The node's final response to a call.
-#[derive(Clone, Debug)]
-pub enum Answer {
-    /// It was carried out.
-    Done(Value),
-    /// It was refused, which is noted.
-    Refused,
-}
-
-/// The outcome of one try.
-enum Try {
-    Answered(StatusCode, Value),
-    /// Nothing was sent.
-    Unreachable,
-    /// The connection broke, or the time was up.
-    Unknown,
-}
 
 /// The way to whichever node lives.
 #[derive(Clone, Debug)]
 pub struct Api {
-    client: Client<HttpConnector, Full<Bytes>>,
     port: watch::Receiver<u16>,
+    /// The engine on the port of the last try.
+    engine: (u16, HttpEngine),
     log: Arc<AckLog>,
-    /// When the last try was sent.
+    /// The time at which the last try was sent.
     sent: i64,
 }
 
+fn connect(port: u16) -> (u16, HttpEngine) {
+    (port, HttpEngine::new(Client::new(&format!("http://127.0.0.1:{port}"), None).expect("a valid address")))
+}
+
 impl Api {
-    /// Calls the node on the port last told.
+    /// Calls the node on the latest port.
     pub fn new(port: watch::Receiver<u16>, log: Arc<AckLog>) -> Self {
-        let client = Client::builder(TokioExecutor::new()).retry_canceled_requests(false).build_http();
-        let sent = log.now();
-        Self { client, port, log, sent }
+        let engine = connect(*port.borrow());
+        Self { port, engine, sent: log.now(), log }
     }
 
     /// Notes something; it is in the file when this returns.
@@ -61,35 +39,30 @@ impl Api {
         self.log.write(self.sent, ack);
     }
 
-    /// Posts until there is an answer. Every try without one is noted as
-    /// unknown, every refusal as refused.
-    pub async fn post(&mut self, op: &str, path: &str, body: &Value) -> Answer {
-        self.call(op, Method::POST, path, Bytes::from(body.to_string())).await
-    }
-
-    /// Reads until there is an answer.
-    pub async fn get(&mut self, op: &str, path: &str) -> Answer {
-        self.call(op, Method::GET, path, Bytes::new()).await
-    }
-
-    async fn call(&mut self, op: &str, method: Method, path: &str, body: Bytes) -> Answer {
+    /// Calls until there is an answer. Returns `None` for a refusal, which is noted.
+    pub async fn call<T, F: Future<Output = EngineResult<T>>>(
+        &mut self,
+        op: &'static str,
+        call: impl Fn(HttpEngine) -> F,
+    ) -> Option<T> {
         loop {
+            let port = *self.port.borrow();
+            if port != self.engine.0 {
+                self.engine = connect(port);
+            }
             self.sent = self.log.now();
-            match self.try_once(method.clone(), path, body.clone()).await {
-                Ok(Try::Answered(status, answer)) if status.is_success() => return Answer::Done(answer),
-                Ok(Try::Answered(status, answer)) => {
-                    if let Some(refused) = self.refusal(op, status, &answer) {
-                        return refused;
-                    }
-                }
-                Ok(Try::Unreachable) => {
-                    self.note(&Ack::Retried { op: op.to_owned(), code: "unreachable".to_owned() });
-                }
-                Ok(Try::Unknown) => self.note(&Ack::Unknown { op: op.to_owned() }),
-                Err(error) => {
-                    self.note(&Ack::Fault { op: op.to_owned(), detail: error.to_string() });
-                    return Answer::Refused;
-                }
+            let answer = tokio::select! {
+                answer = call(self.engine.1.clone()) => answer,
+                // The old node may be frozen and never answer.
+                _ = self.port.wait_for(|now| *now != port) => Err(EngineError::OutcomeUnknown { op }),
+            };
+            let ack = match answer {
+                Ok(answer) => return Some(answer),
+                Err(error) => ack_of(op, &error),
+            };
+            self.note(&ack);
+            if !is_repeated(&ack) {
+                return None;
             }
             self.pause().await;
         }
@@ -101,65 +74,24 @@ impl Api {
         // Either way it is time for the next try.
         let _changed = timeout(PAUSE, self.port.wait_for(|now| *now != port)).await;
     }
+}
 
-    async fn try_once(&self, method: Method, path: &str, body: Bytes) -> Fallible<Try> {
-        let port = *self.port.borrow();
-        let path = path.replace('{', "%7B").replace('}', "%7D");
-        let request = Request::builder()
-            .method(method)
-            .uri(format!("http://127.0.0.1:{port}{path}"))
-            .header("content-type", "application/json")
-            .body(Full::new(body))?;
-        let exchange = async {
-            let response = self.client.request(request).await.map_err(|error| failed(&error))?;
-            let status = response.status();
-            let body = response.into_body().collect().await.map_err(|_| Try::Unknown)?;
-            Ok((status, body.to_bytes()))
-        };
-        let mut moved = self.port.clone();
-        let answered = tokio::select! {
-            answered = timeout(CALL_MAX, exchange) => answered,
-            // Whoever is asked now has nothing to say of what the other did.
-            _ = moved.wait_for(|now| *now != port) => return Ok(Try::Unknown),
-        };
-        match answered {
-            Ok(Ok((status, body))) => Ok(Try::Answered(status, serde_json::from_slice(&body)?)),
-            Ok(Err(failed)) => Ok(failed),
-            Err(_) => Ok(Try::Unknown),
+/// Converts an error to its log entry.
+pub fn ack_of(op: &str, error: &EngineError) -> Ack {
+    let (op, code) = (op.to_owned(), error.code().to_owned());
+    let is_bug = matches!(error.root(), EngineError::Bug { .. });
+    match error.code() {
+        "outcome_unknown" => Ack::Unknown { op },
+        // A command that timed out was not decided.
+        name if name == "timeout" || Fault::of(error) == Fault::Outage => Ack::Retried { op, code },
+        name if is_bug || matches!(name, "transport" | "unavailable" | "corruption") => {
+            Ack::Fault { op, detail: format!("{error} {error:?}") }
         }
-    }
-
-    /// Interprets a refusal. Returns `None` if the call must be repeated.
-    fn refusal(&self, op: &str, status: StatusCode, answer: &Value) -> Option<Answer> {
-        if may_come_back(answer) {
-            self.note(&come_back(op, answer));
-            return None;
-        }
-        let (code, op) = (code_of(answer), op.to_owned());
-        if status.is_server_error() {
-            self.note(&Ack::Fault { op, detail: format!("{status} {answer}") });
-        } else {
-            self.note(&Ack::Refused { op, code });
-        }
-        Some(Answer::Refused)
+        _ => Ack::Refused { op, code },
     }
 }
 
-fn code_of(answer: &Value) -> String {
-    answer["code"].as_str().or(answer["error"].as_str()).unwrap_or("?").to_owned()
-}
-
-/// Returns true if a refused call may be repeated: it is marked retryable, or timed out before it was decided.
-pub fn may_come_back(answer: &Value) -> bool {
-    answer["retryable"] == true || answer["code"] == "timeout"
-}
-
-/// Converts a retryable response to its log entry.
-pub fn come_back(op: &str, answer: &Value) -> Ack {
-    let (op, code) = (op.to_owned(), code_of(answer));
-    if code == "outcome_unknown" { Ack::Unknown { op } } else { Ack::Retried { op, code } }
-}
-
-fn failed(error: &Error) -> Try {
-    if error.is_connect() { Try::Unreachable } else { Try::Unknown }
+/// Returns true if the call of this entry must be sent again.
+pub fn is_repeated(ack: &Ack) -> bool {
+    matches!(ack, Ack::Unknown { .. } | Ack::Retried { .. })
 }

@@ -7,9 +7,12 @@ mod worker;
 
 use super::acks::AckLog;
 use super::{Fallible, runtime};
-use api::{Answer, Api};
-use leasehold_backend::{Clock, SystemClock};
+use api::Api;
+use leasehold_backend::{Clock, SystemClock, SystemEntropy};
+use leasehold_contract::{EngineError, Reads};
+use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::PartitionConfig;
+use leasehold_core::state::PublicState;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde::{Deserialize, Serialize};
@@ -64,8 +67,9 @@ const TERMINAL: [&str; 5] = ["completed", "failed", "cancelled", "expired", "ski
 #[derive(Debug)]
 struct Load {
     api: Api,
+    entropy: SystemEntropy,
     /// Every acknowledged execution.
-    ids: Mutex<Vec<String>>,
+    ids: Mutex<Vec<ExecutionId>>,
     /// No more load.
     stop: watch::Receiver<bool>,
     options: Options,
@@ -76,15 +80,15 @@ impl Load {
         *self.stop.borrow()
     }
 
-    fn remember(&self, id: String) {
+    fn remember(&self, id: ExecutionId) {
         self.ids.lock().unwrap_or_else(PoisonError::into_inner).push(id);
     }
 
     /// One of the last `most` that were acknowledged.
-    fn pick(&self, rng: &mut StdRng, most: usize) -> Option<String> {
+    fn pick(&self, rng: &mut StdRng, most: usize) -> Option<ExecutionId> {
         let ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
         let from = ids.len().saturating_sub(most);
-        (from < ids.len()).then(|| ids[rng.random_range(from..ids.len())].clone())
+        (from < ids.len()).then(|| ids[rng.random_range(from..ids.len())])
     }
 
     /// A source of randomness of one's own.
@@ -111,7 +115,7 @@ async fn load(log: Arc<AckLog>, options: Options) -> Fallible {
     port.changed().await?;
     let api = Api::new(port, log);
     let settle_max = Duration::from_millis(options.settle_ms);
-    let load = Arc::new(Load { api, ids: Mutex::default(), stop, options });
+    let load = Arc::new(Load { api, entropy: SystemEntropy::default(), ids: Mutex::default(), stop, options });
     let (settled, over) = watch::channel(false);
     let mut callers = JoinSet::new();
     for number in 0..SUBMITTERS {
@@ -152,7 +156,7 @@ fn listen(port: &watch::Sender<u16>, stop: &watch::Sender<bool>) {
 
 /// Waits until everything acknowledged has ended; what has not is returned
 /// with its state.
-async fn settle(load: &Load, most: Duration) -> Vec<(String, String)> {
+async fn settle(load: &Load, most: Duration) -> Vec<(ExecutionId, PublicState)> {
     let mut api = load.api.clone();
     let clock = SystemClock::default();
     let mut ids = std::mem::take(&mut *load.ids.lock().unwrap_or_else(PoisonError::into_inner));
@@ -161,13 +165,11 @@ async fn settle(load: &Load, most: Duration) -> Vec<(String, String)> {
     loop {
         let mut open = Vec::new();
         for id in ids {
-            match api.get("read_execution_state", &format!("/v1/executions/{id}/state")).await {
-                Answer::Done(state) if TERMINAL.iter().any(|terminal| state == *terminal) => {}
-                Answer::Done(state) => open.push((id, state.to_string())),
-                // Noted by the call; the account afterwards tells whether it
-                // may be gone.
-                Answer::Refused => {}
-            }
+            let state = api.call("read_execution_state", |engine| async move {
+                engine.read_execution_state(id).await?.ok_or_else(EngineError::execution_not_found)
+            });
+            // A refusal is noted by the call. The audit decides if the execution may be gone.
+            open.extend(state.await.filter(|state| !TERMINAL.contains(&state.as_str())).map(|state| (id, state)));
         }
         if open.is_empty() || clock.monotonic() > most {
             return open;

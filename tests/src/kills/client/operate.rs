@@ -1,9 +1,8 @@
 //! An operator who cancels and replays.
 
 use super::Load;
-use super::api::Answer;
 use crate::kills::acks::Ack;
-use serde_json::json;
+use leasehold_contract::{CancelExecution, CommandSource, Executions, FenceTriple, ReplayExecution};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
@@ -24,10 +23,16 @@ pub async fn cancel(load: Arc<Load>) {
     while !load.stopped() {
         pace.tick().await;
         let Some(id) = load.pick(&mut rng, YOUNG) else { continue };
-        let body = json!({"reason": "the operator cancels"});
-        let answer = api.post("cancel_execution", &format!("/v1/executions/{id}/cancel"), &body).await;
-        if matches!(answer, Answer::Done(_)) {
-            api.note(&Ack::Cancelled { id });
+        let cancel = &CancelExecution {
+            execution_id: id,
+            reason: "the operator cancels".to_owned(),
+            source: CommandSource::OperatorOverride,
+            fence: FenceTriple::NONE,
+        };
+        let answer =
+            api.call("cancel_execution", |engine| async move { engine.cancel_execution(cancel.clone()).await });
+        if answer.await.is_some() {
+            api.note(&Ack::Cancelled { id: id.to_string() });
         }
     }
 }
@@ -41,10 +46,11 @@ pub async fn replay(load: Arc<Load>) {
     while !load.stopped() {
         pace.tick().await;
         let Some(id) = load.pick(&mut rng, usize::MAX) else { continue };
-        let body = json!({"requested_by": "operator"});
-        let answer = api.post("replay_execution", &format!("/v1/executions/{id}/replay"), &body).await;
-        if matches!(answer, Answer::Done(_)) {
-            api.note(&Ack::Replayed { id });
+        let replay = &ReplayExecution { execution_id: id, requested_by: Some("operator".to_owned()), reason: None };
+        let answer =
+            api.call("replay_execution", |engine| async move { engine.replay_execution(replay.clone()).await });
+        if answer.await.is_some() {
+            api.note(&Ack::Replayed { id: id.to_string() });
         }
     }
 }

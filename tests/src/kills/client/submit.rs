@@ -1,16 +1,16 @@
 //! Submits executions singly and in bulk, with keys or client-chosen ids, and repeats some submissions.
 
 use super::Load;
-use super::api::{self, Answer, Api};
+use super::api::{self, Api};
 use crate::kills::acks::Ack;
 use crate::kills::task::{self, Task};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use leasehold_core::ids::ExecutionId;
+use leasehold_backend::Entropy;
+use leasehold_contract::{CreateExecution, CreateOutcome, Executions};
+use leasehold_core::ids::{ExecutionId, LaneId, Namespace, Runs};
 use leasehold_core::partition::PartitionConfig;
 use rand::Rng;
 use rand::rngs::StdRng;
-use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
@@ -21,7 +21,7 @@ const BULK: u32 = 10;
 /// A submission and its key.
 struct Item {
     key: String,
-    body: Value,
+    create: CreateExecution,
 }
 
 /// Submits until the load stops.
@@ -61,70 +61,80 @@ fn item(key: String, partitions: u16, rng: &mut StdRng) -> Item {
     };
     let fill = "x".repeat(rng.random_range(0..2000));
     let payload = Task { key: key.clone(), sleep_ms: rng.random_range(50..600), fill };
-    let mut body = json!({
-        "namespace": task::NAMESPACE,
-        "lane_id": lane,
-        "execution_kind": kind,
-        "input_payload": STANDARD.encode(serde_json::to_vec(&payload).expect("a task is JSON")),
-        "policy": task::policy(),
-    });
-    if rng.random_ratio(1, 3) {
-        let uuid = uuid::Builder::from_random_bytes(rng.random()).into_uuid();
-        let config = PartitionConfig { num_flow_partitions: partitions, ..PartitionConfig::default() };
-        body["execution_id"] = json!(ExecutionId::spread(uuid, &config));
-    } else {
-        body["idempotency_key"] = json!(key);
-    }
-    Item { key, body }
+    let namespace = Namespace::new(task::NAMESPACE);
+    let idempotency_key = rng.random_ratio(2, 3).then_some(key.as_str());
+    let ids = Runs::new(PartitionConfig { num_flow_partitions: partitions, ..PartitionConfig::default() });
+    let create = CreateExecution {
+        execution_id: ids.execution_id(&namespace, idempotency_key, uuid(rng.random())),
+        namespace,
+        lane_id: LaneId::new(lane),
+        execution_kind: kind.into(),
+        input_payload: serde_json::to_vec(&payload).expect("a task is JSON").into(),
+        payload_encoding: None,
+        priority: 0,
+        creator_identity: "kills".into(),
+        idempotency_key: idempotency_key.map(Into::into),
+        tags: BTreeMap::new(),
+        policy_json: Some(task::policy().to_string().into()),
+        delay_until: None,
+        execution_deadline_at: None,
+    };
+    Item { key, create }
 }
 
-/// Notes what an answer promises; false when it is no promise.
-fn promised(load: &Load, api: &Api, item: &Item, answer: &Value, bulk: bool) -> bool {
-    for (name, duplicate) in [("Created", false), ("Duplicate", true)] {
-        if let Some(id) = answer[name]["execution_id"].as_str() {
-            api.note(&Ack::Created { id: id.to_owned(), key: item.key.clone(), bulk, duplicate });
-            load.remember(id.to_owned());
-            return true;
+fn uuid(bytes: [u8; 16]) -> uuid::Uuid {
+    uuid::Builder::from_random_bytes(bytes).into_uuid()
+}
+
+impl Item {
+    /// Returns the arguments of one try. With a key, each try has a new id, so that only the key prevents a duplicate.
+    fn args(&self, load: &Load) -> CreateExecution {
+        let mut create = self.create.clone();
+        if create.idempotency_key.is_some() {
+            create.execution_id = ExecutionId::from_parts(create.execution_id.partition(), load.entropy.uuid());
         }
+        create
     }
-    false
 }
 
-fn strange(api: &Api, op: &str, answer: &Value) {
-    api.note(&Ack::Fault { op: op.to_owned(), detail: answer.to_string() });
+/// Notes the promise of an answer.
+fn promised(load: &Load, api: &Api, item: &Item, outcome: CreateOutcome, bulk: bool) {
+    let (CreateOutcome::Created { execution_id, .. } | CreateOutcome::Duplicate { execution_id }) = outcome;
+    let duplicate = matches!(outcome, CreateOutcome::Duplicate { .. });
+    api.note(&Ack::Created { id: execution_id.to_string(), key: item.key.clone(), bulk, duplicate });
+    load.remember(execution_id);
 }
 
 async fn single(load: &Load, api: &mut Api, item: &Item) {
-    if let Answer::Done(answer) = api.post("create_execution", "/v1/executions", &item.body).await
-        && !promised(load, api, item, &answer, false)
-    {
-        strange(api, "create_execution", &answer);
+    let answer = api.call("create_execution", |engine| async move { engine.create_execution(item.args(load)).await });
+    if let Some(outcome) = answer.await {
+        promised(load, api, item, outcome, false);
     }
 }
 
 /// Sends all until every one was answered; the repeats find those that were
 /// carried out.
 async fn bulk(load: &Load, api: &mut Api, items: &[Item]) {
-    let bodies: Vec<&Value> = items.iter().map(|item| &item.body).collect();
-    let body = json!({"executions": bodies});
+    const OP: &str = "create_executions";
+    let fault = |detail| Ack::Fault { op: OP.to_owned(), detail };
     loop {
-        let Answer::Done(answer) = api.post("create_executions", "/v1/executions/bulk", &body).await else { return };
-        let answers = answer.as_array().map_or(&[][..], Vec::as_slice);
+        let answers = api.call(OP, |engine| async move {
+            engine.create_executions(items.iter().map(|item| item.args(load)).collect()).await
+        });
+        let Some(answers) = answers.await else { return };
+        if answers.len() != items.len() {
+            api.note(&fault(format!("{answers:?}")));
+        }
         let mut again = false;
         for (item, answer) in items.iter().zip(answers) {
-            if promised(load, api, item, answer, true) {
-                continue;
+            match answer.map_err(|error| api::ack_of(OP, &error)) {
+                Ok(outcome) => promised(load, api, item, outcome, true),
+                Err(Ack::Refused { code, .. }) => api.note(&fault(code)),
+                Err(ack) => {
+                    again |= api::is_repeated(&ack);
+                    api.note(&ack);
+                }
             }
-            let error = &answer["Error"];
-            if api::may_come_back(error) {
-                again = true;
-                api.note(&api::come_back("create_executions", error));
-            } else {
-                strange(api, "create_executions", answer);
-            }
-        }
-        if answers.len() != items.len() {
-            strange(api, "create_executions", &answer);
         }
         if !again {
             return;

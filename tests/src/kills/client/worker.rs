@@ -1,23 +1,26 @@
 //! A remote worker: claims over HTTP, renews, completes, fails, and now and
-//! then forgets what it holds.
+//! then forgets what it holds. It is no fleet, because it logs every answer.
 
 use super::Load;
-use super::api::{Answer, Api};
+use super::api::Api;
 use crate::kills::acks::Ack;
 use crate::kills::task;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use leasehold_contract::{ClaimedExecution, FailureReason, Handle, Leases, Maintenance, PollTasks, Work};
+use leasehold_core::backoff::FailureClass;
+use leasehold_core::capability::CapabilitySet;
+use leasehold_core::handle::BackendTag;
+use leasehold_core::ids::{LaneId, WorkerId, WorkerInstanceId};
 use rand::Rng;
 use rand::rngs::StdRng;
-use serde_json::{Value, json};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// Maximum wait of a poll.
 const WAIT_MS: u64 = 500;
 
 /// Maximum number of executions claimed at once.
-const CREDITS: u64 = 8;
+const CREDITS: u32 = 8;
 
 /// Works until it is over.
 pub async fn run(load: Arc<Load>, number: u64, over: watch::Receiver<bool>) {
@@ -25,78 +28,57 @@ pub async fn run(load: Arc<Load>, number: u64, over: watch::Receiver<bool>) {
     let mut api = load.api.clone();
     while !*over.borrow() {
         let request_id = uuid::Builder::from_random_bytes(rng.random()).into_uuid();
-        let poll = json!({
-            "worker_instance_id": format!("remote-{number}"),
-            "credits": CREDITS,
-            "lanes": [task::REMOTE_LANE],
-            "lease_ttl_ms": load.options.lease_ttl_ms,
-            "max_wait_ms": WAIT_MS,
-            "request_id": request_id,
+        let poll = &PollTasks {
+            lanes: vec![LaneId::new(task::REMOTE_LANE)],
+            worker_id: WorkerId::new("remote"),
+            worker_instance_id: WorkerInstanceId::try_new(format!("remote-{number}")).expect("a valid name"),
+            capabilities: CapabilitySet::EMPTY,
+            credits: CREDITS,
+            lease_ttl_ms: load.options.lease_ttl_ms,
+            max_wait: Duration::from_millis(WAIT_MS),
+            request_id: Some(request_id.into()),
+        };
+        let answer = api.call("poll_tasks", |engine| async move {
+            Ok((engine.poll_tasks(poll.clone()).await?, engine.backend_label()))
         });
-        let Answer::Done(answer) = api.post("poll_tasks", "/v1/workers/remote/claim", &poll).await else { continue };
-        let mut leases = Vec::new();
-        for task in answer["tasks"].as_array().map_or(&[][..], Vec::as_slice) {
-            if let Some(lease) = Lease::of(task) {
-                api.note(&Ack::Claimed {
-                    id: lease.id.clone(),
-                    lease_epoch: lease.epoch,
-                    expires_at: lease.expires_at,
-                });
-                leases.push(lease);
-            } else {
-                api.note(&Ack::Fault { op: "poll_tasks".to_owned(), detail: task.to_string() });
-            }
+        let Some((tasks, store)) = answer.await else { continue };
+        for lease in tasks.iter().map(|task| &task.claimed) {
+            api.note(&Ack::Claimed {
+                id: lease.execution_id.to_string(),
+                lease_epoch: lease.lease_epoch.0,
+                expires_at: lease.lease_expires_at.0,
+            });
         }
-        for lease in leases {
-            lease.work(&mut api, &mut rng).await;
+        for task in tasks {
+            let handle = task.claimed.handle(BackendTag::parse(store).expect("the task has named its store"));
+            work(&task.claimed, &handle, &mut api, &mut rng).await;
         }
     }
 }
 
-/// A lease that the worker holds.
-struct Lease {
-    id: String,
-    epoch: u64,
-    expires_at: i64,
-    handle: Value,
-}
-
-impl Lease {
-    fn of(task: &Value) -> Option<Self> {
-        let id = task["execution_id"].as_str()?.to_owned();
-        let (epoch, expires_at) = (task["lease_epoch"].as_u64()?, task["lease_expires_at"].as_i64()?);
-        Some(Self { id, epoch, expires_at, handle: task["handle"].clone() })
+async fn work(lease: &ClaimedExecution, handle: &Handle, api: &mut Api, rng: &mut StdRng) {
+    let (id, lease_epoch) = (lease.execution_id.to_string(), lease.lease_epoch.0);
+    let turn = rng.random_range(0..100);
+    if turn < 5 {
+        return;
     }
-
-    async fn work(self, api: &mut Api, rng: &mut StdRng) {
-        let Self { id, epoch: lease_epoch, handle, .. } = self;
-        let turn = rng.random_range(0..100);
-        if turn < 5 {
-            return;
+    if turn < 20 {
+        let Some(renewed) = api.call("renew", |engine| async move { engine.renew(handle).await }).await else { return };
+        api.note(&Ack::Renewed { id: id.clone(), lease_epoch, expires_at: renewed.expires_at.0 });
+    }
+    if turn > 90 {
+        let reason = || FailureReason { message: "bad luck".to_owned(), detail: None };
+        let answer =
+            api.call("fail", |engine| async move { engine.fail(handle, reason(), FailureClass::Transient).await });
+        if answer.await.is_some() {
+            api.note(&Ack::Failed { id, lease_epoch });
         }
-        if turn < 20 {
-            let renewal = json!({"handle": handle});
-            let answer = api.post("renew", &format!("/v1/executions/{id}/renew"), &renewal).await;
-            let Answer::Done(answer) = answer else { return };
-            let Some(expires_at) = answer["Renewed"]["expires_at"].as_i64() else {
-                api.note(&Ack::Fault { op: "renew".to_owned(), detail: answer.to_string() });
-                return;
-            };
-            api.note(&Ack::Renewed { id: id.clone(), lease_epoch, expires_at });
-        }
-        if turn > 90 {
-            let failure = json!({"handle": handle, "failure_class": "transient", "failure_reason": "bad luck"});
-            let answer = api.post("fail", &format!("/v1/executions/{id}/fail"), &failure).await;
-            if matches!(answer, Answer::Done(_)) {
-                api.note(&Ack::Failed { id, lease_epoch });
-            }
-            return;
-        }
-        let result = STANDARD.encode(task::remote_result(&id, lease_epoch));
-        let completion = json!({"handle": handle, "result_payload": result});
-        let answer = api.post("complete", &format!("/v1/executions/{id}/complete"), &completion).await;
-        if matches!(answer, Answer::Done(_)) {
-            api.note(&Ack::Completed { id, lease_epoch });
-        }
+        return;
+    }
+    let result = &task::remote_result(&id, lease_epoch);
+    let answer =
+        api.call("complete", |engine| async move { engine.complete(handle, Some(result.clone().into())).await });
+    if answer.await.is_some() {
+        api.note(&Ack::Completed { id, lease_epoch });
     }
 }

@@ -12,7 +12,6 @@ use crate::ids;
 use leasehold_contract::{CreateExecution, FlowEdgeSpec, FlowNodeSpec, FlowSpec, SubmitFlowOutcome};
 use leasehold_core::flow::{EdgeGroupPolicy, PolicySpec};
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
-use leasehold_core::partition::PartitionFamily;
 use leasehold_wire::{EdgeRequest, MemberRequest, Run};
 use std::collections::{BTreeMap, HashSet};
 
@@ -31,7 +30,7 @@ pub(super) async fn submit(
     members: Vec<MemberRequest>,
     edges: Vec<EdgeRequest>,
 ) -> Result<Submitted, Refusal> {
-    let partition = api.partitions.partition_of(PartitionFamily::Flow, flow_id.as_uuid().as_bytes()).index;
+    let partition = api.partitions.of_flow(flow_id);
     let mut nodes = Vec::with_capacity(members.len());
     let ends = |edge: &EdgeRequest| (edge.upstream.clone(), edge.downstream.clone());
     let mut declared: HashSet<(String, String)> = edges.iter().map(ends).collect();

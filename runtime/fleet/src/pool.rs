@@ -1,17 +1,16 @@
 //! Holds the state that a fleet's loops and handlers share: slots, leases and health.
 
-use super::Handler;
-use super::intensity::Intensity;
-use super::lease::Lease;
-use super::options::FleetOptions;
-use crate::dispatcher::{DispatcherHandle, WorkerKey, WorkerSpec};
-use crate::engine::EngineHandle;
+use crate::intensity::Intensity;
+use crate::lease::Lease;
+use crate::options::FleetOptions;
+use crate::outcome::HandlerOutcome;
+use crate::{Host, Intake};
+use futures::future::BoxFuture;
 use leasehold_contract::Task;
 use leasehold_core::ids::LeaseId;
-use leasehold_core::record::Holder;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
@@ -46,7 +45,7 @@ pub struct FleetStatus {
 
 /// The requested mode of the intake loop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Wanted {
+pub(crate) enum Wanted {
     /// Claim; a new number asks for opening anew.
     Claim(u64),
     /// Claim nothing.
@@ -55,17 +54,15 @@ pub(super) enum Wanted {
     Stop,
 }
 
-struct Session {
-    dispatcher: DispatcherHandle,
-    key: WorkerKey,
-}
+/// Starts the handler of a task.
+type Start = Box<dyn Fn(Task, Arc<Pool>, Arc<Lease>) -> BoxFuture<'static, HandlerOutcome> + Send + Sync>;
 
 struct State {
     health: FleetHealth,
     slots: u32,
-    /// Credits at the dispatcher and tasks on their way.
+    /// Credits at the intake and tasks on their way.
     offered: u32,
-    session: Option<Session>,
+    intake: Option<Arc<dyn Intake>>,
     /// Tasks may still come in, or have to be given back.
     taking: bool,
     leases: BTreeMap<LeaseId, Arc<Lease>>,
@@ -76,30 +73,31 @@ struct State {
 }
 
 /// The shared state of a fleet.
-pub(super) struct Pool {
-    pub(super) engine: EngineHandle,
-    pub(super) handler: Arc<dyn Handler>,
-    pub(super) options: FleetOptions,
+pub(crate) struct Pool {
+    pub(crate) host: Arc<dyn Host>,
+    pub(crate) handler: Start,
+    pub(crate) options: FleetOptions,
     /// Futures of handlers are dropped from here on.
-    pub(super) abandon: CancellationToken,
+    pub(crate) abandon: CancellationToken,
     /// There is a lease to renew.
-    pub(super) busy: Notify,
+    pub(crate) busy: Notify,
     /// The last handler has ended.
     idle: Notify,
     wanted: watch::Sender<Wanted>,
     state: Mutex<State>,
     panics: AtomicU64,
     given_back: AtomicU64,
-    over: AtomicBool,
+    /// Cancelled when the fleet has stopped.
+    pub(crate) over: CancellationToken,
 }
 
 impl Pool {
-    pub(super) fn new(engine: EngineHandle, options: FleetOptions, handler: Arc<dyn Handler>) -> Self {
+    pub(crate) fn new(host: Arc<dyn Host>, options: FleetOptions, handler: Start) -> Self {
         let state = State {
             health: FleetHealth::Claiming,
             slots: options.slots,
             offered: 0,
-            session: None,
+            intake: None,
             taking: false,
             leases: BTreeMap::new(),
             settling: 0,
@@ -107,7 +105,7 @@ impl Pool {
             openings: 0,
         };
         Self {
-            engine,
+            host,
             handler,
             options,
             abandon: CancellationToken::new(),
@@ -117,7 +115,7 @@ impl Pool {
             state: Mutex::new(state),
             panics: AtomicU64::new(0),
             given_back: AtomicU64::new(0),
-            over: AtomicBool::new(false),
+            over: CancellationToken::new(),
         }
     }
 
@@ -125,24 +123,13 @@ impl Pool {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns partition time without its steps.
-    pub(super) fn steady_now(&self) -> TimestampMs {
-        let moment = self.engine.env().time.moment();
-        moment.steady(moment.now)
-    }
-
-    /// Partition time.
-    pub(super) fn now(&self) -> TimestampMs {
-        self.engine.env().time.now()
-    }
-
     /// Subscribes to the requested mode of the intake loop.
-    pub(super) fn wanted(&self) -> watch::Receiver<Wanted> {
+    pub(crate) fn wanted(&self) -> watch::Receiver<Wanted> {
         self.wanted.subscribe()
     }
 
     /// Returns the fleet's current status.
-    pub(super) fn status(&self) -> FleetStatus {
+    pub(crate) fn status(&self) -> FleetStatus {
         let state = self.lock();
         FleetStatus {
             health: if self.is_over() { FleetHealth::Stopped } else { state.health },
@@ -152,47 +139,34 @@ impl Pool {
         }
     }
 
-    /// Opens with a dispatcher under the identity of the present life, with a
-    /// credit for every free slot. False before the first life.
-    pub(super) fn open(&self, dispatcher: DispatcherHandle, sink: mpsc::Sender<Vec<Task>>) -> bool {
-        let Some(node) = self.engine.identity() else { return false };
-        let spec = WorkerSpec {
-            lanes: self.options.lanes.clone(),
-            worker_id: self.options.worker_id.clone(),
-            worker_instance_id: self.options.worker_instance_id.clone(),
-            holder: Holder::Node(node),
-            capabilities: self.options.capabilities.clone(),
-            lease_ttl_ms: self.options.lease_ttl_ms(),
-            request_id: None,
-        };
+    /// Opens an intake with a credit for every free slot.
+    pub(crate) fn open(&self, sink: mpsc::Sender<Vec<Task>>) -> Arc<dyn Intake> {
         let mut state = self.lock();
-        let credits = state.slots.saturating_sub(state.taken());
-        let key = dispatcher.open(spec, sink, credits);
-        state.offered = credits;
-        state.session = Some(Session { dispatcher, key });
+        state.offered = state.slots.saturating_sub(state.taken());
+        let intake = self.host.open(&self.options, state.offered, sink);
+        state.intake = Some(intake.clone());
         state.taking = true;
-        true
+        intake
     }
 
-    /// Leaves the dispatcher; its credits are void.
-    pub(super) fn close(&self) {
+    /// Closes the intake; its credits are void.
+    pub(crate) fn close(&self) {
         let mut state = self.lock();
         state.offered = 0;
-        if let Some(session) = state.session.take() {
-            session.dispatcher.close(session.key);
+        if let Some(intake) = state.intake.take() {
+            intake.close();
         }
     }
 
-    /// Records that the intake has handled all tasks delivered before the fleet left the dispatcher.
-    pub(super) fn closed(&self) {
+    /// Records that all tasks of a closed intake are handled.
+    pub(crate) fn closed(&self) {
         self.lock().taking = false;
         self.idle.notify_waiters();
     }
 
     /// Takes tasks in: each gets the slot its credit stood for.
-    pub(super) fn admit(&self, tasks: &[Task]) -> Vec<Arc<Lease>> {
-        let moment = self.engine.env().time.moment();
-        let leases: Vec<_> = tasks.iter().map(|task| Arc::new(Lease::new(task.claimed.clone(), &moment))).collect();
+    pub(crate) fn admit(&self, tasks: &[Task]) -> Vec<Arc<Lease>> {
+        let leases: Vec<_> = tasks.iter().map(|task| Arc::new(Lease::new(task.claimed.clone(), &*self.host))).collect();
         let mut state = self.lock();
         let first = state.leases.is_empty();
         state.offered = state.offered.saturating_sub(u32::try_from(leases.len()).unwrap_or(u32::MAX));
@@ -208,7 +182,7 @@ impl Pool {
 
     /// A handler has ended for good, and its slot is free. What it gets next can
     /// be claimed by the commit that carries the handler's word.
-    pub(super) fn ended(&self, lease: &Lease) {
+    pub(crate) fn ended(&self, lease: &Lease) {
         lease.settling.store(true, Ordering::Relaxed);
         let mut state = self.lock();
         state.settling += 1;
@@ -216,7 +190,7 @@ impl Pool {
     }
 
     /// Everything about an execution has ended.
-    pub(super) fn release(&self, lease: &Lease) {
+    pub(crate) fn release(&self, lease: &Lease) {
         let mut state = self.lock();
         state.leases.remove(&lease.claimed.lease_id);
         state.settling -= u32::from(lease.settling.load(Ordering::Relaxed));
@@ -229,7 +203,7 @@ impl Pool {
     }
 
     /// Changes the number of slots. Fewer take effect as handlers end.
-    pub(super) fn resize(&self, slots: u32) {
+    pub(crate) fn resize(&self, slots: u32) {
         let mut state = self.lock();
         state.slots = slots;
         if state.offered > 0 && state.offered.saturating_add(state.taken()) > slots {
@@ -248,9 +222,9 @@ impl Pool {
     }
 
     /// A handler has panicked.
-    pub(super) fn panicked(&self) {
+    pub(crate) fn panicked(&self) {
         self.panics.fetch_add(1, Ordering::Relaxed);
-        let now = self.engine.env().clock.monotonic();
+        let now = self.host.clock().monotonic();
         let mut state = self.lock();
         if !state.panics.bears(now) && state.health == FleetHealth::Claiming {
             tracing::error!(worker = %self.options.worker_instance_id, "too many panics; claiming nothing more");
@@ -259,7 +233,7 @@ impl Pool {
     }
 
     /// The fleet's own loops have failed too often.
-    pub(super) fn give_up(&self) {
+    pub(crate) fn give_up(&self) {
         let mut state = self.lock();
         if state.health == FleetHealth::Claiming {
             self.rest(&mut state, FleetHealth::Unhealthy);
@@ -272,7 +246,7 @@ impl Pool {
     }
 
     /// Claims again after having been unhealthy.
-    pub(super) fn resume(&self) {
+    pub(crate) fn resume(&self) {
         let mut state = self.lock();
         if state.health == FleetHealth::Unhealthy {
             state.health = FleetHealth::Claiming;
@@ -282,19 +256,19 @@ impl Pool {
     }
 
     /// Claims nothing any more.
-    pub(super) fn begin_drain(&self) {
+    pub(crate) fn begin_drain(&self) {
         let mut state = self.lock();
         state.health = FleetHealth::Draining;
         self.wanted.send_replace(Wanted::Stop);
     }
 
     /// Returns true if tasks that arrive now may still start.
-    pub(super) fn takes_tasks(&self) -> bool {
+    pub(crate) fn takes_tasks(&self) -> bool {
         self.lock().health == FleetHealth::Claiming && !self.is_over()
     }
 
     /// Ends when no handler runs and no task can come.
-    pub(super) async fn until_idle(&self) {
+    pub(crate) async fn until_idle(&self) {
         loop {
             let ended = self.idle.notified();
             if self.lock().is_quiet() {
@@ -305,13 +279,13 @@ impl Pool {
     }
 
     /// Returns true if no handler is running.
-    pub(super) fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.lock().leases.is_empty()
     }
 
     /// The leases whose renewal is to be sent by `by`; those whose time has
     /// passed at `now` are lost.
-    pub(super) fn to_renew(&self, now: TimestampMs, by: TimestampMs) -> Vec<Arc<Lease>> {
+    pub(crate) fn to_renew(&self, now: TimestampMs, by: TimestampMs) -> Vec<Arc<Lease>> {
         let state = self.lock();
         let mut due = Vec::new();
         for lease in state.leases.values() {
@@ -326,25 +300,25 @@ impl Pool {
     }
 
     /// Cancels the tokens of all handlers.
-    pub(super) fn cancel_all(&self) {
+    pub(crate) fn cancel_all(&self) {
         for lease in self.lock().leases.values() {
             lease.token.cancel();
         }
     }
 
     /// A lease was given back for a handler whose future was dropped.
-    pub(super) fn gave_back(&self) {
+    pub(crate) fn gave_back(&self) {
         self.given_back.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Leases given back so far.
-    pub(super) fn given_back(&self) -> u64 {
+    pub(crate) fn given_back(&self) -> u64 {
         self.given_back.load(Ordering::Relaxed)
     }
 
-    /// The fleet's actor has gone, in whatever way: nothing goes on.
-    pub(super) fn end(&self) {
-        self.over.store(true, Ordering::Release);
+    /// Stops the fleet at once.
+    pub(crate) fn end(&self) {
+        self.over.cancel();
         self.wanted.send_replace(Wanted::Stop);
         self.close();
         self.cancel_all();
@@ -352,13 +326,13 @@ impl Pool {
     }
 
     /// Returns true if the fleet has stopped.
-    pub(super) fn is_over(&self) -> bool {
-        self.over.load(Ordering::Acquire)
+    pub(crate) fn is_over(&self) -> bool {
+        self.over.is_cancelled()
     }
 
     /// Waits in the engine's time.
-    pub(super) async fn sleep(&self, duration: Duration) {
-        self.engine.env().clock.sleep(duration).await;
+    pub(crate) async fn sleep(&self, duration: Duration) {
+        self.host.clock().sleep(duration).await;
     }
 }
 
@@ -375,13 +349,13 @@ impl State {
         taken(self.running(), self.settling, self.slots)
     }
 
-    /// Gives the dispatcher a credit for every slot that is free.
+    /// Gives the intake a credit for every slot that is free.
     fn offer(&mut self) {
         let room = self.slots.saturating_sub(self.offered.saturating_add(self.taken()));
         if room > 0
-            && let Some(session) = &self.session
+            && let Some(intake) = &self.intake
         {
-            session.dispatcher.credit(session.key, room);
+            intake.grant(room);
             self.offered += room;
         }
     }

@@ -1,7 +1,7 @@
 //! Tracks the state of one lease, shared by its handler, the renewal loop and the settlement.
 
-use super::suspending::Pausing;
-use crate::time::Moment;
+use crate::Host;
+use crate::pausing::Pausing;
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::{ContentionKind, EngineError, Entity, StateKind};
 use leasehold_core::time::TimestampMs;
@@ -11,17 +11,17 @@ use tokio_util::sync::CancellationToken;
 /// Renewals that may fail in a row before a lease counts as unhealthy.
 const FAILURES_BORNE: u32 = 3;
 
-/// A lease while its handler runs. Its renewals count [steady time](Moment::steady).
+/// A lease while its handler runs. Its renewals count [steady time](Host::steady_now).
 #[derive(Debug)]
-pub(super) struct Lease {
+pub(crate) struct Lease {
     /// The claimed execution.
-    pub(super) claimed: ClaimedExecution,
+    pub(crate) claimed: ClaimedExecution,
     /// Cancelled when the lease is lost or given back, or the fleet drains.
-    pub(super) token: CancellationToken,
+    pub(crate) token: CancellationToken,
     /// The suspension state of the run.
-    pub(super) pausing: Pausing,
+    pub(crate) pausing: Pausing,
     /// Its handler has ended for good.
-    pub(super) settling: AtomicBool,
+    pub(crate) settling: AtomicBool,
     expires_at_ms: AtomicI64,
     lapses_at_ms: AtomicI64,
     renew_at_ms: AtomicI64,
@@ -32,10 +32,10 @@ pub(super) struct Lease {
 
 impl Lease {
     /// A lease that was just claimed.
-    pub(super) fn new(claimed: ClaimedExecution, moment: &Moment) -> Self {
+    pub(crate) fn new(claimed: ClaimedExecution, host: &dyn Host) -> Self {
         let expires_at = claimed.lease_expires_at;
         let ttl_ms = claimed.lease_ttl_ms;
-        let begun = moment.steady(expires_at.minus(ttl_ms));
+        let begun = host.steady(expires_at.minus(ttl_ms)).unwrap_or_else(|| host.steady_now());
         Self {
             token: CancellationToken::new(),
             pausing: Pausing::default(),
@@ -51,62 +51,62 @@ impl Lease {
     }
 
     /// When it lapses, as last promised.
-    pub(super) fn expires_at(&self) -> TimestampMs {
+    pub(crate) fn expires_at(&self) -> TimestampMs {
         TimestampMs(self.expires_at_ms.load(Ordering::Acquire))
     }
 
     /// Returns the same in steady time.
-    pub(super) fn lapses_at(&self) -> TimestampMs {
+    pub(crate) fn lapses_at(&self) -> TimestampMs {
         TimestampMs(self.lapses_at_ms.load(Ordering::Acquire))
     }
 
     /// Marks a renewal as started if one is due at `now`. On true, the caller must renew the lease.
-    pub(super) fn begin_renewal(&self, now: TimestampMs) -> bool {
+    pub(crate) fn begin_renewal(&self, now: TimestampMs) -> bool {
         now.0 >= self.renew_at_ms.load(Ordering::Acquire)
             && !self.is_lost()
             && !self.renewing.swap(true, Ordering::AcqRel)
     }
 
-    /// The renewal was promised until a time.
-    pub(super) fn renewed(&self, until: TimestampMs, next: TimestampMs, moment: &Moment) {
+    /// Records a renewal that was sent at the steady time `sent` and promised until a date.
+    pub(crate) fn renewed(&self, until: TimestampMs, sent: TimestampMs, host: &dyn Host) {
         let ttl_ms = self.claimed.lease_ttl_ms;
-        self.lapses_at_ms.store(moment.steady(until.minus(ttl_ms)).plus(ttl_ms).0, Ordering::Release);
+        self.lapses_at_ms.store(host.steady(until.minus(ttl_ms)).unwrap_or(sent).plus(ttl_ms).0, Ordering::Release);
         self.expires_at_ms.store(until.0, Ordering::Release);
-        self.renew_at_ms.store(next.0, Ordering::Release);
+        self.renew_at_ms.store(sent.plus(ttl_ms / 3).0, Ordering::Release);
         self.failures.store(0, Ordering::Release);
         self.renewing.store(false, Ordering::Release);
     }
 
     /// The renewal was not answered, or not now; the next round tries again.
-    pub(super) fn renewal_failed(&self) {
+    pub(crate) fn renewal_failed(&self) {
         self.failures.fetch_add(1, Ordering::AcqRel);
         self.renewing.store(false, Ordering::Release);
     }
 
     /// Returns true if the lease has expired and a renewal is in flight or has failed. After a pause of this
     /// process, the fleet renews before giving up: the owner may still accept it.
-    pub(super) fn has_lapsed(&self, now: TimestampMs) -> bool {
+    pub(crate) fn has_lapsed(&self, now: TimestampMs) -> bool {
         now >= self.lapses_at() && (self.renewing.load(Ordering::Acquire) || self.renewal_failures() > 0)
     }
 
     /// Renewals that failed in a row.
-    pub(super) fn renewal_failures(&self) -> u32 {
+    pub(crate) fn renewal_failures(&self) -> u32 {
         self.failures.load(Ordering::Acquire)
     }
 
     /// Returns true unless the lease is lost or too many renewals in a row have failed.
-    pub(super) fn is_healthy(&self) -> bool {
+    pub(crate) fn is_healthy(&self) -> bool {
         self.renewal_failures() < FAILURES_BORNE && !self.is_lost()
     }
 
     /// It is lost; the handler is told.
-    pub(super) fn lose(&self) {
+    pub(crate) fn lose(&self) {
         self.lost.store(true, Ordering::Release);
         self.token.cancel();
     }
 
     /// Notes what an error of the engine says of it.
-    pub(super) fn learn(&self, error: &EngineError) {
+    pub(crate) fn learn(&self, error: &EngineError) {
         if means_lost(error) && !self.is_lost() {
             tracing::debug!(execution = %self.claimed.execution_id, %error, "a lease is lost");
             self.lose();
@@ -114,13 +114,13 @@ impl Lease {
     }
 
     /// Returns true if the lease is known to be lost.
-    pub(super) fn is_lost(&self) -> bool {
+    pub(crate) fn is_lost(&self) -> bool {
         self.lost.load(Ordering::Acquire)
     }
 }
 
 /// Returns true if the error means that the lease is permanently lost.
-pub(super) fn means_lost(error: &EngineError) -> bool {
+pub(crate) fn means_lost(error: &EngineError) -> bool {
     match error.root() {
         EngineError::State { kind } => {
             matches!(kind, StateKind::StaleLease | StateKind::LeaseExpired | StateKind::LeaseRevoked)

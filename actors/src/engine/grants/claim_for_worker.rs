@@ -1,19 +1,14 @@
-//! Finds work for a worker: `claim`, `claim_for_worker` and `claim_from_resume_grant`.
+//! Searches the queues for an execution to grant to a worker.
 
-use super::{EngineHandle, limits, rotation};
-use crate::partition::ClaimRequest;
+use crate::engine::{EngineHandle, limits};
 use leasehold_backend::{PAGE_MAX, StoreError};
-use leasehold_contract::{
-    ClaimForWorker, ClaimGrant, ClaimPolicy, EngineResult, Handle, Leases, PollTasks, ResumeToken, Work,
-};
-use leasehold_core::capability::CapabilitySet;
-use leasehold_core::command::{ClaimResumedExecution, IssueClaimGrant};
+use leasehold_contract::{ClaimForWorker, ClaimGrant, EngineResult, Leases};
+use leasehold_core::command::IssueClaimGrant;
 use leasehold_core::error::{ContentionKind, EngineError, Entity, ErrorClass, ValidationKind};
-use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, Holder, RecordKey};
+use leasehold_core::record::{Execution, RecordKey};
 use std::sync::Arc;
-use std::time::Duration;
 
 /// Executions of one partition a scheduling call looks at before it goes on
 /// to the next partition. Those promised to other workers do not count.
@@ -44,60 +39,13 @@ enum Found {
 }
 
 impl EngineHandle {
-    /// Takes the next execution of a lane, waiting for one if asked to.
-    pub(super) async fn claim_next(
-        &self,
-        lane_id: &LaneId,
-        capabilities: &CapabilitySet,
-        policy: &ClaimPolicy,
-    ) -> EngineResult<Option<Handle>> {
-        let lease_ttl_ms = u64::from(policy.lease_ttl_ms);
-        limits::lease_ttl("lease_ttl_ms", lease_ttl_ms)?;
-        limits::offered(capabilities)?;
-        self.requeue_stranded(capabilities);
-        let task = if let Some(wait_ms) = policy.max_wait_ms.filter(|ms| *ms > 0) {
-            let poll = PollTasks {
-                lanes: vec![lane_id.clone()],
-                worker_id: policy.worker_id.clone(),
-                worker_instance_id: policy.worker_instance_id.clone(),
-                capabilities: capabilities.clone(),
-                credits: 1,
-                lease_ttl_ms,
-                max_wait: Duration::from_millis(wait_ms),
-                request_id: policy.request_id,
-            };
-            self.poll_tasks(poll).await?.into_iter().next()
-        } else {
-            let request = ClaimRequest {
-                lanes: vec![lane_id.clone()],
-                worker_id: policy.worker_id.clone(),
-                worker_instance_id: policy.worker_instance_id.clone(),
-                holder: Holder::Remote,
-                capabilities: capabilities.clone(),
-                lease_ttl_ms,
-                request_id: policy.request_id,
-                max: 1,
-                group: None,
-            };
-            if let Some(request_id) = policy.request_id {
-                let worker = &policy.worker_instance_id;
-                if let Some(task) = self.claimed_before(request_id, worker, 1).await?.into_iter().next() {
-                    return Ok(Some(task.claimed.handle(self.tag())));
-                }
-            }
-            let start = rotation::home(&policy.worker_instance_id, self.partition_count());
-            self.router.claim_one(start, request).await?
-        };
-        Ok(task.map(|task| task.claimed.handle(self.tag())))
-    }
-
     /// Promises the next execution of a lane to a worker.
     ///
     /// Every partition is looked at once, from a start that depends on the
     /// worker and moves with time, so that waiting work is found by one call
     /// however many partitions there are. A candidate that asks for more than
     /// the worker offers stays in its queue.
-    pub(super) async fn grant_next(&self, args: &ClaimForWorker) -> EngineResult<Option<ClaimGrant>> {
+    pub(in crate::engine) async fn grant_next(&self, args: &ClaimForWorker) -> EngineResult<Option<ClaimGrant>> {
         limits::grant_ttl(args.grant_ttl_ms)?;
         limits::offered(&args.worker_capabilities)?;
         self.requeue_stranded(&args.worker_capabilities);
@@ -249,31 +197,6 @@ impl EngineHandle {
             expires_at_ms: issued.expires_at,
         })
     }
-
-    /// Continues an interrupted attempt under a grant; none when the
-    /// execution is no longer claimable. The name of the grant is not looked
-    /// at: an execution has at most one, and that one names its worker.
-    pub(super) async fn use_resume_grant(&self, token: ResumeToken) -> EngineResult<Option<Handle>> {
-        let execution_id = token.grant.execution_id;
-        if token.grant.partition_key != execution_id.home().into() {
-            return Err(EngineError::invalid_input("partition_key: not the partition of execution_id"));
-        }
-        let claim = ClaimResumedExecution {
-            execution_id,
-            worker_id: token.worker_id,
-            worker_instance_id: token.worker_instance_id,
-            lane_id: token.grant.lane_id,
-            lease_id: self.mint_lease_id(),
-            lease_ttl_ms: token.lease_ttl_ms,
-            current_attempt_index: None,
-            remaining_attempt_timeout_ms: None,
-        };
-        match self.claim_resumed_execution(claim).await {
-            Ok(claimed) => Ok(Some(claimed.handle)),
-            Err(error) if lost_to_others(&error) => Ok(None),
-            Err(error) => Err(error),
-        }
-    }
 }
 
 fn verdict(error: &EngineError) -> Verdict {
@@ -289,20 +212,6 @@ fn verdict(error: &EngineError) -> Verdict {
             ErrorClass::Retryable | ErrorClass::Informational => Verdict::NextCandidate,
             _ => Verdict::Fail,
         },
-    }
-}
-
-/// Returns true if a resume was refused because the execution is no longer claimable. A missing or void grant
-/// must reach the caller. So must an engine failure, after which the execution may still be claimable.
-fn lost_to_others(error: &EngineError) -> bool {
-    match error {
-        EngineError::Contention {
-            kind: ContentionKind::InvalidClaimGrant | ContentionKind::ClaimGrantExpired | ContentionKind::RetryExhausted,
-        } => false,
-        EngineError::Contention { .. } | EngineError::Conflict { .. } | EngineError::State { .. } => {
-            matches!(error.class(), ErrorClass::Retryable | ErrorClass::Informational)
-        }
-        _ => false,
     }
 }
 
@@ -329,23 +238,6 @@ mod tests {
             ),
         ] {
             assert_eq!(verdict(&error), expected, "{error}");
-        }
-    }
-
-    #[test]
-    fn only_a_lost_race_makes_a_resume_come_back_empty() {
-        for (error, lost) in [
-            (ContentionKind::ExecutionNotLeaseable.into(), true),
-            (ContentionKind::NotAResumedExecution.into(), true),
-            (ContentionKind::LeaseConflict.into(), true),
-            (ContentionKind::InvalidClaimGrant.into(), false),
-            (ContentionKind::ClaimGrantExpired.into(), false),
-            (ContentionKind::RetryExhausted.into(), false),
-            (EngineError::execution_not_found(), false),
-            (EngineError::OutcomeUnknown { op: "claim_resumed_execution" }, false),
-            (EngineError::invalid_input("lease_ttl_ms"), false),
-        ] {
-            assert_eq!(lost_to_others(&error), lost, "{error}");
         }
     }
 }

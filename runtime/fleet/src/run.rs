@@ -2,13 +2,14 @@
 //!
 //! If the handler returns a suspension that is already satisfied, it runs again under the same lease.
 
-use super::lease::Lease;
-use super::pool::Pool;
-use super::settle::{self, Settled, Verdict};
-use super::suspending::Pause;
-use super::{HandlerContext, HandlerOutcome};
+use crate::lease::Lease;
+use crate::outcome::{CATEGORY_PANIC, HandlerOutcome};
+use crate::pausing::Pause;
+use crate::pool::Pool;
+use crate::settle::{self, Settled};
 use futures::FutureExt;
 use leasehold_contract::Task;
+use leasehold_core::backoff::FailureClass;
 use leasehold_core::handle::HandleKind;
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
@@ -38,7 +39,7 @@ enum Ended {
 
 /// Runs the handler and settles what it says; again on the same lease, when
 /// what it wanted to wait for is there already.
-pub(super) async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
+pub(crate) async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
     let slot = Slot { pool: pool.clone(), lease: lease.clone() };
     lease.pausing.enter();
     let mut task = task;
@@ -48,28 +49,34 @@ pub(super) async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
             tracing::warn!(execution = %lease.claimed.execution_id, message, "a handler panicked");
             pool.panicked();
         }
-        let verdict = match (lease.pausing.take(), ended) {
+        let outcome = match (lease.pausing.take(), ended) {
             (Pause::Done, ended) => {
                 if matches!(ended, Ended::Outcome(_)) {
                     tracing::warn!(execution = %lease.claimed.execution_id, "a handler went on after it was suspended");
                 }
                 break;
             }
-            (Pause::Asked(args), _) => Verdict::Suspend(args),
-            (Pause::None, Ended::Outcome(outcome)) => Verdict::of(outcome),
-            (Pause::None, Ended::Panicked(message)) => Verdict::panicked(&message),
-            (Pause::None, Ended::Left | Ended::Abandoned) => Verdict::GiveBack,
+            (Pause::Asked(args), _) => HandlerOutcome::Suspend(args),
+            (Pause::None, Ended::Outcome(outcome)) => outcome,
+            (Pause::None, Ended::Panicked(reason)) => {
+                HandlerOutcome::Fail { reason, category: CATEGORY_PANIC.to_owned(), class: FailureClass::Transient }
+            }
+            (Pause::None, Ended::Left | Ended::Abandoned) => {
+                pool.ended(&lease);
+                break settle::give_back(&pool, &lease).await;
+            }
         };
-        if !matches!(verdict, Verdict::Suspend(_)) {
+        if !matches!(outcome, HandlerOutcome::Suspend(_)) {
             pool.ended(&lease);
         }
-        match settle::settle(&pool, &lease, verdict).await {
+        match settle::settle(&pool, &lease, outcome).await {
             Settled::Ended => break,
-            Settled::Satisfied if pool.abandon.is_cancelled() => {
-                settle::settle(&pool, &lease, Verdict::GiveBack).await;
-                break;
+            Settled::Satisfied if pool.abandon.is_cancelled() => break settle::give_back(&pool, &lease).await,
+            Settled::Satisfied => {
+                task.claimed.kind = HandleKind::Resumed;
+                // The one that came with the claim is no longer the last.
+                task.suspension = None;
             }
-            Settled::Satisfied => task.claimed.kind = HandleKind::Resumed,
         }
     }
     drop(slot);
@@ -77,8 +84,7 @@ pub(super) async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
 
 /// One run of the handler. Its future is gone when this ends.
 async fn once(pool: &Arc<Pool>, lease: &Arc<Lease>, task: Task) -> Ended {
-    let context = HandlerContext::new(pool.clone(), lease.clone());
-    let handler = AssertUnwindSafe(async { pool.handler.run(task, context).await }).catch_unwind();
+    let handler = AssertUnwindSafe(async { (pool.handler)(task, pool.clone(), lease.clone()).await }).catch_unwind();
     tokio::select! {
         biased;
         ended = handler => match ended {
@@ -91,9 +97,9 @@ async fn once(pool: &Arc<Pool>, lease: &Arc<Lease>, task: Task) -> Ended {
 }
 
 /// Gives back the lease of a task whose handler was never started.
-pub(super) async fn give_back(pool: Arc<Pool>, lease: Arc<Lease>) {
+pub(crate) async fn give_back(pool: Arc<Pool>, lease: Arc<Lease>) {
     let slot = Slot { pool: pool.clone(), lease: lease.clone() };
-    settle::settle(&pool, &lease, Verdict::GiveBack).await;
+    settle::give_back(&pool, &lease).await;
     drop(slot);
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// Counts failures in a sliding window.
 #[derive(Debug)]
-pub(super) struct Intensity {
+pub(crate) struct Intensity {
     most: usize,
     window: Duration,
     failures: VecDeque<Duration>,
@@ -13,12 +13,12 @@ pub(super) struct Intensity {
 
 impl Intensity {
     /// Bears `most` failures within `window`.
-    pub(super) fn new(most: usize, window: Duration) -> Self {
+    pub(crate) fn new(most: usize, window: Duration) -> Self {
         Self { most, window, failures: VecDeque::new() }
     }
 
     /// Notes a failure at a monotonic time; whether it is still borne.
-    pub(super) fn bears(&mut self, now: Duration) -> bool {
+    pub(crate) fn bears(&mut self, now: Duration) -> bool {
         while self.failures.front().is_some_and(|at| now.saturating_sub(*at) > self.window) {
             self.failures.pop_front();
         }
@@ -30,7 +30,7 @@ impl Intensity {
     }
 
     /// Forgets everything.
-    pub(super) fn reset(&mut self) {
+    pub(crate) fn reset(&mut self) {
         self.failures.clear();
     }
 }

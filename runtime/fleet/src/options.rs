@@ -1,6 +1,6 @@
 //! Defines the options of a fleet.
 
-use leasehold_contract::EngineResult;
+use leasehold_contract::{CREDITS_MAX, EngineResult, PollTasks};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{LaneId, WorkerId, WorkerInstanceId};
@@ -8,12 +8,6 @@ use std::time::Duration;
 
 /// The most slots a fleet may have.
 pub const SLOTS_MAX: u32 = 65_536;
-
-/// The most lanes a fleet may serve.
-const LANES_MAX: usize = 64;
-
-/// The shortest lease; a shorter one would be renewed all the time.
-const LEASE_TTL_MIN: Duration = Duration::from_millis(100);
 
 /// The identity, lanes and limits of a fleet.
 #[derive(Clone, Debug)]
@@ -62,28 +56,32 @@ impl FleetOptions {
     ///
     /// `invalid_input` naming the option.
     pub fn validate(&self) -> EngineResult<()> {
-        if self.lanes.is_empty() || self.lanes.len() > LANES_MAX {
-            return Err(EngineError::invalid_input(format!("lanes: {}, 1 to {LANES_MAX}", self.lanes.len())));
-        }
         check_slots(self.slots)?;
-        if self.lease_ttl < LEASE_TTL_MIN {
-            return Err(EngineError::invalid_input(format!(
-                "lease_ttl_ms: {}, at least {}",
-                self.lease_ttl.as_millis(),
-                LEASE_TTL_MIN.as_millis()
-            )));
+        self.poll(self.slots, Duration::ZERO).validate()
+    }
+
+    /// Builds a poll for these lanes, with as many of the credits as one poll may carry.
+    pub fn poll(&self, credits: u32, max_wait: Duration) -> PollTasks {
+        PollTasks {
+            lanes: self.lanes.clone(),
+            worker_id: self.worker_id.clone(),
+            worker_instance_id: self.worker_instance_id.clone(),
+            capabilities: self.capabilities.clone(),
+            credits: credits.min(CREDITS_MAX),
+            lease_ttl_ms: self.lease_ttl_ms(),
+            max_wait,
+            request_id: None,
         }
-        crate::engine::check_lease_ttl(self.lease_ttl_ms())
     }
 
     /// The lease in ms.
-    pub(super) fn lease_ttl_ms(&self) -> u64 {
+    pub(crate) fn lease_ttl_ms(&self) -> u64 {
         u64::try_from(self.lease_ttl.as_millis()).unwrap_or(u64::MAX)
     }
 }
 
 /// Refuses a number of slots nobody can have.
-pub(super) fn check_slots(slots: u32) -> EngineResult<()> {
+pub(crate) fn check_slots(slots: u32) -> EngineResult<()> {
     if slots == 0 || slots > SLOTS_MAX {
         return Err(EngineError::invalid_input(format!("slots: {slots}, 1 to {SLOTS_MAX}")));
     }

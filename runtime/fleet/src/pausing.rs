@@ -1,17 +1,13 @@
-//! Suspends an execution from inside its handler.
+//! Tracks a suspension that a handler requests in the middle of its run.
 //!
 //! The handler sends the command and awaits the answer. Once the execution is suspended, another worker may
-//! claim it. [`super::run`] therefore drops the handler's future, and the code after the call never runs.
+//! claim it. [`crate::run`] therefore drops the handler's future, and the code after the call never runs.
 //!
 //! Dropping the call before its answer, for example in a timeout, also ends the run. The settlement then
 //! sends the same suspension again.
 
-use super::HandlerContext;
-use super::settle::{self, Verdict, suspend_outcome};
 use futures::FutureExt;
-use leasehold_contract::{EngineError, Handle, SuspendArgs, SuspendOutcome};
-use leasehold_core::handle::HandleKind;
-use leasehold_core::record;
+use leasehold_contract::{EngineError, SuspendArgs};
 use std::convert::Infallible;
 use std::sync::{Mutex, OnceLock, PoisonError};
 use tokio::sync::Notify;
@@ -138,60 +134,5 @@ impl Drop for Asking<'_> {
         if let Some(pausing) = self.0 {
             pausing.left.notify_one();
         }
-    }
-}
-
-impl HandlerContext {
-    /// Suspends the execution, and says it again while the engine cannot tell
-    /// whether it heard. After [`SuspendOutcome::Suspended`] the lease is
-    /// gone and the token cancelled: there is nothing left but
-    /// [`Self::leave`], and what the handler returns otherwise is dropped.
-    /// With [`SuspendOutcome::AlreadySatisfied`] the lease is kept and the
-    /// handler goes on.
-    ///
-    /// # Errors
-    ///
-    /// [`SuspendError`]; nothing is suspended then, unless the engine could
-    /// not say so before the lease lapsed.
-    pub async fn suspend(&self, args: SuspendArgs) -> Result<SuspendOutcome, SuspendError> {
-        self.suspend_as(args, false).await
-    }
-
-    /// As [`Self::suspend`], where the idempotency key and the ids of fresh
-    /// waitpoints were minted for this call.
-    ///
-    /// # Errors
-    ///
-    /// As [`Self::suspend`].
-    pub async fn suspend_anew(&self, args: SuspendArgs) -> Result<SuspendOutcome, SuspendError> {
-        self.suspend_as(args, true).await
-    }
-
-    async fn suspend_as(&self, args: SuspendArgs, minted: bool) -> Result<SuspendOutcome, SuspendError> {
-        let asking = self.lease.pausing.begin(&args)?;
-        let told = settle::tell(&self.pool, &self.lease, &Verdict::Suspend(Box::new(args)), minted).await;
-        match told.and_then(suspend_outcome) {
-            Ok(record::SuspendOutcome::Suspended { details, held }) => {
-                asking.suspended();
-                self.lease.lose();
-                let handle = Handle::encode(self.pool.engine.tag(), HandleKind::Suspended, &held);
-                Ok(SuspendOutcome::Suspended { details, handle })
-            }
-            Ok(record::SuspendOutcome::AlreadySatisfied { details }) => {
-                asking.kept();
-                Ok(SuspendOutcome::AlreadySatisfied { details })
-            }
-            Err(error) => {
-                asking.kept();
-                Err(SuspendError::Refused(error))
-            }
-        }
-    }
-
-    /// Ends the run where it stands: the handler's future is dropped, and
-    /// with it this one, which never returns. The lease of an execution that
-    /// is not suspended is given back, and its attempt goes on at once.
-    pub async fn leave(&self) -> Infallible {
-        self.lease.pausing.leave().await
     }
 }

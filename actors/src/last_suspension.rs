@@ -1,0 +1,144 @@
+//! Builds the view of an execution's last suspension, for a claimed task and for `read_suspension`.
+
+use bytes::Bytes;
+use leasehold_contract::{ClosedView, EngineError, EngineResult, KeyedSignal, ResumeSignal, SuspensionView};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::record::{Record, Signal, SignalBytes, SignalKey, SignalPayload, Suspension, WaitKey, WaitRecord};
+use leasehold_core::view::Source;
+
+/// The largest suspension that a task carries.
+const BYTES_MAX: usize = 64 << 10;
+
+/// The allowance for the names and ids of one signal.
+const SIGNAL_BYTES: usize = 512;
+
+/// Builds the view from cached records. Returns `None` if one is missing or the view is too large for a task.
+pub(crate) fn cached(cache: &impl Source, execution: ExecutionId) -> Option<SuspensionView> {
+    let find = |key: WaitKey| if let Record::Wait(record) = cache.find(&key.into())?? { Some(record) } else { None };
+    let id = execution.uuid();
+    let WaitRecord::Waits(waits) = find(WaitKey::Waits(id))? else { return None };
+    let suspension = waits.current.as_ref()?;
+    let keys = suspension.observed();
+    let mut room = BYTES_MAX.checked_sub(suspension.continuation_metadata_pointer.as_deref().map_or(0, str::len))?;
+    let signals = keys.iter().map(|key| {
+        let WaitRecord::Signal(signal) = find(WaitKey::Signal(id, *key))? else { return None };
+        let stored = match find(WaitKey::SignalBytes(id, *key)) {
+            Some(WaitRecord::SignalBytes(stored)) => Some(stored),
+            _ => None,
+        };
+        // It fails if the payload is not cached. The worker then reads the store.
+        let signal = resume_signal(&signal, stored.as_deref()).ok()?;
+        room = room.checked_sub(signal_bytes(&signal))?;
+        Some(signal)
+    });
+    Some(view(suspension, &keys, signals.collect::<Option<_>>()?))
+}
+
+/// Estimates the size of a view.
+pub(crate) fn bytes(view: &SuspensionView) -> usize {
+    let signals: usize = view.signals.iter().map(|keyed| signal_bytes(&keyed.signal)).sum();
+    signals + view.continuation_metadata_pointer.as_ref().map_or(0, String::len)
+}
+
+fn signal_bytes(signal: &ResumeSignal) -> usize {
+    SIGNAL_BYTES + signal.payload.as_ref().map_or(0, Bytes::len)
+}
+
+/// Joins a suspension with the signals of `keys`.
+pub(crate) fn view(suspension: &Suspension, keys: &[SignalKey], signals: Vec<ResumeSignal>) -> SuspensionView {
+    let signals = keys.iter().zip(signals).filter_map(|(key, signal)| {
+        let bound = suspension.waitpoints.iter().find(|bound| bound.waitpoint_id == key.waitpoint_id)?;
+        Some(KeyedSignal { waitpoint_key: bound.waitpoint_key.as_ref().to_owned(), signal })
+    });
+    SuspensionView {
+        suspension_id: suspension.suspension_id,
+        attempt_index: suspension.attempt_index,
+        reason: suspension.reason.clone(),
+        requested_by: suspension.requested_by,
+        created_at: suspension.created_at,
+        timeout: suspension.timeout,
+        continuation_metadata_pointer: suspension.continuation_metadata_pointer.as_deref().map(str::to_owned),
+        satisfied_at: suspension.satisfied_at,
+        closed: suspension.closed.as_ref().map(|closed| ClosedView {
+            at: closed.at,
+            reason: closed.reason,
+            resume_trigger: closed.resume_trigger,
+        }),
+        signals: signals.collect(),
+    }
+}
+
+/// Joins a signal with its payload.
+pub(crate) fn resume_signal(signal: &Signal, stored: Option<&SignalBytes>) -> EngineResult<ResumeSignal> {
+    let payload = match &signal.payload {
+        None => None,
+        Some(SignalPayload::Inline(bytes)) => Some(Bytes::copy_from_slice(bytes)),
+        Some(SignalPayload::Stored(length)) => Some(stored_payload(signal.key, *length, stored)?),
+    };
+    Ok(ResumeSignal {
+        signal_id: signal.key.signal_id,
+        signal_name: signal.signal_name.clone(),
+        signal_category: signal.signal_category.clone(),
+        source_type: signal.source_type.clone(),
+        source_identity: signal.source_identity.clone(),
+        correlation_id: signal.correlation_id.clone(),
+        accepted_at: signal.accepted_at,
+        payload,
+    })
+}
+
+fn stored_payload(key: SignalKey, length: u32, stored: Option<&SignalBytes>) -> EngineResult<Bytes> {
+    let stored = stored.filter(|stored| stored.bytes.len() == length as usize);
+    let missing = || EngineError::corruption("signal", "payload", &format!("{}: not the bytes stored", key.signal_id));
+    stored.map(|stored| Bytes::copy_from_slice(&stored.bytes)).ok_or_else(missing)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use leasehold_core::suspension::SignalEffect;
+    use leasehold_core::time::TimestampMs;
+    use uuid::Uuid;
+
+    fn signal(payload: Option<SignalPayload>) -> Signal {
+        Signal {
+            key: SignalKey { waitpoint_id: Uuid::from_u128(1).into(), signal_id: Uuid::from_u128(2).into() },
+            execution_id: ExecutionId::from_parts(0, Uuid::from_u128(3)),
+            target_scope: "waitpoint".into(),
+            signal_name: "go".into(),
+            signal_category: "callback".into(),
+            source_type: "service".into(),
+            source_identity: "billing".into(),
+            correlation_id: Some("c-1".into()),
+            idempotency_key: None,
+            created_at: TimestampMs(1),
+            accepted_at: TimestampMs(2),
+            payload,
+            payload_encoding: "json".into(),
+            observed_effect: SignalEffect::ResumeConditionSatisfied,
+        }
+    }
+
+    fn stored(key: SignalKey, bytes: &[u8]) -> SignalBytes {
+        SignalBytes { key, bytes: bytes.to_vec(), execution_id: ExecutionId::from_parts(0, uuid::Uuid::nil()) }
+    }
+
+    #[test]
+    fn a_payload_is_shown_as_it_was_sent_wherever_it_lies() {
+        let inline = signal(Some(SignalPayload::Inline(b"\0x".to_vec())));
+        assert_eq!(resume_signal(&inline, None).unwrap().payload.unwrap(), &b"\0x"[..]);
+        let apart = signal(Some(SignalPayload::Stored(3)));
+        let shown = resume_signal(&apart, Some(&stored(apart.key, b"abc"))).unwrap();
+        assert_eq!(shown.payload.unwrap(), &b"abc"[..]);
+        assert_eq!((shown.accepted_at, shown.correlation_id.as_deref()), (TimestampMs(2), Some("c-1")));
+        assert_eq!(resume_signal(&signal(None), None).unwrap().payload, None);
+    }
+
+    #[test]
+    fn a_payload_that_is_gone_or_cut_is_corruption() {
+        let apart = signal(Some(SignalPayload::Stored(3)));
+        for bytes in [None, Some(stored(apart.key, b"ab"))] {
+            assert_eq!(resume_signal(&apart, bytes.as_ref()).unwrap_err().code(), "corruption");
+        }
+    }
+}

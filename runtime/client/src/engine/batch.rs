@@ -1,0 +1,164 @@
+//! Merges a worker's calls that are pending together into one request.
+//!
+//! No timer fills a batch. It holds the calls of the tasks that could run, and those that waited for a free request.
+//! A call uses its own route if it is alone or large, or if the batch was refused, as by an older server.
+
+use super::HttpEngine;
+use crate::call::Call;
+use hyper::Method;
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_wire::{BATCH_MAX, BATCH_PATH, BatchAnswer, BatchCall, BatchOutcome, BatchRequest, unreadable};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::time::{Instant, timeout};
+
+/// The most bytes of results and reasons in a batch. Its body stays below the 1 MiB that many proxies allow.
+const BYTES_MAX: usize = 256 << 10;
+
+/// The number of unanswered requests from which further calls gather.
+const REQUESTS_MAX: usize = 4;
+
+/// The longest that calls wait for a free request, so that silent connections do not block renewals.
+const GATHER_MAX: Duration = Duration::from_millis(20);
+
+/// The time without batches after one was refused.
+const REFUSED_PAUSE: Duration = Duration::from_mins(1);
+
+/// Rounds of the scheduler without a new call, after which a batch leaves. A fleet's poll follows two rounds late.
+const QUIET_ROUNDS: usize = 3;
+
+/// The calls that are not sent yet.
+pub(super) struct Batcher {
+    queue: Mutex<Queue>,
+    requests: Arc<Semaphore>,
+}
+
+#[derive(Default)]
+struct Queue {
+    calls: Vec<Pending>,
+    paused_until: Option<Instant>,
+}
+
+struct Pending {
+    call: BatchCall,
+    bytes: usize,
+    port: oneshot::Sender<Sent>,
+}
+
+/// The way that a call took.
+enum Sent {
+    /// A batch carried it.
+    Together(EngineResult<BatchOutcome>),
+    /// The caller must send it, and hold the permit until it has the answer.
+    Alone(Option<OwnedSemaphorePermit>),
+}
+
+impl Batcher {
+    fn queue(&self) -> MutexGuard<'_, Queue> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits for the calls that are about to come, and sends all.
+    async fn flush(self: Arc<Self>, engine: HttpEngine) {
+        let mut permit = timeout(GATHER_MAX, self.requests.clone().acquire_owned()).await.ok().and_then(Result::ok);
+        let (mut seen, mut quiet) = (0, 0);
+        while quiet < QUIET_ROUNDS && seen < BATCH_MAX {
+            tokio::task::yield_now().await;
+            let count = self.queue().calls.len();
+            (seen, quiet) = (count, if count == seen { quiet + 1 } else { 0 });
+        }
+        let mut calls = std::mem::take(&mut self.queue().calls);
+        calls.retain(|pending| !pending.port.is_closed());
+        while !calls.is_empty() {
+            let batch = calls.drain(..count_fitting(&calls)).collect();
+            tokio::spawn(self.clone().send(engine.clone(), batch, permit.take()));
+        }
+    }
+
+    async fn send(self: Arc<Self>, engine: HttpEngine, batch: Vec<Pending>, permit: Option<OwnedSemaphorePermit>) {
+        let (items, mut ports): (Vec<_>, Vec<_>) = batch.into_iter().map(|one| (one.call, one.port)).unzip();
+        // A caller may have gone; its answer is then dropped.
+        if ports.len() == 1 {
+            return drop(ports.remove(0).send(Sent::Alone(permit)));
+        }
+        let call = Call::route("batch", Method::POST, BATCH_PATH, &[]).json(&BatchRequest { items });
+        let answers = match engine.call::<BatchAnswer>(call).await {
+            Ok(answer) if answer.items.len() == ports.len() => answer.items.into_iter().map(Ok).collect(),
+            Ok(_) => vec![Err(unreadable("not one answer for each call of a batch")); ports.len()],
+            Err(error) if error.is_retryable() => vec![Err(error); ports.len()],
+            Err(error) => {
+                tracing::debug!(%error, "a batch was refused; calls use their own routes for a while");
+                self.queue().paused_until = Some(Instant::now() + REFUSED_PAUSE);
+                for port in ports {
+                    drop(port.send(Sent::Alone(None)));
+                }
+                return;
+            }
+        };
+        for (port, answer) in ports.into_iter().zip(answers) {
+            drop(port.send(Sent::Together(answer)));
+        }
+    }
+}
+
+/// Leaves out the calls, which hold users' data.
+impl std::fmt::Debug for Batcher {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Batcher").finish_non_exhaustive()
+    }
+}
+
+/// Counts the leading calls that fit into one batch.
+fn count_fitting(calls: &[Pending]) -> usize {
+    let (mut bytes, mut polls) = (0, 0);
+    let fits = |pending: &&Pending| {
+        bytes += pending.bytes;
+        polls += usize::from(matches!(pending.call, BatchCall::PollTasks(_)));
+        bytes <= BYTES_MAX && polls <= 1
+    };
+    calls.iter().take(BATCH_MAX).take_while(fits).count()
+}
+
+impl HttpEngine {
+    /// Merges calls of `complete_execution`, `fail_execution`, `renew_lease` and `poll_tasks` into few requests.
+    ///
+    /// Only a poll that does not wait is merged. If its future is dropped, the leases that it took lapse.
+    pub fn batching(self) -> Self {
+        let batcher = Batcher { queue: Mutex::default(), requests: Arc::new(Semaphore::new(REQUESTS_MAX)) };
+        Self { batcher: Some(Arc::new(batcher)), ..self }
+    }
+
+    /// Offers a call to the next batch. `bytes` is the size of its result or reason; `None` keeps it out.
+    async fn offer(&self, op: &'static str, bytes: Option<usize>, call: impl FnOnce() -> BatchCall) -> Sent {
+        let (Some(batcher), Some(bytes @ ..=BYTES_MAX)) = (&self.batcher, bytes) else { return Sent::Alone(None) };
+        let ((port, sent), call) = (oneshot::channel(), call());
+        {
+            let mut queue = batcher.queue();
+            if queue.paused_until.is_some_and(|until| Instant::now() < until) {
+                return Sent::Alone(None);
+            }
+            if queue.calls.is_empty() {
+                tokio::spawn(batcher.clone().flush(self.clone()));
+            }
+            queue.calls.push(Pending { call, bytes, port });
+        }
+        sent.await.unwrap_or(Sent::Together(Err(EngineError::OutcomeUnknown { op })))
+    }
+
+    /// Sends a call in a batch and picks its answer, or else awaits `alone`.
+    pub(super) async fn batched<A>(
+        &self,
+        op: &'static str,
+        bytes: Option<usize>,
+        call: impl FnOnce() -> BatchCall,
+        pick: fn(BatchOutcome) -> Option<A>,
+        alone: impl Future<Output = EngineResult<A>>,
+    ) -> EngineResult<A> {
+        match self.offer(op, bytes, call).await {
+            Sent::Together(Ok(BatchOutcome::Refused(error))) => Err(error.into_error(op)),
+            Sent::Together(outcome) => pick(outcome?).ok_or_else(|| unreadable(format!("not an answer of {op}"))),
+            Sent::Alone(_permit) => alone.await,
+        }
+    }
+}

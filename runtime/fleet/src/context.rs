@@ -1,0 +1,178 @@
+//! Defines handlers, and the context that one receives with its task.
+
+use crate::lease::Lease;
+use crate::outcome::HandlerOutcome;
+use crate::pausing::SuspendError;
+use crate::pool::Pool;
+use crate::{Host, settle};
+use futures::future::BoxFuture;
+use leasehold_contract::{EngineResult, Handle, ProgressUpdated, SuspendArgs, SuspendOutcome, Task};
+use leasehold_core::ids::{ExecutionId, LeaseFence};
+use leasehold_core::time::TimestampMs;
+use std::convert::Infallible;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+/// The code that a fleet runs for each claimed execution.
+pub trait Handler<H>: Send + Sync + 'static {
+    /// Works on one execution, in a tokio task of its own. A panic in here or in the future fails the attempt.
+    fn run(&self, task: Task, context: HandlerContext<H>) -> BoxFuture<'static, HandlerOutcome>;
+}
+
+impl<H, F> Handler<H> for F
+where
+    F: Fn(Task, HandlerContext<H>) -> BoxFuture<'static, HandlerOutcome> + Send + Sync + 'static,
+{
+    fn run(&self, task: Task, context: HandlerContext<H>) -> BoxFuture<'static, HandlerOutcome> {
+        self(task, context)
+    }
+}
+
+/// A handler's lease, and its way to the engine.
+pub struct HandlerContext<H: ?Sized = dyn Host> {
+    pub(crate) host: Arc<H>,
+    pub(crate) pool: Arc<Pool>,
+    pub(crate) lease: Arc<Lease>,
+}
+
+impl<H: ?Sized> Clone for HandlerContext<H> {
+    fn clone(&self) -> Self {
+        Self { host: self.host.clone(), pool: self.pool.clone(), lease: self.lease.clone() }
+    }
+}
+
+impl<H: Host + ?Sized> HandlerContext<H> {
+    /// Returns the same context without the type of its host.
+    pub fn erased(&self) -> HandlerContext {
+        HandlerContext { host: self.pool.host.clone(), pool: self.pool.clone(), lease: self.lease.clone() }
+    }
+
+    /// Repeats a call to the engine during an outage, until the lease has lapsed.
+    pub async fn repeat<T, F: Future<Output = EngineResult<T>>>(&self, call: impl FnMut() -> F) -> EngineResult<T> {
+        settle::repeat(&self.pool, &self.lease, call).await
+    }
+
+    /// Cancelled when the lease is lost, the execution is suspended or the
+    /// fleet drains. A handler that
+    /// goes on keeps its slot taken; what it says afterwards is refused if the
+    /// lease was lost.
+    pub fn token(&self) -> &CancellationToken {
+        &self.lease.token
+    }
+
+    /// The execution.
+    pub fn execution_id(&self) -> ExecutionId {
+        self.lease.claimed.execution_id
+    }
+
+    /// Returns the lease's fence, for writes to systems that check it.
+    pub fn fence(&self) -> LeaseFence {
+        self.lease.claimed.fence()
+    }
+
+    /// The lease as the opaque handle of the engine's handle forms.
+    pub fn handle(&self) -> Handle {
+        self.host.handle(&self.lease.claimed)
+    }
+
+    /// The engine.
+    pub fn engine(&self) -> &H {
+        &self.host
+    }
+
+    /// When the lease lapses, as last promised.
+    pub fn lease_expires_at(&self) -> TimestampMs {
+        self.lease.expires_at()
+    }
+
+    /// Returns true if the lease is known to be lost.
+    pub fn is_lease_lost(&self) -> bool {
+        self.lease.is_lost()
+    }
+
+    /// Returns true if the lease is held and fewer than three renewals in a row have failed.
+    pub fn is_lease_healthy(&self) -> bool {
+        self.lease.is_healthy()
+    }
+
+    /// Renewals that failed in a row.
+    pub fn consecutive_renewal_failures(&self) -> u32 {
+        self.lease.renewal_failures()
+    }
+
+    /// Partition time, by which delays and deadlines are measured.
+    pub fn now(&self) -> TimestampMs {
+        self.host.now()
+    }
+
+    /// Notes how far the handler is, durably; none leaves a part as it was.
+    ///
+    /// # Errors
+    ///
+    /// `invalid_input` for a percentage over 100, what the fence refuses, and
+    /// the retryable errors of the machinery.
+    pub async fn progress(&self, percent: Option<u8>, message: Option<String>) -> EngineResult<ProgressUpdated> {
+        self.host.engine().progress(&self.handle(), percent, message).await.inspect_err(|error| self.lease.learn(error))
+    }
+
+    /// Suspends the execution, and says it again while the engine cannot tell
+    /// whether it heard. After [`SuspendOutcome::Suspended`] the lease is
+    /// gone and the token cancelled: there is nothing left but
+    /// [`Self::leave`], and what the handler returns otherwise is dropped.
+    /// With [`SuspendOutcome::AlreadySatisfied`] the lease is kept and the
+    /// handler goes on.
+    ///
+    /// # Errors
+    ///
+    /// [`SuspendError`]; nothing is suspended then, unless the engine could
+    /// not say so before the lease lapsed.
+    pub async fn suspend(&self, args: SuspendArgs) -> Result<SuspendOutcome, SuspendError> {
+        self.suspend_as(args, false).await
+    }
+
+    /// As [`Self::suspend`], where the idempotency key and the ids of fresh
+    /// waitpoints were minted for this call.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::suspend`].
+    pub async fn suspend_anew(&self, args: SuspendArgs) -> Result<SuspendOutcome, SuspendError> {
+        self.suspend_as(args, true).await
+    }
+
+    async fn suspend_as(&self, args: SuspendArgs, mut minted: bool) -> Result<SuspendOutcome, SuspendError> {
+        let asking = self.lease.pausing.begin(&args)?;
+        let send = || {
+            // An earlier try may have stored the ids.
+            let (minted, args) = (std::mem::take(&mut minted), args.clone());
+            async move {
+                if minted {
+                    self.host.suspend_anew(&self.lease.claimed, args).await
+                } else {
+                    self.host.engine().suspend(&self.handle(), args).await
+                }
+            }
+        };
+        let outcome = self.repeat(send).await;
+        if matches!(outcome, Ok(SuspendOutcome::Suspended { .. })) {
+            asking.suspended();
+            self.lease.lose();
+        } else {
+            asking.kept();
+        }
+        outcome.map_err(SuspendError::Refused)
+    }
+
+    /// Ends the run where it stands: the handler's future is dropped, and
+    /// with it this one, which never returns. The lease of an execution that
+    /// is not suspended is given back, and its attempt goes on at once.
+    pub async fn leave(&self) -> Infallible {
+        self.lease.pausing.leave().await
+    }
+}
+
+impl<H: ?Sized> std::fmt::Debug for HandlerContext<H> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("HandlerContext").field("lease", &self.lease.claimed).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,183 @@
+//! Starts, resizes and drains a fleet, and restarts its loops.
+
+use crate::context::{Handler, HandlerContext};
+use crate::intensity::Intensity;
+use crate::options::{self, FleetOptions};
+use crate::pool::{FleetStatus, Pool};
+use crate::{Host, intake, renewals};
+use futures::FutureExt;
+use leasehold_contract::EngineResult;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+/// Maximum failures of one of the fleet's loops within [`LOOP_WINDOW`].
+const LOOP_FAILURES_MAX: usize = 10;
+
+/// See [`LOOP_FAILURES_MAX`].
+const LOOP_WINDOW: Duration = Duration::from_mins(1);
+
+/// The pause before a loop that failed is started again.
+const LOOP_PAUSE: Duration = Duration::from_millis(100);
+
+/// Time that a drain waits for the engine's answers after dropping the last futures.
+const ANSWER_GRACE: Duration = Duration::from_secs(5);
+
+/// The result of a drain.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DrainReport {
+    /// Leases given back, for handlers that did not end in time.
+    pub given_back: u64,
+    /// Handlers that could not be ended: they block their thread. Their
+    /// leases lapse when they are not renewed any more.
+    pub stuck: u32,
+}
+
+/// Stops the fleet when dropped, also by a runtime that shuts down.
+struct Running(Arc<Pool>);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.end();
+    }
+}
+
+/// Runs the two loops until the fleet or its host stops.
+async fn supervise(running: Running) {
+    let pool = &running.0;
+    let mut loops = JoinSet::new();
+    loops.spawn(restarting(pool.clone(), "intake", intake::run, |pool| {
+        pool.close();
+        pool.closed();
+    }));
+    loops.spawn(restarting(pool.clone(), "renewals", renewals::run, |_| {}));
+    pool.over.run_until_cancelled(pool.host.stopped()).await;
+}
+
+/// Runs a loop, and runs it again after each panic.
+async fn restarting<F: Future<Output = ()>>(
+    pool: Arc<Pool>,
+    which: &str,
+    run: fn(Arc<Pool>) -> F,
+    clean_up: fn(&Pool),
+) {
+    let mut failures = Intensity::new(LOOP_FAILURES_MAX, LOOP_WINDOW);
+    while AssertUnwindSafe(run(pool.clone())).catch_unwind().await.is_err() {
+        tracing::error!(which, "a loop of a fleet has panicked");
+        clean_up(&pool);
+        if !failures.bears(pool.host.clock().monotonic()) {
+            // Only claiming stops. Running handlers still need their renewals.
+            pool.give_up();
+        }
+        pool.sleep(LOOP_PAUSE).await;
+    }
+}
+
+/// Waits `grace` for the handlers, then cancels their tokens, then drops their futures.
+async fn end_handlers(pool: &Pool, grace: Duration) {
+    if grace.is_zero() || !within(pool, grace).await {
+        pool.cancel_all();
+        if !within(pool, pool.options.cancel_grace).await {
+            // A future that is dropped has ended; only then may its lease go to somebody else.
+            pool.abandon.cancel();
+        }
+    }
+}
+
+/// Waits up to `time` and returns true if all handlers, or the fleet, have ended.
+async fn within(pool: &Pool, time: Duration) -> bool {
+    tokio::select! {
+        biased;
+        () = pool.until_idle() => true,
+        () = pool.over.cancelled() => true,
+        () = pool.sleep(time) => false,
+    }
+}
+
+/// A handle to a fleet. Clones refer to the same fleet, and dropping them does not stop it.
+#[derive(Clone)]
+pub struct FleetHandle {
+    pub(crate) pool: Arc<Pool>,
+}
+
+impl FleetHandle {
+    /// Starts a fleet. It claims at once, and ends with its host at the latest.
+    ///
+    /// # Errors
+    ///
+    /// `invalid_input` for bad options; `unavailable` on an engine without a
+    /// running node.
+    pub async fn start<H: Host>(host: H, options: FleetOptions, handler: Arc<dyn Handler<H>>) -> EngineResult<Self> {
+        options.validate()?;
+        let host = Arc::new(host);
+        let erased = host.clone();
+        let start = move |task, pool, lease| handler.run(task, HandlerContext { host: host.clone(), pool, lease });
+        let fleet = Self { pool: Arc::new(Pool::new(erased, options, Box::new(start))) };
+        fleet.pool.host.attach(&fleet).await?;
+        tokio::spawn(supervise(Running(fleet.pool.clone())));
+        Ok(fleet)
+    }
+
+    /// Changes how many executions run at once. With fewer, those that run
+    /// go on to their end.
+    ///
+    /// # Errors
+    ///
+    /// `invalid_input` for a number outside 1 to
+    /// [`SLOTS_MAX`](crate::SLOTS_MAX).
+    pub fn resize(&self, slots: u32) -> EngineResult<()> {
+        options::check_slots(slots)?;
+        self.pool.resize(slots);
+        Ok(())
+    }
+
+    /// Claims again after the fleet has become unhealthy.
+    pub fn resume(&self) {
+        self.pool.resume();
+    }
+
+    /// Ends the fleet: claims nothing more, waits `grace` for the handlers,
+    /// then cancels their tokens, gives back the leases of those that still do
+    /// not end, and stops.
+    pub async fn drain(&self, grace: Duration) -> DrainReport {
+        self.pool.begin_drain();
+        let running = Running(self.pool.clone());
+        // The drain goes on if its caller is dropped.
+        tokio::spawn(async move {
+            let pool = &running.0;
+            end_handlers(pool, grace).await;
+            if !within(pool, ANSWER_GRACE).await
+                && let stuck @ 1.. = pool.status().running
+            {
+                tracing::error!(worker = %pool.options.worker_instance_id, stuck, "handlers block their threads");
+            }
+        });
+        self.pool.over.cancelled().await;
+        DrainReport { given_back: self.pool.given_back(), stuck: self.pool.status().running }
+    }
+
+    /// Drains without a grace period, but waits until each outcome is reported or its lease has lapsed.
+    pub async fn stop(&self) {
+        let running = Running(self.pool.clone());
+        running.0.begin_drain();
+        end_handlers(&running.0, Duration::ZERO).await;
+        running.0.over.run_until_cancelled(running.0.until_idle()).await;
+    }
+
+    /// Returns the fleet's current status.
+    pub fn status(&self) -> FleetStatus {
+        self.pool.status()
+    }
+
+    /// Returns the options that the fleet was started with.
+    pub fn options(&self) -> &FleetOptions {
+        &self.pool.options
+    }
+}
+
+impl std::fmt::Debug for FleetHandle {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("FleetHandle").field("status", &self.status()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,168 @@
+//! Runs handlers with bounded concurrency, on an engine in this process or on a server.
+//!
+//! # Model
+//!
+//! ```text
+//! supervisor          ends with the fleet or with its host
+//!  ├── intake         grants credits, starts handlers
+//!  ├── renewals       one loop renews every lease of the fleet
+//!  └── handler × n    one tokio task per execution, at most `slots`
+//! ```
+//!
+//! The fleet calls its engine through `dyn Engine`. A [`Host`] adds time and an [`Intake`] of tasks.
+//!
+//! Each credit at the intake, task in transit and running handler occupies one slot. Their sum is bounded
+//! by `slots`. A finished handler frees its slot while its outcome is being committed. At most `slots`
+//! outcomes may be pending that way; further ones keep their slot.
+//!
+//! A handler that suspends its execution ends its run at that call. Once the suspension is
+//! durable, its future is dropped and its slot is free.
+//!
+//! # Authority
+//!
+//! The engine decides whether a lease is valid. The fleet detects a loss from a refused renewal or its own
+//! clock, and cancels the handler's token. The fence rejects the handler's later commands.
+//!
+//! # Failures
+//!
+//! A panic fails the attempt at once. After too many panics within a window, the fleet stops claiming and
+//! reports itself unhealthy.
+//!
+//! A handler that hangs loses its lease at the attempt timeout, and its token is cancelled. Its slot stays
+//! occupied until its future ends.
+//!
+//! A completion with an unknown outcome is retried until the lease expires. The engine recognises the duplicate.
+
+mod context;
+mod handle;
+mod intake;
+mod intensity;
+mod lease;
+mod options;
+mod outcome;
+mod pausing;
+mod pool;
+mod registry;
+mod renewals;
+mod run;
+mod settle;
+
+pub use context::{Handler, HandlerContext};
+pub use handle::{DrainReport, FleetHandle};
+pub use options::{FleetOptions, SLOTS_MAX};
+pub use outcome::{CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, HandlerOutcome};
+pub use pausing::{Asking, Pause, Pausing, SuspendError};
+pub use pool::{FleetHealth, FleetStatus};
+pub use registry::Fleets;
+
+use async_trait::async_trait;
+use leasehold_backend::{Clock, Entropy};
+use leasehold_contract::{
+    ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, SuspendArgs, SuspendOutcome, Task,
+};
+use leasehold_core::error::ContentionKind;
+use leasehold_core::time::TimestampMs;
+use std::sync::Arc;
+use tokio::sync::mpsc;
+
+/// An engine, with all that depends on its distance from the fleet.
+#[async_trait]
+pub trait Host: Send + Sync + 'static {
+    /// Returns the engine.
+    fn engine(&self) -> &dyn Engine;
+
+    /// Returns the clock that the fleet waits on.
+    fn clock(&self) -> &dyn Clock;
+
+    /// Returns the source of jitter and of new ids.
+    fn entropy(&self) -> &dyn Entropy;
+
+    /// Returns the engine's date, as far as it is known without a call.
+    fn now(&self) -> TimestampMs;
+
+    /// Returns *steady time*, which never steps. The fleet measures leases in it.
+    fn steady_now(&self) -> TimestampMs;
+
+    /// Converts a recent date of the engine to steady time. Returns `None` if the two clocks are unrelated.
+    fn steady(&self, date: TimestampMs) -> Option<TimestampMs>;
+
+    /// Returns how often the fleet looks for due renewals within the duration of a lease.
+    fn renewal_rounds(&self) -> u64;
+
+    /// Returns the source that is recorded when a handler cancels its execution.
+    fn cancel_source(&self) -> CommandSource;
+
+    /// Encodes a lease as a handle of the engine's store.
+    fn handle(&self, claimed: &ClaimedExecution) -> Handle;
+
+    /// Classifies the error of a call.
+    fn fault(&self, error: &EngineError) -> Fault;
+
+    /// Returns true during an outage that the host logs itself.
+    fn logs_outage(&self) -> bool {
+        false
+    }
+
+    /// Accepts a fleet that is about to start, or refuses it.
+    async fn attach(&self, _fleet: &FleetHandle) -> EngineResult<()> {
+        Ok(())
+    }
+
+    /// Waits until an intake can deliver tasks in their order.
+    async fn ready(&self, _options: &FleetOptions) {}
+
+    /// Opens an intake that sends one task to `sink` for each credit.
+    fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Task>>) -> Arc<dyn Intake>;
+
+    /// Suspends with ids that were generated for this call, which may save the engine a read.
+    async fn suspend_anew(&self, claimed: &ClaimedExecution, args: SuspendArgs) -> EngineResult<SuspendOutcome> {
+        self.engine().suspend(&self.handle(claimed), args).await
+    }
+
+    /// Waits until the host has stopped. The fleet then stops too.
+    async fn stopped(&self);
+}
+
+/// A source of tasks, driven by credits.
+#[async_trait]
+pub trait Intake: Send + Sync {
+    /// Adds credits. The fleet calls this before it reports an outcome, so both can share a commit.
+    fn grant(&self, credits: u32);
+
+    /// Voids all credits.
+    fn close(&self);
+
+    /// Waits, after [`Self::close`], for tasks in transit that only the fleet can give back.
+    async fn flushed(&self) {}
+
+    /// Waits until the fleet must open another intake.
+    async fn replaced(&self) {
+        std::future::pending::<()>().await;
+    }
+}
+
+/// The cause of a failed call, which determines the fleet's next step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Fault {
+    /// The call may succeed later. The fleet repeats it.
+    Outage,
+    /// The arguments are refused. The fleet fails the attempt.
+    Content,
+    /// The caller is refused. The fleet lets the lease lapse.
+    Caller,
+    /// The state of the execution or of the engine forbids the call.
+    State,
+}
+
+impl Fault {
+    /// Classifies an error that the engine itself returned.
+    pub fn of(error: &EngineError) -> Self {
+        match error.root() {
+            EngineError::Contention { kind: ContentionKind::RetryExhausted } => Self::Outage,
+            EngineError::Contention { .. } => Self::State,
+            other if other.is_retryable() => Self::Outage,
+            EngineError::Validation { .. } => Self::Content,
+            _ => Self::State,
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! Defines the ways in which a handler ends.
+
+use bytes::Bytes;
+use leasehold_contract::SuspendArgs;
+use leasehold_core::backoff::FailureClass;
+use leasehold_core::command::{KIND_BYTES_MAX, PAYLOAD_BYTES_MAX, REASON_BYTES_MAX, fitted};
+use leasehold_core::time::TimestampMs;
+
+/// The category of an attempt whose handler panicked.
+pub const CATEGORY_PANIC: &str = "handler_panic";
+
+/// The category of an attempt whose handler's result the engine refuses.
+pub const CATEGORY_RESULT: &str = "handler_result";
+
+/// The category of an attempt whose suspension the engine refuses.
+pub const CATEGORY_SUSPEND: &str = "handler_suspend";
+
+/// The outcome of a handler.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HandlerOutcome {
+    /// Well, with a result; empty is present and empty, other than none. At
+    /// most 1 MiB, or the attempt fails instead.
+    Complete(Option<Bytes>),
+    /// In failure; the retry policy decides what follows.
+    Fail {
+        /// For people; shortened to 4096 bytes.
+        reason: String,
+        /// The category that the retry policy matches, shortened to 256 bytes.
+        category: String,
+        /// The class of the failure.
+        class: FailureClass,
+    },
+    /// Not yet: the lease goes back and the same attempt goes on at this
+    /// time. Does not count as a failure or a reclaim.
+    Delay(TimestampMs),
+    /// Not before something comes: the lease goes back until the condition is
+    /// met, and then the handler is run anew on the same attempt; at once, if
+    /// signals that came before meet it. Refused, it fails the attempt.
+    Suspend(Box<SuspendArgs>),
+    /// The execution is to end as cancelled.
+    Cancel(
+        /// Why, for people; shortened to 4096 bytes.
+        String,
+    ),
+}
+
+impl HandlerOutcome {
+    pub(crate) fn permanent(reason: String, category: &str) -> Self {
+        Self::Fail { reason, category: category.to_owned(), class: FailureClass::Permanent }
+    }
+
+    /// Applies the engine's limits before sending. A server may hang up on a large body instead of refusing it.
+    pub(crate) fn storable(self) -> Self {
+        match self {
+            Self::Complete(Some(result)) if result.len() > PAYLOAD_BYTES_MAX => {
+                let (size, remedy) = (result.len(), "store it elsewhere and return a reference");
+                let reason =
+                    format!("payload_too_large: result of {size} bytes, at most {PAYLOAD_BYTES_MAX}; {remedy}");
+                Self::permanent(reason, CATEGORY_RESULT)
+            }
+            Self::Fail { reason, category, class } => Self::Fail {
+                reason: fitted(&reason, REASON_BYTES_MAX),
+                category: fitted(&category, KIND_BYTES_MAX),
+                class,
+            },
+            Self::Cancel(reason) => Self::Cancel(fitted(&reason, REASON_BYTES_MAX)),
+            other => other,
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! Tracks the fleets of an engine, for draining and health checks.
+
+use crate::handle::FleetHandle;
+use crate::pool::Pool;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+/// Fleets of one engine. They hold their engine, so it holds them weakly.
+#[derive(Default)]
+pub struct Fleets {
+    known: Mutex<Vec<Weak<Pool>>>,
+}
+
+impl Fleets {
+    /// Registers a fleet.
+    pub fn add(&self, fleet: &FleetHandle) {
+        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        known.retain(|fleet| living(fleet).is_some());
+        known.push(Arc::downgrade(&fleet.pool));
+    }
+
+    /// Fleets that have not ended.
+    pub fn living(&self) -> Vec<FleetHandle> {
+        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        known.iter().filter_map(living).collect()
+    }
+}
+
+fn living(pool: &Weak<Pool>) -> Option<FleetHandle> {
+    pool.upgrade().filter(|pool| !pool.is_over()).map(|pool| FleetHandle { pool })
+}

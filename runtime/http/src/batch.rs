@@ -1,0 +1,105 @@
+//! `POST /v1/batch`: runs completions, failures, renewals and one poll at the same time.
+//!
+//! Each call goes through the handler of its own route. The poll cannot wait, because it would delay the other answers.
+
+use crate::api::Api;
+use crate::body::{Body, Requested};
+use crate::error::Refusal;
+use crate::ids;
+use crate::leases::{complete, fail, renew};
+use crate::options::BodyLimits;
+use crate::path::Target;
+use crate::work::poll_tasks;
+use axum::Json;
+use axum::extract::State;
+use leasehold_wire::{BATCH_MAX, BatchAnswer, BatchCall, BatchOutcome, BatchPoll, BatchRequest};
+
+impl Requested for BatchRequest {
+    fn limit(limits: &BodyLimits) -> usize {
+        limits.complete
+    }
+}
+
+pub(crate) async fn handle(
+    State(api): State<Api>,
+    Body(BatchRequest { items }): Body<BatchRequest>,
+) -> Result<Json<BatchAnswer>, Refusal> {
+    ids::within("items", items.len() as u64, 0, BATCH_MAX as u64)?;
+    let polls = items.iter().filter(|call| matches!(call, BatchCall::PollTasks(_))).count();
+    ids::within("items with poll_tasks", polls as u64, 0, 1)?;
+    let answers = futures::future::join_all(items.into_iter().map(|call| run(&api, call))).await;
+    let refused = |refusal| BatchOutcome::Refused(Box::new(api.with_cause(refusal).into()));
+    Ok(Json(BatchAnswer { items: answers.into_iter().map(|answer| answer.unwrap_or_else(refused)).collect() }))
+}
+
+async fn run(api: &Api, call: BatchCall) -> Result<BatchOutcome, Refusal> {
+    let state = State(api.clone());
+    Ok(match call {
+        BatchCall::Complete(mut request) => {
+            let target = target(request.execution_id.take())?;
+            BatchOutcome::Completed(complete::handle(state, target, Body(request)).await?.0.into())
+        }
+        BatchCall::Fail(mut request) => {
+            let target = target(request.execution_id.take())?;
+            BatchOutcome::Failed(fail::handle(state, target, Body(request)).await?.0)
+        }
+        BatchCall::Renew(mut request) => {
+            let target = target(request.execution_id.take())?;
+            BatchOutcome::Renewed(renew::handle(state, target, Body(request)).await?.0.into())
+        }
+        BatchCall::PollTasks(BatchPoll { worker_id, mut request }) => {
+            if *request.max_wait_ms.get_or_insert(0) > 0 {
+                return Err(Refusal::invalid_input("max_wait_ms: a poll in a batch cannot wait; send it by itself"));
+            }
+            BatchOutcome::Polled(poll_tasks::answer(api, &worker_id, request, None).await?)
+        }
+    })
+}
+
+fn target(execution_id: Option<String>) -> Result<Target, Refusal> {
+    let text = execution_id.ok_or_else(|| Refusal::invalid_input("execution_id: required in a batch"))?;
+    ids::parse("execution_id", &text).map(Target)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{Harness, json};
+    use axum::http::{Method, StatusCode};
+    use serde_json::Value;
+
+    fn poll(max_wait_ms: Option<u64>) -> Value {
+        let request = json!({
+            "worker_instance_id": "w-1", "lanes": ["mail"], "credits": 2, "lease_ttl_ms": 1000,
+            "max_wait_ms": max_wait_ms,
+        });
+        json!({"poll_tasks": {"worker_id": "w", "request": request}})
+    }
+
+    #[tokio::test]
+    async fn each_call_has_its_own_answer_in_order() {
+        let api = Harness::new().await;
+        let mut items = vec![json!({"complete": {}})];
+        for call in ["complete", "fail", "renew"] {
+            let id = api.create("mail").await;
+            items.push(json!({call: {"execution_id": id, "handle": api.lease(&id).await["handle"]}}));
+        }
+        items[2]["fail"]["failure_class"] = json!("permanent");
+        let ready = api.create("mail").await;
+        items.push(poll(None));
+        let answer = api.send(Method::POST, "/v1/batch", Some(json!({"items": items}))).await.body;
+        let outcomes: Vec<_> = answer["items"].as_array().unwrap().iter().map(|item| &item["outcome"]).collect();
+        assert_eq!(outcomes, ["refused", "completed", "failed", "renewed", "polled"], "{answer}");
+        assert_eq!(answer["items"][4]["answer"]["tasks"][0]["execution_id"], ready);
+    }
+
+    #[tokio::test]
+    async fn a_batch_is_bounded_and_never_waits_for_work() {
+        let api = Harness::new().await;
+        let send = |items: Vec<Value>| api.send(Method::POST, "/v1/batch", Some(json!({"items": items})));
+        assert_eq!(send(vec![json!({"renew": {}}); 512]).await.status, StatusCode::OK);
+        assert_eq!(send(vec![json!({"renew": {}}); 513]).await.status, StatusCode::BAD_REQUEST);
+        assert_eq!(send(vec![poll(None); 2]).await.status, StatusCode::BAD_REQUEST);
+        assert_eq!(send(vec![poll(Some(1))]).await.body["items"][0]["answer"]["status"], 400);
+        assert_eq!(send(vec![poll(None)]).await.body["items"][0]["answer"]["tasks"], json!([]));
+    }
+}

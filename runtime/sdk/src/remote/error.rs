@@ -1,0 +1,116 @@
+//! Defines the error that ends a remote worker.
+
+use leasehold_client::{Cause, Error};
+use leasehold_contract::EngineError;
+use std::fmt;
+
+/// Why a call to a server came to nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RemoteError {
+    /// The address, the token or a certificate cannot be used.
+    Address(&'static str),
+    /// Nobody answered, or not in time.
+    Unreachable(String),
+    /// The server refused.
+    Refused {
+        /// The HTTP status.
+        status: u16,
+        /// The engine's code; the server's own word when the engine was not
+        /// asked.
+        code: String,
+        /// For people.
+        message: String,
+    },
+    /// The answer is none of such a server.
+    Garbled(String),
+}
+
+impl RemoteError {
+    /// Returns true if the same call may succeed later.
+    pub fn is_retryable(&self) -> bool {
+        match self {
+            Self::Unreachable(_) => true,
+            Self::Refused { status, .. } => matches!(status, 408 | 429 | 500..),
+            Self::Address(_) | Self::Garbled(_) => false,
+        }
+    }
+
+    /// The code of a refusal; empty without one.
+    pub fn code(&self) -> &str {
+        if let Self::Refused { code, .. } = self { code } else { "" }
+    }
+
+    /// Converts the error of a request that has no response.
+    pub(super) fn unanswered(error: &Error) -> Self {
+        match error {
+            Error::Url { reason, .. } | Error::Authority(reason) | Error::Tls { advice: reason, .. } => {
+                Self::Address(reason)
+            }
+            Error::Token => Self::Address("the token holds a character that no header can carry"),
+            Error::TooLarge(_) => Self::Garbled(error.to_string()),
+            _ => Self::Unreachable(error.to_string()),
+        }
+    }
+
+    /// Converts a failed poll. Once the address is `proven`, a wrong certificate or a proxy's 404 is an outage.
+    pub(super) fn of_poll(cause: Cause<'_>, proven: bool) -> Self {
+        match cause {
+            Cause::Unanswered(error @ Error::Tls { .. }) if proven => Self::Unreachable(error.to_string()),
+            Cause::Unanswered(error) => Self::unanswered(error),
+            Cause::Refused(status, None) if proven && status == 404 => {
+                Self::Unreachable(format!("a proxy answered {status}"))
+            }
+            Cause::Refused(status, None) => Self::Refused {
+                status: status.as_u16(),
+                code: String::new(),
+                message: status.canonical_reason().unwrap_or_default().to_owned(),
+            },
+            Cause::Refused(status, Some(envelope)) => Self::Refused {
+                status: status.as_u16(),
+                code: envelope.code.as_ref().unwrap_or(&envelope.error).clone(),
+                message: envelope.message.as_ref().unwrap_or(&envelope.error).clone(),
+            },
+        }
+    }
+
+    /// Refuses an option as the server would.
+    pub(super) fn invalid(error: EngineError) -> Self {
+        Self::Refused { status: 400, code: error.code().to_owned(), message: error.to_string() }
+    }
+}
+
+impl fmt::Display for RemoteError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Address(reason) => f.write_str(reason),
+            Self::Unreachable(reason) => write!(f, "the server cannot be reached: {reason}"),
+            Self::Refused { status, code, message } => write!(f, "the server answered {status} {code}: {message}"),
+            Self::Garbled(reason) => write!(f, "the answer is not one of a leasehold server: {reason}"),
+        }
+    }
+}
+
+impl std::error::Error for RemoteError {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_addresses_and_tokens_that_can_be_used_are_taken() {
+        assert!(crate::RemoteWorker::new("http://127.0.0.1:7420/", Some("secret")).is_ok());
+        for (url, token) in [("127.0.0.1:7420", None), ("ftp://host", None), ("http://h/?q", None)] {
+            assert!(matches!(crate::RemoteWorker::new(url, token), Err(RemoteError::Address(_))), "{url}");
+        }
+        assert!(matches!(crate::RemoteWorker::new("http://h", Some("a\nb")), Err(RemoteError::Address(_))));
+    }
+
+    #[test]
+    fn what_the_server_cannot_answer_now_is_worth_a_repeat_and_a_lost_lease_is_not() {
+        let refused =
+            |status, code: &str| RemoteError::Refused { status, code: code.to_owned(), message: String::new() };
+        assert!(RemoteError::Unreachable(String::new()).is_retryable());
+        assert!(refused(503, "outcome_unknown").is_retryable() && refused(429, "resource_exhausted").is_retryable());
+        assert!(!refused(409, "stale_lease").is_retryable());
+    }
+}

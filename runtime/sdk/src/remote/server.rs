@@ -1,0 +1,231 @@
+//! Hosts a fleet on a server, and turns its credits into polls.
+//!
+//! A poll that used all its credits indicates a backlog. The next poll then does not wait for work,
+//! so the client can send it in one request with the outcomes that freed its slots.
+
+use super::error::RemoteError;
+use async_trait::async_trait;
+use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
+use leasehold_client::{Cause, Client, HttpEngine};
+use leasehold_contract::{
+    ClaimedExecution, CommandSource, Engine, EngineError, Handle, Maintenance, PollTasks, Task, Work,
+};
+use leasehold_core::error::{BackendErrorKind, ValidationKind};
+use leasehold_core::handle::BackendTag;
+use leasehold_core::time::TimestampMs;
+use leasehold_fleet::{Fault, FleetOptions, Host, Intake};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::sync::{Notify, SetOnce, mpsc};
+use tokio_util::sync::CancellationToken;
+
+/// The time that one poll waits for work. It is short, so that slots freed meanwhile are offered soon.
+const POLL_WAIT: Duration = Duration::from_secs(2);
+
+/// The pause after a poll that was not answered.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// The server of one worker. Clones share their state.
+#[derive(Clone)]
+pub(super) struct Server {
+    engine: HttpEngine,
+    pub shared: Arc<Shared>,
+}
+
+#[derive(Default)]
+pub(super) struct Shared {
+    clock: SystemClock,
+    entropy: SystemEntropy,
+    /// Set by the first poll that succeeds.
+    proven: AtomicBool,
+    /// The cause of the current poll's failure, in the terms of HTTP.
+    poll_failure: Mutex<Option<RemoteError>>,
+    /// Set when polls are refused for good.
+    pub refused: SetOnce<RemoteError>,
+    /// Cancelled when the worker's future is dropped.
+    pub dropped: CancellationToken,
+}
+
+impl Shared {
+    /// Notes the cause of a failed poll, and marks a proxy's refusal of a body as one of its content.
+    fn explain(&self, operation: &str, cause: Cause<'_>, error: EngineError) -> EngineError {
+        if operation == "poll_tasks" {
+            let failure = RemoteError::of_poll(cause, self.proven.load(Ordering::Relaxed));
+            *self.poll_failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(failure);
+        }
+        let Cause::Refused(status, _) = cause else { return error };
+        let is_about_content = status.is_client_error() && !matches!(status.as_u16(), 401 | 404 | 407 | 408 | 429);
+        if is_about_content && matches!(error.code(), "transport" | "unauthorized") {
+            return EngineError::invalid_input(format!("the server answered {status}: {error}"));
+        }
+        error
+    }
+}
+
+impl Server {
+    pub fn new(client: Client) -> Self {
+        let shared = Arc::new(Shared::default());
+        let noting = shared.clone();
+        let engine =
+            HttpEngine::new(client).map_errors(move |operation, cause, error| noting.explain(operation, cause, error));
+        Self { engine: engine.batching(), shared }
+    }
+
+    async fn poll(&self, poll: PollTasks) -> Result<Vec<Task>, RemoteError> {
+        let answer = self.engine.poll_tasks(poll).await;
+        self.shared.proven.fetch_or(answer.is_ok(), Ordering::Relaxed);
+        let failure = self.shared.poll_failure.lock().unwrap_or_else(PoisonError::into_inner).take();
+        answer.map_err(|error| match (failure, error) {
+            (Some(failure), _) => failure,
+            (None, EngineError::Transport { backend: "http", kind: BackendErrorKind::Protocol, message }) => {
+                RemoteError::Garbled(message)
+            }
+            // It failed inside a batch. The next poll goes alone and shows if that is final.
+            (None, error) => RemoteError::Unreachable(error.to_string()),
+        })
+    }
+
+    /// Polls until the intake is closed or the server refuses for good.
+    async fn take_in(self, polls: Arc<Polls>, options: FleetOptions, sink: mpsc::Sender<Vec<Task>>) {
+        let _ended = polls.ended.drop_guard_ref();
+        let mut has_backlog = false;
+        while let Some(credits) = polls.closed.run_until_cancelled(polls.credits()).await {
+            let poll = options.poll(credits, if has_backlog { Duration::ZERO } else { POLL_WAIT });
+            let asked = poll.credits;
+            let hang_up = async {
+                polls.closed.cancelled().await;
+                // The server gives back the tasks of a poll that hangs up, but a batch goes on for its other calls.
+                if has_backlog {
+                    self.clock().sleep(POLL_WAIT).await;
+                }
+            };
+            let answer = tokio::select! {
+                biased;
+                answer = self.poll(poll) => answer,
+                () = hang_up => return,
+            };
+            let count = answer.as_ref().map_or(0, |tasks| asked.min(tasks.len() as u32));
+            polls.credits.fetch_sub(count, Ordering::Relaxed);
+            has_backlog = count == asked;
+            match answer {
+                Ok(tasks) => {
+                    if count > 0 && sink.send(tasks).await.is_err() {
+                        return;
+                    }
+                }
+                Err(error) if error.is_retryable() => {
+                    tracing::warn!(%error, "a claim was not answered");
+                    polls.closed.run_until_cancelled(self.clock().sleep(PAUSE)).await;
+                }
+                // The first refusal counts.
+                Err(error) => return self.shared.refused.set(error).unwrap_or_default(),
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl Host for Server {
+    fn engine(&self) -> &dyn Engine {
+        &self.engine
+    }
+
+    fn clock(&self) -> &dyn Clock {
+        &self.shared.clock
+    }
+
+    fn entropy(&self) -> &dyn Entropy {
+        &self.shared.entropy
+    }
+
+    fn now(&self) -> TimestampMs {
+        self.clock().now()
+    }
+
+    fn steady_now(&self) -> TimestampMs {
+        TimestampMs(self.clock().monotonic().as_millis() as i64)
+    }
+
+    fn steady(&self, _: TimestampMs) -> Option<TimestampMs> {
+        None
+    }
+
+    /// Many rounds let a lease survive an outage that ends just before it would lapse.
+    fn renewal_rounds(&self) -> u64 {
+        20
+    }
+
+    fn cancel_source(&self) -> CommandSource {
+        CommandSource::Custom("worker".to_owned())
+    }
+
+    fn handle(&self, claimed: &ClaimedExecution) -> Handle {
+        claimed.handle(BackendTag::parse(self.engine.backend_label()).expect("the task has named its store"))
+    }
+
+    fn fault(&self, error: &EngineError) -> Fault {
+        match error.root() {
+            EngineError::Validation { kind: ValidationKind::Unauthorized, .. } => Fault::Caller,
+            // A restart of the server or of its proxy may cure these.
+            EngineError::Transport { .. }
+            | EngineError::Timeout { .. }
+            | EngineError::Unavailable { .. }
+            | EngineError::Bug { .. }
+            | EngineError::Validation { kind: ValidationKind::Corruption, .. } => Fault::Outage,
+            other => Fault::of(other),
+        }
+    }
+
+    fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Task>>) -> Arc<dyn Intake> {
+        let polls = Arc::new(Polls { credits: credits.into(), ..Polls::default() });
+        tokio::spawn(self.clone().take_in(polls.clone(), options.clone(), sink));
+        polls
+    }
+
+    async fn stopped(&self) {
+        self.shared.dropped.cancelled().await;
+    }
+}
+
+/// The credits of one loop of polls.
+#[derive(Default)]
+struct Polls {
+    credits: AtomicU32,
+    granted: Notify,
+    closed: CancellationToken,
+    ended: CancellationToken,
+}
+
+impl Polls {
+    /// Waits for a credit, and for those of all handlers that can end without waiting.
+    async fn credits(&self) -> u32 {
+        let mut seen = 0;
+        loop {
+            match self.credits.load(Ordering::Relaxed) {
+                0 => self.granted.notified().await,
+                credits if credits == seen => return credits,
+                credits => {
+                    seen = credits;
+                    tokio::task::yield_now().await;
+                }
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl Intake for Polls {
+    fn grant(&self, credits: u32) {
+        self.credits.fetch_add(credits, Ordering::Relaxed);
+        self.granted.notify_one();
+    }
+
+    fn close(&self) {
+        self.closed.cancel();
+    }
+
+    async fn flushed(&self) {
+        self.ended.cancelled().await;
+    }
+}

@@ -1,0 +1,67 @@
+//! Several calls of a worker in one request.
+
+use crate::error::ItemError;
+use crate::leases::{CompleteRequest, FailAnswer, FailRequest, RenewRequest};
+use crate::work::{PollTasksAnswer, PollTasksRequest};
+use leasehold_contract::{Completed, Renewed};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The route of a batch.
+pub const BATCH_PATH: &str = "/v1/batch";
+
+/// The most calls in one batch.
+pub const BATCH_MAX: usize = 512;
+
+/// Calls that run at the same time. Each succeeds or fails by itself.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct BatchRequest {
+    /// At most 512, with at most one poll.
+    pub items: Vec<BatchCall>,
+}
+
+/// One call, with the body of its own route. `execution_id` is required.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum BatchCall {
+    /// Completes an execution.
+    Complete(CompleteRequest),
+    /// Fails an attempt.
+    Fail(FailRequest),
+    /// Renews a lease.
+    Renew(RenewRequest),
+    /// Takes work that is ready.
+    PollTasks(BatchPoll),
+}
+
+/// A poll that does not wait for work: `max_wait_ms` is absent or 0.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct BatchPoll {
+    /// The logical worker.
+    pub worker_id: String,
+    /// The body of `poll_tasks`.
+    pub request: PollTasksRequest,
+}
+
+/// The answers of a batch, in the order of its calls.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct BatchAnswer {
+    /// One for each call.
+    pub items: Vec<BatchOutcome>,
+}
+
+/// The answer of one call.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "outcome", content = "answer", rename_all = "snake_case")]
+pub enum BatchOutcome {
+    /// The execution has completed.
+    Completed(Completed),
+    /// The failure is recorded.
+    Failed(FailAnswer),
+    /// The lease is renewed.
+    Renewed(Renewed),
+    /// The tasks of the poll.
+    Polled(PollTasksAnswer),
+    /// The error of the call.
+    Refused(Box<ItemError>),
+}
