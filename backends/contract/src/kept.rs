@@ -113,7 +113,7 @@ mod tests {
         for (name, bytes) in [(&other, &bytes[..]), (&other, &[][..])] {
             let error = read(name, bytes).unwrap_err();
             assert!(matches!(error, StoreError::Corrupt(_)), "{error:?}");
-            let place = format!("kept[7/04{:032x}{:032x}]", 255, 2);
+            let place = format!("kept[7/0b{:032x}{:032x}{:032x}]", 0, 255, 2);
             assert!(error.to_string().contains(&place), "{error}");
         }
     }

@@ -58,7 +58,7 @@ async fn preparing_twice_gives_the_same_identity() {
     let place = Place::fresh();
     let one = prepare(&place).await.unwrap();
     assert_eq!(prepare(&place).await.unwrap(), one);
-    assert_eq!(one.schema_version, 4);
+    assert_eq!(one.schema_version, 6);
     assert_eq!(one.store_id.get_version_num(), 4);
     assert_ne!(prepare(&Place::fresh()).await.unwrap().store_id, one.store_id);
 }

@@ -79,8 +79,8 @@ async fn round_trips_do_not_grow_with_the_batch_and_keys_stay_few(server: Server
         // Record and payload; record; record. The events of a commit share
         // entries, up to 64 of them.
         assert_eq!(after.keys_written - before.keys_written, 4 * size + 2 * size.div_ceil(64));
-        // Id and ready entry; ready out and active in; that one out.
-        assert_eq!(after.index_entries_written - before.index_entries_written, 5 * size);
+        // Id and ready entry; ready out and active in; active out and ended in.
+        assert_eq!(after.index_entries_written - before.index_entries_written, 6 * size);
     }
     assert_eq!(trips, [3, 3]);
 }

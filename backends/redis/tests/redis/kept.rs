@@ -241,7 +241,7 @@ async fn damaged_and_misplaced_records_are_corruption_and_show_no_bytes(server: 
             corruption(engine.store.load(Partition::flow(1), &[other.key(), listed.key()], &[]).await),
             corruption(engine.store.scan_kept(Partition::flow(1), KeptKind::Flow.into(), None, 10).await),
         ] {
-            assert!(message.contains("kept[1/Flow/"), "{message}");
+            assert!(message.contains("kept[{fp:1}/Flow/"), "{message}");
         }
         // The others can be read.
         assert_eq!(load(&engine, 1, &[other.key()]).await, [Some(other.clone())]);

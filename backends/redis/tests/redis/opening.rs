@@ -50,7 +50,7 @@ async fn two_prefixes_are_two_stores(server: Server) {
     let one = one.prepare(&PartitionConfig::default()).await.unwrap();
     let two = two.prepare(&PartitionConfig::default()).await.unwrap();
     assert_ne!(one.store_id, two.store_id);
-    assert_eq!((one.schema_version, one.store_id.get_version_num()), (1, 4));
+    assert_eq!((one.schema_version, one.store_id.get_version_num()), (2, 4));
 }
 
 async fn other_partition_counts_are_refused_and_change_nothing(server: Server) {

@@ -2,11 +2,13 @@
 //! of them, and how it brings them up to date. Each test has servers of its
 //! own.
 
+mod fixtures;
 mod impostor;
 mod postgres;
 mod redis;
 mod sqlite;
 mod takeover;
+mod upgrade;
 
 use serde_json::Value;
 use std::process::Stdio;
