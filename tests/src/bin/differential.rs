@@ -17,11 +17,12 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// So many programs meet every operation.
+/// A run of so many programs must see every operation succeed. It plays up to `EXTRA_MAX` more until each has.
 const PROGRAMS_FOR_ALL: u64 = 50;
+const EXTRA_MAX: u64 = 150;
 
 /// Transcripts a target may be ahead of the slowest.
-const AHEAD: usize = 8;
+const AHEAD: usize = 2;
 
 /// Runs spent on making a program shorter.
 const SHRINK_TRIES: usize = 120;
@@ -70,7 +71,7 @@ fn perform(program: &Program, target: Target) -> (Transcript, Duration) {
 
 fn work(target: Target, seeds: std::ops::Range<u64>, played: &SyncSender<(Transcript, Duration)>) {
     for seed in seeds {
-        // Nobody listens any more when enough differences were found.
+        // Nobody listens any more when the run has ended.
         if played.send(perform(&Program::new(seed), target)).is_err() {
             return;
         }
@@ -86,7 +87,8 @@ fn main() -> ExitCode {
     let others = Target::ALL.iter().filter(|target| **target != Target::Memory);
     let targets: Vec<Target> = if args.targets.is_empty() { others.copied().collect() } else { args.targets };
     let mut totals = Totals::default();
-    let seeds = args.from..args.from + args.programs;
+    let all = args.programs >= PROGRAMS_FOR_ALL;
+    let seeds = args.from..args.from + args.programs + if all { EXTRA_MAX } else { 0 };
     thread::scope(|scope| {
         let mut stages: Vec<Stage> = std::iter::once(Target::Memory)
             .chain(targets.iter().copied())
@@ -117,7 +119,9 @@ fn main() -> ExitCode {
                 }
             }
             totals.programs += 1;
-            if totals.differences >= DIFFERENCES_MAX {
+            if totals.differences >= DIFFERENCES_MAX
+                || (totals.programs >= args.programs && totals.missing().is_empty())
+            {
                 break;
             }
         }
@@ -127,7 +131,7 @@ fn main() -> ExitCode {
             println!("{:<16} {each:.1} ms per program", stage.target.as_str());
         }
     });
-    totals.report(args.programs >= PROGRAMS_FOR_ALL)
+    totals.report(all)
 }
 
 /// Prints the shortest program found that still differs.
@@ -158,6 +162,11 @@ struct Totals {
 }
 
 impl Totals {
+    /// Returns the operations that never succeeded. One that is only ever refused proves little.
+    fn missing(&self) -> Vec<&'static str> {
+        self.offered.iter().copied().filter(|name| !self.granted.contains_key(name)).collect()
+    }
+
     fn add(&mut self, transcript: &Transcript) {
         for (into, from) in [
             (&mut self.calls, &transcript.calls),
@@ -183,8 +192,7 @@ impl Totals {
         for (code, count) in &self.errors {
             println!("{code:<32} {count:>8}");
         }
-        // An operation that is only ever refused proves little.
-        let missing: Vec<_> = self.offered.iter().filter(|name| !self.granted.contains_key(**name)).collect();
+        let missing = self.missing();
         if all && !missing.is_empty() {
             println!("\noperations that never went through: {missing:?}");
         }

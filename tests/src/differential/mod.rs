@@ -40,18 +40,14 @@
 //! something is what the [simulation](crate::sim) does.
 
 mod answer;
-mod call;
-mod choose;
 mod contents;
 mod kept;
 mod names;
 mod player;
 pub mod program;
-mod seen;
 pub mod shrink;
 #[cfg(test)]
 mod tests;
-mod ticket;
 pub mod transcript;
 
 pub use player::play;

@@ -36,16 +36,9 @@ impl Names {
 /// Returns the offset of the next uuid.
 fn next_uuid(text: &str) -> Option<usize> {
     let bytes = text.as_bytes();
-    let mut from = 0;
     // Dashes are rare, and the first one of a uuid is its ninth character.
-    while let Some(dash) = bytes.get(from + 8..).and_then(|rest| rest.iter().position(|byte| *byte == b'-')) {
-        let at = from + dash;
-        if bytes.get(at..at + UUID_CHARS).is_some_and(is_uuid) {
-            return Some(at);
-        }
-        from = at + 1;
-    }
-    None
+    let mut starts = text.match_indices('-').filter_map(|(dash, _)| dash.checked_sub(8));
+    starts.find(|at| bytes.get(*at..at + UUID_CHARS).is_some_and(is_uuid))
 }
 
 fn is_uuid(bytes: &[u8]) -> bool {

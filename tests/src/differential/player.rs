@@ -1,18 +1,16 @@
 //! Playing a program on one store.
 
-use super::answer::Answer;
-use super::call::Call;
-use super::choose::{Chooser, creates_together};
+use super::answer::describe;
 use super::contents;
 use super::kept;
-use super::program::{Dice, Program, Setup, Step};
-use super::seen::Seen;
+use super::program::{Program, Setup, Step};
 use super::transcript::Transcript;
 use crate::checker::Assumptions;
 use crate::harness::{self, Harness, Options, Target};
 use futures::FutureExt as _;
-use leasehold_contract::Maintenance;
+use leasehold_contract::{EngineResult, Maintenance};
 use leasehold_core::handle::BackendTag;
+use leasehold_programs::{Call, Chooser, Dice, Model, Reply};
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -47,8 +45,15 @@ async fn play_into(program: &Program, target: Target, options: Options, transcri
     harness.settle().await;
     transcript.offered = harness.handle.capabilities().supports.into_keys().collect();
     let tag = harness.backend.tag();
-    let mut player =
-        Player { harness, tag, setup: program.setup, seen: Seen::default(), waiting: Vec::new(), transcript, step: 0 };
+    let mut player = Player {
+        harness,
+        tag,
+        setup: program.setup,
+        model: Model::default(),
+        waiting: Vec::new(),
+        transcript,
+        step: 0,
+    };
     for (number, step) in program.steps.iter().enumerate() {
         player.step = number;
         player.take(*step).await;
@@ -69,15 +74,15 @@ async fn play_into(program: &Program, target: Target, options: Options, transcri
 
 struct Waiting {
     number: usize,
-    name: &'static str,
-    answer: JoinHandle<Answer>,
+    call: Call,
+    answer: JoinHandle<EngineResult<Reply>>,
 }
 
 struct Player<'a> {
     harness: Harness,
     tag: BackendTag,
     setup: Setup,
-    seen: Seen,
+    model: Model,
     /// Calls without an answer yet, oldest first.
     waiting: Vec<Waiting>,
     transcript: &'a mut Transcript,
@@ -91,18 +96,19 @@ impl Player<'_> {
         }
         match step {
             Step::Commands(seed) => {
-                for call in self.chooser(seed).choose() {
+                for call in self.chooser(&Dice::new(seed)).choose() {
                     self.run(call).await;
                 }
+                // Each call has come to rest.
+                return;
             }
             Step::Together(seed) => {
-                let calls = creates_together(&mut self.chooser(seed));
+                let calls = self.chooser(&Dice::new(seed)).creates_together();
                 for call in calls {
                     self.begin(call);
                 }
-                self.harness.settle().await;
             }
-            Step::Pass(ms) => self.harness.pass(ms).await,
+            Step::Pass(ms) => return self.harness.pass(ms).await,
             Step::Leap(ms) => self.harness.advance(ms),
             Step::StepWall(ms) => self.harness.clock.step_wall(ms),
             Step::Restart => {
@@ -113,7 +119,7 @@ impl Player<'_> {
                 self.hang_up().await;
                 self.run(Call::ShutdownPrepare(GRACE)).await;
                 for number in 0..WHILE_DRAINING as u64 {
-                    for call in self.chooser(seed.wrapping_add(number)).choose() {
+                    for call in self.chooser(&Dice::new(seed.wrapping_add(number))).choose() {
                         self.run(call).await;
                     }
                 }
@@ -128,8 +134,8 @@ impl Player<'_> {
         self.harness.settle().await;
     }
 
-    fn chooser(&mut self, seed: u64) -> Chooser<'_> {
-        Chooser { dice: Dice::new(seed), now: self.harness.now(), setup: self.setup, seen: &mut self.seen }
+    fn chooser<'a>(&'a mut self, dice: &'a Dice) -> Chooser<'a> {
+        Chooser { dice, model: &mut self.model, profile: self.setup.profile(), now: self.harness.now() }
     }
 
     fn note(&mut self, text: &str) {
@@ -138,7 +144,7 @@ impl Player<'_> {
 
     /// Runs a call until nothing moves any more without time passing.
     async fn run(&mut self, call: Call) {
-        let races = call.takes_what_comes() && self.setup.partitions > 1;
+        let races = takes_what_comes(&call) && self.setup.partitions > 1;
         self.begin(call);
         self.harness.settle().await;
         self.collect().await;
@@ -154,8 +160,9 @@ impl Player<'_> {
         self.harness.reseed(self.setup.seed.wrapping_add(number as u64));
         self.note(&format!("{call:?}"));
         *self.transcript.calls.entry(name).or_default() += 1;
-        let answer = tokio::spawn(call.run(self.harness.handle.clone(), self.tag));
-        self.waiting.push(Waiting { number, name, answer });
+        let (engine, sent) = (self.harness.handle.clone(), call.clone());
+        let answer = tokio::spawn(async move { sent.run(&engine).await });
+        self.waiting.push(Waiting { number, call, answer });
     }
 
     /// Takes in the answers that have come.
@@ -165,34 +172,40 @@ impl Player<'_> {
                 self.waiting.push(waiting);
                 continue;
             }
-            let Waiting { number, name, answer } = waiting;
-            let Answer { text, error, learned } = answer.await.expect("a call does not panic");
-            self.note(&format!("{number} {name} -> {text}"));
-            match error {
-                Some(code) => *self.transcript.errors.entry(code).or_default() += 1,
-                None => *self.transcript.granted.entry(name).or_default() += 1,
+            let Waiting { number, call, answer } = waiting;
+            let (name, result) = (call.name(), answer.await.expect("a call does not panic"));
+            self.note(&format!("{number} {name} -> {}", describe(&result, self.tag)));
+            match &result {
+                Err(error) => *self.transcript.errors.entry(error.code()).or_default() += 1,
+                Ok(_) => *self.transcript.granted.entry(name).or_default() += 1,
             }
-            for learned in learned {
-                self.seen.learn(learned);
-            }
+            self.model.learn(&call, &result, self.tag);
         }
     }
 
     /// Callers give up.
     async fn hang_up(&mut self) {
-        for Waiting { number, name, answer } in std::mem::take(&mut self.waiting) {
+        if self.waiting.is_empty() {
+            return;
+        }
+        for Waiting { number, call, answer } in std::mem::take(&mut self.waiting) {
             answer.abort();
-            self.note(&format!("{number} {name} hangs up"));
+            self.note(&format!("{number} {} hangs up", call.name()));
         }
         self.harness.settle().await;
     }
 
     /// Those that wait for whatever work comes give up.
     async fn hang_up_races(&mut self) {
-        let races = |waiting: &Waiting| matches!(waiting.name, "claim" | "poll_tasks");
+        let races = |waiting: &Waiting| takes_what_comes(&waiting.call);
         let (racing, others): (Vec<_>, Vec<_>) = std::mem::take(&mut self.waiting).into_iter().partition(races);
         self.waiting = racing;
         self.hang_up().await;
         self.waiting = others;
     }
+}
+
+/// Returns true if the call takes the first available work. Work in several partitions races for such a call.
+const fn takes_what_comes(call: &Call) -> bool {
+    matches!(call, Call::Claim(..) | Call::PollTasks(_))
 }

@@ -7,9 +7,9 @@
 
 use crate::harness::Options;
 use leasehold_actors::EngineOptions;
-use leasehold_backend::{Entropy, SeededEntropy};
 use leasehold_core::command::flow::Limits;
 use leasehold_core::partition::PartitionConfig;
+use leasehold_programs::{Batches, Dice, Profile};
 use std::time::Duration;
 
 /// The fewest and the most steps of a program.
@@ -17,41 +17,6 @@ const STEPS: (u64, u64) = (60, 110);
 
 /// The longest the clock runs in one step.
 const PASS_MS_MAX: u64 = 20_000;
-
-/// Numbers of a seed.
-pub struct Dice(SeededEntropy);
-
-impl Dice {
-    /// The numbers of a seed.
-    pub fn new(seed: u64) -> Self {
-        Self(SeededEntropy::new(seed))
-    }
-
-    /// A number below `count`.
-    pub fn below(&self, count: u64) -> u64 {
-        self.0.next_u64() % count.max(1)
-    }
-
-    /// True once in `count` times.
-    pub fn one_in(&self, count: u64) -> bool {
-        self.below(count) == 0
-    }
-
-    /// One of several.
-    pub fn pick<T: Clone>(&self, all: &[T]) -> T {
-        all[self.below(all.len() as u64) as usize].clone()
-    }
-
-    /// One of several, if there are any.
-    pub fn any<T: Clone>(&self, all: &[T]) -> Option<T> {
-        (!all.is_empty()).then(|| self.pick(all))
-    }
-
-    /// The numbers themselves.
-    pub fn entropy(&self) -> &dyn Entropy {
-        &self.0
-    }
-}
 
 /// One step of a program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -107,11 +72,11 @@ impl Program {
             partitions: dice.pick(&[1, 2, 3]),
             automatic: !dice.one_in(4),
             small: dice.one_in(2),
-            seed: dice.entropy().next_u64(),
+            seed: dice.number(),
         };
         let length = STEPS.0 + dice.below(STEPS.1 - STEPS.0 + 1);
         // There is little to be done while nothing exists.
-        let beginning = (0..3).map(|_| Step::Together(dice.entropy().next_u64()));
+        let beginning = (0..3).map(|_| Step::Together(dice.number()));
         let steps = beginning.chain((0..length).map(|_| step(&dice))).collect();
         Self { seed, setup, steps }
     }
@@ -119,13 +84,13 @@ impl Program {
 
 fn step(dice: &Dice) -> Step {
     match dice.below(100) {
-        0..=73 => Step::Commands(dice.entropy().next_u64()),
-        74..=76 => Step::Together(dice.entropy().next_u64()),
+        0..=73 => Step::Commands(dice.number()),
+        74..=76 => Step::Together(dice.number()),
         77..=87 => Step::Pass(1 + dice.below(if dice.one_in(5) { PASS_MS_MAX } else { 1500 })),
         88..=93 => Step::Leap(1 + dice.below(if dice.one_in(3) { PASS_MS_MAX } else { 4000 })),
         94 => Step::StepWall(dice.below(6000) as i64 - 3000),
         95 | 96 => Step::Restart,
-        97 => Step::Drain(dice.entropy().next_u64()),
+        97 => Step::Drain(dice.number()),
         _ => Step::Kill(if dice.one_in(2) { 0 } else { dice.below(6000) }),
     }
 }
@@ -136,7 +101,22 @@ impl Setup {
         PartitionConfig { num_flow_partitions: self.partitions, num_budget_partitions: 1, num_quota_partitions: 1 }
     }
 
-    /// The same for the harness.
+    /// Returns the mix of calls. A batch is repeatable only from one partition whose window holds the whole queue.
+    pub fn profile(self) -> Profile {
+        let batches = if self.partitions == 1 && !self.small { Batches::OneQueue } else { Batches::Never };
+        Profile {
+            partitions: self.config(),
+            waits: 24,
+            flows: 20,
+            large_flows: 16,
+            reads: 7,
+            population: usize::MAX,
+            batches,
+            overrules: true,
+        }
+    }
+
+    /// Returns the options of the harness.
     pub fn options(self) -> Options {
         let options = if self.automatic { Options::automatic() } else { Options::default() };
         let engine = EngineOptions {

@@ -1,30 +1,19 @@
 //! The last phase of a seed: finds unfinished work and drives it to its end.
 
-use super::flow_op::FlowOp;
 use super::kept;
-use super::op::Op;
-use super::wait_op::WaitOp;
 use super::world::PARTITIONS;
 use leasehold_backend::Backend;
-use leasehold_contract::{ApplyDependencyToChild, ResumeExecution};
+use leasehold_contract::ApplyDependencyToChild;
 use leasehold_core::flow::{SUCCESS_ONLY, SlotState};
+use leasehold_core::record::Record;
 use leasehold_core::record::flow::{FlowKey, FlowRecord};
-use leasehold_core::record::{Record, ResumeTrigger};
-use leasehold_core::state::{EligibilityState, LifecyclePhase};
+use leasehold_programs::{Call, Model, ending};
 
 /// Returns commands for executions that only a caller can advance: blocked by an operator, suspended, or behind a
 /// dependency that was staged and never applied. The engine alone must release those that wait for dependencies.
-pub async fn help(backend: &dyn Backend) -> Vec<Op> {
-    let mut ops = Vec::new();
-    for (id, execution) in kept::executions(backend, PARTITIONS).await {
-        let vector = execution.vector();
-        if vector.lifecycle_phase() == LifecyclePhase::Suspended {
-            let args = ResumeExecution { execution_id: id, trigger: ResumeTrigger::Operator, resume_delay_ms: 0 };
-            ops.push(Op::Wait(WaitOp::Resume(args)));
-        } else if vector.is_runnable() && is_held(vector.eligibility_state()) {
-            ops.push(Op::Unblock(id));
-        }
-    }
+pub async fn help(backend: &dyn Backend, model: &Model) -> Vec<Call> {
+    let executions = kept::executions(backend, PARTITIONS).await;
+    let mut ops: Vec<_> = executions.values().filter_map(|execution| ending::release(model, execution)).collect();
     for stored in kept::flows(backend, PARTITIONS).await {
         let flow_id = stored.flow.flow_id;
         for member in &stored.members {
@@ -36,7 +25,7 @@ pub async fn help(backend: &dyn Backend) -> Vec<Op> {
             }
             if stored.flow.cancelled.is_some() {
                 // Its join can never be complete.
-                ops.push(Op::CancelExecution(id));
+                ops.push(ending::cancel(id));
                 continue;
             }
             for slot in slots {
@@ -44,7 +33,7 @@ pub async fn help(backend: &dyn Backend) -> Vec<Op> {
                 let key = FlowKey::Edge(flow_id, edge.edge_id).into();
                 let record = kept::load(backend, stored.flow.partition, &[key]).await.pop().flatten();
                 let Some(Record::Flow(FlowRecord::Edge(found))) = record else { continue };
-                ops.push(Op::Flow(FlowOp::Apply(Box::new(ApplyDependencyToChild {
+                ops.push(Call::ApplyDependencyToChild(ApplyDependencyToChild {
                     flow_id,
                     edge_id: edge.edge_id,
                     downstream_execution_id: id,
@@ -52,23 +41,11 @@ pub async fn help(backend: &dyn Backend) -> Vec<Op> {
                     graph_revision: stored.flow.graph_revision,
                     dependency_kind: SUCCESS_ONLY.to_owned(),
                     data_passing_ref: found.data_passing_ref.clone(),
-                }))));
+                }));
             }
         }
     }
     ops
-}
-
-/// Returns true if a caller outside the engine has blocked the execution.
-const fn is_held(eligibility: EligibilityState) -> bool {
-    matches!(
-        eligibility,
-        EligibilityState::BlockedByBudget
-            | EligibilityState::BlockedByQuota
-            | EligibilityState::BlockedByRoute
-            | EligibilityState::BlockedByOperator
-            | EligibilityState::BlockedByLaneState
-    )
 }
 
 /// Lists the unfinished work, with reasons.
@@ -90,5 +67,6 @@ pub async fn left(backend: &dyn Backend) -> Vec<String> {
 
 /// Returns true if all work has ended.
 pub async fn is_over(backend: &dyn Backend) -> bool {
-    left(backend).await.is_empty()
+    let executions = kept::executions(backend, PARTITIONS).await;
+    executions.values().all(|execution| execution.vector().is_terminal()) && left(backend).await.is_empty()
 }

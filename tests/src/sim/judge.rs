@@ -23,6 +23,7 @@ use leasehold_core::invariant::{check_flow, check_member};
 use leasehold_core::record::Execution;
 use leasehold_core::record::flow::CancellationPolicy;
 use leasehold_core::state::TerminalOutcome;
+use leasehold_programs::arguments::UNIQUE_BYTES;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -229,7 +230,7 @@ fn spared(flow: &StoredFlow, execution: &Execution, say: &mut dyn FnMut(String))
 
 /// A member runs with the payload it was made with or with the result of an
 /// upstream that passes it on, and with the latter wherever all that it waited for
-/// succeeded and passed one on. Of results none is like another.
+/// succeeded and passed one on. Only results that are long enough to be unique are followed.
 fn given(
     flow: &StoredFlow,
     stored: &StoredMember,
@@ -241,12 +242,15 @@ fn given(
         return;
     }
     let passes = |id| stored.inbound.iter().any(|edge| edge.upstream == id && edge.passes_data);
-    let result_of = |id| flow.members.iter().find(|member| member.member.execution_id == id)?.result.as_ref();
+    let givers = || {
+        flow.members.iter().filter(|member| member.result.as_ref().is_some_and(|result| result.len() >= UNIQUE_BYTES))
+    };
+    let has_result = |id| givers().any(|member| member.member.execution_id == id);
     let payload = stored.payload.as_ref();
-    let giver = flow.members.iter().find(|member| member.result.is_some() && member.result.as_ref() == payload);
+    let giver = givers().find(|member| member.result.as_ref() == payload);
     let waited = execution.total_attempt_count > 0 && flow.flow.digest.is_some();
-    let all_pass = !stored.inbound.is_empty()
-        && stored.inbound.iter().all(|edge| edge.passes_data && result_of(edge.upstream).is_some());
+    let all_pass =
+        !stored.inbound.is_empty() && stored.inbound.iter().all(|edge| edge.passes_data && has_result(edge.upstream));
     let fits = match giver {
         Some(giver) => passes(giver.member.execution_id),
         None => payload.is_some() && !(waited && all_pass),

@@ -11,24 +11,13 @@
 //! its end, and the [`judge`] of flows works out anew how each of them must have
 //! come out. A second act, [`clocks`], judges timers under a clock that jumps.
 
-pub(crate) mod arguments;
 mod audit;
 mod clocks;
-mod done;
 mod ending;
-mod flow_op;
-mod flow_run;
 mod judge;
 pub(crate) mod kept;
-mod known;
-mod op;
 mod oracle;
 mod program;
-mod run;
-pub(crate) mod shapes;
-pub(crate) mod suspending;
-mod told;
-mod wait_op;
 mod world;
 
 use crate::checker::{self, Assumptions};
@@ -40,7 +29,7 @@ use std::fmt::Write as _;
 use world::World;
 
 /// The fewest commands a seed runs.
-pub const COMMANDS_MIN: usize = 300;
+pub const COMMANDS_MIN: usize = 400;
 
 /// The fewest lives of the node in a seed.
 pub const LIVES_MIN: usize = 2;
@@ -87,7 +76,7 @@ async fn simulate(seed: u64) -> Outcome {
     let mut oracle = Oracle::default();
     let mut program = Program::new(seed);
     let mut outcome = Outcome { seed, ..Outcome::default() };
-    while program.commands() < COMMANDS_MIN || world.lives() < LIVES_MIN {
+    while !program.has_run(COMMANDS_MIN) || world.lives() < LIVES_MIN {
         program.step(&mut world, &mut oracle).await;
     }
     world.calm().await;

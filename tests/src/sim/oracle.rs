@@ -1,5 +1,6 @@
 //! Checks that every acknowledged change is in the store and that every guarantee was kept.
 
+mod calls;
 mod flows;
 mod waits;
 
@@ -8,11 +9,13 @@ use super::kept;
 use super::world::PARTITIONS;
 use flows::FlowsOracle;
 use leasehold_backend::{Backend, LoggedEvent, PAGE_MAX};
+use leasehold_contract::{CreateExecution, FenceTriple};
 use leasehold_core::event::{Fact, LeaseFact};
-use leasehold_core::ids::{ExecutionId, LeaseId};
+use leasehold_core::ids::{ExecutionId, LeaseId, SuspensionId};
 use leasehold_core::partition::Partition;
 use leasehold_core::state::TerminalOutcome;
 use leasehold_core::time::TimestampMs;
+use leasehold_programs::{KnownWaitpoint, arguments::LASTING_KEY};
 use std::collections::{BTreeMap, BTreeSet};
 use waits::WaitsOracle;
 
@@ -22,16 +25,19 @@ pub struct Oracle {
     created: BTreeSet<ExecutionId>,
     left: BTreeMap<ExecutionId, String>,
     by_key: BTreeMap<String, BTreeSet<ExecutionId>>,
-    claimed: BTreeMap<LeaseId, ExecutionId>,
+    claimed: BTreeMap<LeaseId, (ExecutionId, FenceTriple)>,
     promised: BTreeMap<LeaseId, TimestampMs>,
     released: BTreeMap<LeaseId, &'static str>,
     cancelled: BTreeSet<ExecutionId>,
     replayed: BTreeMap<ExecutionId, u32>,
+    tokens: Vec<KnownWaitpoint>,
+    /// Suspensions for which an idempotency key stands.
+    keyed: BTreeSet<SuspensionId>,
     stepped_back: bool,
     /// Of waitpoints and signals.
-    pub waits: WaitsOracle,
+    waits: WaitsOracle,
     /// Of flows.
-    pub flows: FlowsOracle,
+    flows: FlowsOracle,
 }
 
 impl Oracle {
@@ -41,52 +47,21 @@ impl Oracle {
     }
 
     /// A create was acknowledged.
-    pub fn created(&mut self, id: ExecutionId, key: Option<&str>) {
+    fn created(&mut self, id: ExecutionId, args: &CreateExecution) {
         self.created.insert(id);
-        if let Some(key) = key {
-            self.by_key.entry(key.to_owned()).or_default().insert(id);
+        if let Some(key) = lasting_key(args) {
+            self.by_key.entry(key).or_default().insert(id);
         }
     }
 
     /// An outside writer left a create in the inbox. It is as good as an
     /// acknowledged one, except that its key may stand for another execution,
     /// of which nobody may have heard.
-    pub fn left(&mut self, id: ExecutionId, key: Option<&str>) {
-        match key {
-            None => self.created(id, None),
-            Some(key) => drop(self.left.insert(id, key.to_owned())),
+    pub fn left(&mut self, id: ExecutionId, args: &CreateExecution) {
+        match lasting_key(args) {
+            None => self.created(id, args),
+            Some(key) => drop(self.left.insert(id, key)),
         }
-    }
-
-    /// A lease was handed out, good until a time.
-    pub fn claimed(&mut self, id: ExecutionId, lease: LeaseId, until: TimestampMs) {
-        self.claimed.insert(lease, id);
-        self.promised.insert(lease, until);
-    }
-
-    /// A lease was promised until a time.
-    pub fn renewed(&mut self, lease: LeaseId, until: TimestampMs) {
-        self.promised.insert(lease, until);
-    }
-
-    /// A lease was given back.
-    pub fn released(&mut self, lease: LeaseId, how: &'static str) {
-        self.released.insert(lease, how);
-    }
-
-    /// An execution was cancelled.
-    pub fn cancelled(&mut self, id: ExecutionId) {
-        self.cancelled.insert(id);
-    }
-
-    /// An execution is run again.
-    pub fn replayed(&mut self, id: ExecutionId) {
-        *self.replayed.entry(id).or_default() += 1;
-    }
-
-    /// Executions that were acknowledged.
-    pub fn executions(&self) -> Vec<ExecutionId> {
-        self.created.iter().copied().collect()
     }
 
     /// Compares what was acknowledged with the store, in which every execution
@@ -162,7 +137,7 @@ impl Oracle {
                 }
             }
         }
-        for (lease, id) in &self.claimed {
+        for (lease, (id, _)) in &self.claimed {
             if !opened.contains(lease) {
                 found.push(format!("{id}: lease {lease} was handed out and is not in the log"));
             }
@@ -188,6 +163,12 @@ impl Oracle {
         }
         found
     }
+}
+
+/// Returns the namespace and idempotency key of a create, if the key lasts throughout the program.
+fn lasting_key(args: &CreateExecution) -> Option<String> {
+    let key = args.idempotency_key.as_ref().filter(|key| key.starts_with(LASTING_KEY))?;
+    Some(format!("{}/{key}", args.namespace))
 }
 
 /// The log of each partition, one after another.

@@ -1,22 +1,20 @@
 //! The program of a seed: what clients, workers and operators do, and when
 //! things break.
 
-use super::arguments::create;
-use super::done::Done;
 use super::ending;
-use super::flow_op::FlowOp;
-use super::known::{Known, remember};
-use super::op::{Focus, Held, Op};
 use super::oracle::Oracle;
-use super::wait_op::{self, WaitOp};
 use super::world::{PARTITION_CONFIG, PARTITIONS, World, settle};
 use leasehold_actors::EngineHandle;
-use leasehold_backend::{Clock, Entropy, SeededEntropy};
-use leasehold_core::error::ErrorClass;
+use leasehold_backend::Clock;
+use leasehold_contract::EngineResult;
+use leasehold_core::handle::BackendTag;
 use leasehold_memory::inbox;
+use leasehold_programs::arguments::create;
+use leasehold_programs::ending::{complete, take_all};
+use leasehold_programs::{Batches, Call, Chooser, Dice, Model, Profile, Reply, State};
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::sync::Arc;
+use std::sync::mpsc::{Receiver, channel};
 use tokio::task::JoinHandle;
 
 /// The clock steps back in one of so many seeds. Their judges cannot order events by date.
@@ -28,21 +26,36 @@ const UNDER_WAY_MAX: usize = 8;
 /// Rounds the last phase may take; each lets five seconds pass.
 const FINISH_ROUNDS: usize = 600;
 
-/// The command mixes that seeds use in rotation.
-const FOCI: [Focus; 4] = [
-    Focus { waits: 10, flows: 10 },
-    Focus { waits: 45, flows: 5 },
-    Focus { waits: 5, flows: 35 },
-    Focus { waits: 25, flows: 20 },
-];
+/// The percentages of steps about suspension and about flows, which seeds use in rotation.
+const FOCI: [(u64, u64); 4] = [(10, 10), (45, 5), (5, 35), (25, 20)];
+
+/// Bytes of a line that the trace keeps.
+const LINE_BYTES: usize = 2000;
+
+/// A caller that makes its calls one after another, up to the first error.
+struct Caller {
+    number: usize,
+    task: JoinHandle<()>,
+    /// Each call, whether it is a repeat that must be answered, and its result.
+    results: Receiver<(Call, bool, EngineResult<Reply>)>,
+}
+
+/// A line of the trace. It ends the formatting of a large payload by an error.
+struct Line(String);
+
+impl std::fmt::Write for Line {
+    fn write_str(&mut self, text: &str) -> std::fmt::Result {
+        self.0.push_str(text);
+        if self.0.len() > LINE_BYTES { Err(std::fmt::Error) } else { Ok(()) }
+    }
+}
 
 /// The program of a seed.
 pub struct Program {
-    entropy: Arc<dyn Entropy>,
-    under_way: Vec<(usize, &'static str, JoinHandle<Done>)>,
-    held: Vec<Held>,
-    known: Known,
-    focus: Focus,
+    dice: Dice,
+    under_way: Vec<Caller>,
+    model: Model,
+    profile: Profile,
     /// True when the clock may step back, not only forward.
     steps_back: bool,
     commands: usize,
@@ -55,12 +68,22 @@ pub struct Program {
 impl Program {
     /// The program of a seed.
     pub fn new(seed: u64) -> Self {
+        let (waits, flows) = FOCI[(seed % FOCI.len() as u64) as usize];
         Self {
-            entropy: Arc::new(SeededEntropy::new(seed)),
+            dice: Dice::new(seed),
             under_way: Vec::new(),
-            held: Vec::new(),
-            known: Known::default(),
-            focus: FOCI[(seed % FOCI.len() as u64) as usize],
+            model: Model::default(),
+            // The judges could not follow a call that overrules another and loses its result.
+            profile: Profile {
+                partitions: PARTITION_CONFIG,
+                waits,
+                flows,
+                large_flows: 100,
+                reads: 2,
+                population: usize::MAX,
+                batches: Batches::Any,
+                overrules: false,
+            },
             steps_back: seed.is_multiple_of(STEPS_BACK_EVERY),
             commands: 0,
             by_operation: BTreeMap::new(),
@@ -70,12 +93,12 @@ impl Program {
         }
     }
 
-    /// Commands so far.
-    pub const fn commands(&self) -> usize {
-        self.commands
+    /// Returns true once enough callers have begun and enough calls are answered.
+    pub fn has_run(&self, commands: usize) -> bool {
+        self.commands >= commands && self.by_operation.values().sum::<u64>() >= commands as u64
     }
 
-    /// Commands by operation.
+    /// Returns the answered calls by operation.
     pub const fn by_operation(&self) -> &BTreeMap<&'static str, u64> {
         &self.by_operation
     }
@@ -91,11 +114,18 @@ impl Program {
     }
 
     fn below(&self, count: u64) -> u64 {
-        self.entropy.next_u64() % count.max(1)
+        self.dice.below(count)
+    }
+
+    fn chooser(&mut self, engine: &EngineHandle) -> Chooser<'_> {
+        let now = engine.router().partition_time();
+        Chooser { dice: &self.dice, model: &mut self.model, profile: self.profile, now }
     }
 
     fn note(&mut self, line: std::fmt::Arguments<'_>) {
-        writeln!(self.trace, "{line}").expect("writing to a string");
+        let mut kept = Line(String::new());
+        let end = if kept.write_fmt(line).is_ok() { "\n" } else { " (cut)\n" };
+        self.trace.extend([&kept.0, end]);
     }
 
     /// One step: commands begin, time passes, something breaks, answers come.
@@ -124,10 +154,10 @@ impl Program {
             91 | 92 => {
                 world.panic_partition(self.below(u64::from(PARTITIONS)) as u16).await;
             }
-            93 | 94 if !self.held.is_empty() => {
+            93 | 94 if !self.model.held.is_empty() => {
                 // A worker dies with everything it holds.
-                let keep = self.below(self.held.len() as u64) as usize;
-                self.held.truncate(keep);
+                let keep = self.below(self.model.held.len() as u64) as usize;
+                self.model.held.truncate(keep);
                 world.count("worker_death");
             }
             96..=97 => self.leave(world, oracle),
@@ -163,10 +193,13 @@ impl Program {
     /// not, and may or may not say so.
     fn leave(&mut self, world: &mut World, oracle: &mut Oracle) {
         for _ in 0..=self.below(4) {
-            let args = create(self.entropy.as_ref(), world.clock.now(), &PARTITION_CONFIG);
+            let args = create(&self.dice, world.clock.now(), &PARTITION_CONFIG);
             let key = args.idempotency_key.clone();
             let id = inbox::create(world.store(), &args).expect("it is well-formed");
-            oracle.left(id, key.as_deref());
+            oracle.left(id, &args);
+            if key.is_none() {
+                self.model.set(id, State::Waiting);
+            }
             self.note(format_args!("outside create of {id} under {key:?}"));
             world.count("outside_create");
         }
@@ -178,12 +211,12 @@ impl Program {
     /// Many senders signal one waitpoint at once.
     fn storm(&mut self, world: &mut World, oracle: &mut Oracle) {
         let Some(engine) = world.engine() else { return };
-        let signals = wait_op::storm(self.entropy.as_ref(), &self.known);
+        let signals = self.chooser(&engine).storm();
         if !signals.is_empty() {
             world.count("signal_storm");
         }
         for signal in signals {
-            self.spawn(engine.clone(), Op::Wait(signal), oracle);
+            self.spawn(engine.clone(), vec![signal], oracle);
         }
     }
 
@@ -192,47 +225,35 @@ impl Program {
             return;
         }
         let Some(engine) = world.engine() else { return };
-        let mut executions = oracle.executions();
-        executions.extend(&self.known.hopeful);
-        let now = engine.router().partition_time();
-        let op = Op::choose(self.entropy.as_ref(), self.focus, &executions, &self.held, &self.known, now);
-        self.spawn(engine, op, oracle);
+        let calls = self.chooser(&engine).choose();
+        self.spawn(engine, calls, oracle);
     }
 
-    /// Takes note of what is asked for, since its answer may be lost.
-    fn asked(&mut self, op: &Op, oracle: &mut Oracle) {
-        match op {
-            Op::Wait(WaitOp::Signal(args, false)) => remember(&mut self.known.sent, (**args).clone()),
-            Op::Wait(WaitOp::Suspend(held, args, _)) => {
-                remember(&mut self.known.suspends, (held.clone(), (**args).clone()));
-            }
-            Op::Wait(WaitOp::Rotate(_)) => self.known.rotations += 1,
-            Op::Flow(FlowOp::Submit(declared)) => {
-                for node in declared.0.nodes.iter().take(4) {
-                    remember(&mut self.known.hopeful, node.execution.execution_id);
-                }
-                remember(&mut self.known.declared, (**declared).clone());
-            }
-            Op::Flow(FlowOp::Drain(flow, _)) => oracle.flows.interfered(*flow),
-            Op::Flow(FlowOp::Resolve(args)) => oracle.flows.interfered(args.flow_id),
-            _ => {}
-        }
-    }
-
-    fn spawn(&mut self, engine: EngineHandle, op: Op, oracle: &mut Oracle) {
-        self.asked(&op, oracle);
+    fn spawn(&mut self, engine: EngineHandle, calls: Vec<Call>, oracle: &mut Oracle) {
         let number = self.commands;
         self.commands += 1;
-        let name = op.name();
-        *self.by_operation.entry(name).or_default() += 1;
-        self.note(format_args!("{number} {op:?}"));
-        self.under_way.push((number, name, tokio::spawn(op.run(engine))));
+        let mut repeats = Vec::new();
+        for call in &calls {
+            repeats.push(oracle.sent(call, engine.router().partition_time()));
+            self.note(format_args!("{number} {call:?}"));
+        }
+        let (send, results) = channel();
+        let task = tokio::spawn(async move {
+            for (call, repeat) in calls.into_iter().zip(repeats) {
+                let result = call.clone().run(&engine).await;
+                let failed = result.is_err();
+                if send.send((call, repeat, result)).is_err() || failed {
+                    return;
+                }
+            }
+        });
+        self.under_way.push(Caller { number, task, results });
     }
 
     /// The node has died, and whoever called it in its process with it.
     async fn abandon(&mut self, oracle: &mut Oracle) {
         self.collect(oracle).await;
-        for (number, _, task) in std::mem::take(&mut self.under_way) {
+        for Caller { number, task, .. } in std::mem::take(&mut self.under_way) {
             task.abort();
             writeln!(self.trace, "{number} -> abandoned").expect("writing to a string");
         }
@@ -240,33 +261,25 @@ impl Program {
 
     /// Takes in the answers that have come.
     async fn collect(&mut self, oracle: &mut Oracle) {
-        let mut waiting = Vec::new();
-        for (number, name, task) in std::mem::take(&mut self.under_way) {
-            if !task.is_finished() {
-                waiting.push((number, name, task));
-                continue;
+        for caller in std::mem::take(&mut self.under_way) {
+            let number = caller.number;
+            for (call, repeat, result) in caller.results.try_iter() {
+                self.note(format_args!("{number} -> {result:?}"));
+                *self.by_operation.entry(call.name()).or_default() += 1;
+                if let Err(error) = &result {
+                    *self.errors.entry(error.code()).or_default() += 1;
+                }
+                if let Err(wrong) = oracle.answered(&call, repeat, &result) {
+                    self.violations.push(format!("{number} {}: {wrong}", call.name()));
+                }
+                self.model.learn(&call, &result, BackendTag::Memory);
             }
-            match task.await {
-                Ok(done) => self.took(number, name, done, oracle),
-                Err(error) => self.violations.push(format!("{number} {name}: the caller panicked: {error}")),
-            }
-        }
-        self.under_way = waiting;
-    }
-
-    fn took(&mut self, number: usize, name: &'static str, done: Done, oracle: &mut Oracle) {
-        let line = done.line();
-        self.note(format_args!("{number} -> {line}"));
-        if let Some(error) = done.error() {
-            *self.errors.entry(error.code()).or_default() += 1;
-            if error.class() == ErrorClass::Bug || error.code() == "corruption" {
-                self.violations.push(format!("{number} {name}: {error}"));
+            if !caller.task.is_finished() {
+                self.under_way.push(caller);
+            } else if let Err(error) = caller.task.await {
+                self.violations.push(format!("{number}: the caller panicked: {error}"));
             }
         }
-        if let Some(wrong) = done.wrong() {
-            self.violations.push(format!("{number} {name}: {wrong}"));
-        }
-        done.tell(oracle, &mut self.known, &mut self.held);
     }
 
     /// Without faults, everything that can end must end.
@@ -275,22 +288,22 @@ impl Program {
     ///
     /// Returns a description of the work that did not end.
     pub async fn finish(&mut self, world: &mut World, oracle: &mut Oracle) -> Result<(), String> {
-        self.held.clear();
+        self.model.held.clear();
         for _ in 0..FINISH_ROUNDS {
             world.advance(5000).await;
             world.notice_crashes().await;
             world.revive().await;
             self.collect(oracle).await;
             let Some(engine) = world.engine() else { continue };
-            for op in ending::help(&world.inspector()).await {
-                self.spawn(engine.clone(), op, oracle);
+            for call in ending::help(&world.inspector(), &self.model).await {
+                self.spawn(engine.clone(), vec![call], oracle);
             }
-            self.spawn(engine.clone(), Op::take_all(self.entropy.as_ref()), oracle);
+            self.spawn(engine.clone(), vec![take_all(&self.dice)], oracle);
             settle().await;
             world.advance(1000).await;
             self.collect(oracle).await;
-            for held in std::mem::take(&mut self.held) {
-                self.spawn(engine.clone(), Op::complete(held), oracle);
+            for held in std::mem::take(&mut self.model.held) {
+                self.spawn(engine.clone(), vec![complete(&self.dice, held)], oracle);
             }
             settle().await;
             self.collect(oracle).await;
@@ -298,7 +311,7 @@ impl Program {
                 return self.violations.first().map_or(Ok(()), |violation| Err(violation.clone()));
             }
         }
-        let waiting: Vec<_> = self.under_way.iter().map(|(number, name, _)| format!("{number} {name}")).collect();
+        let waiting: Vec<_> = self.under_way.iter().map(|caller| caller.number).collect();
         let left = ending::left(&world.inspector()).await;
         Err(format!("stuck: {left:?}, commands without an answer {waiting:?}"))
     }

@@ -3,24 +3,24 @@
 //! command the rules of every change are checked, and those that need the
 //! whole history; in the end everything must be able to finish.
 
-mod cast;
-mod draw;
+mod engine;
 mod ledger;
 mod waits;
 
 use crate::fixture::World;
-use draw::{Drawn, Seed};
-use leasehold_core::command::{
-    CancelExecution, Claim, ClaimOutcome, Command, CommandSource, CompleteExecution, Delay, FailExecution, FenceTriple,
-    Operation, RenewLease, Reply, ResumeExecution, Settle, Subject, UnblockExecution, UpdateProgress, WaitChildren,
-};
+use crate::waits::fixture::K2;
+use leasehold_core::command::{ClaimOutcome, Command, CommandSource, FenceTriple, Operation, Reply, Settle, Subject};
 use leasehold_core::decision::Decision;
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::index::{Queue, index_entries};
-use leasehold_core::record::{Execution, Holder, Record, RecordKey, ResumeTrigger};
+use leasehold_core::index::{Queue, index_entries, next_due};
+use leasehold_core::partition::PartitionConfig;
+use leasehold_core::record::{Execution, Record, RecordKey};
+use leasehold_programs::arguments::{WORKERS, worker};
+use leasehold_programs::{Batches, Call, Chooser, Dice, Model, Profile, ending};
 use ledger::Ledger;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use waits::{History, SITUATIONS};
 
 const SEEDS: u64 = 40;
 const STEPS: usize = 1500;
@@ -31,11 +31,13 @@ fn every_rule_holds_along_random_walks() {
     let mut leases = 0;
     let mut refusals = 0;
     let mut effective = BTreeSet::new();
+    let mut met = Vec::new();
     for seed in 0..SEEDS {
         let mut walk = Walk::new(seed);
         for step in 0..STEPS {
             walk.step(step);
         }
+        met.append(&mut walk.history.met);
         walk.finish_everything();
         ended += walk.ledger.ends();
         leases += walk.ledger.leases();
@@ -49,6 +51,10 @@ fn every_rule_holds_along_random_walks() {
     assert!(ended > 20 * SEEDS as usize, "{ended} ends");
     assert!(leases > 50 * SEEDS as usize, "{leases} leases");
     assert!(refusals > 50 * SEEDS as usize, "{refusals} refusals");
+    for (situation, least) in SITUATIONS {
+        let times = met.iter().filter(|one| *one == situation).count();
+        assert!(times >= *least, "{situation} happened {times} times");
+    }
 }
 
 #[test]
@@ -65,7 +71,12 @@ fn the_same_seed_gives_the_same_walk() {
 
 struct Walk {
     world: World,
-    seed: Seed,
+    dice: Dice,
+    model: Model,
+    profile: Profile,
+    history: History,
+    /// The executions that have not ended.
+    open: BTreeMap<ExecutionId, Arc<Execution>>,
     ledger: Ledger,
     refusals: usize,
     effective: BTreeSet<&'static str>,
@@ -75,7 +86,24 @@ impl Walk {
     fn new(seed: u64) -> Self {
         Self {
             world: World::keyed(),
-            seed: Seed::new(seed),
+            dice: Dice::new(seed),
+            model: Model::default(),
+            profile: Profile {
+                partitions: PartitionConfig {
+                    num_flow_partitions: 1,
+                    num_budget_partitions: 1,
+                    num_quota_partitions: 1,
+                },
+                waits: if seed.is_multiple_of(2) { 15 } else { 60 },
+                flows: 0,
+                large_flows: 0,
+                reads: 0,
+                population: 10,
+                batches: Batches::Any,
+                overrules: true,
+            },
+            history: History::default(),
+            open: BTreeMap::new(),
             ledger: Ledger::default(),
             refusals: 0,
             effective: BTreeSet::new(),
@@ -83,14 +111,63 @@ impl Walk {
     }
 
     fn step(&mut self, step: usize) {
-        self.seed.let_time_pass(&mut self.world);
-        let Drawn { command, promised_until } = self.seed.command(&mut self.world, &self.ledger);
-        self.world.promised_until = promised_until;
-        self.perform(&command);
+        let open: Vec<_> = if self.dice.one_in(8) { self.open() } else { Vec::new() };
+        if let Some(execution) = self.dice.any(&open) {
+            self.promise();
+            let command = engine::timer(&self.chooser(), &execution);
+            if let Command::StoreRenewal(_) = command {
+                self.world.promised_until = Some(self.world.now.plus(self.dice.below(60_000)));
+            }
+            self.perform(&command);
+        }
+        for call in self.chooser().choose() {
+            self.promise();
+            self.call(call);
+            self.let_time_pass();
+        }
         self.world.promised_until = None;
         if step.is_multiple_of(16) {
             assert_eligible_order(&self.world);
             ledger::check_attempts(&self.world);
+        }
+    }
+
+    fn chooser(&mut self) -> Chooser<'_> {
+        Chooser { dice: &self.dice, model: &mut self.model, profile: self.profile, now: self.world.now }
+    }
+
+    /// Draws the jitter of the next command, and at times a renewal that was promised and not stored.
+    fn promise(&mut self) {
+        self.world.random = self.dice.below(1000) as f64 / 1000.0;
+        self.world.promised_until = self.dice.one_in(12).then(|| self.world.now.plus(self.dice.below(50)));
+    }
+
+    /// Moves the clock a little, or far, or to the next due time or the millisecond before it.
+    fn let_time_pass(&mut self) {
+        match self.dice.below(24) {
+            0..12 => {}
+            12..21 => self.world.pass(self.dice.below(50)),
+            21 | 22 => self.world.pass(self.dice.below(1000)),
+            _ => {
+                let dues = self.open().into_iter().flat_map(|execution| {
+                    [next_due(&execution).map(|(at, _)| at), execution.lease.as_ref().map(|lease| lease.expires_at)]
+                });
+                if let Some(due) = dues.flatten().filter(|due| *due > self.world.now).min() {
+                    self.world.now = due.minus(self.dice.below(2));
+                }
+            }
+        }
+    }
+
+    fn call(&mut self, call: Call) {
+        if let Call::RotateHmacSecret(args) = call {
+            // A full ring refuses.
+            if let Ok((Some(ring), _)) = self.world.keyring().rotate(&args.new_kid, K2, args.grace_ms, self.world.now) {
+                self.world.install(ring);
+                self.history.met.push("rotated");
+            }
+        } else if let Some(command) = engine::command(call, &self.chooser()) {
+            self.perform(&command);
         }
     }
 
@@ -104,7 +181,19 @@ impl Walk {
         }
         self.assert_fenced(command, before.as_deref(), &decision);
         self.ledger.observe(command, before.as_deref(), &decision, self.world.now);
+        if let Some(before) = &before {
+            self.history.observe(command, before, &decision, &self.world);
+        }
         self.world.apply(&decision.changes);
+        match self.find(id).filter(|execution| !execution.vector().is_terminal()) {
+            Some(execution) => self.open.insert(id, execution),
+            None => self.open.remove(&id),
+        };
+        engine::learn(&mut self.model, &decision.changes);
+        if let Command::Settle(_) = command {
+            let left = self.world.find_waits(id).and_then(|waits| waits.due_at());
+            assert!(left.is_none_or(|at| at > self.world.now), "{left:?} is still due");
+        }
         assert_derived(&decision);
         self.assert_repeatable(command, &decision);
         decision
@@ -134,7 +223,13 @@ impl Walk {
     /// A repeat at once leaves the state of one application. Renewals and
     /// progress only write the same once more.
     fn assert_repeatable(&self, command: &Command, first: &Decision) {
+        if first.changes.is_empty() {
+            return;
+        }
         let repeat = self.world.decide(command);
+        if matches!(command, Command::Suspend(args) if args.idempotency_key.is_some()) && first.outcome.is_ok() {
+            assert_eq!(repeat.outcome, first.outcome);
+        }
         if matches!(command, Command::RenewLease(_) | Command::UpdateProgress(_)) {
             for change in &repeat.changes.changes {
                 assert_eq!(change.old, change.new, "{command:?}");
@@ -152,7 +247,7 @@ impl Walk {
     /// Whatever state the walk left, capable workers bring it to its end.
     fn finish_everything(&mut self) {
         for _ in 0..20 {
-            let open: Vec<_> = self.open().map(|execution| execution.id).collect();
+            let open: Vec<_> = self.open().iter().map(|execution| execution.id).collect();
             if open.is_empty() {
                 return self.ledger.check_ends(&self.world);
             }
@@ -161,43 +256,21 @@ impl Walk {
             }
             self.world.pass(100_000_000);
         }
-        panic!("still open: {:#?}", self.open().collect::<Vec<_>>());
+        panic!("still open: {:#?}", self.open());
     }
 
-    fn open(&self) -> impl Iterator<Item = &Arc<Execution>> {
-        self.world
-            .records
-            .values()
-            .filter_map(Record::as_execution)
-            .filter(|execution| !execution.vector().is_terminal())
+    fn open(&self) -> Vec<Arc<Execution>> {
+        self.open.values().cloned().collect()
     }
 
     fn push(&mut self, id: ExecutionId) {
         self.perform(&Settle { execution_id: id, holder_gone: None }.into_command());
-        self.perform(&UnblockExecution { execution_id: id, expected_reason: None }.into_command());
-        let trigger = ResumeTrigger::Operator;
-        self.perform(&ResumeExecution { execution_id: id, trigger, resume_delay_ms: 0 }.into_command());
-        let claim = Claim {
-            execution_id: id,
-            worker_id: cast::worker(3),
-            worker_instance_id: cast::instance(3),
-            holder: Holder::Remote,
-            capabilities: cast::capabilities(3),
-            request_id: None,
-            lease_id: self.world.lease_id(),
-            attempt_id: self.world.attempt_id(),
-            lease_ttl_ms: 1000,
-        };
-        let decision = self.perform(&claim.into_command());
+        if let Some(call) = ending::release(&self.model, &self.world.execution(id)) {
+            self.call(call);
+        }
+        let decision = self.perform(&engine::claim(&self.dice, id, worker(WORKERS - 1), 1000));
         if let Ok(Reply::Claim(ClaimOutcome::Claimed(claimed))) = decision.outcome {
-            let complete = CompleteExecution {
-                execution_id: id,
-                fence: claimed.fence().into(),
-                attempt_index: Some(claimed.attempt_index),
-                result_payload: None,
-                result_encoding: None,
-                source: CommandSource::LeaseHolder,
-            };
+            let complete = crate::situation::complete_args(id, claimed.fence().into());
             assert!(self.perform(&complete.into_command()).outcome.is_ok());
         }
     }

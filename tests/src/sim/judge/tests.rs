@@ -144,7 +144,7 @@ async fn counts_that_are_off_and_work_that_is_left_are_found() {
 #[tokio::test]
 async fn a_payload_that_nobody_was_to_pass_on_is_found() {
     let found = said(|shown| {
-        let result = Some(Blob::from_static(b"of the winner"));
+        let result = Some(Blob::from_static(b"the result of the winner"));
         shown.flow.members[0].result.clone_from(&result);
         shown.flow.members[2].payload = result;
     })
@@ -155,7 +155,9 @@ async fn a_payload_that_nobody_was_to_pass_on_is_found() {
 #[tokio::test]
 async fn a_result_that_was_to_be_passed_on_and_is_not_is_found() {
     let found = said(|shown| {
-        shown.flow.members[..2].iter_mut().for_each(|member| member.result = Some(Blob::from_static(b"a result")));
+        shown.flow.members[..2]
+            .iter_mut()
+            .for_each(|member| member.result = Some(Blob::from_static(b"a result of an upstream")));
         shown.flow.members[2].inbound.iter_mut().for_each(|edge| edge.passes_data = true);
     })
     .await;

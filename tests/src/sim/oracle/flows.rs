@@ -1,11 +1,21 @@
 //! Tracks the acknowledged changes of flows.
 
 use crate::sim::kept::{StoredFlow, StoredMember};
-use crate::sim::told::ToldEdge;
 use leasehold_core::flow::{EdgeGroupPolicy, SlotState};
 use leasehold_core::ids::{EdgeId, ExecutionId, FlowId};
 use leasehold_core::record::flow::CancellationPolicy;
 use std::collections::{BTreeMap, BTreeSet};
+
+/// A dependency as it was acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ToldEdge {
+    /// Which one.
+    pub edge_id: EdgeId,
+    /// The member that must succeed.
+    pub upstream: ExecutionId,
+    /// The member that waits for the upstream.
+    pub downstream: ExecutionId,
+}
 
 /// The acknowledged changes of one flow.
 #[derive(Debug, Default)]

@@ -2,8 +2,6 @@
 
 use crate::sim::judge::{Judged, heard};
 use crate::sim::kept;
-use crate::sim::known::KnownWaitpoint;
-use crate::sim::told::ToldSignal;
 use crate::sim::world::PARTITIONS;
 use leasehold_backend::{Backend, LoggedEvent};
 use leasehold_core::event::Fact;
@@ -14,11 +12,25 @@ use leasehold_core::record::{
 };
 use leasehold_core::suspension::SignalEffect;
 use leasehold_core::time::TimestampMs;
+use leasehold_programs::KnownWaitpoint;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// Minimum retention of the idempotency key of a suspend.
 const SUSPEND_REMEMBERED_MS_MIN: u64 = 60_000;
+
+/// A signal as it was acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ToldSignal {
+    /// Which one, of which waitpoint.
+    pub key: SignalKey,
+    /// The execution that the signal was sent to.
+    pub execution_id: ExecutionId,
+    /// The effect of the signal.
+    pub effect: SignalEffect,
+    /// Retention of the signal's idempotency key; 0 if it has none.
+    pub remembered_ms: u64,
+}
 
 /// Everything that was acknowledged.
 #[derive(Debug, Default)]

@@ -1,15 +1,15 @@
 //! Records the history of a walk, to check rules that span a whole history.
 
-use super::cast;
 use crate::fixture::World;
 use leasehold_core::command::{
-    AdmitOutcome, ClaimedExecution, Command, CreateOutcome, FenceTriple, OPERATOR_IDENTITY, ReclaimOutcome, Reply,
+    AdmitOutcome, ClaimedExecution, Command, CreateOutcome, OPERATOR_IDENTITY, ReclaimOutcome, Reply,
 };
 use leasehold_core::decision::Decision;
 use leasehold_core::event::{Fact, LeaseFact};
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseFence, LeaseId, WorkerId, WorkerInstanceId};
 use leasehold_core::record::{AttemptKey, Execution, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
+use leasehold_programs::arguments::{WORKERS, worker};
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 /// The facts published about one lease.
@@ -24,7 +24,6 @@ struct Life {
 pub struct Ledger {
     leases: HashMap<LeaseId, Life>,
     epochs: HashMap<ExecutionId, LeaseEpoch>,
-    fences: HashMap<ExecutionId, Vec<FenceTriple>>,
     ends: BTreeMap<ExecutionId, usize>,
     ended: HashSet<ExecutionId>,
     keys: HashMap<String, (ExecutionId, TimestampMs)>,
@@ -37,10 +36,6 @@ impl Ledger {
 
     pub fn ends(&self) -> usize {
         self.ends.values().sum()
-    }
-
-    pub fn fences(&self, id: ExecutionId) -> &[FenceTriple] {
-        self.fences.get(&id).map_or(&[], Vec::as_slice)
     }
 
     pub fn observe(&mut self, command: &Command, before: Option<&Execution>, decision: &Decision, now: TimestampMs) {
@@ -71,7 +66,10 @@ impl Ledger {
             );
         }
         observe_grant(command, before, decision, now);
-        self.observe_create(command, decision, now);
+        // A create under an id that exists is a duplicate whatever its key.
+        if before.is_none() {
+            self.observe_create(command, decision, now);
+        }
     }
 
     fn observe_lease(&mut self, id: ExecutionId, what: &LeaseFact, fence: LeaseFence) {
@@ -79,7 +77,6 @@ impl Ledger {
             let last = self.epochs.insert(id, fence.lease_epoch).unwrap_or_default();
             assert!(last < fence.lease_epoch, "epochs grow");
             assert!(self.leases.insert(fence.lease_id, Life::default()).is_none(), "a lease is opened once");
-            self.fences.entry(id).or_default().push(fence.into());
             return;
         }
         let life = self.leases.get_mut(&fence.lease_id).expect("a lease is opened before anything else");
@@ -108,7 +105,8 @@ impl Ledger {
             }
             _ => return,
         };
-        let Some(key) = args.idempotency_key.as_ref().map(ToString::to_string) else { return };
+        let Some(key) = args.idempotency_key.as_ref().filter(|key| !key.is_empty()) else { return };
+        let key = format!("{}/{key}", args.namespace);
         let known =
             self.keys.get(&key).filter(|(id, until)| now < *until || !self.ended.contains(id)).map(|(id, _)| *id);
         match outcome {
@@ -137,8 +135,8 @@ fn assert_capable(what: &LeaseFact, before: Option<&Execution>, instance: &Worke
         return;
     }
     let requirements = &before.expect("it existed").spec.requirements;
-    match cast::capabilities_of(instance) {
-        Some(offered) => assert!(requirements.is_subset_of(&offered), "{instance} lacks {requirements:?}"),
+    match (0..WORKERS).map(worker).find(|(_, name, _)| name == instance) {
+        Some((.., offered)) => assert!(requirements.is_subset_of(&offered), "{instance} lacks {requirements:?}"),
         None => assert_eq!(instance.as_str(), OPERATOR_IDENTITY),
     }
 }

@@ -1,15 +1,17 @@
 //! Chooses calls that create executions.
 
 use super::{Chooser, NUL, TEXTS};
-use crate::differential::call::Call;
-use crate::sim::arguments;
+use crate::arguments;
+use crate::call::Call;
 use bytes::Bytes;
 use leasehold_contract::CreateExecution;
 use leasehold_core::ids::Namespace;
 use std::collections::BTreeMap;
 
-/// Policies beyond those of the simulation; the last ones are refused.
+/// Policies beyond those of [`arguments::create`]; the last ones are refused.
 const POLICIES: &[&str] = &[
+    "{}",
+    r#"{"max_reclaim_count":1,"retry_policy":{"backoff":{"type":"exponential","jitter":true,"initial_delay_ms":50}}}"#,
     r#"{"routing_requirements":{"required_capabilities":["gpu","cpu.big"]},"priority":3}"#,
     r#"{"routing_requirements":{"required_capabilities":["GPU"]}}"#,
     r#"{"routing_requirements":{"required_capabilities":["zone-a"]},"timeout_policy":{"attempt_timeout_ms":1500}}"#,
@@ -19,13 +21,16 @@ const POLICIES: &[&str] = &[
     r#"{"retry_policy":{"max_retries":"#,
 ];
 
+/// A policy under which an idempotency key soon becomes free.
+const BRIEF: &str = r#"{"timeout_policy":{"execution_deadline_ms":5000},"dedup_window_ms":400}"#;
+
 const TAG_KEYS: &[&str] = &["team.name", "team.name_2", "a.b.c", "z9.x", "Not A Key", "team"];
 
 impl Chooser<'_> {
     /// One create, at times under an id that exists.
     pub(super) fn create(&mut self) -> Call {
         let args = self.creation();
-        Call::CreateExecution(Box::new(args))
+        Call::CreateExecution(args)
     }
 
     /// Several in one call.
@@ -34,23 +39,36 @@ impl Chooser<'_> {
         Call::CreateExecutions((0..count).map(|_| self.creation()).collect())
     }
 
+    /// Returns creates whose order does not matter: they have no keys, and ids of their own.
+    pub fn creates_together(&mut self) -> Vec<Call> {
+        let count = 2 + self.dice.below(5);
+        let one = |_| {
+            let args = arguments::create(self.dice, self.now, &self.profile.partitions);
+            self.model.lanes.insert(args.execution_id, args.lane_id.clone());
+            CreateExecution { idempotency_key: None, tags: self.tags(), input_payload: self.bytes(), ..args }.into()
+        };
+        (0..count).map(one).collect()
+    }
+
     pub(super) fn creation(&mut self) -> CreateExecution {
-        let dice = &self.dice;
-        let mut args = arguments::create(dice.entropy(), self.now, &self.setup.config());
+        let dice = self.dice;
+        let mut args = arguments::create(dice, self.now, &self.profile.partitions);
+        let brief = || Some(format!("brief-{}", dice.below(2)).into());
         if dice.one_in(15)
-            && let Some(id) = dice.any(&self.seen.known)
+            && let Some(id) = dice.any(&self.model.known)
         {
             args.execution_id = id;
+            args.idempotency_key = args.idempotency_key.and(brief());
         }
         args.lane_id = self.lane();
         if dice.one_in(4) {
             args.namespace = Namespace::new(dice.pick(&["Team", "Straße", "tenant b"]));
         }
-        args.input_payload = Bytes::from(self.bytes());
+        args.input_payload = self.bytes();
         args.payload_encoding = (dice.one_in(3)).then(|| dice.pick(TEXTS).into());
         args.priority = match dice.below(12) {
-            0 => -7,
-            1 => 12_000,
+            0 => dice.pick(&[-7, -1]),
+            1 => dice.pick(&[9001, 12_000]),
             2 => 9000,
             _ => dice.below(3) as i32,
         };
@@ -60,6 +78,12 @@ impl Chooser<'_> {
         if dice.one_in(4) {
             args.policy_json = Some(Bytes::from_static(dice.pick(POLICIES).as_bytes()));
         }
+        if dice.one_in(6) {
+            args.idempotency_key = brief();
+            if dice.one_in(2) {
+                args.policy_json = Some(BRIEF.into());
+            }
+        }
         if dice.one_in(12) {
             args.execution_deadline_at = Some(self.now.plus(dice.below(8000)));
         }
@@ -68,15 +92,15 @@ impl Chooser<'_> {
             1 => args.creator_identity = NUL.into(),
             2 => args.payload_encoding = Some(NUL.into()),
             3 => args.idempotency_key = Some("".into()),
-            4 => args.input_payload = Bytes::from(vec![1; 1024 * 1024 + 1]),
+            4 => args.input_payload = Bytes::from(vec![b'x'; 1024 * 1024 + 1]),
             _ => {}
         }
-        self.seen.creating(args.execution_id, &args.lane_id);
+        self.model.lanes.entry(args.execution_id).or_insert_with(|| args.lane_id.clone());
         args
     }
 
     fn tags(&self) -> BTreeMap<String, String> {
-        let dice = &self.dice;
+        let dice = self.dice;
         if !dice.one_in(3) {
             return BTreeMap::new();
         }
@@ -87,20 +111,4 @@ impl Chooser<'_> {
     pub(super) fn tag_key(&self) -> String {
         self.dice.pick(TAG_KEYS).to_owned()
     }
-}
-
-/// Several creates that run at once: without keys, whose winner would depend
-/// on the order, and under ids of their own.
-pub fn creates_together(chooser: &mut Chooser<'_>) -> Vec<Call> {
-    let count = 2 + chooser.dice.below(5);
-    let mut calls = Vec::new();
-    for _ in 0..count {
-        let mut args = arguments::create(chooser.dice.entropy(), chooser.now, &chooser.setup.config());
-        args.idempotency_key = None;
-        args.tags = chooser.tags();
-        args.input_payload = Bytes::from(chooser.bytes());
-        chooser.seen.creating(args.execution_id, &args.lane_id);
-        calls.push(Call::CreateExecution(Box::new(args)));
-    }
-    calls
 }

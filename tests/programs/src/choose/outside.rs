@@ -1,13 +1,13 @@
 //! Chooses calls of operators, timers and readers.
 
 use super::Chooser;
-use crate::differential::call::Call;
+use crate::call::Call;
+use crate::model::State;
 use leasehold_contract::{
     AdmissionBlock, BlockExecution, CancelExecution, ChangePriority, CommandSource, ExpireExecution, ExpirePhase,
     FenceTriple, MarkLeaseExpired, PromoteDelayed, ReplayExecution, RevokeLease, SetExecutionTag, UnblockExecution,
 };
-use leasehold_core::ids::{AttemptIndex, ExecutionId};
-use leasehold_core::partition::Partition;
+use leasehold_core::ids::AttemptIndex;
 use leasehold_core::state::BlockingReason;
 
 /// Fields by name; the last one does not exist.
@@ -58,39 +58,25 @@ const FIELDS: &[&str] = &[
 ];
 
 impl Chooser<'_> {
-    /// Any execution, seldom one that nobody created.
-    fn target(&self) -> ExecutionId {
-        if self.dice.one_in(20) {
-            let uuid = self.dice.entropy().uuid();
-            return ExecutionId::spread(uuid, &self.setup.config());
-        }
-        self.seen.any(&self.dice)
-    }
-
-    fn held(&self) -> ExecutionId {
-        let held: Vec<ExecutionId> = self.seen.held.iter().map(|ticket| ticket.says.execution_id).collect();
-        self.seen.mostly(&self.dice, &held)
-    }
-
     /// Somebody without a lease acts.
     pub(super) fn outside(&self) -> Call {
-        let dice = &self.dice;
+        let dice = self.dice;
         match dice.below(32) {
             0..=2 => self.cancel_execution(),
             3..=5 => Call::RevokeLease(RevokeLease {
-                execution_id: self.held(),
-                expected_lease_id: dice.any(&self.seen.held).filter(|_| dice.one_in(3)).map(|t| t.says.lease_id),
+                execution_id: self.mostly(State::Leased),
+                expected_lease_id: dice.any(&self.model.held).filter(|_| dice.one_in(3)).map(|t| t.lease.lease_id),
                 worker_instance_id: dice.one_in(4).then(|| self.worker().1),
                 reason: self.text(),
             }),
-            6..=8 => Call::MarkLeaseExpiredIfDue(MarkLeaseExpired { execution_id: self.held() }),
+            6..=8 => Call::MarkLeaseExpired(MarkLeaseExpired { execution_id: self.mostly(State::Leased) }),
             9..=12 => Call::ReplayExecution(ReplayExecution {
-                execution_id: self.seen.mostly(dice, &self.seen.ended),
+                execution_id: self.mostly(State::Ended),
                 requested_by: self.maybe_text(),
                 reason: self.maybe_text(),
             }),
             13..=15 => {
-                let new_priority = dice.below(12_000) as i32 - 1000;
+                let new_priority = if dice.one_in(3) { dice.below(4) as i32 } else { dice.below(12_000) as i32 - 1000 };
                 Call::ChangePriority(ChangePriority { execution_id: self.target(), new_priority })
             }
             16..=18 => Call::SetExecutionTag(SetExecutionTag {
@@ -99,32 +85,32 @@ impl Chooser<'_> {
                 value: self.text(),
             }),
             19..=21 => Call::ExpireExecution(ExpireExecution {
-                execution_id: if dice.one_in(2) { self.held() } else { self.target() },
+                execution_id: if dice.one_in(2) { self.mostly(State::Leased) } else { self.target() },
                 phase: dice.pick(&[ExpirePhase::AttemptTimeout, ExpirePhase::ExecutionDeadline]),
                 attempt_index: dice.one_in(3).then(|| AttemptIndex(dice.below(2) as u32)),
             }),
             22..=24 => {
-                let execution_id = self.seen.mostly(dice, &self.seen.interrupted);
+                let execution_id = self.mostly(State::Interrupted);
                 Call::PromoteDelayed(PromoteDelayed { execution_id })
             }
             25 => Call::BlockRoute(self.target(), self.maybe_text()),
-            26..=28 => Call::BlockExecutionForAdmission(BlockExecution {
+            26..=28 => Call::BlockExecution(BlockExecution {
                 execution_id: self.target(),
                 reason: dice.pick(AdmissionBlock::ALL),
                 detail: self.maybe_text(),
             }),
             _ => Call::UnblockExecution(UnblockExecution {
-                execution_id: self.seen.mostly(dice, &self.seen.blocked),
+                execution_id: self.mostly(State::Blocked),
                 expected_reason: dice.one_in(4).then_some(BlockingReason::PausedByOperator),
             }),
         }
     }
 
     fn cancel_execution(&self) -> Call {
-        let dice = &self.dice;
-        let ticket = dice.any(&self.seen.held).filter(|_| dice.one_in(2));
-        let (execution_id, fence, source) = match ticket {
-            Some(ticket) => (ticket.says.execution_id, ticket.says.fence().into(), CommandSource::LeaseHolder),
+        let dice = self.dice;
+        let held = self.lease().filter(|_| dice.one_in(2));
+        let (execution_id, fence, source) = match held {
+            Some(held) => (held.lease.execution_id, self.fence(&held), self.source()),
             None => (self.target(), FenceTriple::NONE, CommandSource::OperatorOverride),
         };
         Call::CancelExecution(CancelExecution { execution_id, reason: self.text(), source, fence })
@@ -132,16 +118,16 @@ impl Chooser<'_> {
 
     /// Somebody looks.
     pub(super) fn reading(&self) -> Call {
-        let dice = &self.dice;
+        let dice = self.dice;
         let id = self.target();
-        let partition = Partition::flow(dice.below(u64::from(self.setup.partitions)) as u16);
+        let partition = self.partition();
         let limit = dice.pick(&[0, 1, 2, 5, 5000]);
         match dice.below(24) {
             0..=2 => Call::DescribeExecution(id),
             3 => Call::ReadExecutionContext(id),
             4 => Call::ReadExecutionInfo(id),
             5 => Call::ReadExecutionState(id),
-            6 => Call::GetExecutionResult(self.seen.mostly(dice, &self.seen.ended)),
+            6 => Call::GetExecutionResult(self.mostly(State::Ended)),
             7 => Call::GetExecutionNamespace(id),
             8 | 9 => {
                 let home = if dice.one_in(8) { partition } else { id.home() };

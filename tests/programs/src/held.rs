@@ -4,25 +4,30 @@ use leasehold_contract::Handle;
 use leasehold_core::handle::{BackendTag, HandlePayload};
 use std::fmt;
 
-/// A handle with what it says.
+/// A handle with its contents.
 #[derive(Clone)]
-pub struct Ticket {
+pub struct Held {
     /// The decoded handle. For a corrupted handle, the original contents.
-    pub says: HandlePayload,
+    pub lease: HandlePayload,
     /// The handle as its worker carries it.
     pub handle: Handle,
     spoilt: Option<&'static str>,
 }
 
-impl Ticket {
+impl Held {
     /// Reads a handle.
     ///
     /// # Panics
     ///
     /// When it is not a handle of that store.
     pub fn read(handle: Handle, tag: BackendTag) -> Self {
-        let says = handle.decode(tag).expect("an engine reads its own handles");
-        Self { says, handle, spoilt: None }
+        let lease = handle.decode(tag).expect("an engine reads its own handles");
+        Self { lease, handle, spoilt: None }
+    }
+
+    /// Returns true if the engine cannot decode the handle.
+    pub const fn is_spoilt(&self) -> bool {
+        self.spoilt.is_some()
     }
 
     /// The same, cut short.
@@ -46,9 +51,9 @@ impl Ticket {
 }
 
 /// Without the store that issued it, which is in the bytes.
-impl fmt::Debug for Ticket {
+impl fmt::Debug for Held {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Ticket({:?}, {:?}", self.handle.kind, self.says)?;
+        write!(f, "Held({:?}, {:?}", self.handle.kind, self.lease)?;
         if let Some(how) = self.spoilt {
             write!(f, ", {how}")?;
         }

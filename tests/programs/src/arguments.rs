@@ -1,8 +1,7 @@
-//! Arguments that generated commands have in common, here and in the
-//! [differential](crate::differential) programs.
+//! Lanes, workers, payloads and valid creates.
 
+use crate::dice::Dice;
 use bytes::Bytes;
-use leasehold_backend::Entropy;
 use leasehold_contract::CreateExecution;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace, WorkerId, WorkerInstanceId};
@@ -11,29 +10,41 @@ use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// One of two lanes.
-pub fn lane(number: u64) -> LaneId {
-    if number.is_multiple_of(2) { LaneId::new("alpha") } else { LaneId::new("beta") }
+/// The lanes. The first two are common; the others sort differently by byte and by language.
+pub(crate) const LANES: &[&str] = &["alpha", "beta", "Alpha", "a-b", "a_b", "b c", "~"];
+
+/// The number of workers. The last two have every capability.
+pub const WORKERS: u64 = 5;
+
+/// The prefix of idempotency keys that stand for one execution throughout a program.
+pub const LASTING_KEY: &str = "key-";
+
+/// The length from which drawn bytes differ from all others.
+pub const UNIQUE_BYTES: usize = 16;
+
+/// Returns the names and the capabilities of a worker.
+pub fn worker(number: u64) -> (WorkerId, WorkerInstanceId, CapabilitySet) {
+    let (name, tokens): (_, &[&str]) = match number {
+        0 => ("plain", &[]),
+        1 => ("gpu", &["gpu"]),
+        2 => ("cpu", &["cpu.big"]),
+        _ => (if number == 3 { "all" } else { "all-too" }, &["GPU", "cpu.big", "gpu", "zone-a"]),
+    };
+    let offered = CapabilitySet::parse_offered(tokens.iter().copied()).expect("well-formed tokens");
+    (WorkerId::new(name), WorkerInstanceId::new(name), offered)
 }
 
-/// One of three workers.
-pub fn worker(number: u64) -> (WorkerId, WorkerInstanceId) {
-    let name = format!("worker-{}", number % 3);
-    (WorkerId::try_new(&name).expect("a name"), WorkerInstanceId::try_new(&name).expect("a name"))
+/// Returns opaque bytes.
+pub(crate) fn bytes(dice: &Dice, length: usize) -> Bytes {
+    Bytes::from(dice.uuid().as_bytes().repeat(length.div_ceil(UNIQUE_BYTES))).slice(..length)
 }
 
-/// Nothing, or what some executions ask for.
-pub fn capabilities(number: u64) -> CapabilitySet {
-    let tokens: &[&str] = if number.is_multiple_of(3) { &[] } else { &["gpu"] };
-    CapabilitySet::parse_offered(tokens.iter().copied()).expect("tokens")
-}
-
-/// Arguments that create an execution of some kind.
-pub fn create(entropy: &dyn Entropy, now: TimestampMs, config: &PartitionConfig) -> CreateExecution {
-    let roll = entropy.next_u64();
+/// Draws a valid create.
+pub fn create(dice: &Dice, now: TimestampMs, config: &PartitionConfig) -> CreateExecution {
+    let roll = dice.number();
     let namespace = Namespace::try_new("sim").expect("a name");
-    let key: Option<Arc<str>> = roll.is_multiple_of(5).then(|| format!("key-{}", roll % 7).into());
-    let uuid = entropy.ordered_uuid(now.0);
+    let key: Option<Arc<str>> = roll.is_multiple_of(5).then(|| format!("{LASTING_KEY}{}", roll % 7).into());
+    let uuid = dice.ordered_uuid(now.0);
     let execution_id = match &key {
         Some(key) => ExecutionId::keyed(&namespace, key, uuid, config),
         None => ExecutionId::spread(uuid, config),
@@ -52,7 +63,7 @@ pub fn create(entropy: &dyn Entropy, now: TimestampMs, config: &PartitionConfig)
     CreateExecution {
         execution_id,
         namespace,
-        lane_id: lane(roll >> 8),
+        lane_id: LaneId::new(dice.pick(&LANES[..2])),
         execution_kind: "work".into(),
         input_payload: Bytes::from(vec![7; (roll % 300) as usize]),
         payload_encoding: None,
