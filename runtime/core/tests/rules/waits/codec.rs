@@ -7,7 +7,7 @@ use bytes::Bytes;
 use leasehold_core::codec::{RECORD_VERSION, Stored, decode, encode};
 use leasehold_core::record::{
     Requester, ResumePolicy, Signal, SignalBytes, SignalDedup, SuspendDedup, Suspended, SuspensionReason,
-    TimeoutBehavior, WaitRecord, Waitpoint, Waits,
+    TimeoutBehavior, WaitRecord, Waitpoint, WaitpointOwner, Waits,
 };
 use leasehold_core::suspension::{CompositeBody, CountKind, ResumeCondition};
 use leasehold_core::token::Keyring;
@@ -187,6 +187,7 @@ fn kinds_are_named_as_their_codec_names_them() {
     let mut expected = [
         Waits::KIND,
         Waitpoint::KIND,
+        WaitpointOwner::KIND,
         Signal::KIND,
         SignalBytes::KIND,
         SignalDedup::KIND,

@@ -7,7 +7,7 @@ use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::{AttemptIndex, LeaseEpoch};
 use leasehold_core::record::{
     AttemptTimeout, ResumePolicy, SuspendOutcome, SuspensionReason, SuspensionTimeout, TimeoutBehavior, WaitKey,
-    WaitRecord, WaitpointState,
+    WaitRecord, WaitpointOwner, WaitpointState,
 };
 use leasehold_core::state::AttemptLifecycle;
 use leasehold_core::suspension::{ResumeCondition, WaitpointBinding};
@@ -283,6 +283,8 @@ fn open_waitpoints_are_bounded() {
         waitpoint.waitpoint_id = w.waitpoint_id();
         waits.open_waitpoints.push(waitpoint.waitpoint_id);
         waits.expiries.extend(waitpoint.due_at().map(|at| (waitpoint.waitpoint_id, at)));
+        let owner = WaitpointOwner { waitpoint_id: waitpoint.waitpoint_id, execution_id: id };
+        w.plant(WaitRecord::WaitpointOwner(Arc::new(owner)));
         w.plant(WaitRecord::Waitpoint(Arc::new(waitpoint)));
     }
     w.plant(WaitRecord::Waits(Arc::new(waits)));
