@@ -22,7 +22,7 @@ impl Chooser<'_> {
         {
             return vec![call];
         }
-        match self.dice.below(30) {
+        match self.dice.below(34) {
             0..=5 => vec![self.claim()],
             6..=12 => vec![self.poll()],
             13..=16 => self.grant_and_claim(),
@@ -107,7 +107,10 @@ impl Chooser<'_> {
     }
 
     fn scan(&self) -> Call {
-        Call::ScanEligibleExecutions(self.lane(), self.partition(), self.dice.pick(&[0, 1, 3, 1000]))
+        // An execution that has left its queue must be gone from the scan.
+        let id = self.mostly(State::Leased);
+        let partition = if self.dice.one_in(4) { self.partition() } else { id.home() };
+        Call::ScanEligibleExecutions(self.lane_of(id), partition, self.dice.pick(&[0, 1, 3, 1000]))
     }
 
     fn grant(&self, execution_id: ExecutionId) -> IssueClaimGrant {

@@ -15,7 +15,12 @@ use leasehold_core::token::WaitpointToken;
 impl Chooser<'_> {
     /// Somebody waits, or is waited for.
     pub(super) fn waiting(&mut self) -> Vec<Call> {
-        let roll = self.dice.below(106);
+        if self.dice.one_in(8)
+            && let Some(calls) = self.early_signal()
+        {
+            return calls;
+        }
+        let roll = self.dice.below(110);
         if self.model.held.is_empty() && roll <= 34 && !self.dice.one_in(8) {
             // Only a lease holder can suspend.
             return vec![self.poll()];
@@ -23,12 +28,12 @@ impl Chooser<'_> {
         let chosen = match roll {
             0..=11 => self.create_waitpoint(),
             12..=34 => self.suspend(),
-            100.. => self.repeat(),
+            100..=105 => self.repeat(),
             35..=66 => self.signal(),
             67..=72 => self.approve(),
             73..=77 => Some(self.resume_by_hand()),
             78..=81 => self.close(),
-            82..=88 => Some(Call::ExpireSuspension(self.waiter())),
+            82..=88 | 106.. => Some(Call::ExpireSuspension(self.waiter())),
             89..=91 => Some(self.keys()),
             _ => Some(self.look_at_waits()),
         };
@@ -97,6 +102,15 @@ impl Chooser<'_> {
             return Some(Call::SuspendByTriple(held.lease.execution_id, fence, args));
         }
         Some(Call::Suspend(held, args))
+    }
+
+    /// Returns a signal to a pending waitpoint, and the suspend that takes the waitpoint over.
+    fn early_signal(&self) -> Option<Vec<Call>> {
+        let to = self.model.waitpoints.iter().rfind(|waitpoint| waitpoint.pending)?;
+        let held = self.model.held.iter().find(|held| held.lease.execution_id == to.execution_id)?;
+        let signal = suspending::signal(self.dice, to.execution_id, to.waitpoint_id, to.token.clone());
+        let args = suspending::suspend(self.dice, self.now, Some((to.waitpoint_id, &to.key)));
+        Some(vec![signal.into(), Call::Suspend(held.clone(), args)])
     }
 
     /// Repeats the last suspend that had an idempotency key.
