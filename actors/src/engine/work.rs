@@ -21,6 +21,9 @@ use tokio::sync::mpsc;
 /// Maximum time that received tasks wait for claims still in flight.
 const CLAIMS_WAIT: Duration = Duration::from_millis(100);
 
+/// The same for a poll that does not wait for work. All of its claims are still in flight at that point.
+const IMMEDIATE_CLAIMS_WAIT: Duration = Duration::from_secs(1);
+
 /// Describes the sender of a poll to the dispatcher.
 pub(crate) fn worker_spec(poll: PollTasks, holder: Holder) -> WorkerSpec {
     let PollTasks { lanes, worker_id, worker_instance_id, capabilities, lease_ttl_ms, request_id, .. } = poll;
@@ -64,7 +67,7 @@ impl Work for EngineHandle {
         tokio::select! {
             biased;
             () = inbox.claimed() => {}
-            () = self.env.clock.sleep(CLAIMS_WAIT) => {}
+            () = clock.sleep(if max_wait.is_zero() { IMMEDIATE_CLAIMS_WAIT } else { CLAIMS_WAIT }) => {}
         }
         Ok(inbox.take())
     }

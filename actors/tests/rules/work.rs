@@ -377,3 +377,17 @@ async fn what_is_due_together_is_settled_in_its_order_whatever_has_to_be_loaded(
     }
     assert_eq!(ended, ids);
 }
+
+#[tokio::test]
+async fn a_poll_that_does_not_wait_for_work_outlasts_a_slow_commit() {
+    let fixture = Fixture::new().await;
+    fixture.create().await;
+    fixture.plan.next_commit(CommitFault::DelayBefore(500));
+    let (engine, poll) = (fixture.engine.clone(), fixture.poll(1, 0));
+    let polling = spawn(async move { engine.poll_tasks(poll).await });
+    for _ in 0..2 {
+        settle().await;
+        fixture.clock.advance(250);
+    }
+    assert_eq!(polling.await.unwrap().unwrap().len(), 1);
+}

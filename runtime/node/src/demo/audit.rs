@@ -75,6 +75,8 @@ pub(super) struct Story {
     pub endings: Vec<TerminalOutcome>,
     /// Leases that took the place of a lost one.
     pub reclaim_events: u64,
+    /// Those since the last ordinary lease. Such a lease may continue an attempt, after a task was given back.
+    pub reclaims_in_a_row: u32,
 }
 
 impl Story {
@@ -190,7 +192,10 @@ async fn stories(
                 return Err(EngineError::corruption("execution", "record", "listed, but missing"));
             };
             let attempts = attempts(engine, *id).await?;
-            stories.insert(*id, Story { execution, attempts, endings: Vec::new(), reclaim_events: 0 });
+            stories.insert(
+                *id,
+                Story { execution, attempts, endings: Vec::new(), reclaim_events: 0, reclaims_in_a_row: 0 },
+            );
         }
         cursor = page.next_cursor;
         if cursor.is_none() {
@@ -213,6 +218,10 @@ async fn stories(
                     Fact::Completed { outcome, .. } => story.endings.push(*outcome),
                     Fact::Lease { what: leasehold::event::LeaseFact::Reclaimed { .. }, .. } => {
                         story.reclaim_events += 1;
+                        story.reclaims_in_a_row += 1;
+                    }
+                    Fact::Lease { what: leasehold::event::LeaseFact::Acquired { .. }, .. } => {
+                        story.reclaims_in_a_row = 0
                     }
                     _ => {}
                 }

@@ -31,10 +31,8 @@ pub(super) fn problems(story: &Story) -> Vec<String> {
     let open = story.attempts.iter().filter(|attempt| !attempt.lifecycle.is_terminal()).count();
     must(open == 0, format!("{open} attempts have not ended"));
     let reclaims = story.attempts_of(AttemptType::Reclaim);
-    let in_a_row =
-        story.attempts.iter().rev().take_while(|attempt| attempt.attempt_type == AttemptType::Reclaim).count();
-    let counted = execution.lease_reclaim_count as usize;
-    must(in_a_row == counted, format!("{counted} reclaims in a row were counted, {in_a_row} are listed"));
+    let (in_a_row, counted) = (story.reclaims_in_a_row, execution.lease_reclaim_count);
+    must(in_a_row == counted, format!("{counted} reclaims in a row were counted, {in_a_row} are in the event log"));
     let told = story.reclaim_events;
     must(reclaims == told, format!("{told} reclaims in the event log, {reclaims} attempts are listed"));
 

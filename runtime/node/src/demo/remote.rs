@@ -74,7 +74,7 @@ async fn render(Payload(job): Payload<Job>, task: TaskInfo) -> Json<Value> {
 
 /// Lets the first lease lapse. The fleet renews every lease, so the handler shortens it until it is gone.
 async fn stall(job: Payload<Job>, task: TaskInfo, engine: Data<HttpEngine>) -> Result<Json<Value>, HandlerError> {
-    if task.lease_reclaim_count > 0 {
+    if task.claimed.attempt_index.0 > 0 {
         return Ok(render(job, task).await);
     }
     let lease = &task.claimed;

@@ -1,5 +1,7 @@
 //! Workers: handlers by the kind of execution, run by a fleet.
 
+#![cfg_attr(not(any(feature = "engine", feature = "remote")), allow(dead_code, reason = "no worker calls handlers"))]
+
 #[cfg(feature = "engine")]
 mod actor_handler;
 pub mod category;
