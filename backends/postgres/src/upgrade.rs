@@ -7,7 +7,7 @@ use crate::schema::{MIGRATIONS, UNCONVERTED, UPGRADING};
 use crate::{PostgresBackend, inspect, ownership, prepare};
 use async_trait::async_trait;
 use leasehold_backend::upgrade::{Move, TURN_RECORDS, Turn, Upgrade};
-use leasehold_backend::{NodeRow, StoreResult};
+use leasehold_backend::{NodeRow, StoreError, StoreResult};
 use leasehold_core::partition::{Partition, PartitionConfig};
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -18,8 +18,8 @@ const INDEX_TIME_MAX: Duration = Duration::from_hours(6);
 /// Lets one process at a time change the schema. Others can still read its version.
 const LOCK_VERSION: &str = "LOCK TABLE @migrations IN EXCLUSIVE MODE";
 
-/// Waits for commits in flight, and holds back heartbeats and registrations.
-const LOCK_NODES: &str = "LOCK TABLE @nodes IN ACCESS EXCLUSIVE MODE";
+/// Waits for commits in flight, and holds back heartbeats and registrations. Readers queue behind it, so it is brief.
+const LOCK_NODES: &str = "SET LOCAL lock_timeout = 2000; LOCK TABLE @nodes IN ACCESS EXCLUSIVE MODE";
 
 const OLD: &str = "SELECT name, record FROM @kept WHERE partition = ? AND name > ? AND name < ? ORDER BY name LIMIT ?";
 
@@ -39,10 +39,7 @@ impl Upgrade for PostgresBackend {
         if let Some(unburied) = early {
             return Ok(unburied);
         }
-        let mut transaction = self.patient_transaction().await?;
-        for lock in [LOCK_VERSION, LOCK_NODES] {
-            transaction.run_plain(&self.texts().get(lock)).await?;
-        }
+        let mut transaction = self.lock_nodes().await?;
         match self.early_answer(&mut transaction, gone).await? {
             Some(unburied) => transaction.commit().await.map(|()| unburied),
             None => self.migrate_to(transaction, UPGRADING).await.map(|()| Vec::new()),
@@ -117,6 +114,20 @@ impl PostgresBackend {
         }
         unburied.retain(|row| !row.dead);
         Ok(unburied.iter().any(|row| !gone.contains(row)).then_some(unburied))
+    }
+
+    /// Opens a transaction that holds the schema's version and the nodes.
+    async fn lock_nodes(&self) -> StoreResult<Transaction<'_>> {
+        loop {
+            let mut transaction = self.patient_transaction().await?;
+            transaction.run_plain(&self.texts().get(LOCK_VERSION)).await?;
+            match transaction.run_plain(&self.texts().get(LOCK_NODES)).await {
+                Err(StoreError::Busy { message: cause }) => {
+                    tracing::warn!(cause, "the upgrade waits for the table `nodes`; a running backup may hold it");
+                }
+                locked => return locked.map(|_| transaction),
+            }
+        }
     }
 
     /// Opens a transaction that may build an index, or wait for another process that does.

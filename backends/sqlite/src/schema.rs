@@ -9,8 +9,8 @@ pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/0001_initial.sql"),
     include_str!("../migrations/0002_inbox.sql"),
     include_str!("../migrations/0003_kept.sql"),
-    include_str!("../migrations/0004_node_format.sql"),
-    include_str!("../migrations/0005_ended.sql"),
+    include_str!("../migrations/0004_ended_and_node_format.sql"),
+    include_str!("../migrations/0005_format_2.sql"),
 ];
 
 /// The version during the upgrade to format 2: older programs are shut out, and records are being converted.

@@ -207,3 +207,21 @@ async fn without_a_clock_the_server_tells_the_time() {
     assert!((before - 1..=after).contains(&renewed.0), "{before} {renewed} {after}");
     assert_eq!(store.nodes().await.unwrap()[0].expires_at, renewed.plus(10_000));
 }
+
+#[tokio::test]
+async fn an_upgrade_outlasts_a_backup_and_lets_readers_pass() {
+    let place = Place::fresh();
+    let store = engine(&place).await.store;
+    by_hand(&place, "DROP INDEX executions_ended; ALTER TABLE nodes DROP COLUMN format").await;
+    by_hand(&place, "DELETE FROM nodes; DELETE FROM migrations WHERE version > 4").await;
+    let mut backup = place.raw().await;
+    backup.execute("BEGIN; LOCK TABLE nodes IN ACCESS SHARE MODE").await.unwrap();
+    let others = async {
+        let waiting = "SELECT 1 FROM pg_locks WHERE relation = 'nodes'::regclass AND NOT granted";
+        while backup.fetch_optional(waiting).await.unwrap().is_none() {}
+        by_hand(&place, "SET lock_timeout = 0; SET statement_timeout = 0; SELECT * FROM nodes").await;
+        backup.execute("COMMIT").await.unwrap();
+    };
+    let config = PartitionConfig::default();
+    assert_eq!(tokio::join!(store.prepare(&config), others).0.unwrap().schema_version, 6);
+}

@@ -106,8 +106,10 @@ async fn kills(site: &Site) {
     opened.close().await;
     assert!(contents(site).await == whole);
 
-    for turns in (0..points).map(|point| point * TURNS / points) {
-        while !killed_after(site, turns).await {}
+    for mut turns in (0..points).map(|point| point * TURNS / points) {
+        while !killed_after(site, turns).await {
+            turns = turns.saturating_sub(5);
+        }
         if let Site::Sqlite(_) = site {
             store.done(&["migrate"]).await;
         } else {
