@@ -221,7 +221,7 @@ async fn stories(
                         story.reclaims_in_a_row += 1;
                     }
                     Fact::Lease { what: leasehold::event::LeaseFact::Acquired { .. }, .. } => {
-                        story.reclaims_in_a_row = 0
+                        story.reclaims_in_a_row = 0;
                     }
                     _ => {}
                 }
