@@ -7,7 +7,7 @@ use crate::connection::DEFAULT_URL;
 use crate::http_client::{ClientError, HttpClient};
 use crate::table::Table;
 use crate::watch::Watch;
-use crate::{output, time};
+use crate::output;
 use clap::Args;
 use leasehold_client::StatusCode;
 use serde_json::json;
@@ -204,7 +204,7 @@ fn remedy_of(error: &ClientError) -> &'static str {
 
 async fn clock(client: &HttpClient) -> Finding {
     let before = wall_ms();
-    let server = match in_time(client, time::of_server(client)).await {
+    let server = match in_time(client, client.server_time_ms()).await {
         Ok(ms) => ms,
         Err(error) => return Finding::failure("clock", error.to_string(), remedy_of(&error)),
     };

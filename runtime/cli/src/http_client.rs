@@ -229,6 +229,12 @@ impl HttpClient {
         self.send(Request::new(Method::PUT, path).json(body.to_string())).await
     }
 
+    /// Reads the server's clock, in unix milliseconds.
+    pub(crate) async fn server_time_ms(&self) -> Result<i64, ClientError> {
+        let time = self.get("/v1/time").await?.json()?;
+        time["server_time_ms"].as_i64().ok_or_else(|| ClientError::Garbled(time.to_string()))
+    }
+
     pub(crate) async fn send(&self, request: Request<'_>) -> Result<Answer, ClientError> {
         let response = self.guard(self.client.send(request)).await?;
         if !response.status.is_success() {

@@ -3,6 +3,7 @@
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
 use crate::http_client::{HttpClient, base64, execution_path};
+use crate::output::plain;
 use crate::table::Table;
 use crate::{output, time, wait};
 use clap::Args;
@@ -56,15 +57,6 @@ async fn attempts(client: &HttpClient, id: ExecutionId) -> Result<Vec<Value>, Cl
             Some(next) => cursor = format!("&cursor={next}"),
             None => return Ok(attempts),
         }
-    }
-}
-
-/// A value as people read it: no quotes, nothing for null.
-pub(crate) fn plain(value: &Value) -> String {
-    match value {
-        Value::Null => String::new(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
     }
 }
 

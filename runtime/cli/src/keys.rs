@@ -4,7 +4,7 @@
 
 use crate::connection::Connection;
 use crate::error::{CliError, invalid};
-use crate::inspect::plain;
+use crate::output::plain;
 use crate::table::Table;
 use crate::{output, payload, time};
 use clap::Args;

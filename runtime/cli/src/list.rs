@@ -7,7 +7,7 @@
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
 use crate::http_client::{HttpClient, encoded, execution_path};
-use crate::inspect::plain;
+use crate::output::plain;
 use crate::table::Table;
 use crate::{output, time};
 use clap::Args;

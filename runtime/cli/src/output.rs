@@ -3,12 +3,13 @@
 //! An output that has been closed, as `| head` does, is no error: whoever
 //! closed it wants no more. Any other failure to write changes the exit code.
 
-use crate::inspect::plain;
 use crate::table::Table;
 use serde_json::Value;
 use std::io::{ErrorKind, Write};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
+
+pub use crate::table::printable;
 
 /// The exit code of a command that was carried out but could not write its data.
 const UNWRITTEN: u8 = 4;
@@ -100,16 +101,13 @@ pub fn note(line: &str) {
     drop(writeln!(std::io::stderr().lock(), "{line}"));
 }
 
-/// A text from outside with nothing in it that a terminal would obey.
-pub fn printable(text: &str) -> String {
-    text.chars().fold(String::with_capacity(text.len()), |mut shown, c| {
-        if c.is_control() {
-            shown.extend(c.escape_default());
-        } else {
-            shown.push(c);
-        }
-        shown
-    })
+/// A value as people read it: no quotes, nothing for null.
+pub(crate) fn plain(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
 }
 
 #[cfg(test)]

@@ -2,7 +2,6 @@
 
 use crate::error::{CliError, invalid};
 use crate::http_client::HttpClient;
-use crate::time;
 use clap::Args;
 use std::time::Duration;
 
@@ -30,5 +29,5 @@ impl Start {
 
 /// Adds a delay to the server's time.
 pub(crate) async fn later(client: &HttpClient, delay: Duration) -> Result<i64, CliError> {
-    Ok(time::of_server(client).await?.saturating_add(i64::try_from(delay.as_millis()).unwrap_or(i64::MAX)))
+    Ok(client.server_time_ms().await?.saturating_add(i64::try_from(delay.as_millis()).unwrap_or(i64::MAX)))
 }

@@ -3,7 +3,7 @@
 use crate::connection::{Connection, execution_id};
 use crate::error::{CliError, invalid};
 use crate::http_client::{ClientError, base64};
-use crate::inspect::plain;
+use crate::output::plain;
 use crate::reconnect::Reconnect;
 use crate::start::{self, Start};
 use crate::{output, payload, wait};

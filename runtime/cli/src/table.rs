@@ -1,6 +1,5 @@
 //! Formats text tables.
 
-use crate::output::printable;
 use std::fmt;
 
 /// Rows under headings, each column as wide as it must be.
@@ -41,6 +40,18 @@ impl fmt::Display for Table {
         }
         Ok(())
     }
+}
+
+/// A text from outside with nothing in it that a terminal would obey.
+pub fn printable(text: &str) -> String {
+    text.chars().fold(String::with_capacity(text.len()), |mut shown, c| {
+        if c.is_control() {
+            shown.extend(c.escape_default());
+        } else {
+            shown.push(c);
+        }
+        shown
+    })
 }
 
 #[cfg(test)]

@@ -1,6 +1,5 @@
 //! Formats timestamps for people.
 
-use crate::http_client::{ClientError, HttpClient};
 use leasehold_core::time::TimestampMs;
 use serde_json::Value;
 use std::time::Duration;
@@ -18,12 +17,6 @@ pub(crate) fn age(ms: i64) -> String {
         seconds @ 3600..86_400 => format!("{}h", seconds / 3600),
         seconds => format!("{}d", seconds / 86_400),
     }
-}
-
-/// Reads the server's clock, in unix milliseconds.
-pub(crate) async fn of_server(client: &HttpClient) -> Result<i64, ClientError> {
-    let time = client.get("/v1/time").await?.json()?;
-    time["server_time_ms"].as_i64().ok_or_else(|| ClientError::Garbled(time.to_string()))
 }
 
 #[expect(clippy::disallowed_methods, reason = "the command line waits in real time")]

@@ -3,8 +3,8 @@
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
 use crate::http_client::{Answer, ClientError, HttpClient, base64, execution_path};
-use crate::inspect::plain;
 use crate::output;
+use crate::output::plain;
 use crate::reconnect::Reconnect;
 use clap::Args;
 use leasehold_core::ids::ExecutionId;

@@ -5,8 +5,8 @@
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
 use crate::http_client::{HttpClient, encoded, execution_path};
-use crate::inspect::plain;
 use crate::list::{Which, parse_partition};
+use crate::output::plain;
 use crate::table::Table;
 use crate::{output, partitions, time};
 use clap::Args;

@@ -4,8 +4,8 @@ use super::{flow_id, flow_path};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::http_client::{ClientError, HttpClient, encoded};
-use crate::inspect::plain;
 use crate::list::{Which, parse_partition};
+use crate::output::plain;
 use crate::partitions::{Listed, PAGE_MAX};
 use crate::table::Table;
 use crate::{output, partitions, time};
@@ -38,7 +38,7 @@ impl ListFlowsArgs {
             output::json(&json!({"flows": listed.entries, "more": listed.more}));
             return Ok(());
         }
-        let now = time::of_server(&client).await?;
+        let now = client.server_time_ms().await?;
         let mut table = Table::new(["FLOW", "KIND", "STATE", "AGE", "CREATED"]);
         for flow in &listed.entries {
             table.row([

@@ -7,7 +7,7 @@ use super::{flow_id, flow_path};
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::http_client::HttpClient;
-use crate::inspect::plain;
+use crate::output::plain;
 use crate::{output, time};
 use clap::Args;
 use leasehold_core::ids::FlowId;

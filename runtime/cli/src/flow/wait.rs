@@ -4,7 +4,7 @@ use super::{flow_id, flow_path, show};
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
 use crate::http_client::HttpClient;
-use crate::inspect::plain;
+use crate::output::plain;
 use crate::reconnect::{PAUSE, Reconnect};
 use crate::{output, time, wait};
 use clap::Args;
