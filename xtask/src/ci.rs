@@ -8,27 +8,27 @@ use crate::{tidy, tools};
 /// Runs the named check; `fast` is the only one.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     match args {
-        [which] if which == "fast" => fast(workspace),
-        _ => Err(Failure::usage("ci fast")),
+        [which] if which == "fast" => fast(workspace, true),
+        [which, flag] if which == "fast" && flag == "--no-tests" => fast(workspace, false),
+        _ => Err(Failure::usage("ci fast [--no-tests]")),
     }
 }
 
-fn fast(workspace: &Workspace) -> Outcome {
+fn fast(workspace: &Workspace, tests: bool) -> Outcome {
     tools::DENY.install_if_missing(workspace)?;
     tools::NEXTEST.install_if_missing(workspace)?;
     let cargo = |args: &[&str]| execute(&mut workspace.cargo(args));
-    let steps = vec![
+    let mut steps = vec![
         Step::new("fmt", || cargo(&["fmt", "--all", "--check"])),
         Step::new("clippy", || cargo(&["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"])),
         Step::new("tidy", || tidy::run(workspace, &[])),
         Step::new("deny", || {
-            println!(
-                "advisories are NOT checked: their database is a git repository, and only \
-                 crates.io can be reached from here"
-            );
+            println!("advisories are NOT checked: their database is a git repository");
             cargo(&["deny", "check", "--hide-inclusion-graph", "bans", "licenses", "sources"])
         }),
-        Step::new("core tests", || cargo(&["nextest", "run", "--package", "leasehold-core"])),
     ];
+    if tests {
+        steps.push(Step::new("core tests", || cargo(&["nextest", "run", "--package", "leasehold-core"])));
+    }
     steps::run("ci fast", steps, OnFailure::Stop)
 }

@@ -11,10 +11,5 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     services::install()?;
     workspace.build_release()?;
     workspace.services().start()?;
-    run_built(workspace, args)
-}
-
-/// Runs the comparison that is already built, with the servers that run.
-pub fn run_built(workspace: &Workspace, args: &[String]) -> Outcome {
     workspace.run_release("differential", args)
 }

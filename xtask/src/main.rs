@@ -15,6 +15,8 @@ mod faults;
 mod kills;
 mod mutants;
 mod nightly;
+mod openapi;
+mod package;
 mod services;
 mod sim;
 mod steps;
@@ -33,7 +35,7 @@ use workspace::Workspace;
 const USAGE: &str = "\
 usage: cargo xtask <command>
 
-  ci fast                    formatting, lints, tidiness, dependencies, tests of the core
+  ci fast [--no-tests]       formatting, lints, tidiness, dependencies, tests of the core
   test                       every test: unit, conformance, doc, simulation, process kills
   conformance [--json]       the conformance cases, by operation and target
   operations                 writes docs/operations.md
@@ -51,6 +53,8 @@ usage: cargo xtask <command>
                              Cluster, named to it by LEASEHOLD_TEST_POSTGRES, _REDIS,
                              _VALKEY and _VALKEY_CLUSTER; with --tls they require TLS
   tidy                       the rules for sources that no compiler checks
+  openapi                    writes docs/openapi.json
+  package                    packs the crates; runs the README's program on them and on a git address
   nightly                    long simulation, many kills and faults, all benchmarks, all mutants";
 
 fn main() -> ExitCode {
@@ -86,6 +90,8 @@ fn dispatch(args: &[String]) -> Outcome {
         "mutants" => mutants::run(&workspace, rest),
         "services" => services::run(&workspace, rest),
         "tidy" => tidy::run(&workspace, rest),
+        "openapi" => openapi::run(&workspace, rest),
+        "package" => package::run(&workspace, rest),
         "nightly" => nightly::run(&workspace, rest),
         other => Err(Failure::new(format!("unknown command `{other}`\n{USAGE}"))),
     }

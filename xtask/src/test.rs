@@ -3,11 +3,12 @@
 //! Everything is built first and the servers are fetched and started, in steps of their own,
 //! so that the durations of the others are those of the tests. The conformance cases run among
 //! the workspace's tests and leave their records; the last step only reads them.
+//! One debug build serves all steps. `cargo xtask nightly` runs their long forms on a release build.
 
 use crate::failure::{Failure, Outcome};
 use crate::steps::{self, OnFailure, Step};
 use crate::workspace::{Workspace, execute};
-use crate::{conformance, differential, kills, services, sim, tools};
+use crate::{conformance, services, tools};
 
 const DIFFERENTIAL_PROGRAMS: &str = "50";
 const SIM_SEEDS: &str = "100";
@@ -24,7 +25,6 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let steps = vec![
         install,
         Step::new("build tests", || cargo(&["nextest", "run", "--workspace", "--no-run"])),
-        Step::new("build release", || workspace.build_release()),
         start,
         Step::new("tests", || {
             let mut command = workspace.cargo(&["nextest", "run", "--workspace"]);
@@ -32,14 +32,14 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
             execute(&mut command)
         }),
         Step::new("differential", || {
-            let outcome = differential::run_built(workspace, &["--programs".into(), DIFFERENTIAL_PROGRAMS.into()]);
+            let outcome = workspace.run_debug("differential", &["--programs", DIFFERENTIAL_PROGRAMS]);
             // The simulation and the kills need none, and run undisturbed.
             workspace.services().stop();
             outcome
         }),
         Step::new("doc tests", || cargo(&["test", "--doc", "--workspace"])),
-        Step::new("sim", || sim::run_built(workspace, &["--seeds".into(), SIM_SEEDS.into()])),
-        Step::new("kills", || kills::run_built(workspace, &["--rounds".into(), KILL_ROUNDS.into()])),
+        Step::new("sim", || workspace.run_debug("sim", &["--seeds", SIM_SEEDS])),
+        Step::new("kills", || workspace.run_debug("kills", &["--rounds", KILL_ROUNDS])),
         Step::new("conformance", || conformance::check_workspace(workspace)),
     ];
     steps::run("test", steps, OnFailure::Stop)

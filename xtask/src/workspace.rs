@@ -1,7 +1,7 @@
 //! Locates the workspace and starts programs in it.
 
 use std::env;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -85,7 +85,16 @@ impl Workspace {
     ///
     /// `LEASEHOLD_BIN` names the node's binary of the same build, for tests that start nodes.
     pub fn run_release(&self, name: &str, args: &[String]) -> Outcome {
-        let folder = self.target.join("release");
+        self.run_binary("release", name, args)
+    }
+
+    /// Runs a binary of the tests crate that the build of the tests has left.
+    pub fn run_debug(&self, name: &str, args: &[&str]) -> Outcome {
+        self.run_binary("debug", name, args)
+    }
+
+    fn run_binary(&self, profile: &str, name: &str, args: &[impl AsRef<OsStr>]) -> Outcome {
+        let folder = self.target.join(profile);
         let program = folder.join(name);
         if !program.is_file() {
             return Err(Failure::new(format!(
