@@ -1,8 +1,10 @@
 //! `cargo xtask ci fast`: the quick checks that must pass before all others.
 
+use std::process::Command;
+
 use crate::failure::{Failure, Outcome};
 use crate::steps::{self, OnFailure, Step};
-use crate::workspace::{Workspace, execute};
+use crate::workspace::{Workspace, execute, output};
 use crate::{tidy, tools};
 
 /// Runs the named check; `fast` is the only one.
@@ -19,7 +21,17 @@ fn fast(workspace: &Workspace, tests: bool) -> Outcome {
     tools::NEXTEST.install_if_missing(workspace)?;
     let cargo = |args: &[&str]| execute(&mut workspace.cargo(args));
     let mut steps = vec![
-        Step::new("fmt", || cargo(&["fmt", "--all", "--check"])),
+        Step::new("fmt", || {
+            cargo(&["fmt", "--all", "--check"])?;
+            // `cargo fmt` misses the modules that a macro declares.
+            let cases = output(&mut workspace.git(&["ls-files", "tests/conformance/*/*.rs"]))?;
+            execute(
+                Command::new("rustfmt")
+                    .args(["--check", "--edition=2024"])
+                    .args(cases.lines())
+                    .current_dir(workspace.root()),
+            )
+        }),
         Step::new("clippy", || cargo(&["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"])),
         Step::new("tidy", || tidy::run(workspace, &[])),
         Step::new("deny", || {

@@ -5,6 +5,7 @@
 //! before they are stored.
 
 mod claim;
+mod derived;
 mod executions;
 mod expired;
 mod fields;

@@ -5,9 +5,9 @@
 
 use crate::connection::DEFAULT_URL;
 use crate::http_client::{ClientError, HttpClient};
+use crate::output;
 use crate::table::Table;
 use crate::watch::Watch;
-use crate::output;
 use clap::Args;
 use leasehold_client::StatusCode;
 use serde_json::json;

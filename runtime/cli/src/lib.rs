@@ -15,6 +15,7 @@ mod backup;
 mod cancel;
 mod connection;
 mod demo;
+mod derived;
 pub mod doctor;
 mod error;
 mod flow;
@@ -46,6 +47,7 @@ pub use backup::BackupArgs;
 pub use cancel::CancelArgs;
 pub use connection::{Configured, Connection, DEFAULT_URL};
 pub use demo::{DemoArgs, DemoWorkerArgs};
+pub use derived::DerivedCommand;
 pub use doctor::DoctorArgs;
 pub use error::CliError;
 pub use flow::FlowArgs;
@@ -170,6 +172,9 @@ pub enum ClientCommand {
     SeedKey(SeedKeyArgs),
     /// Show which keys mint and verify waitpoint tokens.
     Keys(KeysArgs),
+    /// A command that derives from the table of operations.
+    #[command(flatten)]
+    Derived(DerivedCommand),
 }
 
 impl ClientCommand {
@@ -196,6 +201,7 @@ impl ClientCommand {
             Self::ExpireSuspension(args) => &mut args.connection,
             Self::RotateKey(args) => &mut args.connection,
             Self::SeedKey(args) => &mut args.connection,
+            Self::Derived(args) => &mut args.connection,
             Self::Keys(args) => &mut args.connection,
         }
     }
@@ -248,6 +254,7 @@ async fn dispatch(command: &mut ClientCommand) -> Result<(), CliError> {
         ClientCommand::ExpireSuspension(args) => args.run().await,
         ClientCommand::RotateKey(args) => args.run().await,
         ClientCommand::SeedKey(args) => args.run().await,
+        ClientCommand::Derived(args) => args.run().await,
         ClientCommand::Keys(args) => args.run().await,
     }
 }

@@ -36,6 +36,17 @@ impl Call {
         Self { reads: row.reads, repeatable: row.repeatable, ..Self::route(row.name, method, row.path, parameters) }
     }
 
+    /// Calls a derived operation. Arguments that the path does not name become the query of a `GET`, or else the body.
+    pub fn with_arguments(row: &Operation, arguments: &impl Serialize) -> Self {
+        let Ok(Value::Object(mut fields)) = serde_json::to_value(arguments) else {
+            return Self { fault: Some("arguments: not an object".to_owned()), ..Self::new(row, &[]) };
+        };
+        let texts: Vec<_> =
+            row.path_parameters().map(|name| fields.remove(name).as_ref().map(text).unwrap_or_default()).collect();
+        let call = Self::new(row, &texts.iter().map(|text| text as _).collect::<Vec<_>>());
+        if call.method == Method::GET { call.query(&fields) } else { call.json(&fields) }
+    }
+
     /// Calls a route outside the table. It counts as a write that is not repeatable.
     pub fn route(name: &'static str, method: Method, pattern: &str, parameters: &[&(dyn Display + Sync)]) -> Self {
         let (mut path, mut fault, mut parameters) = (String::new(), None, parameters.iter());
@@ -76,9 +87,8 @@ impl Call {
             return Self { fault: Some("query: not an object".to_owned()), ..self };
         };
         for (name, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
-            let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             let separator = if self.path.contains('?') { "&" } else { "?" };
-            self.path.extend([separator, &encoded(name), "=", &encoded(&text)]);
+            self.path.extend([separator, &encoded(name), "=", &encoded(&text(value))]);
         }
         self
     }
@@ -102,7 +112,8 @@ impl Call {
         Self { is_for_one_node: true, ..self }
     }
 
-    pub(crate) fn request(&self, deadline: Duration) -> EngineResult<Request<'_>> {
+    /// Returns the request for [`Client::send`](crate::Client::send), or refuses arguments that cannot be sent.
+    pub fn request(&self, deadline: Duration) -> EngineResult<Request<'_>> {
         if let Some(fault) = &self.fault {
             return Err(EngineError::invalid_input(fault));
         }
@@ -113,6 +124,10 @@ impl Call {
             deadline: deadline.saturating_add(self.wait),
         })
     }
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
 /// Leaves out the body, which may hold secrets.

@@ -13,6 +13,7 @@
 //! right now). All three are retryable. After `outcome_unknown` the write may have been applied, so a repeat is safe if
 //! the operation is idempotent, such as a create with the same id or idempotency key.
 
+mod derived;
 mod executions;
 mod flows;
 mod leases;
@@ -22,6 +23,7 @@ mod reads;
 mod suspension;
 mod work;
 
+pub use derived::*;
 pub use executions::{BULK_MAX, Executions};
 pub use flows::{
     EdgeDirection, EdgeGroupSnapshot, EdgeSnapshot, FlowEdgeSpec, FlowEntry, FlowMember, FlowMemberPage, FlowNodeSpec,
@@ -70,6 +72,9 @@ pub use leasehold_core::token::SecretHex;
 pub type EngineResult<T> = Result<T, EngineError>;
 
 /// Everything an engine does.
-pub trait Engine: Executions + Leases + Suspension + Flows + Reads + Maintenance + Work + Operator {}
+pub trait Engine: Executions + Leases + Suspension + Flows + Reads + Maintenance + Work + Operator + Controls {}
 
-impl<T: Executions + Leases + Suspension + Flows + Reads + Maintenance + Work + Operator + ?Sized> Engine for T {}
+impl<T: Executions + Leases + Suspension + Flows + Reads + Maintenance + Work + Operator + Controls + ?Sized> Engine
+    for T
+{
+}

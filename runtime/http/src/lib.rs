@@ -22,6 +22,7 @@ mod auth;
 mod batch;
 mod body;
 mod cors;
+mod derived;
 mod error;
 mod executions;
 mod fallback;

@@ -28,7 +28,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for Query<T> {
     }
 }
 
-fn read<T: DeserializeOwned>(uri: &Uri) -> Result<Query<T>, Refusal> {
+pub(crate) fn read<T: DeserializeOwned>(uri: &Uri) -> Result<Query<T>, Refusal> {
     axum::extract::Query::try_from_uri(uri).map(|query| query.0).map_err(|rejection| {
         let text = rejection.body_text();
         Refusal::invalid_input(format!("query: {}", text.trim_start_matches("Failed to deserialize query string: ")))

@@ -49,6 +49,7 @@ fn routes() -> Routes {
         )*)*};
     }
     leasehold_operations::operations!(add_rows);
+    crate::derived::mount(&mut routes);
 
     // Second routes of operations.
     routes.add(Endpoint::new("work", "batch", "POST", leasehold_wire::BATCH_PATH), batch::handle);

@@ -40,6 +40,11 @@ pub struct Operation {
 }
 
 impl Operation {
+    /// Returns the names of the parameters in its path, in order.
+    pub fn path_parameters(&self) -> impl Iterator<Item = &'static str> + use<> {
+        self.path.split(['{', '}']).skip(1).step_by(2)
+    }
+
     /// Returns a row without attributes. `GET` implies `reads`.
     pub(crate) const fn new(
         concern: &'static str,

@@ -8,6 +8,7 @@ macro_rules! call {
 }
 
 mod batch;
+mod derived;
 mod executions;
 mod flows;
 mod leases;

@@ -1,0 +1,32 @@
+//! Implements the derived operations. A command goes to its partition, and a query to the file of its name.
+
+use super::EngineHandle;
+use leasehold_contract::{self as contract, EngineResult};
+
+macro_rules! call {
+    (command $name:ident, $engine:ident, $args:ident) => {
+        $engine.submit($args.execution_id, $args)
+    };
+    (query $name:ident, $engine:ident, $args:ident) => {
+        tracing::Instrument::instrument(
+            super::$name::read($engine, $args),
+            tracing::debug_span!("engine", op = stringify!($name)),
+        )
+    };
+}
+
+macro_rules! implement {
+    ($($(#[$about:meta])* $concern:ident: $trait:ident {
+        $($(#[doc = $doc:literal])* $kind:ident $name:ident($args:ident) -> $outcome:ident:
+            $method:ident $path:literal $attributes:tt;)*
+    })*) => {$(
+        #[async_trait::async_trait]
+        impl contract::$trait for EngineHandle {$(
+            async fn $name(&self, args: contract::$args) -> EngineResult<contract::$outcome> {
+                call!($kind $name, self, args).await
+            }
+        )*}
+    )*};
+}
+
+leasehold_operations::derived_operations!(implement);

@@ -1,0 +1,22 @@
+//! Implements the derived operations, whose arguments and outcomes are their own JSON.
+
+use super::HttpEngine;
+use crate::call::Call;
+use leasehold_contract::{self as contract, EngineResult};
+use leasehold_operations::named;
+
+macro_rules! implement {
+    ($($(#[$about:meta])* $concern:ident: $trait:ident {
+        $($(#[doc = $doc:literal])* $kind:ident $name:ident($args:ident) -> $outcome:ident:
+            $method:ident $path:literal $attributes:tt;)*
+    })*) => {$(
+        #[async_trait::async_trait]
+        impl contract::$trait for HttpEngine {$(
+            async fn $name(&self, args: contract::$args) -> EngineResult<contract::$outcome> {
+                self.call(Call::with_arguments(const { named(stringify!($name)) }, &args)).await
+            }
+        )*}
+    )*};
+}
+
+leasehold_operations::derived_operations!(implement);
