@@ -154,6 +154,11 @@ macro_rules! derived_operations {
         $then! {
             /// Operator controls of single executions and of lanes.
             controls: Controls {
+                /// Keep an execution from starting until it is released.
+                ///
+                /// Its deadline still applies. A running, suspended or ended execution is refused.
+                command hold_execution(HoldExecution) -> HoldOutcome:
+                    POST "/v1/executions/{execution_id}/hold" [repeatable, cli("hold")];
             }
         }
     };

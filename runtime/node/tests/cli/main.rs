@@ -3,6 +3,7 @@
 
 mod backup;
 mod connection;
+mod controls;
 mod doctor;
 mod flow_files;
 mod flows;

@@ -1,0 +1,68 @@
+//! `hold_execution`: an operator keeps an execution from starting.
+
+use super::{Decide, fencing, text};
+use crate::decision::{Context, Rejection};
+use crate::error::{ContentionKind, StateKind};
+use crate::ids::ExecutionId;
+use crate::state::{BlockedBy, EligibilityState, Park};
+use crate::view::View;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// Arguments of `hold_execution`.
+///
+/// Refused, in this order, with `invalid_input`, `execution_not_found`, `execution_not_active` (ended),
+/// `execution_not_eligible` (not waiting for a worker or for admission) and `grant_already_exists`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct HoldExecution {
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The reason that readers see, at most 4,096 bytes.
+    pub reason: Option<String>,
+}
+
+/// Outcome of `hold_execution`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "outcome", rename_all = "snake_case")]
+pub enum HoldOutcome {
+    /// This call set the hold.
+    Held,
+    /// An earlier hold stays, with its reason.
+    AlreadyHeld,
+}
+
+impl Decide for HoldExecution {
+    fn execution_id(&self) -> ExecutionId {
+        self.execution_id
+    }
+
+    fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<HoldOutcome, Rejection> {
+        text::optional(text::reason, "reason", self.reason.as_deref())?;
+        let execution = view.execution(self.execution_id)?;
+        let vector = execution.vector();
+        if vector.is_terminal() {
+            return Err(fencing::not_active(&execution).into());
+        }
+        if !vector.is_runnable() {
+            return Err(ContentionKind::ExecutionNotEligible.into());
+        }
+        if execution.live_grant(context.now).is_some() {
+            return Err(StateKind::GrantAlreadyExists.into());
+        }
+        match vector.eligibility_state() {
+            EligibilityState::BlockedByOperator => return Ok(HoldOutcome::AlreadyHeld),
+            EligibilityState::BlockedByDependencies | EligibilityState::NotEligibleUntilTime => {
+                return Err(ContentionKind::ExecutionNotEligible.into());
+            }
+            _ => {}
+        }
+        let mut next = (*execution).clone();
+        next.grant = None;
+        next.blocked_at = Some(context.now);
+        next.blocking_detail.clone_from(&self.reason);
+        next.transition(vector.parked(Park::Blocked(BlockedBy::Operator)), context.now);
+        view.put_execution(Arc::new(next));
+        Ok(HoldOutcome::Held)
+    }
+}

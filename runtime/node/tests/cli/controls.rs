@@ -1,0 +1,12 @@
+//! Holds and lanes.
+
+use crate::Server;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hold_shows_its_reason() {
+    let server = Server::start().await;
+    let id = server.submit(&["mail"]).await;
+    assert_eq!(server.json(&["hold", &id, "--reason", "[1] & \"audit\""]).await["outcome"], "held");
+    assert!(server.run(&["inspect", &id]).await.data.contains("[1] & \"audit\""));
+    server.run(&["hold", "nonsense"]).await.says(1, "execution_id");
+}
