@@ -159,6 +159,9 @@ macro_rules! derived_operations {
                 /// Its deadline still applies. A running, suspended or ended execution is refused.
                 command hold_execution(HoldExecution) -> HoldOutcome:
                     POST "/v1/executions/{execution_id}/hold" [repeatable, cli("hold")];
+                /// Let a held execution go on.
+                command release_hold(ReleaseHold) -> ReleaseOutcome:
+                    POST "/v1/executions/{execution_id}/release-hold" [repeatable, cli("release-hold")];
             }
         }
     };

@@ -8,5 +8,8 @@ async fn a_hold_shows_its_reason() {
     let id = server.submit(&["mail"]).await;
     assert_eq!(server.json(&["hold", &id, "--reason", "[1] & \"audit\""]).await["outcome"], "held");
     assert!(server.run(&["inspect", &id]).await.data.contains("[1] & \"audit\""));
+    for outcome in ["released", "not_held"] {
+        assert!(server.run(&["release-hold", &id]).await.data.contains(outcome));
+    }
     server.run(&["hold", "nonsense"]).await.says(1, "execution_id");
 }

@@ -10,8 +10,10 @@ use leasehold_core::ids::ExecutionId;
 /// ```text
 /// |draw, execution_id| leasehold_contract::Example { execution_id, reason: draw.text() }.into(),
 /// ```
-const DRAWS: &[fn(&Chooser<'_>, ExecutionId) -> Call] =
-    &[|draw, execution_id| leasehold_contract::HoldExecution { execution_id, reason: draw.maybe_text() }.into()];
+const DRAWS: &[fn(&Chooser<'_>, ExecutionId) -> Call] = &[
+    |draw, execution_id| leasehold_contract::HoldExecution { execution_id, reason: draw.maybe_text() }.into(),
+    |_, execution_id| leasehold_contract::ReleaseHold { execution_id }.into(),
+];
 
 impl Chooser<'_> {
     /// Chooses a derived operation in about one step of sixty for each. They often follow each other on one execution.

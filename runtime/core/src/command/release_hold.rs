@@ -1,0 +1,40 @@
+//! `release_hold`: an operator lets a held execution go on.
+
+use super::{Decide, UnblockExecution};
+use crate::decision::{Context, Rejection};
+use crate::ids::ExecutionId;
+use crate::state::EligibilityState;
+use crate::view::View;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Arguments of `release_hold`. Refused with `execution_not_found`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReleaseHold {
+    /// The execution.
+    pub execution_id: ExecutionId,
+}
+
+/// Outcome of `release_hold`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "outcome", rename_all = "snake_case")]
+pub enum ReleaseOutcome {
+    /// This call removed the hold.
+    Released,
+    /// The execution has no hold. Nothing changed.
+    NotHeld,
+}
+
+impl Decide for ReleaseHold {
+    fn execution_id(&self) -> ExecutionId {
+        self.execution_id
+    }
+
+    fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<ReleaseOutcome, Rejection> {
+        if view.execution(self.execution_id)?.vector().eligibility_state() != EligibilityState::BlockedByOperator {
+            return Ok(ReleaseOutcome::NotHeld);
+        }
+        UnblockExecution { execution_id: self.execution_id, expected_reason: None }.decide(view, context)?;
+        Ok(ReleaseOutcome::Released)
+    }
+}
