@@ -6,6 +6,7 @@
 
 mod claim;
 mod derived;
+mod describe_lane;
 mod executions;
 mod expired;
 mod fields;

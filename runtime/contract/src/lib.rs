@@ -14,6 +14,7 @@
 //! the operation is idempotent, such as a create with the same id or idempotency key.
 
 mod derived;
+mod describe_lane;
 mod executions;
 mod flows;
 mod leases;

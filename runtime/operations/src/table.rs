@@ -162,6 +162,11 @@ macro_rules! derived_operations {
                 /// Let a held execution go on.
                 command release_hold(ReleaseHold) -> ReleaseOutcome:
                     POST "/v1/executions/{execution_id}/release-hold" [repeatable, cli("release-hold")];
+                /// Show how much work is ready in a lane, and which capabilities it needs.
+                ///
+                /// Counts up to 10,000 executions. An unknown lane is empty.
+                query describe_lane(DescribeLane) -> LaneDescription:
+                    GET "/v1/lanes/{lane_id}" [cli("describe-lane")];
             }
         }
     };

@@ -13,3 +13,13 @@ async fn a_hold_shows_its_reason() {
     }
     server.run(&["hold", "nonsense"]).await.says(1, "execution_id");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lane_of_any_name_is_counted() {
+    let server = Server::start().await;
+    for _ in 0..2 {
+        server.submit(&["mail", "--lane", "a&b=/+%"]).await;
+    }
+    let lane = server.json(&["describe-lane", "a&b=/+%", "--limit", "1"]).await;
+    assert_eq!((&lane["ready"], &lane["has_more"]), (&1.into(), &true.into()));
+}

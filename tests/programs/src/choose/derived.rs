@@ -13,6 +13,7 @@ use leasehold_core::ids::ExecutionId;
 const DRAWS: &[fn(&Chooser<'_>, ExecutionId) -> Call] = &[
     |draw, execution_id| leasehold_contract::HoldExecution { execution_id, reason: draw.maybe_text() }.into(),
     |_, execution_id| leasehold_contract::ReleaseHold { execution_id }.into(),
+    |draw, id| leasehold_contract::DescribeLane { lane_id: draw.lane_of(id), limit: None }.into(),
 ];
 
 impl Chooser<'_> {
