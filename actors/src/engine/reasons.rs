@@ -19,6 +19,7 @@ pub(super) fn blocking_detail(execution: &Execution) -> Option<String> {
             (BlockingReason::WaitingForRetryBackoff, Some(Pending::Retry { reason, previous_attempt_index, .. })) => {
                 format!("retry backoff until {until} (attempt {previous_attempt_index} failed: {reason})")
             }
+            (BlockingReason::PausedByOperator, _) => format!("held; once released, delayed until {until}"),
             _ => format!("delayed until {until}"),
         })
     })

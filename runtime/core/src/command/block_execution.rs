@@ -8,7 +8,7 @@ use super::{Decide, fencing, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, EngineError, StateKind, ValidationKind};
 use crate::ids::ExecutionId;
-use crate::state::{BlockedBy, BlockingReason, EligibilityState, Park, PublicState};
+use crate::state::{BlockedBy, BlockingReason, DelayReason, EligibilityState, Park, PublicState};
 use crate::view::View;
 use std::sync::Arc;
 
@@ -149,7 +149,7 @@ pub struct UnblockExecution {
 pub struct Unblocked {
     /// The execution.
     pub execution_id: ExecutionId,
-    /// Waiting, or resumable when an interrupted attempt goes on.
+    /// Waiting, delayed, or resumable when an interrupted attempt goes on.
     pub public_state: PublicState,
 }
 
@@ -176,7 +176,10 @@ impl Decide for UnblockExecution {
         let mut next = (*execution).clone();
         next.blocked_at = None;
         next.blocking_detail = None;
-        let vector = next.vector().parked(Park::Eligible);
+        // A hold keeps the wake time of a delayed execution.
+        next.delay_until = next.delay_until.filter(|until| *until > context.now);
+        let park = if next.delay_until.is_some() { Park::Until(DelayReason::Requested) } else { Park::Eligible };
+        let vector = next.vector().parked(park);
         next.transition(vector, context.now);
         let public_state = next.vector().public_state();
         view.put_execution(Arc::new(next));

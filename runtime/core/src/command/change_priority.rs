@@ -6,6 +6,7 @@ use crate::decision::{Context, Rejection};
 use crate::error::ContentionKind;
 use crate::event::Fact;
 use crate::ids::ExecutionId;
+use crate::state::PublicState;
 use crate::view::View;
 use std::sync::Arc;
 
@@ -37,7 +38,7 @@ impl Decide for ChangePriority {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Changed, Rejection> {
         let execution = view.execution(self.execution_id)?;
-        if !execution.vector().is_eligible() && execution.delay_until.is_none() {
+        if !execution.vector().is_eligible() && execution.vector().public_state() != PublicState::Delayed {
             return Err(ContentionKind::ExecutionNotEligible.into());
         }
         let old = execution.priority;

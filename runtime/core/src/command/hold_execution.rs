@@ -1,9 +1,11 @@
 //! `hold_execution`: an operator keeps an execution from starting.
 
+use super::rule::InFlow;
 use super::{Decide, fencing, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::ids::ExecutionId;
+use crate::record::flow::Beneath;
 use crate::state::{BlockedBy, EligibilityState, Park};
 use crate::view::View;
 use serde::{Deserialize, Serialize};
@@ -13,7 +15,7 @@ use utoipa::ToSchema;
 /// Arguments of `hold_execution`.
 ///
 /// Refused, in this order, with `invalid_input`, `execution_not_found`, `execution_not_active` (ended),
-/// `execution_not_eligible` (not waiting for a worker or for admission) and `grant_already_exists`.
+/// `execution_not_eligible` (running or suspended) and `grant_already_exists`.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
 pub struct HoldExecution {
     /// The execution.
@@ -33,6 +35,14 @@ pub enum HoldOutcome {
 }
 
 impl Decide for HoldExecution {
+    const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Beneath(|hold, beneath| {
+        if beneath.as_ref().is_some_and(Beneath::is_hold) {
+            return HoldOutcome::AlreadyHeld;
+        }
+        *beneath = Some(Beneath::hold(hold.reason.clone(), beneath.as_ref().and_then(Beneath::wake_at)));
+        HoldOutcome::Held
+    }));
+
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }
@@ -52,9 +62,8 @@ impl Decide for HoldExecution {
         }
         match vector.eligibility_state() {
             EligibilityState::BlockedByOperator => return Ok(HoldOutcome::AlreadyHeld),
-            EligibilityState::BlockedByDependencies | EligibilityState::NotEligibleUntilTime => {
-                return Err(ContentionKind::ExecutionNotEligible.into());
-            }
+            // `IN_FLOW` sets the hold beneath the dependencies.
+            EligibilityState::BlockedByDependencies => return Ok(HoldOutcome::Held),
             _ => {}
         }
         let mut next = (*execution).clone();

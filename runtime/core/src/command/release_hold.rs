@@ -1,8 +1,10 @@
 //! `release_hold`: an operator lets a held execution go on.
 
+use super::rule::InFlow;
 use super::{Decide, UnblockExecution};
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
+use crate::record::flow::Beneath;
 use crate::state::EligibilityState;
 use crate::view::View;
 use serde::{Deserialize, Serialize};
@@ -26,6 +28,12 @@ pub enum ReleaseOutcome {
 }
 
 impl Decide for ReleaseHold {
+    const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Beneath(|_, beneath| {
+        let Some(hold) = beneath.take_if(|beneath| beneath.is_hold()) else { return ReleaseOutcome::NotHeld };
+        *beneath = hold.wake_at().map(Beneath::Delay);
+        ReleaseOutcome::Released
+    }));
+
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
     }

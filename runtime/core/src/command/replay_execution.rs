@@ -38,7 +38,7 @@ pub struct Replayed {
 }
 
 impl Decide for ReplayExecution {
-    const IN_FLOW: Option<InFlow<Replayed>> = Some(InFlow::Replay(|outcome| &mut outcome.public_state));
+    const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Replay(|outcome: &mut Replayed| &mut outcome.public_state));
 
     fn execution_id(&self) -> ExecutionId {
         self.execution_id

@@ -40,7 +40,7 @@ impl Decide for RescheduleExecution {
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Rescheduled, Rejection> {
         let now = context.now;
         let mut next = (*view.execution(self.execution_id)?).clone();
-        if next.delay_until.is_none() && !next.vector().is_eligible() {
+        if next.vector().public_state() != PublicState::Delayed && !next.vector().is_eligible() {
             return Err(ContentionKind::ExecutionNotEligible.into());
         }
         let delay_until = self.delay_until.filter(|until| *until > now);

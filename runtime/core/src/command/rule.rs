@@ -2,6 +2,7 @@
 
 use crate::decision::{Context, Rejection};
 use crate::ids::ExecutionId;
+use crate::record::flow::Beneath;
 use crate::record::{RecordKey, WaitKey};
 use crate::state::PublicState;
 use crate::view::View;
@@ -11,18 +12,20 @@ pub(crate) trait Yields {
     type Outcome;
 }
 
-/// A step that a flow adds to a command on a member. The function selects the state in the outcome to correct.
-pub(crate) enum InFlow<O> {
-    /// Blocks the member while a dependency is open.
-    AwaitDependencies(fn(&mut O) -> &mut PublicState),
-    /// Reopens the member's join.
-    Replay(fn(&mut O) -> &mut PublicState),
+/// A step that a flow adds to a command on a member.
+pub(crate) enum InFlow<C: Yields + ?Sized> {
+    /// Blocks the member while a dependency is open. The function selects the state to correct.
+    AwaitDependencies(fn(&mut C::Outcome) -> &mut PublicState),
+    /// Reopens the member's join. The function selects the state to correct.
+    Replay(fn(&mut C::Outcome) -> &mut PublicState),
+    /// Decides on the hold or delay of a member that still waits for its dependencies.
+    Beneath(fn(&C, &mut Option<Beneath>) -> C::Outcome),
 }
 
 /// The rule that decides an operation. Private to the core: the outside calls [`decide`](super::decide).
 pub(crate) trait Decide: Yields {
     /// The step that its flow adds when it succeeds on a member.
-    const IN_FLOW: Option<InFlow<Self::Outcome>> = None;
+    const IN_FLOW: Option<InFlow<Self>> = None;
 
     /// The execution it is about.
     fn execution_id(&self) -> ExecutionId;

@@ -25,7 +25,8 @@ pub struct WaitChildren {
 }
 
 impl Decide for WaitChildren {
-    const IN_FLOW: Option<InFlow<Delayed>> = Some(InFlow::AwaitDependencies(|outcome| &mut outcome.public_state));
+    const IN_FLOW: Option<InFlow<Self>> =
+        Some(InFlow::AwaitDependencies(|outcome: &mut Delayed| &mut outcome.public_state));
 
     fn execution_id(&self) -> ExecutionId {
         self.execution_id

@@ -235,7 +235,8 @@ fn queue(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violati
             || new.total_attempt_count == old.total_attempt_count,
         "an interrupted attempt goes on, it is not replaced",
     )?;
-    let woke = old.vector().eligibility_state() == EligibilityState::NotEligibleUntilTime && new.vector().is_eligible();
+    let delayed = old.vector().eligibility_state() == EligibilityState::NotEligibleUntilTime;
+    let woke = (delayed || old.delay_until.is_some()) && new.vector().is_eligible();
     rule(
         !woke || old.delay_until.is_some_and(|until| until <= new.last_transition_at),
         "nothing wakes before its time",

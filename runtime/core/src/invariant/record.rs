@@ -155,7 +155,8 @@ fn queue(execution: &Execution) -> Result<(), Violation> {
     let rule = |holds, rule| ensure(execution, holds, rule);
     let delayed = vector.eligibility_state() == E::NotEligibleUntilTime;
     let blocked = vector.is_runnable() && !delayed && !vector.is_eligible();
-    rule(delayed == execution.delay_until.is_some(), "a wake time is kept exactly while delayed")?;
+    let held = vector.eligibility_state() == E::BlockedByOperator;
+    rule(held || delayed == execution.delay_until.is_some(), "a wake time is kept exactly while delayed")?;
     rule(blocked == execution.blocked_at.is_some(), "the block is dated exactly while blocked")?;
     let suspended = vector.lifecycle_phase() == LifecyclePhase::Suspended;
     let resuming = vector.blocking_reason() == BlockingReason::WaitingForResumeDelay;

@@ -35,7 +35,17 @@ pub(in crate::command) fn decide<C: Decide>(
         match C::IN_FLOW {
             Some(InFlow::AwaitDependencies(state)) => wait_for_dependencies(view, on, flow_id, id, state(reply))?,
             Some(InFlow::Replay(state)) => replay(view, on, execution, flow_id, state(reply))?,
-            None => {}
+            Some(InFlow::Beneath(rule))
+                if view.execution(id)?.vector().public_state() == PublicState::WaitingChildren =>
+            {
+                let member = view.member(flow_id, id)?;
+                let mut beneath = member.beneath.clone();
+                *reply = rule(command, &mut beneath);
+                if beneath != member.beneath {
+                    view.put(Member { beneath, ..(*member).clone() });
+                }
+            }
+            _ => {}
         }
     }
     if result.as_ref().is_ok() || result.as_ref().is_err_and(|rejection| rejection.keeps_changes) {

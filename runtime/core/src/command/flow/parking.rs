@@ -22,7 +22,7 @@ pub(super) fn block(
             BlockingReason::WaitingForResumeDelay => Beneath::ResumeDelay(at),
             _ => Beneath::Delay(at),
         }),
-        (EligibilityState::BlockedByOperator, _) => Some(Beneath::Hold(execution.blocking_detail.clone())),
+        (EligibilityState::BlockedByOperator, at) => Some(Beneath::hold(execution.blocking_detail.clone(), at)),
         _ => None,
     };
     let mut next = execution.clone();
@@ -51,14 +51,14 @@ pub(super) fn unblock(view: &mut FlowView<'_>, execution: &Execution, beneath: O
     next.blocking_detail = None;
     let later = |at| (at > context.now).then_some(at);
     let (until, reason) = match &beneath {
-        Some(Beneath::Delay(at)) => (later(*at), DelayReason::Requested),
+        Some(Beneath::Delay(at) | Beneath::HoldOverDelay(_, at)) => (later(*at), DelayReason::Requested),
         Some(Beneath::RetryBackoff(at)) => (later(*at), DelayReason::RetryBackoff),
         Some(Beneath::ResumeDelay(at)) => (later(*at), DelayReason::ResumeDelay),
         Some(Beneath::Hold(_)) | None => (None, DelayReason::Requested),
     };
     next.delay_until = until;
     let park = match beneath {
-        Some(Beneath::Hold(detail)) => {
+        Some(Beneath::Hold(detail) | Beneath::HoldOverDelay(detail, _)) => {
             next.blocked_at = Some(context.now);
             next.blocking_detail = detail;
             Park::Blocked(BlockedBy::Operator)

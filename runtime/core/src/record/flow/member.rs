@@ -20,6 +20,30 @@ pub enum Beneath {
     ResumeDelay(TimestampMs),
     /// An operator held it, with this detail.
     Hold(Option<String>),
+    /// An operator held it, with this detail, while it waited for this time.
+    HoldOverDelay(Option<String>, TimestampMs),
+}
+
+impl Beneath {
+    /// Returns a hold that keeps a wake time, if there is one.
+    pub(crate) fn hold(detail: Option<String>, wake_at: Option<TimestampMs>) -> Self {
+        match wake_at {
+            Some(at) => Self::HoldOverDelay(detail, at),
+            None => Self::Hold(detail),
+        }
+    }
+
+    /// Returns true if an operator holds the execution.
+    pub const fn is_hold(&self) -> bool {
+        matches!(self, Self::Hold(_) | Self::HoldOverDelay(..))
+    }
+
+    pub(crate) const fn wake_at(&self) -> Option<TimestampMs> {
+        match self {
+            Self::Delay(at) | Self::RetryBackoff(at) | Self::ResumeDelay(at) | Self::HoldOverDelay(_, at) => Some(*at),
+            Self::Hold(_) => None,
+        }
+    }
 }
 
 /// One execution in its flow; membership is for life.
