@@ -4,12 +4,13 @@
 
 pub use leasehold_fleet::{
     Asking, CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, DrainReport, FleetHandle, FleetHealth, FleetOptions,
-    FleetStatus, Fleets, Handler, HandlerOutcome, Pause, Pausing, SLOTS_MAX, SuspendError,
+    FleetStatus, Fleets, HandlerOutcome, Pause, Pausing, SLOTS_MAX, SuspendError,
 };
 
 use crate::dispatcher::{DispatcherHandle, WorkerKey};
 use crate::engine::{EngineHandle, worker_spec};
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::{
     ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, SuspendArgs, SuspendOutcome, Task,
@@ -17,13 +18,36 @@ use leasehold_contract::{
 use leasehold_core::command::Minted;
 use leasehold_core::record::Holder;
 use leasehold_core::time::TimestampMs;
-use leasehold_fleet::{Fault, Host, Intake};
+use leasehold_fleet::{Fault, Host, Intake, RunsHandlers};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
 /// A handler's lease, and the engine of this process.
 pub type HandlerContext = leasehold_fleet::HandlerContext<EngineHandle>;
+
+/// The code that a fleet runs for each claimed execution.
+pub trait Handler: Send + Sync + 'static {
+    /// Works on one execution, in a tokio task of its own. A panic in here or in the future fails the attempt.
+    fn run(&self, task: Task, context: HandlerContext) -> BoxFuture<'static, HandlerOutcome>;
+}
+
+impl<F> Handler for F
+where
+    F: Fn(Task, HandlerContext) -> BoxFuture<'static, HandlerOutcome> + Send + Sync + 'static,
+{
+    fn run(&self, task: Task, context: HandlerContext) -> BoxFuture<'static, HandlerOutcome> {
+        self(task, context)
+    }
+}
+
+impl RunsHandlers for EngineHandle {
+    type Handler = dyn Handler;
+
+    fn run(handler: &dyn Handler, task: Task, context: HandlerContext) -> BoxFuture<'static, HandlerOutcome> {
+        handler.run(task, context)
+    }
+}
 
 #[async_trait]
 impl Host for EngineHandle {

@@ -13,19 +13,13 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
-/// The code that a fleet runs for each claimed execution.
-pub trait Handler<H>: Send + Sync + 'static {
-    /// Works on one execution, in a tokio task of its own. A panic in here or in the future fails the attempt.
-    fn run(&self, task: Task, context: HandlerContext<H>) -> BoxFuture<'static, HandlerOutcome>;
-}
+/// A host with its own type of handler.
+pub trait RunsHandlers: Host + Sized {
+    /// The code that a fleet runs for each claimed execution.
+    type Handler: ?Sized + Send + Sync + 'static;
 
-impl<H, F> Handler<H> for F
-where
-    F: Fn(Task, HandlerContext<H>) -> BoxFuture<'static, HandlerOutcome> + Send + Sync + 'static,
-{
-    fn run(&self, task: Task, context: HandlerContext<H>) -> BoxFuture<'static, HandlerOutcome> {
-        self(task, context)
-    }
+    /// Starts the handler on one execution.
+    fn run(handler: &Self::Handler, task: Task, context: HandlerContext<Self>) -> BoxFuture<'static, HandlerOutcome>;
 }
 
 /// A handler's lease, and its way to the engine.

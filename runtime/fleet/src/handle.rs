@@ -1,10 +1,10 @@
 //! Starts, resizes and drains a fleet, and restarts its loops.
 
-use crate::context::{Handler, HandlerContext};
+use crate::context::{HandlerContext, RunsHandlers};
 use crate::intensity::Intensity;
 use crate::options::{self, FleetOptions};
 use crate::pool::{FleetStatus, Pool};
-use crate::{Host, intake, renewals};
+use crate::{intake, renewals};
 use futures::FutureExt;
 use leasehold_contract::EngineResult;
 use std::panic::AssertUnwindSafe;
@@ -108,11 +108,15 @@ impl FleetHandle {
     ///
     /// `invalid_input` for bad options; `unavailable` on an engine without a
     /// running node.
-    pub async fn start<H: Host>(host: H, options: FleetOptions, handler: Arc<dyn Handler<H>>) -> EngineResult<Self> {
+    pub async fn start<H: RunsHandlers>(
+        host: H,
+        options: FleetOptions,
+        handler: Arc<H::Handler>,
+    ) -> EngineResult<Self> {
         options.validate()?;
         let host = Arc::new(host);
         let erased = host.clone();
-        let start = move |task, pool, lease| handler.run(task, HandlerContext { host: host.clone(), pool, lease });
+        let start = move |task, pool, lease| H::run(&handler, task, HandlerContext { host: host.clone(), pool, lease });
         let fleet = Self { pool: Arc::new(Pool::new(erased, options, Box::new(start))) };
         fleet.pool.host.attach(&fleet).await?;
         tokio::spawn(supervise(Running(fleet.pool.clone())));

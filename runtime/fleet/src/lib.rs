@@ -47,7 +47,7 @@ mod renewals;
 mod run;
 mod settle;
 
-pub use context::{Handler, HandlerContext};
+pub use context::{HandlerContext, RunsHandlers};
 pub use handle::{DrainReport, FleetHandle};
 pub use options::{FleetOptions, SLOTS_MAX};
 pub use outcome::{CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, HandlerOutcome};

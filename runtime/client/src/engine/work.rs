@@ -4,7 +4,7 @@ use super::HttpEngine;
 use crate::call::Call;
 use async_trait::async_trait;
 use hyper::Method;
-use leasehold_contract::{EngineError, EngineResult, PollTasks, Task, Work};
+use leasehold_contract::{EngineResult, PollTasks, Task, Work};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_wire::{
@@ -18,15 +18,10 @@ impl Work for HttpEngine {
     async fn poll_tasks(&self, args: PollTasks) -> EngineResult<Vec<Task>> {
         let (worker, wait) = (args.worker_id.clone(), args.max_wait);
         let request = PollTasksRequest::from(args);
-        let send = |call: Call| self.call(call.json(&request).repeatable(request.request_id.is_some()).waiting(wait));
         let alone = async {
-            match send(call!(poll_tasks, worker)).await {
-                // An older server has only the alias.
-                Err(EngineError::Unavailable { op }) => {
-                    send(Call::route(op, Method::POST, "/v1/workers/{worker_id}/claim", &[&worker])).await
-                }
-                answer => answer,
-            }
+            // Older servers, and proxies that were set up for them, know only this alias.
+            let call = Call::route("poll_tasks", Method::POST, "/v1/workers/{worker_id}/claim", &[&worker]);
+            self.call(call.json(&request).repeatable(request.request_id.is_some()).waiting(wait)).await
         };
         let call = || BatchCall::PollTasks(BatchPoll { worker_id: worker.to_string(), request: request.clone() });
         let pick = |outcome| if let BatchOutcome::Polled(answer) = outcome { Some(answer) } else { None };

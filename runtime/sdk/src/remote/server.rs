@@ -5,6 +5,7 @@
 
 use super::error::RemoteError;
 use async_trait::async_trait;
+use futures::future::BoxFuture;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::{Cause, Client, HttpEngine};
 use leasehold_contract::{
@@ -13,7 +14,7 @@ use leasehold_contract::{
 use leasehold_core::error::{BackendErrorKind, ValidationKind};
 use leasehold_core::handle::BackendTag;
 use leasehold_core::time::TimestampMs;
-use leasehold_fleet::{Fault, FleetOptions, Host, Intake};
+use leasehold_fleet::{Fault, FleetOptions, HandlerContext, HandlerOutcome, Host, Intake, RunsHandlers};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -122,6 +123,14 @@ impl Server {
                 Err(error) => return self.shared.refused.set(error).unwrap_or_default(),
             }
         }
+    }
+}
+
+impl RunsHandlers for Server {
+    type Handler = dyn Fn(Task, HandlerContext<Self>) -> BoxFuture<'static, HandlerOutcome> + Send + Sync;
+
+    fn run(handler: &Self::Handler, task: Task, context: HandlerContext<Self>) -> BoxFuture<'static, HandlerOutcome> {
+        handler(task, context)
     }
 }
 

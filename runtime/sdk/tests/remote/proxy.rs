@@ -129,11 +129,11 @@ async fn the_calls_of_a_batch_that_is_refused_or_lost_still_arrive() {
 #[tokio::test]
 async fn a_refused_token_ends_the_worker_and_an_outage_does_not() {
     let rig = Rig::start().await;
-    let (worker, _) = proxy(&rig, "/poll-tasks HTTP", "HTTP/1.1 401 No\r\ncontent-length: 0\r\n\r\n").await;
+    let (worker, _) = proxy(&rig, "/claim HTTP", "HTTP/1.1 401 No\r\ncontent-length: 0\r\n\r\n").await;
     let error = worker.run(CancellationToken::new()).await.unwrap_err();
     assert!(matches!(error, RemoteError::Refused { status: 401, .. }), "{error}");
     let outage = "HTTP/1.1 503 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-    drain(&rig, proxy(&rig, "/poll-tasks HTTP", outage).await.0, 4).await;
+    drain(&rig, proxy(&rig, "/claim HTTP", outage).await.0, 4).await;
 }
 
 #[tokio::test]
