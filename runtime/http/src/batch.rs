@@ -12,7 +12,13 @@ use crate::path::Target;
 use crate::work::poll_tasks;
 use axum::Json;
 use axum::extract::State;
+use leasehold_contract::EngineError;
 use leasehold_wire::{BATCH_MAX, BatchAnswer, BatchCall, BatchOutcome, BatchPoll, BatchRequest};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The longest that a new or renewed lease waits for the other calls. It runs out meanwhile.
+const LEASE_DELAY_MAX: Duration = Duration::from_millis(250);
 
 impl Requested for BatchRequest {
     fn limit(limits: &BodyLimits) -> usize {
@@ -27,9 +33,38 @@ pub(crate) async fn handle(
     ids::within("items", items.len() as u64, 0, BATCH_MAX as u64)?;
     let polls = items.iter().filter(|call| matches!(call, BatchCall::PollTasks(_))).count();
     ids::within("items with poll_tasks", polls as u64, 0, 1)?;
-    let answers = futures::future::join_all(items.into_iter().map(|call| run(&api, call))).await;
+    let has_lease = watch::Sender::new(false);
+    let calls =
+        items.into_iter().map(|call| in_time(&has_lease, matches!(call, BatchCall::PollTasks(_)), run(&api, call)));
+    let answers = futures::future::join_all(calls).await;
     let refused = |refusal| BatchOutcome::Refused(Box::new(api.with_cause(refusal).into()));
     Ok(Json(BatchAnswer { items: answers.into_iter().map(|answer| answer.unwrap_or_else(refused)).collect() }))
+}
+
+/// Awaits a call, but returns `outcome_unknown` once it delays another call's lease. A poll has its own bound.
+async fn in_time(
+    has_lease: &watch::Sender<bool>,
+    is_poll: bool,
+    call: impl Future<Output = Result<BatchOutcome, Refusal>>,
+) -> Result<BatchOutcome, Refusal> {
+    let (mut call, mut leases) = (std::pin::pin!(call), has_lease.subscribe());
+    let early = tokio::select! {
+        biased;
+        answer = &mut call => Some(answer),
+        _ = leases.wait_for(|has| *has), if !is_poll => None,
+    };
+    let answer = match early {
+        Some(answer) => answer?,
+        None => tokio::time::timeout(LEASE_DELAY_MAX, call)
+            .await
+            .map_err(|_| EngineError::OutcomeUnknown { op: "batch" })??,
+    };
+    if matches!(&answer, BatchOutcome::Renewed(_))
+        || matches!(&answer, BatchOutcome::Polled(poll) if !poll.tasks.is_empty())
+    {
+        has_lease.send_if_modified(|has| !std::mem::replace(has, true));
+    }
+    Ok(answer)
 }
 
 async fn run(api: &Api, call: BatchCall) -> Result<BatchOutcome, Refusal> {
@@ -66,6 +101,19 @@ mod tests {
     use crate::testing::{Harness, json};
     use axum::http::{Method, StatusCode};
     use serde_json::Value;
+
+    #[tokio::test]
+    async fn a_stalled_call_does_not_hold_a_lease_back() {
+        let api = Harness::new().await;
+        api.create("mail").await;
+        let sent = api.send(Method::POST, "/v1/batch", Some(json!({"items": [poll(None)]}))).await;
+        let polled = serde_json::from_slice::<super::BatchAnswer>(&sent.bytes).unwrap().items.remove(0);
+        let has_lease = tokio::sync::watch::Sender::new(false);
+        let stalled = super::in_time(&has_lease, false, std::future::pending());
+        let (stalled, polled) = tokio::join!(stalled, super::in_time(&has_lease, true, async { Ok(polled) }));
+        assert!(polled.is_ok());
+        assert!(format!("{stalled:?}").contains("outcome_unknown"), "{stalled:?}");
+    }
 
     fn poll(max_wait_ms: Option<u64>) -> Value {
         let request = json!({
