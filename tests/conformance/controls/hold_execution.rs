@@ -45,5 +45,5 @@ crate::suite::cases! {
     codes [execution_not_active execution_not_eligible execution_not_found grant_already_exists invalid_input]
     no_worker_gets_it_even_after_a_restart
     it_replaces_another_block_and_keeps_its_first_reason
-    #[pure] work_that_is_taken_ended_or_unknown_is_refused
+    work_that_is_taken_ended_or_unknown_is_refused
 }

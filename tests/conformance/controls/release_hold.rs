@@ -64,5 +64,5 @@ crate::suite::cases! {
     it_returns_to_its_place_in_the_queue
     a_wake_time_outlasts_the_hold_and_does_not_end_it
     a_member_is_held_and_released_before_and_after_its_dependencies
-    #[pure] another_block_stays_and_an_unknown_id_is_refused
+    another_block_stays_and_an_unknown_id_is_refused
 }
