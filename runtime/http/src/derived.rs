@@ -65,3 +65,27 @@ async fn arguments<A: DeserializeOwned>(row: &Operation, request: Request, api: 
         .map_err(|(_, unknown)| Refusal::invalid_input(unknown.to_string()))?;
     read.map_err(|error| Refusal::invalid_input(format!("{}: {error}", track.path())))
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::testing::{Harness, json};
+    use axum::http::{Method, StatusCode};
+
+    #[tokio::test]
+    async fn arguments_come_from_the_path_and_a_refusal_names_its_field() {
+        let api = Harness::new().await;
+        let id = api.create("mail").await;
+        for (body, field) in
+            [(json!({"execution_id": Harness::UNKNOWN}), "execution_id"), (json!({"reason": 1}), "reason")]
+        {
+            let answer = api.post(&id, "hold", body).await;
+            assert_eq!(answer.status, StatusCode::BAD_REQUEST);
+            assert!(answer.error().starts_with(&format!("invalid_input: {field}: ")), "{}", answer.body);
+        }
+        assert_eq!(api.send(Method::GET, "/v1/lanes/mail?limit=5", None).await.body["ready"], 1);
+        for (action, outcome) in [("hold", "held"), ("release-hold", "released")] {
+            let answer = api.send(Method::POST, &format!("/v1/executions/{id}/{action}"), None).await;
+            assert_eq!(answer.body, json!({"outcome": outcome}));
+        }
+    }
+}

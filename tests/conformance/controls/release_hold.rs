@@ -59,10 +59,26 @@ pub async fn a_member_is_held_and_released_before_and_after_its_dependencies(cas
     assert_eq!(polled(case).await, [ids[1]]);
 }
 
+pub async fn the_delay_of_a_member_outlasts_hold_and_dependencies_in_either_order(case: &mut Case) {
+    for is_released_first in [true, false] {
+        let (mut spec, wake_at) = (fan_in(case, 1, all_of()), Some(case.now().plus(9000)));
+        spec.nodes[1].execution.delay_until = wake_at;
+        let (_, ids) = submit(case, spec).await;
+        hold(case, ids[1], "audit").await.unwrap();
+        if is_released_first {
+            release(case, ids[1]).await.unwrap();
+        }
+        succeed(case, ids[0]).await;
+        assert_eq!(release(case, ids[1]).await == Ok(ReleaseOutcome::NotHeld), is_released_first);
+        assert_eq!(case.timer(ids[1]).await, wake_at);
+    }
+}
+
 crate::suite::cases! {
     codes [execution_not_found]
     it_returns_to_its_place_in_the_queue
     a_wake_time_outlasts_the_hold_and_does_not_end_it
     a_member_is_held_and_released_before_and_after_its_dependencies
+    the_delay_of_a_member_outlasts_hold_and_dependencies_in_either_order
     another_block_stays_and_an_unknown_id_is_refused
 }

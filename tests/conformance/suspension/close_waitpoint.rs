@@ -84,7 +84,7 @@ pub async fn a_missing_waitpoint_is_not_found(case: &mut Case) {
         let error = case.refused(args.execution_id, case.engine.close_waitpoint(args), "waitpoint_not_found").await;
         assert_eq!(error, EngineError::from(ContentionKind::WaitpointNotFound));
     }
-    assert!(case.waitpoint(id, of_other).await.is_open());
+    assert!(case.waitpoint(other.execution.execution_id, of_other).await.is_open());
 }
 
 pub async fn of_two_at_once_one_closes(case: &mut Case) {
