@@ -1,11 +1,11 @@
 //! Programs the checks need and a machine may lack, installed below the build directory.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use crate::failure::{During, Outcome};
 use crate::workspace::{Workspace, execute};
 
-/// A cargo subcommand at a pinned version.
+/// A cargo subcommand that comes from crates.io.
 pub struct Tool {
     subcommand: &'static str,
     version: &'static str,
@@ -20,7 +20,6 @@ pub const NEXTEST: Tool = Tool { subcommand: "nextest", version: "0.9.143" };
 impl Tool {
     /// Installs the tool unless some version of it is there.
     ///
-    /// With `micromamba` it takes the program from conda-forge. Otherwise it builds it.
     /// The build is an unoptimised one: these tools run for seconds, and an optimised build
     /// of them takes minutes longer than it saves.
     pub fn install_if_missing(&self, workspace: &Workspace) -> Outcome {
@@ -42,13 +41,6 @@ impl Tool {
             root.display()
         );
         let package = format!("cargo-{}", self.subcommand);
-        let mut fetch = Command::new("micromamba");
-        fetch.arg(if root.join("conda-meta").is_dir() { "install" } else { "create" });
-        fetch.args(["--yes", "--quiet", "--override-channels", "--channel", "conda-forge", "--prefix"]).arg(&root);
-        match execute(fetch.arg(format!("{package}={}", self.version))) {
-            Ok(()) => return Ok(()),
-            Err(failure) => println!("building it instead: {failure}"),
-        }
         let mut command = workspace.cargo(&["install", "--locked", "--debug", "--version"]);
         command.args([self.version, &package, "--root"]).arg(root);
         command.env("CARGO_PROFILE_DEV_DEBUG", "0");
