@@ -87,7 +87,7 @@ impl FlowsLeft {
         self.due.extend(std::mem::take(&mut self.later).into_keys());
     }
 
-    /// When the next of them is taken over.
+    /// Returns the time at which the next of them is taken over.
     pub(super) fn next_due(&self) -> Option<TimestampMs> {
         self.later.values().chain(self.unsealed.values()).min().copied()
     }

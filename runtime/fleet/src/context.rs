@@ -74,7 +74,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         &self.host
     }
 
-    /// When the lease lapses, as last promised.
+    /// Returns the time at which the lease lapses, as last promised.
     pub fn lease_expires_at(&self) -> TimestampMs {
         self.lease.expires_at()
     }
