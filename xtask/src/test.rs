@@ -3,7 +3,7 @@
 //! Everything is built first and the servers are fetched and started, in steps of their own,
 //! so that the durations of the others are those of the tests. The conformance cases run among
 //! the workspace's tests and leave their records; the last step only reads them.
-//! One debug build serves all steps. `cargo xtask nightly` runs their long forms on a release build.
+//! One debug build serves all steps.
 
 use crate::failure::{Failure, Outcome};
 use crate::steps::{self, OnFailure, Step};
