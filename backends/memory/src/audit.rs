@@ -1,0 +1,55 @@
+//! Compares the index entries with the records, one partition at a time.
+
+use crate::backend::MemoryBackend;
+use async_trait::async_trait;
+use leasehold_backend::{AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
+use leasehold_core::record::RecordKey;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use uuid::Uuid;
+
+const fn execution_of(key: &RecordKey) -> Option<Uuid> {
+    match key {
+        RecordKey::Execution(id) => Some(*id),
+        RecordKey::Attempt(key) => Some(key.execution),
+        _ => None,
+    }
+}
+
+#[async_trait]
+impl Audits for MemoryBackend {
+    async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage> {
+        self.read(|data| {
+            let mut left =
+                data.partitions.iter().filter(|(at, _)| at.holds_executions() && at.number() >= from.partition);
+            let Some((&partition, found)) = left.next() else { return Ok(AuditPage::default()) };
+            let ids = found.records.keys().filter_map(execution_of).chain(found.blobs.keys().map(|key| key.execution));
+            let ids: BTreeSet<Uuid> = ids.chain(found.entries.ids()).collect();
+            let flaw = |&id: &Uuid| match found.execution(id).map(Arc::as_ref) {
+                None => Some(Flaw::of(FlawKind::Orphan, "records", (partition, id))),
+                record => (!found.entries.agree(id, record))
+                    .then(|| Flaw::of(FlawKind::Misindexed, "entries", (partition, id))),
+            };
+            let next = left.next().map(|(at, _)| AuditPlace { partition: at.number(), ..AuditPlace::default() });
+            Ok(AuditPage { checked: ids.len(), flaws: ids.iter().filter_map(flaw).collect(), next })
+        })
+        .await
+    }
+
+    async fn mend(&self, flaw: &Flaw) -> StoreResult<bool> {
+        self.ownership(|data| {
+            let Some((found, id)) = data.partitions.get_mut(&flaw.partition).zip(flaw.execution) else {
+                return Ok(false);
+            };
+            let (record, rows) = (found.execution(id).cloned(), found.records.len() + found.blobs.len());
+            let agreed = found.entries.agree(id, record.as_deref());
+            found.entries.rebuild(id, record.as_deref());
+            if record.is_none() {
+                found.records.retain(|key, _| execution_of(key) != Some(id));
+                found.blobs.retain(|key, _| key.execution != id);
+            }
+            Ok(!agreed || rows != found.records.len() + found.blobs.len())
+        })
+        .await
+    }
+}

@@ -1,0 +1,152 @@
+//! Compares the derived columns with the records, and finds rows without an execution.
+
+use super::form::Form;
+use super::rows::{EncodedExecution, In};
+use super::statement::GROUP;
+use super::values::{CHANGING, ENDED, FIXED, KEYS, bind_changing, bind_ended, bind_fixed, bind_keys};
+use crate::PostgresBackend;
+use crate::binds::Binds;
+use crate::read::{Column, execution};
+use async_trait::async_trait;
+use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
+use leasehold_core::partition::Partition;
+use leasehold_core::record::Execution;
+use leasehold_core::{codec, index};
+use sqlx::postgres::PgRow;
+use std::sync::Arc;
+use uuid::Uuid;
+
+const DONE: &str = "executions_done";
+
+/// The table of each pass.
+const TABLES: [&str; 4] = ["executions", DONE, "blobs", "attempts"];
+
+const OWNED: &str = "EXISTS (SELECT FROM @executions AS e WHERE e.partition = t.partition AND e.id = t.execution \
+    UNION ALL SELECT FROM @executions_done AS e WHERE e.partition = t.partition AND e.id = t.execution)";
+
+#[async_trait]
+impl Audits for PostgresBackend {
+    async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage> {
+        let Some(&table) = TABLES.get(usize::from(from.pass)) else { return Ok(AuditPage::default()) };
+        let (columns, order, place) = match from.pass {
+            0 | 1 => ("id, record".to_owned(), "partition, id", "$1, $2"),
+            _ => (format!("execution, {OWNED}"), "execution, partition", "$2, $1"),
+        };
+        let sql = format!(
+            "SELECT {columns}, partition FROM @{table} AS t WHERE ({order}) > ({place}) ORDER BY {order} LIMIT $3"
+        );
+        let (partition, id) = Uuid::from_slice(&from.after).map_or((-1, Uuid::nil()), |id| (from.partition, id));
+        let binds = || {
+            let mut binds = Binds::default();
+            binds.small_int(partition);
+            binds.uuid(id);
+            binds.int(AUDIT_PAGE as i64);
+            binds
+        };
+        let rows = self.read_text(&self.texts().qualified(&sql).into(), binds).await?;
+        let mut flaws = Vec::new();
+        if from.pass < 2 {
+            flaws = self.misindexed(table, &rows).await?;
+        } else {
+            for row in &rows {
+                if !Column::of(row, table, &"?").bool(1, "execution")? {
+                    flaws.push(Flaw::of(FlawKind::Orphan, table, key(row, table)?));
+                }
+            }
+            flaws.dedup();
+        }
+        let last = rows.get(AUDIT_PAGE - 1).map(|row| key(row, table)).transpose()?;
+        Ok(AuditPage { checked: rows.len(), flaws, next: from.next(last, TABLES.len() as u8) })
+    }
+
+    /// Locks the rows of one execution in one table, and never on the connection of commits or heartbeats.
+    async fn mend(&self, flaw: &Flaw) -> StoreResult<bool> {
+        let table = flaw.table;
+        let (sql, binds) = match (flaw.kind, flaw.execution, flaw.evidence.first()) {
+            (FlawKind::Misindexed, _, Some(record)) => {
+                let Derived { rows, names, values, differs } = Derived::of(table);
+                let row = encoded(Arc::new(codec::decode(record)?), record.clone());
+                let sql = format!("UPDATE @{table} AS e SET ({names}) = ({values}) FROM {rows} WHERE {differs}");
+                (sql, bind(table, &[(flaw.partition, row)]))
+            }
+            (FlawKind::Orphan, Some(id), _) => {
+                let mut binds = Binds::default();
+                binds.uuid(id);
+                binds.partition(flaw.partition);
+                (format!("DELETE FROM @{table} AS t WHERE execution = ? AND partition = ? AND NOT {OWNED}"), binds)
+            }
+            _ => return Ok(false),
+        };
+        let text = self.texts().qualified(&format!("{sql} RETURNING 1")).into();
+        Ok(!self.pools.readers.write(text, binds).await?.is_empty())
+    }
+}
+
+impl PostgresBackend {
+    /// Derives the columns as a commit does. A row whose record has changed meanwhile is passed over.
+    async fn misindexed(&self, table: &'static str, page: &[PgRow]) -> StoreResult<Vec<Flaw>> {
+        let (mut flaws, mut due) = (Vec::new(), Vec::new());
+        for row in page {
+            let key = key(row, table)?;
+            match execution(row, key.0) {
+                Ok(found) if found.vector().is_terminal() == (table == DONE) => {
+                    due.push((key.0, encoded(found, record(row)?)));
+                }
+                _ => flaws.push(Flaw::of(FlawKind::Unreadable, table, key)),
+            }
+        }
+        let Derived { rows, differs, .. } = Derived::of(table);
+        let sql = format!("SELECT e.id, e.record, e.partition FROM @{table} AS e, {rows} WHERE {differs}");
+        for row in &self.read_text(&self.texts().qualified(&sql).into(), || bind(table, &due)).await? {
+            flaws
+                .push(Flaw { evidence: vec![record(row)?], ..Flaw::of(FlawKind::Misindexed, table, key(row, table)?) });
+        }
+        Ok(flaws)
+    }
+}
+
+/// Pieces of SQL about the derived columns of a table `e` and their due values `x`.
+struct Derived {
+    rows: String,
+    names: String,
+    values: String,
+    differs: String,
+}
+
+impl Derived {
+    fn of(table: &str) -> Self {
+        let columns = [KEYS, if table == DONE { ENDED } else { CHANGING }, FIXED].concat();
+        let list = |of: &str| {
+            columns[KEYS.len()..].iter().map(|(name, _)| format!("{of}{name}")).collect::<Vec<_>>().join(", ")
+        };
+        let (stored, values) = (list("e."), list("x.").replace("x.requirements", GROUP));
+        let same = "e.partition = x.partition AND e.id = x.id AND e.record = x.record";
+        let differs = format!("{same} AND ({stored}) IS DISTINCT FROM ({values})");
+        Self { rows: Form::Many.rows(&columns), names: list(""), values, differs }
+    }
+}
+
+fn bind(table: &str, rows: &[In<EncodedExecution>]) -> Binds {
+    let mut binds = Binds::default();
+    bind_keys(rows, &mut binds);
+    if table == DONE {
+        bind_ended(rows, &mut binds);
+    } else {
+        bind_changing(rows, &mut binds);
+    }
+    bind_fixed(rows, &mut binds);
+    binds
+}
+
+fn encoded(execution: Arc<Execution>, record: Vec<u8>) -> EncodedExecution {
+    EncodedExecution { entries: index::index_entries(&execution), execution, is_new: false, record }
+}
+
+fn key(row: &PgRow, table: &'static str) -> StoreResult<(Partition, Uuid)> {
+    let column = Column::of(row, table, &"?");
+    Ok((column.partition(2, "partition")?, column.uuid(0, "id")?))
+}
+
+fn record(row: &PgRow) -> StoreResult<Vec<u8>> {
+    Column::of(row, "executions", &"?").bytes(1, "record").map(<[u8]>::to_vec)
+}

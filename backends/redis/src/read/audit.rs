@@ -1,0 +1,177 @@
+//! Compares the sorted sets with the hashes, in both directions.
+//!
+//! A pass reads a page of one key and derives the repairs that might be needed. The function `audit` then says
+//! which of them would change something. It passes over a record that a commit has changed meanwhile.
+
+use super::scans::ID_BYTES;
+use super::{guarded, of_partition, scan_call};
+use crate::RedisBackend;
+use crate::keys::{self, Kind, Window, tag_of};
+use crate::library::Function;
+use crate::values::{self, Place};
+use crate::wire::{Call, How, Lane};
+use async_trait::async_trait;
+use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
+use leasehold_core::partition::Partition;
+use leasehold_core::record::KeptKind;
+use redis::{Cmd, Value};
+use uuid::Uuid;
+
+/// The key of each pass, with the hash of its records if it is a sorted set.
+const PASSES: [(Kind, Option<Kind>); 11] = [
+    (Kind::Execution, None),
+    (Kind::Ids, Some(Kind::Execution)),
+    (Kind::Index, Some(Kind::Execution)),
+    (Kind::Ended, Some(Kind::Execution)),
+    (Kind::Blob, None),
+    (Kind::Attempt, None),
+    (Kind::Attempts, Some(Kind::Attempt)),
+    (Kind::Lane, None),
+    (Kind::Lanes, Some(Kind::Lane)),
+    (Kind::Kept, None),
+    (Kind::Listed, Some(Kind::Kept)),
+];
+
+/// A hash, a field, and its bytes as they were read; no bytes for a missing record.
+type Seen<'a> = (Kind, &'a [u8], &'a [u8]);
+
+/// The possible flaws of a page, its length, and the place behind it.
+type Suspects = (Vec<Flaw>, usize, Option<Vec<u8>>);
+
+#[async_trait]
+impl Audits for RedisBackend {
+    async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage> {
+        let mut left = self.config()?.all().skip_while(|partition| partition.number() != from.partition);
+        let Some((partition, &(key, hash))) = left.next().zip(PASSES.get(usize::from(from.pass))) else {
+            return Ok(AuditPage::default());
+        };
+        let after = Some(&from.after[..]).filter(|after| !after.is_empty());
+        let beyond = left.next().map(|next| AuditPlace { partition: next.number(), ..AuditPlace::default() });
+        if from.pass == 0 && after.is_none() {
+            let mut exists = redis::cmd("EXISTS");
+            for (kind, _) in PASSES {
+                exists.arg(self.keys.of(partition, kind));
+            }
+            if guarded(self, partition, exists).await? == Value::Int(0) {
+                return Ok(AuditPage { next: beyond, ..AuditPage::default() });
+            }
+        }
+        let (suspects, checked, after) = match hash {
+            Some(hash) => self.of_set(partition, (key, hash), after).await?,
+            None => self.of_hash(partition, key, after).await?,
+        };
+        let (mut flaws, suspects): (Vec<_>, Vec<_>) = suspects.into_iter().partition(|flaw| flaw.evidence.is_empty());
+        if !suspects.is_empty() {
+            let needed = guarded(self, partition, self.repairs(partition, false, &suspects)).await?;
+            let needed = Place::new("audit", &partition).list(needed)?;
+            flaws.extend((0..).zip(suspects).filter(|(at, _)| needed.contains(&Value::Int(*at))).map(|(_, flaw)| flaw));
+        }
+        let next = match after {
+            Some(after) => Some(AuditPlace { after, ..*from }),
+            None if usize::from(from.pass) + 1 < PASSES.len() => {
+                Some(AuditPlace { pass: from.pass + 1, after: Vec::new(), ..*from })
+            }
+            None => beyond,
+        };
+        Ok(AuditPage { checked, flaws, next })
+    }
+
+    async fn mend(&self, flaw: &Flaw) -> StoreResult<bool> {
+        let command = self.repairs(flaw.partition, true, std::slice::from_ref(flaw));
+        let how = How { lane: Lane::Writes, repeatable: true, wait: self.wait() };
+        let answer = self.wire.call(&how, Call::new(&tag_of(flaw.partition), vec![command])).await;
+        Ok(!Place::new("audit", &flaw.partition).list(answer.write()?.pop().unwrap_or(Value::Nil))?.is_empty())
+    }
+}
+
+impl RedisBackend {
+    fn repairs(&self, partition: Partition, write: bool, flaws: &[Flaw]) -> Cmd {
+        let keys = Kind::ALL.map(|kind| self.keys.of(partition, kind));
+        let mut command = Function::Audit.call(&keys.each_ref().map(Vec::as_slice));
+        command.arg(u8::from(write));
+        for argument in flaws.iter().flat_map(|flaw| &flaw.evidence) {
+            command.arg(argument.as_slice());
+        }
+        command
+    }
+
+    /// Suspects each record of lacking its members, and each blob and attempt of lacking its execution.
+    async fn of_hash(&self, partition: Partition, hash: Kind, cursor: Option<&[u8]>) -> StoreResult<Suspects> {
+        // A scan returns the values too, and a blob may be large.
+        let count = if hash == Kind::Blob { AUDIT_PAGE / 8 } else { AUDIT_PAGE };
+        let turn = self.scan_hash(partition, hash, b"*", cursor, count).await?;
+        let mut suspects = Vec::new();
+        for (field, bytes) in &turn.rows {
+            let seen = (hash, &field[..], &bytes[..]);
+            match members(partition, seen) {
+                Some(members) => {
+                    suspects.extend(members.iter().map(|(set, member)| repair(partition, seen, "ZADD", *set, member)));
+                }
+                None => suspects.push(flaw(FlawKind::Unreadable, partition, seen, hash)),
+            }
+            if let (Kind::Blob | Kind::Attempt, Some(id)) = (hash, field.get(..ID_BYTES)) {
+                suspects.push(repair(partition, (Kind::Execution, id, &[]), "HDEL", hash, field));
+            }
+        }
+        Ok((suspects, turn.rows.len(), turn.next))
+    }
+
+    /// Suspects the members that their record does not have.
+    async fn of_set(
+        &self,
+        partition: Partition,
+        (set, hash): (Kind, Kind),
+        after: Option<&[u8]>,
+    ) -> StoreResult<Suspects> {
+        let tail = if hash == Kind::Execution { ID_BYTES } else { 0 };
+        let call = scan_call(self, partition, (set, hash), &Window::all_after(after), AUDIT_PAGE, tail);
+        let answer = of_partition(partition, self.wire.call(&How::READ, call).await)?.pop();
+        let place = Place::new(set.as_str(), &partition);
+        let mut values = place.list(answer.unwrap_or(Value::Nil))?.into_iter();
+        let (mut suspects, count, mut last) = (Vec::new(), values.len() / 2, None);
+        while let Some((member, record)) = values.next().zip(values.next()) {
+            let (member, record) = (place.bytes(member)?, place.maybe_bytes(record)?);
+            let field = if tail == 0 { &member[..] } else { &member[member.len().saturating_sub(tail)..] };
+            let seen = (hash, field, record.as_deref().unwrap_or_default());
+            let stale = tail > 0 && members(partition, seen).is_some_and(|due| !due.contains(&(set, member.clone())));
+            if record.is_none() || stale {
+                suspects.push(repair(partition, seen, "ZREM", set, &member));
+            }
+            last = Some(member);
+        }
+        Ok((suspects, count, last.filter(|_| count == AUDIT_PAGE)))
+    }
+}
+
+/// Returns the members that a record must have, or `None` if it cannot be read.
+fn members(partition: Partition, (hash, field, bytes): Seen<'_>) -> Option<Vec<(Kind, Vec<u8>)>> {
+    let named = |set| vec![(set, field.to_vec())];
+    Some(match hash {
+        Kind::Execution => {
+            let id = Uuid::from_slice(field).ok()?;
+            let execution = values::execution(partition, id, bytes).ok()?;
+            let mut members = named(Kind::Ids);
+            members.extend(keys::members(&execution, id).into_iter().flatten().map(|member| (Kind::Index, member)));
+            members.extend(keys::ended_member(&execution).map(|member| (Kind::Ended, member.to_vec())));
+            members
+        }
+        Kind::Attempt => named(Kind::Attempts),
+        Kind::Lane => named(Kind::Lanes),
+        Kind::Kept if KeptKind::listed().any(|kind| field.first() == Some(&kind.byte())) => named(Kind::Listed),
+        _ => Vec::new(),
+    })
+}
+
+fn flaw(kind: FlawKind, partition: Partition, (hash, field, _): Seen<'_>, key: Kind) -> Flaw {
+    let id = field.first_chunk().filter(|_| matches!(hash, Kind::Execution | Kind::Attempt));
+    Flaw { kind, table: key.as_str(), partition, execution: id.copied().map(Uuid::from_bytes), evidence: Vec::new() }
+}
+
+/// Returns a flaw whose evidence is the arguments of its repair.
+fn repair(partition: Partition, seen: Seen<'_>, command: &str, key: Kind, member: &[u8]) -> Flaw {
+    let number = |kind: Kind| (kind as usize + 1).to_string().into_bytes();
+    let (hash, field, bytes) = seen;
+    let evidence = vec![number(hash), field.into(), bytes.into(), command.into(), number(key), member.into()];
+    let kind = if bytes.is_empty() { FlawKind::Orphan } else { FlawKind::Misindexed };
+    Flaw { evidence, ..flaw(kind, partition, seen, key) }
+}

@@ -1,0 +1,112 @@
+//! Merges the newest executions of all partitions.
+//!
+//! Each partition is first read for a small share of the places. Records are read only for the places of the page.
+
+use super::ended::entry;
+use super::{guarded_answer, guarded_call};
+use crate::RedisBackend;
+use crate::keys::{self, Kind};
+use crate::library::Function;
+use crate::values::{self, Place};
+use crate::wire::{Call, How};
+use leasehold_backend::{StoreResult, newest_place};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{Execution, RANK_PER_PRIORITY};
+use leasehold_core::time::TimestampMs;
+use redis::Value;
+use std::cmp::Ordering;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use uuid::Uuid;
+
+type At = (TimestampMs, ExecutionId);
+
+pub(super) async fn list(
+    store: &RedisBackend,
+    ended: bool,
+    before: Option<At>,
+    limit: usize,
+) -> StoreResult<Vec<Arc<Execution>>> {
+    let mut before = before.unwrap_or((TimestampMs(i64::MAX), ExecutionId::from_parts(u16::MAX, Uuid::max())));
+    let mut found = Vec::new();
+    while found.len() < limit {
+        let wanted = limit - found.len();
+        let places = merge(store, ended, before, wanted).await?;
+        let calls = places.iter().map(|(_, id)| {
+            let mut get = redis::cmd("HGET");
+            get.arg(store.keys.of(id.home(), Kind::Execution)).arg(id.uuid().as_bytes());
+            Call::new(&keys::tag_of(id.home()), vec![get])
+        });
+        let answers = store.wire.calls(&How::READ, calls.collect()).await;
+        for (&(time, id), answer) in places.iter().zip(answers) {
+            before = (time, id);
+            // It may have ended, been replayed or been removed since its place was read.
+            let bytes = Place::new("execution", &id).maybe_bytes(answer.read()?.pop().unwrap_or(Value::Nil))?;
+            let record = bytes.map(|bytes| values::execution(id.home(), id.uuid(), &bytes)).transpose()?;
+            found.extend(
+                record.filter(|record| record.vector().is_terminal() == ended && newest_place(record) == before),
+            );
+        }
+        if places.len() < wanted {
+            break;
+        }
+    }
+    Ok(found)
+}
+
+/// Returns the highest places below one, in descending order.
+async fn merge(store: &RedisBackend, ended: bool, before: At, limit: usize) -> StoreResult<Vec<At>> {
+    let mut open: Vec<_> = store.config()?.flows().map(|partition| (partition, before)).collect();
+    let mut found = BTreeSet::new();
+    while !open.is_empty() {
+        let share = (2 * limit).div_ceil(open.len()).min(limit);
+        let calls = open.iter().map(|&(partition, before)| call(store, ended, partition, before, share)).collect();
+        let answers = store.wire.calls(&How::READ, calls).await;
+        for ((partition, before), answer) in std::mem::take(&mut open).into_iter().zip(answers) {
+            let own = places(ended, partition, guarded_answer(partition, answer)?)?;
+            open.extend(own.range(..before).nth_back(share - 1).map(|reached| (partition, *reached)));
+            found.extend(own.range(..before).rev().take(share).copied());
+        }
+        if let Some(&lowest) = found.iter().nth_back(limit - 1) {
+            found = found.split_off(&lowest);
+            open.retain(|(_, reached)| *reached > lowest);
+        }
+    }
+    Ok(found.into_iter().rev().collect())
+}
+
+fn call(store: &RedisBackend, ended: bool, partition: Partition, (time, id): At, share: usize) -> Call {
+    let key = |kind| store.keys.of(partition, kind);
+    // Among equal times the partition decides, then the uuid.
+    let below = match partition.cmp(&id.home()) {
+        Ordering::Less => vec![u8::MAX; 17],
+        Ordering::Equal => id.uuid().as_bytes().to_vec(),
+        Ordering::Greater => vec![0],
+    };
+    let mut command = redis::cmd("ZREVRANGEBYLEX");
+    if ended {
+        let upper = [&b"("[..], &keys::ordered(time.0), &below].concat();
+        command.arg(key(Kind::Ended)).arg(upper).arg("-").arg("LIMIT").arg(0).arg(share);
+    } else {
+        command = Function::Unended.call(&[&key(Kind::Head), &key(Kind::Index), &key(Kind::Execution)]);
+        command.arg(time.0).arg(below).arg(share).arg(RANK_PER_PRIORITY);
+    }
+    guarded_call(store, partition, command)
+}
+
+fn places(ended: bool, partition: Partition, mut answer: Value) -> StoreResult<BTreeSet<At>> {
+    let (place, mut found) = (Place::new(if ended { "ended" } else { "index" }, &partition), BTreeSet::new());
+    if !ended {
+        let mut lists = place.list(answer)?;
+        for record in place.bytes_list(lists.pop().unwrap_or(Value::Nil))? {
+            found.insert(newest_place(&place.decode::<Execution>(&record)?));
+        }
+        answer = lists.pop().unwrap_or(Value::Nil);
+    }
+    for member in place.bytes_list(answer)? {
+        let entry = entry(partition, &member).ok_or_else(|| place.corrupt("entry", "no time and id"))?;
+        found.insert((entry.completed_at, entry.execution_id));
+    }
+    Ok(found)
+}

@@ -1,0 +1,137 @@
+//! Compares the derived columns with the records, and finds rows without an execution.
+
+use super::executions::bind_whole;
+use super::rows::EncodedExecution;
+use crate::SqliteBackend;
+use crate::binds::Binds;
+use crate::read::{Column, execution};
+use crate::texts::Shape;
+use crate::writer::Step;
+use async_trait::async_trait;
+use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
+use leasehold_core::codec;
+use leasehold_core::partition::Partition;
+use sqlx::sqlite::SqliteRow;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The table of each pass.
+const TABLES: [&str; 3] = ["executions", "blobs", "attempts"];
+
+const PAGE: &str = "SELECT id, record, partition FROM executions \
+    WHERE (partition, id) > (?1, ?2) ORDER BY partition, id LIMIT ?3";
+
+const OWNED: &str = "EXISTS (SELECT 1 FROM executions AS e WHERE e.partition = t.partition AND e.id = t.execution)";
+
+/// Sets the derived columns beside their due values.
+macro_rules! derived {
+    ($operator:literal) => {
+        concat!(
+            "(namespace, kind, requirements, created_at, lane, priority, lifecycle_phase, public_state, queue, score, \
+            due_at, lease_expires_at, worker_instance, completed_at) ",
+            $operator,
+            " (column3, column4, column5, column6, column7, column8, column9, column10, column11, column12, \
+            column13, column14, column15, column16)"
+        )
+    };
+}
+
+static DIFFERING: Shape = Shape {
+    name: "compare executions",
+    head: "SELECT id, record, partition FROM (VALUES ",
+    columns: 17,
+    tail: concat!(
+        ") CROSS JOIN executions ON partition = column1 AND id = column2 WHERE record = column17 AND ",
+        derived!("IS NOT")
+    ),
+};
+
+static MEND: Shape = Shape {
+    name: "mend executions",
+    head: concat!("UPDATE executions SET ", derived!("="), " FROM (VALUES "),
+    columns: 17,
+    tail: ") WHERE partition = column1 AND id = column2 AND record = column17",
+};
+
+#[async_trait]
+impl Audits for SqliteBackend {
+    async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage> {
+        let Some(&table) = TABLES.get(usize::from(from.pass)) else { return Ok(AuditPage::default()) };
+        let mut binds = Binds::default();
+        binds.int(from.partition.into());
+        binds.bytes(from.after.clone());
+        binds.int(AUDIT_PAGE as i64);
+        let mut flaws = Vec::new();
+        let rows;
+        if from.pass == 0 {
+            rows = self.read(PAGE.into(), binds).await?;
+            flaws = self.misindexed(&rows).await?;
+        } else {
+            let sql = format!(
+                "SELECT execution, {OWNED}, partition FROM {table} AS t \
+                WHERE (execution, partition) > (?2, ?1) ORDER BY execution, partition LIMIT ?3"
+            );
+            rows = self.read(sql.into(), binds).await?;
+            for row in &rows {
+                if Column::of(row, table, &"?").int(1, "execution")? == 0 {
+                    flaws.push(Flaw::of(FlawKind::Orphan, table, key(row, table)?));
+                }
+            }
+            flaws.dedup();
+        }
+        let last = rows.get(AUDIT_PAGE - 1).map(|row| key(row, table)).transpose()?;
+        Ok(AuditPage { checked: rows.len(), flaws, next: from.next(last, TABLES.len() as u8) })
+    }
+
+    async fn mend(&self, flaw: &Flaw) -> StoreResult<bool> {
+        let mut binds = Binds::default();
+        let sql = match (flaw.kind, flaw.execution, flaw.evidence.first()) {
+            (FlawKind::Misindexed, _, Some(record)) => {
+                let row = EncodedExecution { execution: Arc::new(codec::decode(record)?), record: record.clone() };
+                bind_whole((flaw.partition, row), &mut binds);
+                MEND.text(1, "")
+            }
+            (FlawKind::Orphan, Some(id), _) => {
+                binds.uuid(id);
+                binds.partition(flaw.partition);
+                format!("DELETE FROM {} AS t WHERE execution = ? AND partition = ? AND NOT {OWNED}", flaw.table).into()
+            }
+            _ => return Ok(false),
+        };
+        let mut writer = self.writer().await?;
+        writer.run_plain("BEGIN IMMEDIATE").await?;
+        let changed = writer.run(Step::new(sql, binds)).await?.first().map_or(0, |answer| answer.changes);
+        writer.run_plain("COMMIT").await?;
+        self.after_commit(&mut writer, changed).await;
+        Ok(changed > 0)
+    }
+}
+
+impl SqliteBackend {
+    /// Derives the columns as a commit does. A row whose record has changed meanwhile is passed over.
+    async fn misindexed(&self, rows: &[SqliteRow]) -> StoreResult<Vec<Flaw>> {
+        let (table, mut flaws, mut binds) = (TABLES[0], Vec::new(), Binds::default());
+        for row in rows {
+            let key = key(row, table)?;
+            match execution(row, key.0) {
+                Ok(execution) => bind_whole((key.0, EncodedExecution { execution, record: record(row)? }), &mut binds),
+                Err(_) => flaws.push(Flaw::of(FlawKind::Unreadable, table, key)),
+            }
+        }
+        binds.pad((AUDIT_PAGE - rows.len() + flaws.len()) * DIFFERING.columns);
+        for row in &self.read(DIFFERING.text(AUDIT_PAGE, ""), binds).await? {
+            flaws
+                .push(Flaw { evidence: vec![record(row)?], ..Flaw::of(FlawKind::Misindexed, table, key(row, table)?) });
+        }
+        Ok(flaws)
+    }
+}
+
+fn key(row: &SqliteRow, table: &'static str) -> StoreResult<(Partition, Uuid)> {
+    let column = Column::of(row, table, &"?");
+    Ok((column.partition(2, "partition")?, column.uuid(0, "id")?))
+}
+
+fn record(row: &SqliteRow) -> StoreResult<Vec<u8>> {
+    Column::of(row, "executions", &"?").bytes(1, "record").map(<[u8]>::to_vec)
+}

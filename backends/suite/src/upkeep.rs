@@ -1,0 +1,169 @@
+//! Tests searches, removals and audits.
+
+use crate::{Engine, Place, START, create_command};
+use leasehold_backend::prelude::*;
+use leasehold_backend::{AuditPlace, Backend, Flaw, FlawKind, ReadyGroup, newest_place};
+use leasehold_core::capability::CapabilitySet;
+use leasehold_core::decision::{BlobWrite, Change, ChangeSet};
+use leasehold_core::event::EventId;
+use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::partition::{Partition, PartitionConfig};
+use leasehold_core::record::{BlobKey, BlobKind, Record};
+use std::collections::BTreeSet;
+
+const ONE: Partition = Partition::flow(1);
+
+fn deletion(old: Record) -> (u16, ChangeSet) {
+    (1, ChangeSet { changes: vec![Change { key: old.key(), old: Some(old), new: None }], ..ChangeSet::default() })
+}
+
+/// Deletes an execution of partition 1 with its blobs.
+pub fn removal<B: Backend>(engine: &Engine<B>, id: ExecutionId) -> (u16, ChangeSet) {
+    let blob = |kind| BlobWrite { key: BlobKey { execution: id.uuid(), kind }, bytes: None };
+    let blobs = [BlobKind::Payload, BlobKind::Result].map(blob).into();
+    (1, ChangeSet { blobs, ..deletion(Record::Execution(engine.execution(id))).1 })
+}
+
+/// Audits the partitions that the engine owns.
+async fn flaws(store: &impl Backend) -> Vec<Flaw> {
+    let (mut flaws, mut next) = (Vec::new(), Some(AuditPlace::default()));
+    while let Some(place) = next.filter(|place| place.partition < 8) {
+        let page = store.audit(&place).await.unwrap();
+        flaws.extend(page.flaws);
+        next = page.next;
+    }
+    flaws
+}
+
+pub async fn the_newest_come_first_whatever_their_queue_and_priority<P: Place>() {
+    let place = P::fresh();
+    let mut engine = Engine::at(&place).await;
+    let (mut ids, mut changes) = (Vec::new(), Vec::new());
+    for n in 0..60 {
+        engine.clock.advance(u64::from(n % 7 == 0));
+        let mut create = create_command(engine.id([1, 1, 2, 5][n % 4]));
+        let id = create.execution_id;
+        create.priority = [0, 1, 9000][n % 3];
+        create.lane_id = LaneId::new(["a", "b"][n % 2]);
+        create.delay_until = (n % 5 == 0).then_some(START.plus(9000));
+        changes.push((id.partition(), engine.decide(create).1));
+        changes.extend((n % 5 > 2).then(|| engine.claim(id)));
+        ids.push(id);
+    }
+    engine.commit(changes).await;
+    for pair in ids.chunks(10).rev() {
+        engine.clock.advance(1);
+        let ends = vec![engine.complete(pair[4]), engine.complete(pair[9])];
+        engine.commit(ends).await;
+    }
+    for ended in [false, true] {
+        let mut wanted: Vec<_> = ids.iter().map(|id| engine.execution(*id)).collect();
+        wanted.retain(|execution| execution.vector().is_terminal() == ended);
+        wanted.sort_by_key(|execution| std::cmp::Reverse(newest_place(execution)));
+        assert_eq!(engine.store.list_newest(ended, None, 1000).await.unwrap(), wanted);
+        let mut before = None;
+        for page in wanted.chunks(5).chain([&[][..]]) {
+            assert_eq!(engine.store.list_newest(ended, before, 5).await.unwrap(), page);
+            before = page.last().map(|last| newest_place(last));
+        }
+    }
+    assert_eq!(flaws(&*engine.store).await, []);
+}
+
+pub async fn removal_leaves_nothing_even_when_the_id_is_used_again_at_once<P: Place>() {
+    let place = P::fresh();
+    let mut engine = Engine::at(&place).await;
+    let ids = engine.created([1; 200]).await;
+    let ends = ids[100..].iter().flat_map(|id| [engine.claim(*id), engine.complete(*id)]).collect();
+    engine.commit(ends).await;
+    let brief = engine.id(1);
+    let mut changes = vec![engine.create(brief)];
+    changes.extend(ids.iter().chain([&brief]).map(|id| removal(&engine, *id)));
+    engine.forget_records();
+    for id in [ids[0], ids[198], ids[199]] {
+        engine.clock.advance(1);
+        let mut create = create_command(id);
+        create.policy_json = Some(r#"{"routing_requirements":{"required_capabilities":["gpu"]}}"#.into());
+        changes.push((1, engine.decide(create).1));
+    }
+    changes.extend([engine.claim(ids[199]), engine.complete(ids[199])]);
+    engine.commit(changes).await;
+    let group =
+        ReadyGroup { lane_id: LaneId::new("default"), requirements: CapabilitySet::parse_required(["gpu"]).unwrap() };
+    assert_eq!(engine.store.ready_groups(ONE, None, 10).await.unwrap(), [group]);
+    assert_eq!(engine.store.list_executions(ONE, None, 10).await.unwrap().len(), 3);
+    assert_eq!(engine.store.list_ended(None, 10).await.unwrap().len(), 1);
+    assert_eq!(flaws(&*engine.store).await, []);
+}
+
+pub async fn orphans_are_found_on_every_page_and_spared_once_they_have_a_record<P: Place>() {
+    let place = P::fresh();
+    let mut engine = Engine::at(&place).await;
+    let ids = engine.created([1; 140]).await;
+    engine.commit(ids.iter().map(|id| deletion(Record::Execution(engine.execution(*id)))).collect()).await;
+    let mut found = flaws(&*engine.store).await;
+    found.sort_by_key(|flaw| flaw.execution);
+    found.dedup();
+    assert_eq!(found.iter().map(|flaw| flaw.kind).collect::<Vec<_>>(), [FlawKind::Orphan; 140]);
+    engine.forget_records();
+    let back = ChangeSet { blobs: Vec::new(), ..engine.create(ids[0]).1 };
+    engine.commit(vec![(1, back)]).await;
+    for flaw in &found {
+        assert_eq!(engine.store.mend(flaw).await.unwrap(), flaw.execution != Some(ids[0].uuid()));
+    }
+    assert_eq!(flaws(&*engine.store).await, []);
+}
+
+pub async fn a_log_is_trimmed_by_whole_rows_from_its_old_end<P: Place>() {
+    let place = P::fresh();
+    let mut engine = Engine::at(&place).await;
+    let older = engine.epochs[&1];
+    for partitions in [&[1, 1, 2][..], &[1; 200]] {
+        let claims = engine.created(partitions.iter().copied()).await.iter().map(|id| engine.claim(*id)).collect();
+        engine.commit(claims).await;
+        engine.take(&[1]).await;
+    }
+    let store = engine.store.clone();
+    let all = store.read_events(ONE, None, 1000).await.unwrap();
+    let epoch = all[201].id.epoch;
+    for (below, last) in [(0, None), (older, None), (epoch, Some(all[1].id)), (u64::MAX, Some(all[201].id))] {
+        assert_eq!(store.last_event_before(ONE, below).await.unwrap(), last);
+    }
+    for (at, limit) in [(0, 70), (64, 2), (64, 66), (65, 136)] {
+        assert_eq!(store.read_events(ONE, Some(all[at].id), limit).await.unwrap(), all[at + 1..][..limit]);
+    }
+    for (number, gone) in [(63, 2), (64, 66), (200, 202)] {
+        engine.commit(vec![(1, ChangeSet { trim_log: Some(EventId { epoch, number }), ..ChangeSet::default() })]).await;
+        assert_eq!(store.read_events(ONE, None, 1000).await.unwrap(), all[gone..]);
+    }
+    assert_eq!(store.read_events(Partition::flow(2), None, 10).await.unwrap().len(), 1);
+}
+
+pub async fn a_walk_meets_every_idempotency_key_while_they_are_deleted<P: Place>() {
+    let place = P::fresh();
+    let mut engine = Engine::at(&place).await;
+    let mut changes = Vec::new();
+    for n in 0..150 {
+        let mut create = create_command(engine.id(1));
+        create.namespace = ["a", "ab"][n % 2].parse().unwrap();
+        create.idempotency_key = Some(format!("é{n}").into());
+        changes.push((1, engine.decide(create).1));
+    }
+    engine.commit(changes).await;
+    let (mut seen, mut cursor) = (BTreeSet::new(), None::<Vec<u8>>);
+    loop {
+        let (keys, next) = engine.store.scan_idempotency(ONE, cursor.as_deref(), 40).await.unwrap();
+        let new = keys.into_iter().filter(|key| seen.insert(key.execution_id));
+        engine.commit(new.map(Record::Idempotency).map(deletion).collect()).await;
+        cursor = next;
+        if cursor.is_none() {
+            break;
+        }
+    }
+    assert_eq!((seen.len(), engine.store.scan_idempotency(ONE, None, 40).await.unwrap()), (150, (Vec::new(), None)));
+}
+
+pub async fn a_new_store_remembers_its_format<P: Place>() {
+    let place = P::fresh();
+    assert_eq!(Engine::at(&place).await.store.prepare(&PartitionConfig::default()).await.unwrap().born_format, 3);
+}

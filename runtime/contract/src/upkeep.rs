@@ -1,0 +1,63 @@
+//! Defines the types of `reconcile_execution_index`.
+
+use leasehold_core::ids::ExecutionId;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Arguments of `reconcile_execution_index`. Refused with `invalid_input` for a malformed cursor or limit.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ReconcileIndex {
+    /// The `next` of the previous call.
+    pub cursor: Option<String>,
+    /// The approximate number of entries to check, from 1 to 10,000; by default 2,000.
+    pub limit: Option<u32>,
+    /// Report flaws without mending them.
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
+/// The result of checking one share of the store.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct IndexReconciled {
+    /// The number of rows and entries checked. It depends on the store's layout.
+    pub processed: u32,
+    /// The flaws among them. One execution may have several.
+    pub flaws: Vec<IndexFlaw>,
+    /// The cursor of the next call; absent after the last.
+    pub next: Option<String>,
+}
+
+/// A difference between a record and the data derived from it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct IndexFlaw {
+    /// The kind of difference.
+    pub kind: IndexFlawKind,
+    /// The partition and the table or key.
+    pub place: String,
+    /// The execution concerned, if any.
+    pub execution_id: Option<ExecutionId>,
+    /// True if this call has mended it.
+    pub mended: bool,
+}
+
+impl IndexFlaw {
+    /// Describes a flaw.
+    pub const fn new(kind: IndexFlawKind, place: String, execution_id: Option<ExecutionId>, mended: bool) -> Self {
+        Self { kind, place, execution_id, mended }
+    }
+}
+
+/// The kinds of flaws.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum IndexFlawKind {
+    /// An index entry is missing or contradicts its record. Mending derives it again.
+    Misindexed,
+    /// An index entry, a payload, a result or an attempt has lost its record. Mending deletes it.
+    Orphan,
+    /// An execution cannot be read. Only a backup can bring it back.
+    Unreadable,
+}
