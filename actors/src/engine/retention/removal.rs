@@ -1,0 +1,129 @@
+//! Sends the steps that remove executions, flows and what reminders name.
+
+use crate::engine::EngineHandle;
+use futures::future::{join_all, try_join_all};
+use leasehold_contract::EngineResult;
+use leasehold_core::command::{DismissReminders, PurgeExecution, RemoveExecutions, RemoveFlow};
+use leasehold_core::ids::{ExecutionId, FlowId};
+use leasehold_core::record::{Execution, NamedRecord, Record, RecordKey};
+use leasehold_core::retention::{Cuts, Reminded, Reminder};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+pub(super) const OP: &str = "trim_retention";
+
+/// The most executions of one step, and records of one scan. A record may take 64 KiB.
+pub(super) const STEP: usize = 64;
+
+/// The most steps under way. They share a commit.
+pub(super) const AT_ONCE: usize = 16;
+
+/// The work of some turns.
+#[derive(Default)]
+pub(super) struct Work {
+    /// The entries and records looked at.
+    pub entries: usize,
+    pub executions: u64,
+    pub flows: u64,
+}
+
+/// Passes over a corrupt record and those read with it, so that it cannot stop all removal.
+pub(super) fn unless_corrupt<T: Default>(result: EngineResult<T>) -> EngineResult<T> {
+    match result {
+        Err(error) if error.code() == "corruption" => {
+            tracing::warn!(%error, "retention keeps a corrupt record and its neighbours; run `leasehold doctor --deep`");
+            Ok(T::default())
+        }
+        result => result,
+    }
+}
+
+/// Judges executions and flows, and the flows of those executions.
+pub(super) async fn judge(
+    engine: &EngineHandle,
+    cuts: &Arc<Cuts>,
+    mut ids: Vec<ExecutionId>,
+    reminded: BTreeSet<FlowId>,
+    work: &mut Work,
+) -> EngineResult<()> {
+    work.entries += ids.len();
+    let mut flows = reminded.clone();
+    ids.sort_unstable();
+    let steps = ids.chunk_by(|one, two| one.home() == two.home()).flat_map(|ids| ids.chunks(STEP));
+    let steps: Vec<_> =
+        steps.map(|ids| RemoveExecutions { partition: ids[0].home(), ids: ids.to_vec(), cuts: cuts.clone() }).collect();
+    for steps in steps.chunks(4 * AT_ONCE) {
+        for swept in join_all(steps.iter().map(|step| engine.router.submit(step.clone()))).await {
+            let swept = unless_corrupt(swept)?;
+            work.executions += swept.executions;
+            flows.extend(swept.flows);
+        }
+    }
+    let mut steps: Vec<_> =
+        flows.into_iter().map(|flow_id| RemoveFlow { flow_id, cuts: cuts.clone(), checked: None }).collect();
+    while !steps.is_empty() {
+        let sent = steps.split_off(steps.len().saturating_sub(AT_ONCE));
+        let outcomes = join_all(sent.iter().map(|step| engine.router.submit(step.clone()))).await;
+        for (step, swept) in sent.into_iter().zip(outcomes) {
+            // A reminder may stay, and would then come back without a pause.
+            let swept = if reminded.contains(&step.flow_id) { swept } else { unless_corrupt(swept) }?;
+            work.entries += 1 + swept.executions as usize;
+            work.executions += swept.executions;
+            work.flows += u64::from(swept.begun);
+            steps.extend(swept.checked.map(|checked| RemoveFlow { checked: Some(checked), ..step }));
+        }
+    }
+    Ok(())
+}
+
+/// Acts on due reminders, then dismisses them.
+pub(super) async fn attend(
+    engine: &EngineHandle,
+    cuts: &Arc<Cuts>,
+    due: Vec<DismissReminders>,
+    work: &mut Work,
+) -> EngineResult<()> {
+    let (mut ids, mut flows, mut hidden) = (Vec::new(), BTreeSet::new(), Vec::new());
+    for Reminder { of, .. } in due.iter().flat_map(|step| &step.reminders).map(Arc::as_ref) {
+        match of {
+            Reminded::Execution(id) => ids.push(*id),
+            Reminded::Remains(id) => hidden.push(*id),
+            Reminded::Flow(id) | Reminded::FlowRemains(id) | Reminded::FlowAgain(id) => _ = flows.insert(*id),
+            Reminded::Key(_) => work.entries += 1,
+        }
+    }
+    judge(engine, cuts, ids, flows, work).await?;
+    // The others keep their reminders for the next turn.
+    hidden.truncate(AT_ONCE);
+    let purged = try_join_all(hidden.into_iter().map(|id| purge(engine, id))).await?;
+    work.entries += purged.into_iter().sum::<usize>();
+    try_join_all(due.into_iter().map(|step| engine.router.submit(step))).await.map(drop)
+}
+
+/// Deletes a page of each range of a hidden execution. Returns the number of records read.
+async fn purge(engine: &EngineHandle, execution_id: ExecutionId) -> EngineResult<usize> {
+    let home = execution_id.home();
+    let mut step = PurgeExecution { execution_id, ended_at: None, records: Vec::new(), last: true };
+    let found = engine.read_one::<Execution>(OP, home, RecordKey::Execution(execution_id.uuid())).await?;
+    if let Some(execution) = found.filter(|found| found.is_being_removed()) {
+        let backend = &engine.env.backend;
+        step.ended_at = execution.ended_at();
+        if execution.total_attempt_count > 1 {
+            let attempts = backend.list_attempts(execution_id, None, STEP).await.map_err(engine.store_failed(OP))?;
+            step.last = attempts.len() < STEP;
+            step.records.extend(attempts.into_iter().map(Record::Attempt));
+        }
+        for kind in execution.ranges() {
+            let page = backend.scan_kept(home, kind.under(execution_id.uuid()), None, STEP).await;
+            let page = page.map_err(engine.store_failed(OP))?;
+            step.last &= page.len() < STEP;
+            step.records.extend(page.into_iter().map(|record| match record {
+                Record::Named(NamedRecord::StoredFrame(frame)) => frame.hollow(),
+                other => other,
+            }));
+        }
+    }
+    let read = 1 + step.records.len();
+    engine.router.submit(step).await?;
+    Ok(read)
+}

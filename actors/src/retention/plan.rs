@@ -1,0 +1,121 @@
+//! Plans the walk over the index by time of completion.
+//!
+//! A pass fixes the cuts and moves the cursor of each class up to its cut. Classes whose cursors meet share a page.
+
+use leasehold_core::partition::Partition;
+use leasehold_core::retention::{Cuts, Place, RetentionRules, SweepProgress};
+use leasehold_core::time::TimestampMs;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The age at which an end is counted. Younger ones may still be overtaken by a commit.
+pub(crate) const COUNT_LAG_MS: u64 = 250;
+
+/// The span of ends that is judged again after a change of owner, because their reports may be lost.
+const UNREPORTED_MS: u64 = 600_000;
+
+/// The state of the sweep between two turns.
+#[derive(Default)]
+pub(crate) struct Plan {
+    pub rules: Option<Arc<RetentionRules>>,
+    /// False while the store is known to hold neither rules nor progress.
+    pub stored: bool,
+    pub progress: SweepProgress,
+    /// The entries that a restart would read again.
+    pub unsaved: usize,
+    /// The earliest reminder of each partition that may have one.
+    pub reminders: BTreeMap<Partition, TimestampMs>,
+    /// The cuts of the pass under way.
+    pub pass: Option<Arc<Cuts>>,
+    /// True if the pass began before the tally had caught up. Another follows at once.
+    pub counting: bool,
+    /// The time at which the rules were last read anew.
+    pub since: TimestampMs,
+    /// True until all that was due at that time is removed.
+    pub backlog: bool,
+    /// The place in the walk over old idempotency keys.
+    pub key_cursor: Option<Vec<u8>>,
+    /// The classes that the pass has not finished.
+    open: Vec<usize>,
+    /// The earliest end that no pass has allowed for.
+    ended: Option<TimestampMs>,
+    /// The time of the next pass, by the entries seen.
+    next: Option<TimestampMs>,
+}
+
+fn earlier(one: Option<TimestampMs>, other: Option<TimestampMs>) -> Option<TimestampMs> {
+    one.into_iter().chain(other).min()
+}
+
+impl Plan {
+    /// Has the rules read again, and a pass begin.
+    pub fn distrust(&mut self, now: TimestampMs) {
+        (self.rules, self.stored, self.backlog) = (None, true, true);
+        self.since = now;
+        self.note_end(Some(now.minus(UNREPORTED_MS)));
+        self.abandon();
+    }
+
+    /// Replaces the pass under way by a new one.
+    pub fn abandon(&mut self) {
+        (self.pass, self.next) = (None, Some(TimestampMs(0)));
+    }
+
+    pub fn note_end(&mut self, at: Option<TimestampMs>) {
+        self.ended = earlier(self.ended, at);
+    }
+
+    /// Returns the time of the next turn, given the earliest end that was not noted yet.
+    pub fn due_at(&self, rules: &RetentionRules, ended: Option<TimestampMs>) -> Option<TimestampMs> {
+        let ages = rules.classes().filter_map(|keep| keep.max_count.map(|_| COUNT_LAG_MS).or(keep.max_age_ms));
+        let by_end = earlier(self.ended, ended).zip(ages.min()).map(|(at, ms)| at.plus(ms));
+        let by_pass = self.pass.as_ref().map(|_| TimestampMs(0));
+        [by_pass, self.next, by_end].into_iter().flatten().chain(self.reminders.values().copied()).min()
+    }
+
+    /// Begins a pass. `uncounted` is the first end that was too young for the tally.
+    pub fn begin(&mut self, rules: &Arc<RetentionRules>, now: TimestampMs, uncounted: Option<TimestampMs>) {
+        if let Some(at) = self.ended.take() {
+            self.progress.rewind(at);
+        }
+        let cuts = self.progress.cuts(rules, now);
+        // A limit by age reads a page in any case, to learn its next time.
+        let behind = |class: usize| self.progress.judged[class] < cuts.places[class];
+        let open = rules.classes().enumerate().filter(|(class, keep)| keep.max_age_ms.is_some() || behind(*class));
+        self.open = open.map(|(class, _)| class).collect();
+        for (judged, cut) in self.progress.judged.iter_mut().zip(&cuts.places) {
+            *judged = (*judged).min(*cut);
+        }
+        (self.pass, self.next) = (Some(Arc::new(cuts)), uncounted.map(|at| at.plus(COUNT_LAG_MS)));
+    }
+
+    /// Returns the unfinished class with the lowest cursor.
+    pub fn hindmost(&self) -> Option<usize> {
+        self.open.iter().copied().min_by_key(|class| self.progress.judged[*class])
+    }
+
+    /// Returns true if an entry lies between the cursor and the cut of a class.
+    pub fn wants(&self, cuts: &Cuts, place: Place) -> bool {
+        self.open.iter().any(|class| self.progress.judged[*class] < Some(place) && Some(place) <= cuts.places[*class])
+    }
+
+    /// Moves the cursors over a page that began at the lowest of them.
+    pub fn advance(&mut self, cuts: &Cuts, page: &[Place], last_page: bool) {
+        self.open.retain(|&class| {
+            let (cut, judged) = (cuts.places[class], &mut self.progress.judged[class]);
+            let beyond = page.iter().find(|place| Some(**place) > cut);
+            let age_ms = cuts.rules.classes().nth(class).and_then(|keep| keep.max_age_ms);
+            self.next = earlier(self.next, beyond.zip(age_ms).map(|(place, ms)| place.0.plus(ms)));
+            let done = last_page || beyond.is_some();
+            *judged = if done { cut } else { (*judged).max(page.last().copied()) };
+            !done
+        });
+    }
+
+    /// Returns the progress that the next owner may rely on.
+    pub fn to_save(&self, now: TimestampMs) -> SweepProgress {
+        let mut progress = self.progress.clone();
+        progress.rewind(self.ended.unwrap_or(now).min(now.minus(UNREPORTED_MS)));
+        progress
+    }
+}

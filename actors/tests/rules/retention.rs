@@ -1,0 +1,175 @@
+//! Tests the sweep that runs by itself: its reads, its clock and an upgraded store.
+
+use crate::fixture::{Fixture, settle};
+use leasehold_backend::prelude::*;
+use leasehold_backend::{Batch, Expected, Part};
+use leasehold_contract::{
+    CancelExecution, CommandSource, Executions, FenceTriple, GetRetention, Retention, SetRetention, TrimRetention,
+};
+use leasehold_core::decision::{Change, ChangeSet};
+use leasehold_core::ids::{ExecutionId, LaneId, Namespace, NodeId};
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{Idempotency, IdempotencyKey, Record, RecordKey};
+use leasehold_core::retention::DAY_MS;
+use leasehold_memory::{CommitFault, MemoryStore};
+use std::sync::Arc;
+use std::time::Duration;
+
+const HOME: Partition = Partition::flow(0);
+
+fn cancel(execution_id: ExecutionId) -> CancelExecution {
+    let source = CommandSource::OperatorOverride;
+    CancelExecution { execution_id, reason: "over".to_owned(), source, fence: FenceTriple::NONE }
+}
+
+async fn end(fixture: &Fixture, count: usize) {
+    for _ in 0..count {
+        fixture.engine.cancel_execution(cancel(fixture.create().await)).await.unwrap();
+    }
+}
+
+async fn keep(fixture: &Fixture, max_age_ms: Option<u64>, max_count: Option<u64>) {
+    fixture.engine.set_retention(SetRetention { max_age_ms, max_count, ..SetRetention::default() }).await.unwrap();
+}
+
+fn stored(fixture: &Fixture) -> usize {
+    fixture.store.keys(HOME).0.iter().filter(|key| matches!(key, RecordKey::Execution(_))).count()
+}
+
+/// Starts a node whose lease survives leaps of the clock.
+async fn lasting(store: MemoryStore) -> Fixture {
+    Fixture::over(store, |options| options.node_lease = Duration::from_millis(9000 * DAY_MS)).await
+}
+
+#[tokio::test]
+async fn a_new_store_is_not_read_until_something_is_due() {
+    let fixture = lasting(MemoryStore::new()).await;
+    end(&fixture, 3).await;
+    fixture.pass(1).await;
+    let reads = fixture.backend.reads();
+    fixture.pass(130).await;
+    assert_eq!((fixture.backend.reads(), stored(&fixture)), (reads, 3));
+    fixture.clock.advance(30 * DAY_MS);
+    fixture.pass(2).await;
+    assert_eq!(stored(&fixture), 0);
+    let reads = fixture.backend.reads();
+    fixture.pass(130).await;
+    assert_eq!(fixture.backend.reads(), reads);
+}
+
+#[tokio::test]
+async fn a_store_stays_level_under_steady_load_and_across_a_crash() {
+    let mut fixture = Fixture::new().await;
+    keep(&fixture, None, Some(100)).await;
+    let log = SetRetention { events: true, max_count: Some(100), ..SetRetention::default() };
+    fixture.engine.set_retention(log).await.unwrap();
+    for wave in 0..14 {
+        end(&fixture, 101).await;
+        if wave == 12 {
+            fixture.crash().await;
+            fixture.pass(60).await;
+        }
+        fixture.pass(3).await;
+        let (keys, blobs) = fixture.store.keys(HOME);
+        assert!((100..104).contains(&stored(&fixture)), "{} in wave {wave}", stored(&fixture));
+        assert!(blobs.len() < 104 && keys.len() < 110);
+        assert!(fixture.store_view().read_events(HOME, None, 1000).await.unwrap().len() <= 100);
+    }
+}
+
+#[tokio::test]
+async fn what_is_kept_longer_is_read_once_even_across_a_restart() {
+    let mut fixture = lasting(MemoryStore::new()).await;
+    end(&fixture, 1100).await;
+    fixture.clock.advance(610_000);
+    let lane_id = Some(LaneId::new("lane"));
+    fixture.engine.set_retention(SetRetention { lane_id, forever: true, ..SetRetention::default() }).await.unwrap();
+    keep(&fixture, Some(1000), None).await;
+    fixture.pass(5).await;
+    for restarts in [false, true] {
+        if restarts {
+            fixture.engine.shutdown().await;
+            fixture.crash().await;
+        }
+        let before = fixture.backend.entries_read();
+        fixture.engine.trim_retention(TrimRetention::default()).await.unwrap();
+        assert!(fixture.backend.entries_read() - before < 200, "{} after {before}", fixture.backend.entries_read());
+    }
+    assert_eq!(stored(&fixture), 1100);
+}
+
+#[tokio::test]
+async fn an_end_that_lands_behind_the_cursor_is_removed() {
+    let fixture = Fixture::new().await;
+    keep(&fixture, Some(1000), None).await;
+    let id = fixture.create().await;
+    fixture.plan.next_commit(CommitFault::DelayBefore(4000));
+    let (ended, ()) = tokio::join!(fixture.engine.cancel_execution(cancel(id)), async {
+        settle().await;
+        fixture.pass(3).await;
+        assert_eq!(fixture.engine.trim_retention(TrimRetention::default()).await.unwrap().executions, 0);
+        fixture.pass(4).await;
+    });
+    assert_eq!((ended.is_ok(), stored(&fixture)), (true, 0));
+}
+
+#[tokio::test]
+async fn a_clock_that_leaps_ahead_removes_nothing_for_an_hour() {
+    let fixture = lasting(MemoryStore::new()).await;
+    end(&fixture, 1).await;
+    fixture.clock.step_wall(400 * DAY_MS as i64);
+    fixture.pass(130).await;
+    let trouble = fixture.engine.get_retention(GetRetention::default()).await.unwrap().trouble;
+    assert_eq!((stored(&fixture), trouble.unwrap().contains("clock leapt")), (1, true));
+    fixture.clock.advance(3_600_000);
+    fixture.pass(2).await;
+    assert_eq!(stored(&fixture), 0);
+}
+
+#[tokio::test]
+async fn a_count_spares_what_ends_after_the_clock_stepped_back() {
+    let fixture = lasting(MemoryStore::new()).await;
+    keep(&fixture, None, Some(2)).await;
+    end(&fixture, 3).await;
+    fixture.pass(3).await;
+    fixture.clock.step_wall(-3_600_000);
+    fixture.pass(10).await;
+    end(&fixture, 1).await;
+    fixture.pass(3).await;
+    assert_eq!(stored(&fixture), 3);
+}
+
+#[tokio::test]
+async fn an_upgraded_store_keeps_everything_until_told_and_then_frees_its_old_keys() {
+    let mut fixture = lasting(MemoryStore::new().upgraded()).await;
+    end(&fixture, 1).await;
+    let (live, store, node) = (fixture.create().await, fixture.store_view(), NodeId::from_uuid(fixture.entropy.uuid()));
+    fixture.engine.shutdown().await;
+    // Executions of earlier releases do not know their keys.
+    let changes = [live, fixture.id()].map(|execution_id| {
+        let key = IdempotencyKey { namespace: Namespace::new("test"), key: execution_id.plain().into() };
+        let record =
+            Record::Idempotency(Arc::new(Idempotency { key, execution_id, expires_at: crate::fixture::START }));
+        Change { key: record.key(), old: None, new: Some(record) }
+    });
+    store.register_node(node, 1000).await.unwrap();
+    let taken = store.take_partitions(node, 1, &[HOME], 0).await.unwrap()[0];
+    let expected = Expected { partition: HOME, epoch: taken.epoch, nonce: 1, seq: 0 };
+    let changes = ChangeSet { changes: changes.into(), ..ChangeSet::default() };
+    let parts = vec![Part { expected, time: taken.time, first_event: 1, changes }];
+    store.commit(&Batch { node, seq: 0, parts }).await.unwrap();
+    store.bury_node(node, true).await.unwrap();
+
+    fixture.crash().await;
+    let after_a_year = async || {
+        fixture.clock.advance(365 * DAY_MS);
+        fixture.pass(3).await;
+        (stored(&fixture), store.scan_idempotency(HOME, None, 9).await.unwrap().0.len())
+    };
+    assert_eq!(after_a_year().await, (2, 2));
+    keep(&fixture, Some(1000), None).await;
+    assert_eq!(after_a_year().await, (1, 1));
+    fixture.engine.cancel_execution(cancel(live)).await.unwrap();
+    assert_eq!(after_a_year().await, (0, 0));
+    assert!(!store.read_events(HOME, None, 1).await.unwrap().is_empty());
+}

@@ -1,0 +1,131 @@
+//! The types of the operations on retention.
+
+use leasehold_core::ids::{ExecutionId, FlowId, LaneId};
+use leasehold_core::time::Rfc3339;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+pub use leasehold_core::retention::Keep;
+
+/// Arguments of `get_retention`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct GetRetention {
+    /// The lane that the summary is about.
+    pub lane_id: Option<LaneId>,
+}
+
+/// Arguments of `set_retention`. Refused with `invalid_input` unless they hold limits, `forever` or `inherit`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct SetRetention {
+    /// Set the rule of this lane. It replaces the store's rule there.
+    pub lane_id: Option<LaneId>,
+    /// Set the rule of the event log.
+    #[serde(default)]
+    pub events: bool,
+    /// The time to keep each one after its end, at least a second.
+    pub max_age_ms: Option<u64>,
+    /// The number of the newest to keep, at least 1.
+    pub max_count: Option<u64>,
+    /// Keep everything.
+    #[serde(default)]
+    pub forever: bool,
+    /// Delete the lane's rule, so that the store's applies.
+    #[serde(default)]
+    pub inherit: bool,
+}
+
+/// The rules in force.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RetentionSettings {
+    /// The rules as a sentence for people.
+    pub summary: String,
+    /// The limits on ended executions, over all lanes without a rule.
+    pub executions: Keep,
+    /// The limits on the event log.
+    pub events: Keep,
+    /// The lanes with a rule, by name.
+    pub lanes: Vec<LaneRetention>,
+    /// The cause while removal has stopped.
+    pub trouble: Option<String>,
+}
+
+/// The rule of one lane.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LaneRetention {
+    /// The lane.
+    pub lane_id: LaneId,
+    /// True if it keeps everything.
+    pub forever: bool,
+    /// The time for which an execution stays after its end.
+    pub max_age_ms: Option<u64>,
+    /// The number of the newest ended executions that stay.
+    pub max_count: Option<u64>,
+}
+
+/// Arguments of `set_flow_retention`. Refused with `invalid_input` and `flow_not_found`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct SetFlowRetention {
+    /// The flow.
+    pub flow_id: FlowId,
+    /// The time to keep it after its end, at least a second.
+    pub max_age_ms: Option<u64>,
+    /// Delete the flow's time, so that the rules of its members apply.
+    #[serde(default)]
+    pub inherit: bool,
+}
+
+impl SetFlowRetention {
+    /// Sets a time, or deletes it with `None`.
+    pub const fn new(flow_id: FlowId, max_age_ms: Option<u64>) -> Self {
+        Self { flow_id, max_age_ms, inherit: max_age_ms.is_none() }
+    }
+}
+
+/// The time of a flow.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct FlowRetentionSet {
+    /// The time for which it stays after its end; none if the rules of its members apply.
+    pub max_age_ms: Option<u64>,
+    /// The end of that time, if the flow has ended.
+    pub due_at: Option<Rfc3339>,
+}
+
+/// Arguments of `trim_retention`. Refused with `invalid_input` for a limit out of range.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct TrimRetention {
+    /// Stop after looking at about so many entries, from 1 to the default of 20,000.
+    pub limit: Option<u32>,
+}
+
+/// The work of one call. The engine's own sweep is not counted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RetentionTrimmed {
+    /// The number of executions removed, members included.
+    pub executions: u64,
+    /// The number of flows removed.
+    pub flows: u64,
+    /// The number of entries trimmed from the log.
+    pub events: u64,
+    /// True if the call stopped early. Call again to go on.
+    pub has_more: bool,
+}
+
+/// Arguments of `read_removal_horizon`. Refused with `invalid_input` unless exactly one id is given.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ReadRemovalHorizon {
+    /// An execution, which need not exist.
+    pub execution_id: Option<ExecutionId>,
+    /// A flow, which need not exist.
+    pub flow_id: Option<FlowId>,
+}
+
+/// The reach of retention in one partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct RemovalHorizon {
+    /// The latest end of anything removed; none if nothing was. Whatever ended later is still there.
+    pub removed_up_to: Option<Rfc3339>,
+}

@@ -1,0 +1,151 @@
+//! Removes single executions with everything derived from them.
+
+use super::reminders::{discard, free_key, key_of, remind};
+use crate::command::Subject;
+use crate::command::flow::{FlowView, Halt, On};
+use crate::command::step::Step;
+use crate::ids::{AttemptIndex, ExecutionId, FlowId};
+use crate::partition::Partition;
+use crate::record::{
+    AttemptKey, BlobKey, BlobKind, Execution, Named, Record, RecordKey, ResultRef, WaitKey, WaitRecord,
+};
+use crate::retention::{Cuts, Horizon, Reminded, Reminder};
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+/// The most attempts that go in the same step as their execution.
+const ATTEMPTS_AT_ONCE: u32 = 8;
+
+/// Removes those of some executions that are due and belong to no flow.
+#[derive(Clone, Debug)]
+pub struct RemoveExecutions {
+    /// The partition.
+    pub partition: Partition,
+    /// The candidates.
+    pub ids: Vec<ExecutionId>,
+    /// The rules.
+    pub cuts: Arc<Cuts>,
+}
+
+/// The outcome of [`RemoveExecutions`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Swept {
+    /// The number of executions that can no longer be found.
+    pub executions: u64,
+    /// The flows of the members among the candidates.
+    pub flows: BTreeSet<FlowId>,
+}
+
+impl Step for RemoveExecutions {
+    fn subject(&self) -> Subject {
+        Subject::Partition(self.partition)
+    }
+
+    fn keys(&self) -> Vec<RecordKey> {
+        self.ids.iter().map(|id| RecordKey::Execution(id.uuid())).chain([Horizon::record_key()]).collect()
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Swept, Halt> {
+        let (view, now, mut swept) = (&mut view.view, on.context.now, Swept::default());
+        for id in &self.ids {
+            let Ok(execution) = view.execution(*id) else { continue };
+            if let Some(flow_id) = execution.flow_id {
+                swept.flows.insert(flow_id);
+            } else if is_due(view, &execution, self.cuts.cover(&execution), now) {
+                remove(view, &execution, now);
+                swept.executions += 1;
+            }
+        }
+        Ok(swept)
+    }
+}
+
+/// Returns true if an execution may go. `given_up` is the verdict of its lane or flow.
+pub(super) fn is_due(view: &mut View<'_>, execution: &Execution, given_up: bool, now: TimestampMs) -> bool {
+    if execution.ended_at().is_none() || !(given_up || execution.own_retention_ms().is_some()) {
+        return false;
+    }
+    let Some(due_at) = execution.kept_until().filter(|until| now < *until) else { return true };
+    // An execution that ended before format 3 has no reminder yet.
+    remind(view, Reminder { due_at, of: Reminded::Execution(execution.id) });
+    false
+}
+
+/// Moves the horizon of the partition up to an end.
+pub(super) fn raise_horizon(view: &mut View<'_>, ended_at: Option<TimestampMs>) {
+    let reached = view.named::<Horizon>(&Horizon::record_key()).map(|horizon| horizon.up_to);
+    if let Some(up_to) = ended_at.filter(|_| reached < ended_at) {
+        view.put_named(Horizon { up_to });
+    }
+}
+
+/// Deletes an ended execution, or hides it if its records must be scanned for.
+pub(super) fn remove(view: &mut View<'_>, execution: &Execution, now: TimestampMs) {
+    raise_horizon(view, execution.ended_at());
+    if execution.ranges().is_empty() && execution.total_attempt_count <= ATTEMPTS_AT_ONCE {
+        for index in (0..execution.total_attempt_count.saturating_sub(1)).map(AttemptIndex) {
+            discard(view, RecordKey::Attempt(AttemptKey { execution: execution.id.uuid(), index }));
+        }
+        return delete(view, execution, now);
+    }
+    let mut hidden = Execution { flow_id: None, ..execution.clone() };
+    hidden.extras.change(|extras| extras.being_removed = true);
+    view.put_execution(Arc::new(hidden));
+    if execution.waits.is_some() {
+        discard(view, WaitKey::Waits(execution.id.uuid()));
+    }
+}
+
+fn delete(view: &mut View<'_>, execution: &Execution, now: TimestampMs) {
+    let id = execution.id.uuid();
+    view.set(RecordKey::Execution(id), None);
+    view.put_blob(BlobKey { execution: id, kind: BlobKind::Payload }, None);
+    if let Some(ResultRef::Stored(_)) = execution.result {
+        view.put_blob(BlobKey { execution: id, kind: BlobKind::Result }, None);
+    }
+    if let Some(key) = key_of(execution) {
+        free_key(view, key, now);
+    }
+}
+
+/// Deletes records of a hidden execution. Nothing adds to them, so a scan of the store finds them all.
+#[derive(Clone, Debug)]
+pub struct PurgeExecution {
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// Its end. An id that was created again has another.
+    pub ended_at: Option<TimestampMs>,
+    /// Attempts, and records of its ranges.
+    pub records: Vec<Record>,
+    /// True if there are no others. The execution then goes too.
+    pub last: bool,
+}
+
+impl Step for PurgeExecution {
+    fn subject(&self) -> Subject {
+        Subject::Partition(self.execution_id.home())
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
+        let view = &mut view.view;
+        let Some(execution) = view.find_execution(self.execution_id).filter(|found| found.is_being_removed()) else {
+            discard(view, Reminder::at_once(Reminded::Remains(self.execution_id)).key());
+            return Ok(());
+        };
+        if execution.ended_at() != self.ended_at {
+            return Ok(());
+        }
+        for record in &self.records {
+            if let Record::Wait(WaitRecord::Waitpoint(waitpoint)) = record {
+                view.set_derived(Some(Record::Wait(WaitRecord::WaitpointOwner(Arc::new(waitpoint.owner())))), None);
+            }
+            view.set_derived(Some(record.clone()), None);
+        }
+        if self.last {
+            delete(view, &execution, on.context.now);
+        }
+        Ok(())
+    }
+}

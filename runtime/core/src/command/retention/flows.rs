@@ -1,0 +1,199 @@
+//! Removes an ended flow: first its header, then its members in order, and last its summary.
+
+use super::executions::{is_due, raise_horizon, remove};
+use super::reminders::{discard, remind};
+use crate::command::Subject;
+use crate::command::flow::{FlowCommand, FlowView, Halt, On};
+use crate::command::step::Step;
+use crate::error::{EngineError, Entity};
+use crate::ids::{ExecutionId, FlowId};
+use crate::record::flow::{FlowKey, FlowRecord, FlowSummary, PAGE_MEMBERS};
+use crate::record::{Named, Record, RecordKey};
+use crate::retention::{Cuts, FlowRemoval, Reminded, Reminder, check_age};
+use crate::view::View;
+use std::sync::Arc;
+
+/// The most members that one step removes.
+const STEP_MEMBERS: usize = 64;
+
+/// The wait for a flow whose members have ended while it has work left.
+const AGAIN_MS: u64 = 60_000;
+
+/// Reads a record without halting, so that one load brings all that a try misses.
+fn find(view: &mut View<'_>, key: FlowKey) -> Option<FlowRecord> {
+    match view.get(&key.into())? {
+        Record::Flow(record) => Some(record),
+        _ => None,
+    }
+}
+
+fn summary(view: &mut View<'_>, flow_id: FlowId) -> Option<Arc<FlowSummary>> {
+    match find(view, FlowKey::Summary(flow_id))? {
+        FlowRecord::Summary(summary) => Some(summary),
+        _ => None,
+    }
+}
+
+fn members(view: &mut View<'_>, flow_id: FlowId, page: u32) -> Result<Vec<ExecutionId>, EngineError> {
+    match find(view, FlowKey::MemberPage(flow_id, page)) {
+        Some(FlowRecord::MemberPage(page)) => Ok(page.members.clone()),
+        _ => Err(EngineError::corruption("flow_member_page", "record", &format!("{flow_id} lacks page {page}"))),
+    }
+}
+
+/// Refuses a command on a flow whose removal is under way. Its id is free again afterwards.
+pub(in crate::command) fn refuse_removed(view: &mut View<'_>, command: &FlowCommand) -> Result<(), EngineError> {
+    let flow_id = command.flow_id();
+    if find(view, FlowKey::Flow(flow_id)).is_some()
+        || summary(view, flow_id).is_none_or(|left| left.removal().is_none())
+    {
+        return Ok(());
+    }
+    Err(match command {
+        FlowCommand::CreateFlow(_) | FlowCommand::BuildFlow(_) => {
+            EngineError::ResourceExhausted { pool: "flow_removal", max: 0, retry_after_ms: Some(1000) }
+        }
+        _ => EngineError::not_found(Entity::Flow),
+    })
+}
+
+/// Sets or clears the time of a flow.
+#[derive(Clone, Debug)]
+pub struct KeepFlow {
+    /// The flow.
+    pub flow_id: FlowId,
+    /// The time for which it stays after its end.
+    pub retention_ms: Option<u64>,
+}
+
+impl Step for KeepFlow {
+    fn subject(&self) -> Subject {
+        Subject::Flow(self.flow_id)
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, _on: &On<'_>) -> Result<Arc<FlowSummary>, Halt> {
+        check_age("max_age_ms", self.retention_ms)?;
+        let view = &mut view.view;
+        let before = summary(view, self.flow_id).filter(|summary| summary.removal().is_none());
+        let mut next = before.ok_or(EngineError::not_found(Entity::Flow))?;
+        if next.kept_until().is_some() && self.retention_ms.is_none() {
+            remind(view, Reminder::at_once(Reminded::FlowAgain(self.flow_id)));
+        }
+        Arc::make_mut(&mut next).retention.change(|own| own.retention_ms = self.retention_ms);
+        view.put(Record::Flow(FlowRecord::Summary(next.clone())));
+        Ok(next)
+    }
+}
+
+/// Judges one page of a flow's members, or takes one step of its removal.
+#[derive(Clone, Debug)]
+pub struct RemoveFlow {
+    /// The flow.
+    pub flow_id: FlowId,
+    /// The rules.
+    pub cuts: Arc<Cuts>,
+    /// The outcome of the previous step.
+    pub checked: Option<FlowChecked>,
+}
+
+/// States that the members from a page on are due. It holds while the summary is unchanged.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FlowChecked {
+    summary: Arc<FlowSummary>,
+    page: u32,
+}
+
+/// The outcome of [`RemoveFlow`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FlowSwept {
+    /// Set if more members must be judged.
+    pub checked: Option<FlowChecked>,
+    /// True if this step deleted the header.
+    pub begun: bool,
+    /// The number of members removed.
+    pub executions: u64,
+}
+
+impl Step for RemoveFlow {
+    fn subject(&self) -> Subject {
+        Subject::Flow(self.flow_id)
+    }
+
+    fn keys(&self) -> Vec<RecordKey> {
+        vec![FlowKey::Flow(self.flow_id).into(), FlowKey::Summary(self.flow_id).into()]
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<FlowSwept, Halt> {
+        let (view, flow_id, now, kept) = (&mut view.view, self.flow_id, on.context.now, FlowSwept::default());
+        let Some(summary) = summary(view, flow_id) else {
+            discard(view, Reminder::at_once(Reminded::FlowRemains(flow_id)).key());
+            return Ok(kept);
+        };
+        if summary.removal().is_some() {
+            return Ok(FlowSwept { executions: remove_members(view, &summary, on)?, ..kept });
+        }
+        let Some(FlowRecord::Flow(flow)) = find(view, FlowKey::Flow(flow_id)) else { return Ok(kept) };
+        let own = summary.kept_until();
+        if summary.ended_at().is_none() || summary.counts.total() != flow.node_count || Some(now) < own {
+            return Ok(kept);
+        }
+        if summary.work_left || summary.cancels_pending || !(flow.sealed || flow.cancelled.is_some()) {
+            remind(view, Reminder { due_at: self.cuts.at.plus(AGAIN_MS), of: Reminded::FlowAgain(flow_id) });
+            return Ok(kept);
+        }
+        // The last members tend to end last, so they are judged first.
+        let checked = self.checked.as_ref().filter(|checked| checked.summary == summary);
+        let page = checked.map_or(flow.node_count.div_ceil(PAGE_MEMBERS), |checked| checked.page) - 1;
+        let found: Vec<_> = members(view, flow_id, page)?.into_iter().map(|id| view.find_execution(id)).collect();
+        if view.is_missing_something() {
+            return Err(Halt::Missing);
+        }
+        if !found.iter().flatten().all(|member| is_due(view, member, own.is_some() || self.cuts.cover(member), now)) {
+            return Ok(kept);
+        }
+        if page > 0 {
+            return Ok(FlowSwept { checked: Some(FlowChecked { summary, page }), ..kept });
+        }
+        discard(view, FlowKey::Flow(flow_id));
+        raise_horizon(view, summary.ended_at());
+        Ok(FlowSwept { begun: true, executions: remove_members(view, &summary, on)?, ..kept })
+    }
+}
+
+/// Removes the next members with their inbound dependencies, and returns their number.
+fn remove_members(view: &mut View<'_>, summary: &FlowSummary, on: &On<'_>) -> Result<u64, EngineError> {
+    let (flow_id, mut at, mut removed) = (summary.flow_id, summary.removal().unwrap_or_default(), 0);
+    let page = at.member / PAGE_MEMBERS;
+    for id in members(view, flow_id, page)?.into_iter().skip((at.member % PAGE_MEMBERS) as usize).take(STEP_MEMBERS) {
+        let key = FlowKey::Member(flow_id, id.uuid());
+        if let Some(FlowRecord::Member(member)) = find(view, key) {
+            if let Some(further) = member.in_pages().nth(at.page as usize) {
+                if let Some(FlowRecord::InPage(listed)) = find(view, further) {
+                    listed.edges.iter().for_each(|edge| discard(view, FlowKey::Edge(flow_id, edge.edge_id)));
+                }
+                discard(view, further);
+                at.page += 1;
+                break;
+            }
+            let edges = member.first_in.iter().map(|edge| FlowKey::Edge(flow_id, edge.edge_id));
+            let cancels = member.inbound.policy.map(|_| FlowKey::SiblingCancels(flow_id, id.uuid()));
+            edges.chain(member.out_pages()).chain(cancels).chain([key]).for_each(|key| discard(view, key));
+        }
+        if let Some(execution) = view.find_execution(id).filter(|found| found.flow_id == Some(flow_id)) {
+            remove(view, &execution, on.context.now);
+            removed += 1;
+        }
+        at = FlowRemoval { member: at.member + 1, page: 0 };
+        if view.staged_set().rows() >= on.limits.rows {
+            break;
+        }
+    }
+    let done = at.member >= summary.counts.total();
+    if done || at.member / PAGE_MEMBERS > page {
+        discard(view, FlowKey::MemberPage(flow_id, page));
+    }
+    let mut next = summary.clone();
+    next.retention.change(|own| own.removal = Some(at));
+    view.set(FlowKey::Summary(flow_id).into(), (!done).then(|| Record::Flow(next.into())));
+    Ok(removed)
+}

@@ -1,0 +1,88 @@
+//! Writes and dismisses reminders, and frees idempotency keys.
+
+use crate::command::Subject;
+use crate::command::flow::{FlowView, Halt, On};
+use crate::command::step::Step;
+use crate::partition::Partition;
+use crate::record::{Execution, IdempotencyKey, Kinded, Named, RecordKey};
+use crate::retention::{DAY_MS, Reminded, Reminder};
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::sync::Arc;
+
+/// Keeps the derived reminders in step with the staged changes.
+pub(in crate::command) fn follow(view: &mut View<'_>) {
+    let moves = view.staged().map(|change| [&change.old, &change.new].map(|side| Reminder::derived(side.as_ref()?)));
+    for [old, new] in moves.filter(|[old, new]| old != new).collect::<Vec<_>>() {
+        if let Some(old) = old {
+            discard(view, old.key());
+        }
+        // Its name may hold the present time, so a load would never catch up with it.
+        if let Some(new) = new {
+            view.put_new(Arc::new(new).into_record());
+        }
+    }
+}
+
+/// Deletes a record if it exists.
+pub(super) fn discard(view: &mut View<'_>, key: impl Into<RecordKey>) {
+    let key = key.into();
+    if view.get(&key).is_some() {
+        view.set(key, None);
+    }
+}
+
+/// Writes a reminder unless it exists. Its time must be the same in every try of the step.
+pub(super) fn remind(view: &mut View<'_>, reminder: Reminder) {
+    if view.get(&reminder.key()).is_none() {
+        view.put_named(reminder);
+    }
+}
+
+/// Returns the idempotency key that goes with an execution.
+pub(super) fn key_of(execution: &Execution) -> Option<IdempotencyKey> {
+    let key = execution.extras.get()?.idempotency_key.clone()?;
+    Some(IdempotencyKey { namespace: execution.spec.namespace.clone(), key })
+}
+
+/// Deletes a key that has lapsed and goes with no execution, or leaves a reminder.
+pub(super) fn free_key(view: &mut View<'_>, key: IdempotencyKey, now: TimestampMs) {
+    let Some(known) = view.idempotency(&key) else { return };
+    let due_at = match view.find_execution(known.execution_id) {
+        Some(first) if key_of(&first).as_ref() == Some(&key) => return,
+        _ if now < known.expires_at => known.expires_at,
+        Some(first) if first.ended_at().is_none() => {
+            known.expires_at.plus((now.since(known.expires_at) / DAY_MS + 1) * DAY_MS)
+        }
+        _ => return discard(view, RecordKey::Idempotency(key)),
+    };
+    remind(view, Reminder { due_at, of: Reminded::Key(key) });
+}
+
+/// Deletes due reminders whose subjects were judged, and frees the keys among them.
+#[derive(Clone, Debug)]
+pub struct DismissReminders {
+    /// The partition.
+    pub partition: Partition,
+    /// The reminders. They need not be stored.
+    pub reminders: Vec<Arc<Reminder>>,
+}
+
+impl Step for DismissReminders {
+    fn subject(&self) -> Subject {
+        Subject::Partition(self.partition)
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
+        for reminder in self.reminders.iter().filter(|reminder| reminder.due_at <= on.context.now) {
+            match &reminder.of {
+                // These go with the last step of their removal.
+                Reminded::Remains(_) | Reminded::FlowRemains(_) => continue,
+                Reminded::Key(key) => free_key(&mut view.view, key.clone(), on.context.now),
+                Reminded::Execution(_) | Reminded::Flow(_) | Reminded::FlowAgain(_) => {}
+            }
+            discard(&mut view.view, reminder.key());
+        }
+        Ok(())
+    }
+}

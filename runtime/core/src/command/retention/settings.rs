@@ -1,0 +1,71 @@
+//! Writes the rules and the progress of retention to the system partition.
+
+use crate::command::Subject;
+use crate::command::flow::{FlowView, Halt, On};
+use crate::command::step::Step;
+use crate::error::EngineError;
+use crate::ids::LaneId;
+use crate::partition::Partition;
+use crate::retention::{Keep, LANE_RULES_MAX, RetentionRules, SweepProgress};
+use std::sync::Arc;
+
+/// One rule and its new limits.
+#[derive(Clone, Debug)]
+pub enum RuleChange {
+    /// The rule of the store.
+    Executions(Keep),
+    /// The rule of a lane; none deletes it.
+    Lane(LaneId, Option<Keep>),
+    /// The rule of the event log.
+    Events(Keep),
+}
+
+/// Replaces one rule and returns all.
+#[derive(Clone, Debug)]
+pub struct ChangeRetention {
+    /// The format in which the store was made.
+    pub born_format: u32,
+    /// The change.
+    pub change: RuleChange,
+}
+
+impl Step for ChangeRetention {
+    fn subject(&self) -> Subject {
+        Subject::Partition(Partition::SYSTEM)
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, _on: &On<'_>) -> Result<Arc<RetentionRules>, Halt> {
+        let stored = view.view.named::<RetentionRules>(&RetentionRules::record_key());
+        let old = stored.map_or_else(|| RetentionRules::initial(self.born_format), Arc::unwrap_or_clone);
+        let mut new = old.clone();
+        match &self.change {
+            RuleChange::Executions(keep) => new.executions = *keep,
+            RuleChange::Events(keep) => new.events = *keep,
+            RuleChange::Lane(lane, Some(keep)) => _ = new.lanes.insert(lane.clone(), *keep),
+            RuleChange::Lane(lane, None) => _ = new.lanes.remove(lane),
+        }
+        new.classes().chain([&new.events]).try_for_each(Keep::check)?;
+        if new.lanes.len() > LANE_RULES_MAX {
+            let detail = format!("lane_id: at most {LANE_RULES_MAX} lanes may have a rule; let another one inherit");
+            return Err(EngineError::invalid_input(detail).into());
+        }
+        new.revision += u64::from(new.executions != old.executions || new.lanes != old.lanes);
+        view.view.put_named(new.clone());
+        Ok(Arc::new(new))
+    }
+}
+
+/// Stores the progress of the sweep.
+#[derive(Clone, Debug)]
+pub struct SaveSweep(pub SweepProgress);
+
+impl Step for SaveSweep {
+    fn subject(&self) -> Subject {
+        Subject::Partition(Partition::SYSTEM)
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, _on: &On<'_>) -> Result<(), Halt> {
+        view.view.put_named(self.0.clone());
+        Ok(())
+    }
+}

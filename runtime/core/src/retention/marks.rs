@@ -1,0 +1,149 @@
+//! Defines what retention stores in a partition of executions.
+
+use super::flow::FlowRemoval;
+use crate::ids::{ExecutionId, FlowId};
+use crate::record::flow::{FlowRecord, FlowSummary};
+use crate::record::{Execution, IdempotencyKey, KeptKind, Named, Record, RecordKey, ordered};
+use crate::time::TimestampMs;
+
+/// The only trace that a partition keeps of what it removed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct Horizon {
+    /// The latest end of anything removed.
+    pub up_to: TimestampMs,
+}
+
+impl Horizon {
+    /// Returns the key of the one record.
+    pub fn record_key() -> RecordKey {
+        KeptKind::Horizon.key(&[])
+    }
+}
+
+impl Named for Horizon {
+    fn key(&self) -> RecordKey {
+        Self::record_key()
+    }
+}
+
+/// The subject of a reminder.
+#[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub enum Reminded {
+    /// An execution with a time of its own.
+    Execution(ExecutionId),
+    /// An execution whose removal has begun.
+    Remains(ExecutionId),
+    /// A flow with a time of its own.
+    Flow(FlowId),
+    /// A flow whose removal has begun.
+    FlowRemains(FlowId),
+    /// A flow that must be judged again.
+    FlowAgain(FlowId),
+    /// An idempotency key that no execution takes along.
+    Key(IdempotencyKey),
+}
+
+/// A time at which the sweep must judge something.
+#[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct Reminder {
+    /// The time.
+    pub due_at: TimestampMs,
+    /// The subject.
+    pub of: Reminded,
+}
+
+impl Reminder {
+    /// Returns a reminder that is due.
+    pub const fn at_once(of: Reminded) -> Self {
+        Self { due_at: TimestampMs(0), of }
+    }
+
+    /// Returns the reminder that is written with a record.
+    pub fn derived(record: &Record) -> Option<Self> {
+        match record {
+            Record::Execution(execution) if execution.is_being_removed() => {
+                Some(Self::at_once(Reminded::Remains(execution.id)))
+            }
+            Record::Execution(execution) => {
+                Some(Self { due_at: execution.kept_until()?, of: Reminded::Execution(execution.id) })
+            }
+            Record::Flow(FlowRecord::Summary(summary)) if summary.removal().is_some() => {
+                Some(Self::at_once(Reminded::FlowRemains(summary.flow_id)))
+            }
+            Record::Flow(FlowRecord::Summary(summary)) => {
+                Some(Self { due_at: summary.kept_until()?, of: Reminded::Flow(summary.flow_id) })
+            }
+            _ => None,
+        }
+    }
+}
+
+impl Named for Reminder {
+    fn key(&self) -> RecordKey {
+        let key = |tag: u8, name: &[u8]| KeptKind::Reminder.key(&[&ordered(self.due_at.0), &[tag], name]);
+        match &self.of {
+            Reminded::Execution(id) => key(0, id.uuid().as_bytes()),
+            Reminded::Remains(id) => key(1, id.uuid().as_bytes()),
+            Reminded::Flow(id) => key(2, id.as_uuid().as_bytes()),
+            Reminded::FlowRemains(id) => key(3, id.as_uuid().as_bytes()),
+            Reminded::FlowAgain(id) => key(4, id.as_uuid().as_bytes()),
+            Reminded::Key(name) => key(5, format!("{}\0{}", name.namespace, name.key).as_bytes()),
+        }
+    }
+}
+
+impl Execution {
+    /// Returns true once its removal has begun. It then only reserves its id, and counts as not found.
+    pub fn is_being_removed(&self) -> bool {
+        self.extras.get().is_some_and(|extras| extras.being_removed)
+    }
+
+    /// Returns its time in the index by time of completion.
+    pub fn ended_at(&self) -> Option<TimestampMs> {
+        self.vector().is_terminal().then(|| self.completed_at.unwrap_or(self.last_transition_at))
+    }
+
+    /// Returns the time of its policy that replaces the rule of its lane.
+    pub fn own_retention_ms(&self) -> Option<u64> {
+        self.extras.get()?.retention_ms
+    }
+
+    /// Returns the time before which its policy forbids the removal, if it has ended.
+    pub fn kept_until(&self) -> Option<TimestampMs> {
+        let ended_at = self.ended_at()?;
+        let stream_ms = self.spec.policy.as_ref().and_then(|policy| policy.stream_policy.as_ref()?.retention_ttl_ms);
+        Some(ended_at.plus(self.own_retention_ms().max(stream_ms)?))
+    }
+
+    /// Returns the kinds that may have records under its id.
+    pub fn ranges(&self) -> Vec<KeptKind> {
+        use KeptKind as K;
+        let mut kinds = Vec::new();
+        if self.waits.is_some() {
+            kinds.extend([K::Waitpoint, K::Signal, K::SignalBytes, K::SignalDedup, K::SuspendDedup]);
+        }
+        if self.extras.get().is_some_and(|extras| extras.has_stream) {
+            kinds.extend([K::StreamHead, K::StreamSummary, K::StoredFrame]);
+        }
+        kinds
+    }
+}
+
+impl FlowSummary {
+    /// Returns the time of the last move, if the flow has members and all have ended.
+    pub fn ended_at(&self) -> Option<TimestampMs> {
+        let total = self.counts.total();
+        (total > 0 && self.counts.ended() == total).then_some(self.last_summary_update_at)
+    }
+
+    /// Returns the end of its own time, if it has one and has ended.
+    pub fn kept_until(&self) -> Option<TimestampMs> {
+        let retention_ms = self.retention.get()?.retention_ms?;
+        Some(self.ended_at()?.plus(retention_ms))
+    }
+
+    /// Returns the progress of its removal, once that has begun.
+    pub fn removal(&self) -> Option<FlowRemoval> {
+        self.retention.get()?.removal
+    }
+}

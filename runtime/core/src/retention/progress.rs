@@ -1,0 +1,121 @@
+//! Turns the rules into places in the index by time of completion.
+//!
+//! A limit by count rests on a tally of ends. An end that the tally misses only keeps others longer.
+
+use super::rules::RetentionRules;
+use crate::ids::ExecutionId;
+use crate::record::{Execution, KeptKind, Named, RecordKey};
+use crate::time::TimestampMs;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The marks of a tally within one limit. A count is exceeded by at most this fraction of it.
+const MARKS: u64 = 32;
+
+/// A place in the index by time of completion.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, bincode::Encode, bincode::Decode)]
+pub struct Place(pub TimestampMs, pub ExecutionId);
+
+impl Place {
+    /// Returns the place behind every end up to a time.
+    pub const fn behind(at: TimestampMs) -> Self {
+        Self(at, ExecutionId::from_parts(u16::MAX, Uuid::max()))
+    }
+}
+
+/// The last place that each class gives up, at one moment.
+#[derive(Clone, Debug)]
+pub struct Cuts {
+    /// The moment.
+    pub at: TimestampMs,
+    /// The rules that define the classes.
+    pub rules: Arc<RetentionRules>,
+    /// The place of each class; none while it gives up nothing.
+    pub places: Vec<Option<Place>>,
+}
+
+impl Cuts {
+    /// Returns true if the execution has ended and the rule of its lane gives it up.
+    pub fn cover(&self, execution: &Execution) -> bool {
+        let cut = self.places[self.rules.class_of(&execution.lane_id)];
+        execution.ended_at().is_some_and(|at| Some(Place(at, execution.id)) <= cut)
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+struct Tally {
+    ends: u64,
+    /// Some of the ends behind the cut, with their numbers.
+    marks: Vec<(u64, Place)>,
+    cut: Option<Place>,
+}
+
+/// The places that the sweep has reached. Losing the record costs only another walk.
+#[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct SweepProgress {
+    /// The revision of the rules that the places belong to.
+    pub revision: u64,
+    /// The place up to which each class was judged.
+    pub judged: Vec<Option<Place>>,
+    /// The place up to which ends were counted.
+    pub counted: Option<Place>,
+    tallies: Vec<Tally>,
+    /// The number of partitions whose idempotency keys from before format 3 were walked.
+    pub keys_walked: u16,
+}
+
+impl SweepProgress {
+    /// Returns the key of the one record.
+    pub fn record_key() -> RecordKey {
+        KeptKind::SweepProgress.key(&[])
+    }
+
+    /// Starts anew under other rules, or after the clock stepped back behind counted ends. Returns true if it did.
+    pub fn adapt(&mut self, rules: &RetentionRules, now: TimestampMs) -> bool {
+        let classes = rules.classes().count();
+        let stale = self.revision != rules.revision
+            || self.judged.len() != classes
+            || self.counted.is_some_and(|place| place.0 >= now);
+        if stale {
+            (self.revision, self.counted) = (rules.revision, None);
+            (self.judged, self.tallies) = (vec![None; classes], vec![Tally::default(); classes]);
+        }
+        stale
+    }
+
+    /// Has the ends from a time on judged again.
+    pub fn rewind(&mut self, at: TimestampMs) {
+        for place in &mut self.judged {
+            *place = (*place).min(Some(Place::behind(at.minus(1))));
+        }
+    }
+
+    /// Counts the next end. An execution counts once, and one with a time of its own does not count.
+    pub fn count(&mut self, rules: &RetentionRules, execution: &Execution) {
+        let class = rules.class_of(&execution.lane_id);
+        let Some(limit) = rules.classes().nth(class).and_then(|keep| keep.max_count) else { return };
+        let counts = execution.replay_count == 0 && execution.own_retention_ms().is_none();
+        let Some(at) = execution.ended_at().filter(|_| counts && !execution.is_being_removed()) else { return };
+        let tally = &mut self.tallies[class];
+        tally.ends += 1;
+        if tally.ends.is_multiple_of(limit.div_ceil(MARKS)) {
+            tally.marks.push((tally.ends, Place(at, execution.id)));
+        }
+        if tally.marks.first().is_some_and(|(number, _)| tally.ends - number >= limit) {
+            tally.cut = Some(tally.marks.remove(0).1);
+        }
+    }
+
+    /// Returns the cuts at a moment.
+    pub fn cuts(&self, rules: &Arc<RetentionRules>, at: TimestampMs) -> Cuts {
+        let places = rules.classes().zip(&self.tallies);
+        let places = places.map(|(keep, tally)| keep.max_age_ms.map(|ms| Place::behind(at.minus(ms))).max(tally.cut));
+        Cuts { at, rules: rules.clone(), places: places.collect() }
+    }
+}
+
+impl Named for SweepProgress {
+    fn key(&self) -> RecordKey {
+        Self::record_key()
+    }
+}

@@ -1,0 +1,108 @@
+//! Holds the limits that an operator sets for a store.
+
+use super::age::{DAY_MS, check_age};
+use crate::error::EngineError;
+use crate::ids::LaneId;
+use crate::record::{KeptKind, Named, RecordKey};
+use std::collections::BTreeMap;
+use std::fmt;
+
+/// The most lanes with a rule of their own.
+pub const LANE_RULES_MAX: usize = 256;
+
+/// The limits of a history. An entry goes once it exceeds either. Without limits it stays for ever.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    bincode::Encode,
+    bincode::Decode,
+    serde::Serialize,
+    serde::Deserialize,
+    utoipa::ToSchema,
+)]
+pub struct Keep {
+    /// The time for which an entry stays.
+    pub max_age_ms: Option<u64>,
+    /// The number of the newest entries that stay.
+    pub max_count: Option<u64>,
+}
+
+impl Keep {
+    /// No limit.
+    pub const FOREVER: Self = Self { max_age_ms: None, max_count: None };
+
+    /// Refuses limits that would keep next to nothing.
+    pub fn check(&self) -> Result<(), EngineError> {
+        if self.max_count == Some(0) {
+            return Err(EngineError::invalid_input("max_count: at least 1; leave it out for no limit"));
+        }
+        check_age("max_age_ms", self.max_age_ms)
+    }
+}
+
+impl fmt::Display for Keep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let age = self.max_age_ms.map(|ms| {
+            let units = [(DAY_MS, "d"), (3_600_000, "h"), (60_000, "m"), (1000, "s")];
+            let (size, unit) = units.into_iter().find(|(size, _)| ms.is_multiple_of(*size)).unwrap_or((1, "ms"));
+            format!("for {}{unit}", ms / size)
+        });
+        match (age, self.max_count) {
+            (None, None) => f.write_str("for ever"),
+            (Some(age), None) => f.write_str(&age),
+            (None, Some(count)) => write!(f, "while among the newest {count}"),
+            (Some(age), Some(count)) => write!(f, "{age}, while among the newest {count}"),
+        }
+    }
+}
+
+/// The rules of a store, in the system partition. The default keeps everything.
+#[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct RetentionRules {
+    /// Counts the changes to the rules of executions.
+    pub revision: u64,
+    /// The rule for all lanes without their own.
+    pub executions: Keep,
+    /// The rules that replace it for single lanes.
+    pub lanes: BTreeMap<LaneId, Keep>,
+    /// The rule of the event log.
+    pub events: Keep,
+}
+
+impl RetentionRules {
+    /// Returns the key of the one record.
+    pub fn record_key() -> RecordKey {
+        KeptKind::RetentionRules.key(&[])
+    }
+
+    /// Returns the rules of a store without the record. Stores rely on these values, so they never change.
+    pub fn initial(born_format: u32) -> Self {
+        let days = |days| Keep { max_age_ms: (born_format >= 3).then_some(days * DAY_MS), max_count: None };
+        Self { executions: days(30), events: days(7), ..Self::default() }
+    }
+
+    /// Iterates over the rules of executions. The index of a rule is its class.
+    pub fn classes(&self) -> impl Iterator<Item = &Keep> {
+        std::iter::once(&self.executions).chain(self.lanes.values())
+    }
+
+    /// Returns the class of a lane.
+    pub fn class_of(&self, lane: &LaneId) -> usize {
+        self.lanes.keys().position(|own| own == lane).map_or(0, |at| at + 1)
+    }
+
+    /// Returns true if any class is limited by count.
+    pub fn counts(&self) -> bool {
+        self.classes().any(|keep| keep.max_count.is_some())
+    }
+}
+
+impl Named for RetentionRules {
+    fn key(&self) -> RecordKey {
+        Self::record_key()
+    }
+}

@@ -1,0 +1,83 @@
+//! Checks that removed executions left nothing behind. At rest, no removal is half done.
+
+use super::contents::{Contents, Pages, answer};
+use super::{Assumptions, Report, Rule};
+use leasehold_backend::Backend;
+use leasehold_core::event::Fact;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::flow::FlowKey;
+use leasehold_core::record::{BlobKey, BlobKind, KeptKind, Record, WaitKey};
+use leasehold_core::retention::{Horizon, Reminded, Reminder};
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// The kinds whose names begin with an execution.
+const UNDER_EXECUTIONS: [KeptKind; 8] = {
+    use KeptKind as K;
+    [
+        K::Waitpoint,
+        K::Signal,
+        K::SignalBytes,
+        K::SignalDedup,
+        K::SuspendDedup,
+        K::StreamHead,
+        K::StreamSummary,
+        K::StoredFrame,
+    ]
+};
+
+/// Checks a partition, and takes the events of rightly removed executions out of `contents`.
+pub async fn check(backend: &dyn Backend, contents: &mut Contents, assumptions: Assumptions, report: &mut Report) {
+    let home = Partition::flow(contents.partition);
+    let loaded = answer(backend.load(home, &[Horizon::record_key()], &[]).await, "load", report);
+    let Some(horizon) = loaded.records.iter().flatten().find_map(Record::named::<Horizon>) else { return };
+    let mut ends = BTreeMap::new();
+    for logged in &contents.events {
+        let (id, at) = (logged.event.execution_id, logged.event.at);
+        let heir = contents.executions.get(&id.uuid()).map(|stored| stored.execution.spec.created_at);
+        let gone = heir.is_none_or(|created_at| at < created_at && !assumptions.clock_stepped_back);
+        for fact in logged.event.facts.iter().filter(|_| gone && at <= horizon.up_to) {
+            if let Fact::Completed { flow_id, .. } = fact {
+                ends.insert(id, (logged.id, *flow_id));
+            }
+        }
+    }
+    // A fact behind such an end stays, and is found to have no subject.
+    contents.events.retain(|logged| {
+        !logged.event.facts.is_empty() && ends.get(&logged.event.execution_id).is_none_or(|(end, _)| logged.id > *end)
+    });
+    let stored = |id: Uuid| contents.executions.get(&id).map(|stored| Record::Execution(stored.execution.clone()));
+    ends.retain(|id, _| stored(id.uuid()).is_none());
+    for (id, (_, flow)) in ends {
+        let execution = id.uuid();
+        let mut keys = vec![WaitKey::Waits(execution).into()];
+        if let Some(flow) = flow {
+            keys.push(FlowKey::Member(flow, execution).into());
+        }
+        let blobs = [BlobKind::Payload, BlobKind::Result].map(|kind| BlobKey { execution, kind });
+        let left = answer(backend.load(home, &keys, &blobs).await, "load", report);
+        let attempts = answer(backend.list_attempts(id, None, 1).await, "list_attempts", report);
+        let clean = left.records.iter().all(Option::is_none) && left.blobs.iter().all(Option::is_none);
+        report.ensure(clean && attempts.is_empty(), id, Rule::Remains, || format!("{left:?} {attempts:?}"));
+    }
+    for kind in UNDER_EXECUTIONS.into_iter().chain([KeptKind::Reminder]) {
+        let mut pages = Pages::new(Rule::PageOrder, "scan_kept", Record::key);
+        while pages.more() {
+            pages.add(backend.scan_kept(home, kind.into(), pages.after().as_ref(), 100).await, report);
+        }
+        for record in pages.into_all() {
+            let belongs = match record.named::<Reminder>().as_deref() {
+                Some(reminder @ Reminder { of: Reminded::Execution(id), .. }) => {
+                    stored(id.uuid()).and_then(|owner| Reminder::derived(&owner)).as_ref() == Some(reminder)
+                }
+                Some(reminder) => !matches!(reminder.of, Reminded::Remains(_) | Reminded::FlowRemains(_)),
+                None => {
+                    record.key().kept().and_then(|(_, name)| stored(Uuid::from_slice(name.get(1..17)?).ok()?)).is_some()
+                }
+            };
+            if !belongs {
+                report.add(None, Rule::Remains, format!("{:?}", record.key()));
+            }
+        }
+    }
+}
