@@ -1,0 +1,45 @@
+//! Selects the events of a subscription.
+
+use leasehold_contract::{EngineError, EngineResult, Subscribe};
+use leasehold_core::log::{EventFamily, LogEntry, Notice};
+use leasehold_core::partition::Partition;
+use leasehold_core::tags::validate_tag_key;
+
+/// Returns the key and value of the tag filter.
+pub(super) fn tag(args: &Subscribe) -> EngineResult<Option<(String, String)>> {
+    let Some(text) = &args.tag else { return Ok(None) };
+    let (key, value) = text.split_once('=').ok_or_else(|| EngineError::invalid_input("tag: write it as key=value"))?;
+    validate_tag_key(key.trim())?;
+    Ok(Some((key.trim().to_owned(), value.to_owned())))
+}
+
+/// Returns false if no event of the partition can match.
+pub(super) fn concerns(args: &Subscribe, partition: Partition) -> bool {
+    use EventFamily::{Completion, Lease, Signal, Tag};
+    args.execution_id.is_none_or(|id| id.home() == partition)
+        && (partition.holds_executions() || !matches!(args.family, Some(Lease | Completion | Signal | Tag)))
+}
+
+/// Returns true if a notice of an entry matches all filters.
+pub(super) fn accepts(args: &Subscribe, tag: Option<&(String, String)>, entry: &LogEntry, notice: &Notice) -> bool {
+    let labels = entry.labels.as_ref();
+    let lane = match notice {
+        Notice::LaneStateChanged { lane_id, .. } => Some(lane_id),
+        _ => labels.map(|labels| &labels.lane_id),
+    };
+    // A subscriber to a tag also receives the loss of that tag.
+    let has = |tag: &(String, String)| {
+        entry.has_tag(&tag.0, &tag.1)
+            || matches!(notice, Notice::TagCleared { key, value } if *key == tag.0 && *value == tag.1)
+    };
+    fits(args.family, Some(notice.family()))
+        && fits(args.execution_id, entry.execution())
+        && fits(args.namespace.as_ref(), labels.map(|labels| &labels.namespace).or(notice.namespace()))
+        && fits(args.lane_id.as_ref(), lane)
+        && fits(args.kind.as_deref(), labels.map(|labels| &*labels.kind))
+        && tag.is_none_or(has)
+}
+
+fn fits<T: PartialEq>(wanted: Option<T>, found: Option<T>) -> bool {
+    wanted.is_none() || wanted == found
+}

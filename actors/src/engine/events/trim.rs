@@ -1,0 +1,155 @@
+//! Trims the old end of the logs by age and by their total length.
+//!
+//! The length follows from the ids, because the entries of an epoch are numbered without gaps. It stays in memory
+//! with the time of each log's oldest entry, so a turn that has nothing to remove does not call the store.
+
+use crate::engine::EngineHandle;
+use leasehold_backend::LoggedEvent;
+use leasehold_contract::EngineResult;
+use leasehold_core::command::TrimLog;
+use leasehold_core::event::EventId;
+use leasehold_core::log::LogStart;
+use leasehold_core::partition::Partition;
+use leasehold_core::time::TimestampMs;
+use std::collections::BTreeMap;
+
+const OP: &str = "trim_log";
+
+/// The most entries that one turn removes.
+const TURN_MAX: u64 = 4000;
+
+/// The pages that one turn reads of one log. Most logs have little to remove.
+const PAGES: [u64; 3] = [32, 200, 768];
+
+/// The outcome of one turn of trimming.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LogTrimmed {
+    /// The number of entries removed.
+    pub removed: u64,
+    /// True if a limit may still be exceeded.
+    pub more: bool,
+}
+
+/// The stored part of one log.
+#[derive(Clone, Copy)]
+struct Extent {
+    removed_through: Option<EventId>,
+    head: EventId,
+    count: u64,
+    /// No entry is older.
+    oldest_at: TimestampMs,
+}
+
+/// The knowledge that one turn leaves to the next.
+#[derive(Default)]
+pub(in crate::engine) struct Trimmer {
+    /// `None` stands for a trim whose outcome is open.
+    extents: BTreeMap<Partition, Option<Extent>>,
+    /// The turns in a row that found too few entries before their cutoff.
+    misses: u32,
+}
+
+impl EngineHandle {
+    /// Removes up to 4,000 log entries that exceed an age or, over all partitions, a count.
+    pub async fn trim_log(&self, max_age_ms: Option<u64>, max_entries: Option<u64>) -> EngineResult<LogTrimmed> {
+        if max_age_ms.or(max_entries).is_none() {
+            return Ok(LogTrimmed { removed: 0, more: false });
+        }
+        let mut trimmer = self.log_trimmer.lock().await;
+        let (now, mut logs) = (self.env.time.now(), Vec::new());
+        for (partition, tip) in self.env.log.tips() {
+            if tip.owners > 0 {
+                let empty = tip.born.map(|(epoch, oldest_at)| Extent {
+                    removed_through: None,
+                    head: EventId { epoch, number: 0 },
+                    count: 0,
+                    oldest_at,
+                });
+                let known = trimmer.extents.get(&partition).copied().unwrap_or(empty);
+                let extent = self.log_extent(partition, tip.head, known).await?;
+                trimmer.extents.insert(partition, Some(extent));
+                logs.extend((extent.count > 0).then_some((partition, extent)));
+            }
+        }
+        logs.sort_by_key(|(_, extent)| extent.oldest_at);
+        let total: u64 = logs.iter().map(|(_, extent)| extent.count).sum();
+        let excess = max_entries.map_or(0, |max| total.saturating_sub(max));
+        let oldest = logs.first().map_or(now, |(_, extent)| extent.oldest_at);
+        let crowded = cutoff(oldest, now, excess.saturating_mul(1 << trimmer.misses.min(40)), total);
+        let aged = max_age_ms.map(|age| now.minus(age));
+        let goes = move |at: TimestampMs, removed: u64| Some(at) <= aged || (removed < excess && at <= crowded);
+
+        let (mut removed, mut more, mut cuts) = (0, false, Vec::new());
+        for (partition, mut extent) in logs {
+            let mut start = None::<LogStart>;
+            for size in PAGES {
+                if extent.count == 0 || removed == TURN_MAX || !goes(extent.oldest_at, removed) {
+                    break;
+                }
+                let page = self.log_page(partition, extent.removed_through, size.min(extent.count)).await?;
+                if page.is_empty() {
+                    extent.count = 0;
+                }
+                for LoggedEvent { id, event } in page {
+                    extent.oldest_at = event.at;
+                    if removed == TURN_MAX || !goes(event.at, removed) {
+                        break;
+                    }
+                    let removed_until = start.map_or(event.at, |start| start.removed_until.max(event.at));
+                    start = Some(LogStart { removed_through: id, removed_until });
+                    (extent.removed_through, extent.count, removed) = (Some(id), extent.count - 1, removed + 1);
+                }
+            }
+            more |= extent.count > 0 && goes(extent.oldest_at, removed);
+            trimmer.extents.insert(partition, start.is_none().then_some(extent));
+            if let Some(start) = start {
+                cuts.push(async move {
+                    self.router.submit(TrimLog { partition, start }).await.map(|_| (partition, Some(extent)))
+                });
+            }
+        }
+        trimmer.extents.extend(futures::future::try_join_all(cuts).await?);
+        trimmer.misses = if removed < excess { trimmer.misses + u32::from(!more) } else { 0 };
+        Ok(LogTrimmed { removed, more: more || removed < excess })
+    }
+
+    async fn log_page(
+        &self,
+        partition: Partition,
+        after: Option<EventId>,
+        size: u64,
+    ) -> EngineResult<Vec<LoggedEvent>> {
+        self.env.backend.read_events(partition, after, size as usize).await.map_err(self.store_failed(OP))
+    }
+
+    /// Brings an extent up to the head. Reads the store only for an epoch that it has not seen.
+    async fn log_extent(&self, partition: Partition, head: EventId, known: Option<Extent>) -> EngineResult<Extent> {
+        if let Some(known) = known.filter(|known| known.head.epoch == head.epoch) {
+            return Ok(Extent { head, count: known.count + head.number - known.head.number, ..known });
+        }
+        let start = self.load_named::<LogStart>(OP, partition, LogStart::only_key()).await?;
+        let removed_through = start.map(|start| start.removed_through);
+        let mut extent = Extent { removed_through, head, count: 0, oldest_at: self.env.time.now() };
+        let Some(first) = self.log_page(partition, removed_through, 1).await?.pop() else { return Ok(extent) };
+        extent.oldest_at = first.event.at;
+        let mut last = Some(head);
+        while let Some(id) = last.filter(|id| *id >= first.id) {
+            if id.epoch == first.id.epoch {
+                extent.count += id.number + 1 - first.id.number;
+                break;
+            }
+            extent.count += id.number;
+            last = self.env.backend.last_event_before(partition, id.epoch).await.map_err(self.store_failed(OP))?;
+        }
+        Ok(extent)
+    }
+}
+
+/// Returns the time before which `share` of `total` entries lie if they are spread evenly.
+fn cutoff(oldest: TimestampMs, now: TimestampMs, share: u64, total: u64) -> TimestampMs {
+    if share >= total {
+        return TimestampMs(i64::MAX);
+    }
+    oldest.plus((u128::from(now.since(oldest)) * u128::from(share) / u128::from(total)) as u64)
+}

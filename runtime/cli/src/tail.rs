@@ -1,0 +1,108 @@
+//! `leasehold tail`: print events as they happen, or the frames of one execution.
+
+use crate::connection::{Connection, execution_id};
+use crate::error::{CliError, invalid};
+use crate::output;
+use clap::Args;
+use leasehold_contract::{EventCursor, EventFeed, EventItem, EventView, Events, Subscribe};
+use serde_json::json;
+use std::io::{ErrorKind, Write};
+
+/// Print events as they happen, or the frames of one execution.
+#[derive(Args, Debug)]
+pub struct TailArgs {
+    /// Print the frames and the result of this execution instead of events.
+    #[arg(conflicts_with_all = ["from", "no_follow", "family", "namespace", "lane", "kind", "tag", "execution"])]
+    id: Option<String>,
+    /// Begin at `now`, at `start` or after a cursor. The default is `now`, or `start` with --no-follow.
+    #[arg(long, alias = "cursor")]
+    from: Option<String>,
+    /// End after the events that exist.
+    #[arg(long)]
+    no_follow: bool,
+    /// Only this family of events.
+    #[arg(long, ignore_case = true, value_parser = ["lease", "completion", "signal", "tag", "operator", "worker", "budget"])]
+    family: Option<String>,
+    /// Only this namespace.
+    #[arg(long)]
+    namespace: Option<String>,
+    /// Only this lane.
+    #[arg(long)]
+    lane: Option<String>,
+    /// Only executions of this kind.
+    #[arg(long)]
+    kind: Option<String>,
+    /// Only executions with this tag.
+    #[arg(long, value_name = "KEY=VALUE")]
+    tag: Option<String>,
+    /// Only the events of this execution.
+    #[arg(long)]
+    execution: Option<String>,
+    /// The server.
+    #[command(flatten)]
+    pub connection: Connection,
+}
+
+impl TailArgs {
+    pub(crate) async fn run(&self) -> Result<(), CliError> {
+        if let Some(id) = &self.id {
+            return crate::frames::follow(&self.connection, execution_id(id)?).await;
+        }
+        let mut cursor: EventCursor =
+            self.from.as_deref().unwrap_or(if self.no_follow { "start" } else { "now" }).parse()?;
+        let args = json!({
+            "cursor": cursor,
+            "family": self.family.as_deref().map(str::to_lowercase),
+            "namespace": self.namespace,
+            "lane_id": self.lane,
+            "kind": self.kind,
+            "tag": self.tag,
+            "execution_id": self.execution.as_deref().map(execution_id).transpose()?,
+        });
+        let args: Subscribe = serde_json::from_value(args).map_err(|error| invalid("filter", error))?;
+        let feed = self.connection.engine()?.subscribe_events(args).await?;
+        if !(self.no_follow || self.connection.json) {
+            output::note("following events; Ctrl-C ends it");
+        }
+        let printed = self.print(feed, &mut cursor).await;
+        if matches!(&printed, Err(CliError::Refused(error)) if error.is_retryable()) && !self.connection.json {
+            output::note(&format!("resume with --from {cursor}"));
+        }
+        printed
+    }
+
+    async fn print(&self, mut feed: EventFeed, cursor: &mut EventCursor) -> Result<(), CliError> {
+        while let Some(item) = feed.next().await.transpose()? {
+            let text = match &item {
+                _ if self.connection.json => Some(json!(item).to_string()),
+                EventItem::Event(event) => Some(line(event)),
+                EventItem::Checkpoint { .. } => None,
+            };
+            match text.map(|text| writeln!(std::io::stdout(), "{text}")) {
+                Some(Err(error)) if error.kind() == ErrorKind::BrokenPipe => break,
+                Some(Err(error)) => {
+                    return Err(CliError::Failed(format!("the standard output cannot be written: {error}")));
+                }
+                _ => item.advance(cursor),
+            }
+            if self.no_follow && matches!(item, EventItem::Checkpoint { caught_up: true, .. }) {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn line(event: &EventView) -> String {
+    let notice = json!(event.notice);
+    let mut words = vec![event.occurred_at.to_string(), format!("{:16}", output::plain(&notice["type"]))];
+    words.extend(event.execution_id.map(|id| id.plain()));
+    words.extend(event.labels.as_ref().map(|labels| format!("{}/{}", labels.lane_id, labels.kind)));
+    for (name, value) in notice.as_object().into_iter().flatten() {
+        let text = output::shortened(&output::plain(value), 200);
+        if !(text.is_empty() || ["type", "lease_id", "lease_epoch", "cascade"].contains(&name.as_str())) {
+            words.push(format!("{name}={text}"));
+        }
+    }
+    output::printable(&words.join("  "))
+}

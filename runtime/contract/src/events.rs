@@ -1,0 +1,200 @@
+//! The types of subscriptions to the event log.
+
+use crate::EngineResult;
+use crate::feed::{Feed, Resumable};
+use futures::{Stream, StreamExt};
+use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
+use leasehold_core::log::LogEntry;
+pub use leasehold_core::log::{
+    CursorTooOld, EventCursor, EventFamily, EventKey, EventLabels, LeaseNotice, Notice, SignalImpact,
+};
+use leasehold_core::time::Rfc3339;
+use serde::{Deserialize, Serialize};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use utoipa::ToSchema;
+
+/// The most subscriptions that a node serves at once.
+pub const SUBSCRIPTIONS_MAX: usize = 1000;
+
+/// Arguments of every subscription. An event must match all filters, and a missing value matches none.
+///
+/// Refused with `invalid_input` for a cursor that is foreign or too old, and with `resource_exhausted`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct Subscribe {
+    /// The place after which events are delivered; `now` by default.
+    #[serde(default)]
+    pub cursor: EventCursor,
+    /// Selects one family.
+    pub family: Option<EventFamily>,
+    /// Selects one namespace.
+    pub namespace: Option<Namespace>,
+    /// Selects one lane.
+    pub lane_id: Option<LaneId>,
+    /// Selects one kind of execution.
+    pub kind: Option<String>,
+    /// Selects executions with a tag, written `key=value`.
+    pub tag: Option<String>,
+    /// Selects one execution.
+    pub execution_id: Option<ExecutionId>,
+}
+
+impl Subscribe {
+    /// Selects every event after a cursor.
+    pub fn after(cursor: EventCursor) -> Self {
+        Self { cursor, ..Self::default() }
+    }
+}
+
+/// One event, as subscribers receive it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct EventView {
+    /// The id, which is the same in every delivery.
+    pub id: EventKey,
+    /// The time of the change.
+    pub occurred_at: Rfc3339,
+    /// The type and its details.
+    #[serde(flatten)]
+    pub notice: Notice,
+    /// The execution, unless the event is about a flow, lane, worker or budget.
+    pub execution_id: Option<ExecutionId>,
+    /// The labels of that execution.
+    pub labels: Option<EventLabels>,
+}
+
+impl EventView {
+    /// Presents one notice of an entry.
+    pub fn new(id: EventKey, entry: &LogEntry, notice: Notice) -> Self {
+        Self {
+            id,
+            occurred_at: Rfc3339(entry.at),
+            notice,
+            execution_id: entry.execution(),
+            labels: entry.labels.clone(),
+        }
+    }
+}
+
+/// An item of a subscription.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "item", rename_all = "snake_case")]
+pub enum EventItem {
+    /// An event.
+    Event(Box<EventView>),
+    /// A place to resume at. It comes first, after each 100 events, and within a second after the log has grown.
+    Checkpoint {
+        /// The place behind all earlier items.
+        cursor: EventCursor,
+        /// True once every event from before the subscription was delivered.
+        caught_up: bool,
+    },
+}
+
+impl EventItem {
+    /// Moves a cursor behind this item.
+    pub fn advance(&self, own: &mut EventCursor) {
+        match self {
+            Self::Event(event) => own.pass(event.id),
+            Self::Checkpoint { cursor, .. } => own.clone_from(cursor),
+        }
+    }
+}
+
+/// The items of a subscription. It ends only with an error; `stream_disconnected` carries the text of a cursor.
+pub type EventFeed = Feed<EventItem>;
+
+impl Resumable<EventItem> for Subscribe {
+    fn id(item: &EventItem) -> Option<String> {
+        if let EventItem::Checkpoint { cursor, .. } = item { Some(cursor.to_string()) } else { None }
+    }
+
+    fn resume(&mut self, id: &str) -> EngineResult<()> {
+        id.parse().map(|cursor| self.cursor = cursor)
+    }
+
+    fn pass(&mut self, item: &EventItem) -> EngineResult<()> {
+        item.advance(&mut self.cursor);
+        Ok(())
+    }
+}
+
+macro_rules! of_one_family {
+    ($($name:ident),*) => {$(
+        /// Arguments of the operation of this name, which sets the family.
+        #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+        #[serde(transparent)]
+        pub struct $name(pub Subscribe);
+
+        impl From<Subscribe> for $name {
+            fn from(args: Subscribe) -> Self {
+                Self(args)
+            }
+        }
+
+        impl utoipa::PartialSchema for $name {
+            fn schema() -> utoipa::openapi::RefOr<utoipa::openapi::Schema> {
+                <Subscribe as utoipa::PartialSchema>::schema()
+            }
+        }
+
+        impl ToSchema for $name {}
+
+        impl Resumable<EventItem> for $name {
+            fn id(item: &EventItem) -> Option<String> {
+                Subscribe::id(item)
+            }
+
+            fn resume(&mut self, id: &str) -> EngineResult<()> {
+                self.0.resume(id)
+            }
+
+            fn pass(&mut self, item: &EventItem) -> EngineResult<()> {
+                self.0.pass(item)
+            }
+        }
+    )*};
+}
+
+of_one_family!(SubscribeLeaseHistory, SubscribeCompletion, SubscribeSignalDelivery, SubscribeInstanceTags);
+
+/// The events of a subscription, with the exact cursor behind each.
+#[derive(Debug)]
+pub struct EventStream {
+    feed: EventFeed,
+    cursor: EventCursor,
+}
+
+impl EventStream {
+    /// Takes over a feed from which nothing was read.
+    pub async fn new(mut feed: EventFeed) -> EngineResult<Self> {
+        match feed.next().await.transpose()? {
+            Some(EventItem::Checkpoint { cursor, .. }) => Ok(Self { feed, cursor }),
+            _ => Err(crate::EngineError::invalid_input("the feed does not begin with a checkpoint")),
+        }
+    }
+
+    /// Waits for the next event. A cancelled wait loses none.
+    pub async fn next(&mut self) -> Option<EngineResult<EventView>> {
+        StreamExt::next(self).await
+    }
+
+    /// Returns the place behind the last event received.
+    pub const fn cursor(&self) -> &EventCursor {
+        &self.cursor
+    }
+}
+
+impl Stream for EventStream {
+    type Item = EngineResult<EventView>;
+
+    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        while let Some(item) = ready!(self.feed.poll_next_unpin(context)?) {
+            item.advance(&mut self.cursor);
+            if let EventItem::Event(event) = item {
+                return Poll::Ready(Some(Ok(*event)));
+            }
+        }
+        Poll::Ready(None)
+    }
+}

@@ -1,0 +1,76 @@
+//! Logs changed tags and the interventions of operators.
+
+use super::{Command, HoldOutcome, ReleaseOutcome, Reply};
+use crate::log::Notice;
+use crate::record::flow::FlowRecord;
+use crate::record::{Execution, Record};
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::sync::Arc;
+
+/// Adds the notices of a decided command, then labels all its entries.
+pub(super) fn follow(view: &mut View<'_>, command: &Command, reply: Option<&Reply>, now: TimestampMs) {
+    let asked = match (command, reply) {
+        (Command::HoldExecution(args), Some(Reply::HoldExecution(HoldOutcome::Held))) => {
+            Some((args.execution_id, Notice::Held { reason: args.reason.clone() }))
+        }
+        (Command::ReleaseHold(args), Some(Reply::ReleaseHold(ReleaseOutcome::Released))) => {
+            Some((args.execution_id, Notice::HoldReleased))
+        }
+        _ => None,
+    };
+    let (mut of_executions, mut others) = (Vec::from_iter(asked), Vec::new());
+    for change in view.staged() {
+        match (&change.old, &change.new) {
+            (old, Some(Record::Execution(new))) => {
+                let notices = tags(old.as_ref().and_then(Record::as_execution), new);
+                let caused = reply.and_then(|_| intervention(command, new, now));
+                of_executions.extend(notices.into_iter().chain(caused).map(|notice| (new.id, notice)));
+            }
+            (Some(Record::Flow(FlowRecord::Flow(old))), Some(Record::Flow(FlowRecord::Flow(new))))
+                if old.cancelled.is_none() =>
+            {
+                others.extend(new.cancelled.as_ref().map(|cancelled| Notice::FlowCancelRequested {
+                    namespace: new.namespace.clone(),
+                    flow_id: new.flow_id,
+                    reason: cancelled.reason.clone(),
+                }));
+            }
+            _ => {}
+        }
+    }
+    for (id, notice) in of_executions {
+        view.notify_of(id, now, notice);
+    }
+    for notice in others {
+        view.notify(now, notice);
+    }
+    view.label_entries();
+}
+
+fn intervention(command: &Command, changed: &Execution, now: TimestampMs) -> Option<Notice> {
+    match command {
+        Command::RescheduleExecution(args) if args.execution_id == changed.id => {
+            Some(Notice::Rescheduled { delay_ms: args.delay_until.map_or(0, |until| until.since(now)) })
+        }
+        Command::CancelExecution(args) if args.execution_id == changed.id && !args.source.is_worker() => {
+            Some(Notice::CancelRequested { reason: args.reason.clone(), source: args.source.as_str().to_owned() })
+        }
+        _ => None,
+    }
+}
+
+fn tags(old: Option<&Arc<Execution>>, new: &Execution) -> Vec<Notice> {
+    let mut notices = Vec::new();
+    if old.is_some_and(|old| Arc::ptr_eq(&old.tags, &new.tags)) {
+        return notices;
+    }
+    for (key, value) in new.tags.iter() {
+        let before = old.and_then(|old| old.tags.get(key));
+        if before != Some(value) {
+            notices.extend(before.map(|value| Notice::TagCleared { key: key.clone(), value: value.clone() }));
+            notices.push(Notice::TagAttached { key: key.clone(), value: value.clone() });
+        }
+    }
+    notices
+}

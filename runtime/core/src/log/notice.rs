@@ -1,0 +1,292 @@
+//! Lists everything that a subscriber can learn.
+
+use crate::event::{Fact, LeaseFact};
+use crate::ids::{
+    AttemptIndex, BudgetId, FlowId, LaneId, LeaseEpoch, LeaseId, Namespace, SignalId, WaitpointId, WorkerId,
+    WorkerInstanceId,
+};
+use crate::state::TerminalOutcome;
+use crate::suspension::SignalEffect;
+use bincode::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// A group of event types.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum EventFamily {
+    /// The life of leases.
+    Lease,
+    /// The ends of executions.
+    Completion,
+    /// Delivered signals.
+    Signal,
+    /// The tags of executions.
+    Tag,
+    /// Interventions in executions, flows and lanes, and refusals at the inbox.
+    Operator,
+    /// The worker registry.
+    Worker,
+    /// Breaches and resets of budgets.
+    Budget,
+}
+
+/// The lease that an event is about.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct LeaseNotice {
+    /// The lease.
+    pub lease_id: LeaseId,
+    /// Its epoch.
+    pub lease_epoch: LeaseEpoch,
+    /// The attempt that it drives.
+    pub attempt_index: AttemptIndex,
+    /// Its holder.
+    pub worker_instance_id: WorkerInstanceId,
+    /// The cause of a release, a revocation or an unusual claim.
+    pub reason: Option<String>,
+}
+
+/// The effect of a signal on a suspension.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum SignalImpact {
+    /// It resumed the execution.
+    Satisfied,
+    /// It counts, and the condition needs more.
+    Buffered,
+    /// An earlier signal already counts in its place.
+    Deduped,
+    /// The condition does not accept it.
+    Ignored,
+}
+
+/// The type of an event, with its details.
+// Stores keep the index of a variant, so a new one goes directly before `Unknown`.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "type", rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Notice {
+    /// A worker claimed the execution.
+    LeaseAcquired(LeaseNotice),
+    /// A later expiry was stored.
+    LeaseRenewed(LeaseNotice),
+    /// The lease lapsed.
+    LeaseExpired(LeaseNotice),
+    /// This lease replaced a lost one.
+    LeaseReclaimed(LeaseNotice),
+    /// The lease was taken away.
+    LeaseRevoked(LeaseNotice),
+    /// The lease ended with its attempt or before a wait.
+    LeaseReleased(LeaseNotice),
+    /// The execution ended.
+    Completed {
+        /// The outcome.
+        outcome: TerminalOutcome,
+        /// Its flow.
+        flow_id: Option<FlowId>,
+        /// True if the cancellation of its flow ended it.
+        cascade: bool,
+    },
+    /// A signal reached an open suspension.
+    SignalDelivered {
+        /// The signal.
+        signal_id: SignalId,
+        /// The waitpoint.
+        waitpoint_id: WaitpointId,
+        /// The sender.
+        source_identity: String,
+        /// The effect on the suspension.
+        effect: SignalImpact,
+    },
+    /// The priority changed.
+    PriorityChanged {
+        /// The priority before.
+        old: i32,
+        /// The priority after.
+        new: i32,
+    },
+    /// An ended execution runs again.
+    Replayed {
+        /// The number of replays so far.
+        replay_count: u32,
+    },
+    /// A create from the inbox was refused.
+    CreateRefused {
+        /// The error's code.
+        code: String,
+        /// The error in words.
+        message: String,
+    },
+    /// The execution got a tag, at its creation or later.
+    TagAttached {
+        /// The key.
+        key: String,
+        /// The value.
+        value: String,
+    },
+    /// Another value replaced this one.
+    TagCleared {
+        /// The key.
+        key: String,
+        /// The value.
+        value: String,
+    },
+    /// An operator held the execution.
+    Held {
+        /// The reason.
+        reason: Option<String>,
+    },
+    /// An operator released the hold.
+    HoldReleased,
+    /// An operator moved the start.
+    Rescheduled {
+        /// The time from this event to the new start.
+        delay_ms: u64,
+    },
+    /// A caller other than its worker cancelled the execution.
+    CancelRequested {
+        /// The reason.
+        reason: String,
+        /// The requester.
+        source: String,
+    },
+    /// A flow was cancelled.
+    FlowCancelRequested {
+        /// The namespace of the flow.
+        namespace: Namespace,
+        /// The flow.
+        flow_id: FlowId,
+        /// The reason.
+        reason: String,
+    },
+    /// An operator changed the state of a lane.
+    LaneStateChanged {
+        /// The lane.
+        lane_id: LaneId,
+        /// `active`, `paused`, `draining` or `disabled`.
+        state: String,
+        /// The reason.
+        reason: Option<String>,
+    },
+    /// A worker joined the registry.
+    WorkerRegistered {
+        /// The namespace of the worker.
+        namespace: Namespace,
+        /// The worker.
+        worker_id: WorkerId,
+        /// Its process.
+        worker_instance_id: WorkerInstanceId,
+    },
+    /// A worker left the registry, or an operator removed it.
+    WorkerMarkedDead {
+        /// The namespace of the worker.
+        namespace: Namespace,
+        /// The worker.
+        worker_id: WorkerId,
+        /// Its process.
+        worker_instance_id: WorkerInstanceId,
+        /// The reason.
+        reason: String,
+    },
+    /// A worker sent no heartbeat in time.
+    WorkerExpired {
+        /// The namespace of the worker.
+        namespace: Namespace,
+        /// The worker.
+        worker_id: WorkerId,
+        /// Its process.
+        worker_instance_id: WorkerInstanceId,
+    },
+    /// Usage reached a limit of a budget.
+    BudgetBreached {
+        /// The budget.
+        budget_id: BudgetId,
+        /// The dimension.
+        dimension: String,
+        /// True for the hard limit.
+        hard: bool,
+        /// The usage.
+        usage: u64,
+        /// The limit.
+        limit: u64,
+    },
+    /// The usage of a budget returned to zero.
+    BudgetReset {
+        /// The budget.
+        budget_id: BudgetId,
+    },
+    /// Stands for a type of a newer server.
+    #[serde(other)]
+    Unknown,
+}
+
+impl Notice {
+    /// Returns its family.
+    pub const fn family(&self) -> EventFamily {
+        match self {
+            Self::LeaseAcquired(_)
+            | Self::LeaseRenewed(_)
+            | Self::LeaseExpired(_)
+            | Self::LeaseReclaimed(_)
+            | Self::LeaseRevoked(_)
+            | Self::LeaseReleased(_) => EventFamily::Lease,
+            Self::Completed { .. } => EventFamily::Completion,
+            Self::SignalDelivered { .. } => EventFamily::Signal,
+            Self::TagAttached { .. } | Self::TagCleared { .. } => EventFamily::Tag,
+            Self::WorkerRegistered { .. } | Self::WorkerMarkedDead { .. } | Self::WorkerExpired { .. } => {
+                EventFamily::Worker
+            }
+            Self::BudgetBreached { .. } | Self::BudgetReset { .. } => EventFamily::Budget,
+            _ => EventFamily::Operator,
+        }
+    }
+
+    /// Returns the namespace of a subject that is no execution.
+    pub const fn namespace(&self) -> Option<&Namespace> {
+        match self {
+            Self::FlowCancelRequested { namespace, .. }
+            | Self::WorkerRegistered { namespace, .. }
+            | Self::WorkerMarkedDead { namespace, .. }
+            | Self::WorkerExpired { namespace, .. } => Some(namespace),
+            _ => None,
+        }
+    }
+}
+
+impl From<Fact> for Notice {
+    fn from(fact: Fact) -> Self {
+        match fact {
+            Fact::Lease { what, lease_id, lease_epoch, attempt_index, worker_instance_id, .. } => {
+                let lease = |reason| LeaseNotice { lease_id, lease_epoch, attempt_index, worker_instance_id, reason };
+                match what {
+                    LeaseFact::Acquired { reason } => Self::LeaseAcquired(lease(reason)),
+                    LeaseFact::Renewed => Self::LeaseRenewed(lease(None)),
+                    LeaseFact::Expired => Self::LeaseExpired(lease(None)),
+                    LeaseFact::Reclaimed { .. } => Self::LeaseReclaimed(lease(None)),
+                    LeaseFact::Revoked { reason } => Self::LeaseRevoked(lease(Some(reason))),
+                    LeaseFact::Released { reason } => Self::LeaseReleased(lease(Some(reason))),
+                }
+            }
+            Fact::Completed { outcome, flow_id, cascade } => Self::Completed { outcome, flow_id, cascade },
+            Fact::PriorityChanged { old, new } => Self::PriorityChanged { old, new },
+            Fact::Replayed { replay_count, .. } => Self::Replayed { replay_count },
+            Fact::CreateRefused { code, message } => Self::CreateRefused { code, message },
+            Fact::SignalDelivered { signal_id, waitpoint_id, source_identity, effect } => {
+                let effect = match effect {
+                    SignalEffect::ResumeConditionSatisfied => SignalImpact::Satisfied,
+                    SignalEffect::AppendedToWaitpoint | SignalEffect::BufferedForPendingWaitpoint => {
+                        SignalImpact::Buffered
+                    }
+                    SignalEffect::AppendedToWaitpointDuplicate => SignalImpact::Deduped,
+                    SignalEffect::NoOp
+                    | SignalEffect::SignalIgnoredNotInCondition
+                    | SignalEffect::SignalIgnoredMatcherFailed => SignalImpact::Ignored,
+                };
+                Self::SignalDelivered { signal_id, waitpoint_id, source_identity, effect }
+            }
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! Records the old end of a partition's log.
+
+use crate::event::EventId;
+use crate::record::{KeptKind, Named, RecordKey};
+use crate::time::TimestampMs;
+
+/// The newest entry that was removed. A store may still hold some entries up to it; readers skip those.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct LogStart {
+    /// The id of that entry.
+    pub removed_through: EventId,
+    /// The latest time of any removed entry.
+    pub removed_until: TimestampMs,
+}
+
+impl LogStart {
+    /// Returns the key of a partition's only such record.
+    pub fn only_key() -> RecordKey {
+        KeptKind::LogStart.key(&[b"log"])
+    }
+}
+
+impl Named for LogStart {
+    fn key(&self) -> RecordKey {
+        Self::only_key()
+    }
+}

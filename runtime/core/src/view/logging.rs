@@ -1,0 +1,60 @@
+//! Stages the entries of a partition's log.
+
+use super::View;
+use crate::event::{Event, EventId, Fact};
+use crate::ids::ExecutionId;
+use crate::log::{LogEntry, Notice};
+use crate::record::{Record, RecordKey};
+use crate::time::TimestampMs;
+use uuid::Uuid;
+
+impl View<'_> {
+    /// Logs a fact. All that a command logs about one execution shares an entry.
+    pub fn tell(&mut self, execution_id: ExecutionId, at: TimestampMs, fact: Fact) {
+        self.entry(execution_id, at).facts.push(fact);
+    }
+
+    /// Logs a notice about an execution that is in memory.
+    pub fn notify_of(&mut self, execution_id: ExecutionId, at: TimestampMs, notice: Notice) {
+        self.entry(execution_id, at).notices.push(notice);
+    }
+
+    /// Logs a notice about something else, in a partition of any family.
+    pub fn notify(&mut self, at: TimestampMs, notice: Notice) {
+        // No store has a partition of this number.
+        let execution_id = ExecutionId::from_parts(u16::MAX, Uuid::nil());
+        let mut entry = LogEntry::from(Event { execution_id, at, facts: Vec::new() });
+        entry.notices.push(notice);
+        self.set.events.push(entry);
+    }
+
+    fn entry(&mut self, execution_id: ExecutionId, at: TimestampMs) -> &mut LogEntry {
+        let entries = &mut self.set.events;
+        let known = entries.iter().rposition(|entry| entry.execution_id == execution_id);
+        let index = known.unwrap_or_else(|| {
+            entries.push(Event { execution_id, at, facts: Vec::new() }.into());
+            entries.len() - 1
+        });
+        &mut entries[index]
+    }
+
+    /// Gives each staged entry the labels of its execution.
+    pub(crate) fn label_entries(&mut self) {
+        for index in 0..self.set.events.len() {
+            let id = self.set.events[index].execution_id;
+            let key = RecordKey::Execution(id.uuid());
+            let record = match self.change_of(&key) {
+                Some(at) => self.set.changes[at].new.clone(),
+                None => self.source.find(&key).flatten(),
+            };
+            if let Some(execution) = record.as_ref().and_then(Record::as_execution).filter(|found| found.id == id) {
+                self.set.events[index].label(execution);
+            }
+        }
+    }
+
+    /// Removes the entries up to and including one.
+    pub(crate) const fn trim_log(&mut self, through: EventId) {
+        self.set.trim_log = Some(through);
+    }
+}

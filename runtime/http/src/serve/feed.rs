@@ -1,0 +1,85 @@
+//! Serves a feed as server-sent events.
+//!
+//! Each item is an unnamed event. The last event is named `end` or `refusal`. A server that stops sends neither,
+//! which tells the client to resume.
+
+use super::Closing;
+use crate::error::Refusal;
+use axum::Extension;
+use axum::extract::Request;
+use axum::http::StatusCode;
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use futures::stream::{self, BoxStream, StreamExt};
+use leasehold_contract::{CursorTooOld, EngineError, EngineResult, Feed, Resumable};
+use leasehold_wire::ItemError;
+use serde::Serialize;
+use std::time::Duration;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// The longest silence. Proxies and clients take a longer one for a dead connection.
+const KEEP_ALIVE: Duration = Duration::from_secs(10);
+
+const NO_SEAT: &str =
+    "no connection is free for a feed; raise the limit of open files (ulimit -n) or http.max_connections";
+
+/// The permission to hold a connection for a feed.
+pub(crate) struct Seat {
+    closing: Option<Closing>,
+    permit: Option<OwnedSemaphorePermit>,
+    last_id: String,
+}
+
+impl Seat {
+    /// Takes a seat. An application's own server has no limit.
+    pub fn take(request: &Request) -> Result<Self, Refusal> {
+        let closing = request.extensions().get::<Closing>().cloned();
+        let permit = closing.as_ref().and_then(|closing| closing.1.clone()?.try_acquire_owned().ok());
+        if closing.is_some() && permit.is_none() {
+            return Err(Refusal::overloaded(NO_SEAT));
+        }
+        let last_id = request.headers().get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()));
+        Ok(Self { closing, permit, last_id: last_id.unwrap_or_default().trim().to_owned() })
+    }
+
+    /// Applies `Last-Event-ID`. It overrides the query, which a browser repeats unchanged.
+    pub fn resume<A: Resumable<T>, T>(&self, args: &mut A) -> Result<(), Refusal> {
+        if self.last_id.is_empty() {
+            return Ok(());
+        }
+        args.resume(&self.last_id).map_err(|error| Refusal::from(error).at("Last-Event-ID"))
+    }
+
+    /// Answers with the items of a feed.
+    pub fn serve<A: Resumable<T> + 'static, T: Serialize + 'static>(
+        self,
+        feed: EngineResult<Feed<T>>,
+    ) -> Result<Response, Refusal> {
+        let event = |item: T| A::id(&item).into_iter().fold(Event::default(), Event::id).json_data(&item);
+        Ok(self.respond(feed.map_err(refusal)?.map(move |item| item.map(event)).boxed()))
+    }
+
+    fn respond(self, items: BoxStream<'static, EngineResult<Result<Event, axum::Error>>>) -> Response {
+        let events = stream::unfold(Some((items, self.permit)), |open| async move {
+            let (mut items, permit) = open?;
+            Some(match items.next().await {
+                Some(Ok(event)) => (event, Some((items, permit))),
+                Some(Err(error)) => {
+                    (Event::default().event("refusal").json_data(ItemError::from(refusal(error))), None)
+                }
+                None => (Ok(Event::default().event("end").data("{}")), None),
+            })
+        });
+        // Some proxies hold the headers back until the body begins.
+        let opening = stream::iter([Ok(Event::default().retry(Duration::from_secs(1)))]);
+        let events = opening.chain(events).take_until(Closing::closed(self.closing.map(Extension)));
+        ([("x-accel-buffering", "no")], Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))
+            .into_response()
+    }
+}
+
+fn refusal(error: EngineError) -> Refusal {
+    let is_gone = CursorTooOld::of(&error).is_some();
+    let refusal = Refusal::from(error);
+    if is_gone { refusal.with_status(StatusCode::GONE) } else { refusal }
+}
