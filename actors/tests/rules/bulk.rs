@@ -1,0 +1,148 @@
+//! Bulk jobs under crashes and at their bounds, and the reads of a search.
+
+use crate::fixture::{Fixture, settle};
+use leasehold_contract::{
+    Bulk, BulkAction, BulkReport, BulkState, CancelBulk, ChangePriority, DescribeBulk, Executions, ListBulks, Looking,
+    SearchExecutions, StartBulk,
+};
+use leasehold_core::bulk::{BulkJob, Order, Target};
+use leasehold_core::command::ActInBulk;
+use leasehold_core::ids::BulkId;
+use leasehold_memory::{CommitFault, CrashPoint};
+use std::sync::Arc;
+
+fn those(state: &str) -> SearchExecutions {
+    SearchExecutions { state: Some(state.into()), ..SearchExecutions::default() }
+}
+
+async fn fill(f: &Fixture, count: usize) {
+    f.engine.create_executions((0..count).map(|_| f.create_args(f.id())).collect()).await.unwrap();
+}
+
+async fn start(f: &Fixture, action: BulkAction, state: &str) -> BulkId {
+    f.engine.start_bulk(StartBulk::new(action, those(state))).await.unwrap().bulk_id
+}
+
+async fn end_of(f: &Fixture, bulk_id: BulkId) -> BulkReport {
+    f.engine.describe_bulk(DescribeBulk { bulk_id, wait_ms: Some(1) }).await.unwrap()
+}
+
+async fn count(f: &Fixture, state: &str) -> usize {
+    f.engine.search_executions(SearchExecutions { limit: Some(1000), ..those(state) }).await.unwrap().items.len()
+}
+
+#[tokio::test]
+async fn a_job_that_crashes_after_each_commit_changes_and_counts_everything_once() {
+    let mut f = Fixture::new().await;
+    fill(&f, 300).await;
+    for (action, from, to) in
+        [(BulkAction::Cancel, "waiting", "cancelled"), (BulkAction::Replay, "cancelled", "waiting")]
+    {
+        f.plan.pass_commits(1);
+        for _ in 0..100 {
+            f.plan.next_commit(CommitFault::Crash(CrashPoint::AfterCommit));
+        }
+        let (id, mut crashes) = (start(&f, action, from).await, 0);
+        settle().await;
+        while f.plan.take_crash().is_some() {
+            f.crash().await;
+            crashes += 1;
+        }
+        f.plan.calm();
+        let report = f.engine.describe_bulk(DescribeBulk::new(id)).await.unwrap();
+        assert_eq!((report.state, report.matched, report.changed), (BulkState::Completed, 300, 300));
+        assert!(crashes >= 5 && count(&f, to).await == 300, "{crashes}");
+    }
+}
+
+#[tokio::test]
+async fn a_late_or_repeated_target_leaves_alone_what_happened_since() {
+    let f = Fixture::new().await;
+    let execution_id = f.create().await;
+    let job = |action, priority| {
+        let order = Order { action, filter: those("waiting").filter().unwrap(), limit: None, priority, reason: None };
+        let job = Arc::new(BulkJob::new(f.entropy.uuid().into(), order, None, crate::fixture::START));
+        ActInBulk { job, target: Target { execution_id, replay_count: 0 } }
+    };
+    let (raise, cancel, router) =
+        (job(BulkAction::Priority, Some(7)), job(BulkAction::Cancel, None), f.engine.router());
+    assert_eq!(router.submit(raise.clone()).await, Ok(true));
+    f.engine.change_priority(ChangePriority { execution_id, new_priority: 0 }).await.unwrap();
+    assert_eq!(router.submit(raise).await, Ok(true));
+    assert_eq!(f.engine.search_executions(those("open")).await.unwrap().items[0].priority, 0);
+    f.claim().await;
+    assert_eq!(router.submit(cancel.clone()).await, Ok(false), "it waits no more");
+    end_of(&f, start(&f, BulkAction::Cancel, "active").await).await;
+    end_of(&f, start(&f, BulkAction::Replay, "cancelled").await).await;
+    assert_eq!((router.submit(cancel).await, count(&f, "waiting").await), (Ok(false), 1), "it is a later run");
+}
+
+#[tokio::test]
+async fn a_cancelled_job_ends_with_the_turn_in_hand() {
+    let f = Fixture::new().await;
+    fill(&f, 300).await;
+    f.plan.pass_commits(1);
+    f.plan.next_commit(CommitFault::DelayAfter(1000));
+    let id = start(&f, BulkAction::Cancel, "open").await;
+    settle().await;
+    let (stopping, ()) = tokio::join!(f.engine.cancel_bulk(CancelBulk::new(id)), f.pass(1));
+    assert_eq!(stopping.unwrap().state, BulkState::Stopping);
+    let report = end_of(&f, id).await;
+    assert_eq!((report.state, report.changed, count(&f, "open").await), (BulkState::Cancelled, 256, 44));
+}
+
+#[tokio::test]
+async fn jobs_are_bounded_and_leave_out_later_work() {
+    let f = Fixture::new().await;
+    let oldest = start(&f, BulkAction::Cancel, "open").await;
+    for _ in 0..90 {
+        end_of(&f, start(&f, BulkAction::Cancel, "open").await).await;
+    }
+    // The duty meets a busy store and pauses.
+    f.plan.next_commit(CommitFault::DelayAfter(1));
+    tokio::join!(start(&f, BulkAction::Cancel, "open"), async {
+        settle().await;
+        f.no_reads();
+        f.clock.advance(1);
+        settle().await;
+        f.plan.calm();
+    });
+    for _ in 1..16 {
+        start(&f, BulkAction::Cancel, "open").await;
+    }
+    let refusal = f.engine.start_bulk(StartBulk::new(BulkAction::Cancel, those("open"))).await.unwrap_err();
+    assert_eq!(refusal.code(), "resource_exhausted");
+    f.clock.advance(1);
+    f.create().await;
+    f.pass(2).await;
+    let jobs = f.engine.list_bulks(ListBulks::default()).await.unwrap().items;
+    assert_eq!(jobs.iter().map(|job| (job.state, job.matched)).collect::<Vec<_>>(), [(BulkState::Completed, 0); 100]);
+    assert!(f.engine.describe_bulk(DescribeBulk::new(oldest)).await.is_err());
+}
+
+#[tokio::test]
+async fn the_reads_of_a_search_do_not_grow_with_the_ended_executions() {
+    let f = Fixture::new().await;
+    let search = async |args| {
+        let before = f.backend.entries_read();
+        let page = f.engine.search_executions(args).await.unwrap();
+        assert_eq!(f.backend.entries_read() - before, u64::from(page.examined));
+        (page.items.len(), page.examined, page.next)
+    };
+    let mut rare = f.create_args(f.id());
+    rare.execution_kind = "rare".into();
+    f.engine.create_execution(rare).await.unwrap();
+    for hundreds in [1, 100] {
+        for _ in 0..hundreds {
+            fill(&f, 100).await;
+        }
+        f.clock.advance(1);
+        end_of(&f, start(&f, BulkAction::Cancel, "open").await).await;
+        assert!(matches!(search(SearchExecutions::default()).await, (50, 51, Some(_))));
+        assert_eq!(search(those("open")).await, (0, 0, None));
+    }
+    let rare = SearchExecutions { kind: Some("rare".into()), ..SearchExecutions::default() };
+    let (found, examined, cursor) = search(rare.clone()).await;
+    assert_eq!((found, examined), (0, 10_000));
+    assert_eq!(search(SearchExecutions { cursor, ..rare }).await, (1, 101, None));
+}

@@ -1,0 +1,231 @@
+//! `leasehold bulk`: previews a change of many executions, starts it and follows it.
+
+use crate::connection::Connection;
+use crate::error::CliError;
+use crate::fields::{Given, arguments};
+use crate::http_client::HttpClient;
+use crate::table::Table;
+use crate::{looking, output, render};
+use clap::{ArgMatches, Args, Command, Error, FromArgMatches, Subcommand};
+use leasehold_contract::{BulkAction, BulkReport, BulkReports, BulkState, SearchExecutions};
+use leasehold_core::ids::BulkId;
+use leasehold_core::time::Rfc3339;
+use serde_json::{Value, json};
+use std::io::IsTerminal;
+
+/// Cancel, replay or reprioritise all executions that match a filter.
+#[derive(Args, Debug)]
+pub struct BulkArgs {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Cancel the matches that have not ended.
+    Cancel(Change),
+    /// Run the ended matches once more. Needs --state.
+    Replay(Change),
+    /// Set the priority of the waiting and delayed matches.
+    Priority {
+        /// The new priority, from 0 to 9000; higher runs first.
+        priority: i32,
+        #[command(flatten)]
+        change: Change,
+    },
+    /// Show the progress or the report of a job.
+    Show(Job),
+    /// Follow a job to its end.
+    Wait(Job),
+    /// Stop a job. Its changes so far stay.
+    Stop(Job),
+    /// List the last 100 jobs.
+    List(Connection),
+}
+
+#[derive(Args, Debug)]
+struct Job {
+    /// The job.
+    id: BulkId,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Args, Debug)]
+struct Change {
+    #[command(flatten)]
+    filter: Filter,
+    /// The reason that each execution gets.
+    #[arg(long)]
+    reason: Option<String>,
+    /// Only count the matches.
+    #[arg(long)]
+    dry_run: bool,
+    /// Start without asking.
+    #[arg(long, short)]
+    yes: bool,
+    /// Return once the job is stored.
+    #[arg(long)]
+    no_wait: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// The options of `leasehold search`.
+#[derive(Debug)]
+struct Filter(Given);
+
+impl FromArgMatches for Filter {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
+        Ok(Self(Given::read(&arguments::<SearchExecutions>(&[]), matches)))
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), Error> {
+        Self::from_arg_matches(matches).map(|parsed| *self = parsed)
+    }
+}
+
+impl Args for Filter {
+    fn augment_args(command: Command) -> Command {
+        command.args(arguments::<SearchExecutions>(&[]))
+    }
+
+    fn augment_args_for_update(command: Command) -> Command {
+        Self::augment_args(command)
+    }
+}
+
+impl BulkArgs {
+    pub(crate) const fn connection(&mut self) -> &mut Connection {
+        match &mut self.verb {
+            Verb::Cancel(change) | Verb::Replay(change) | Verb::Priority { change, .. } => &mut change.connection,
+            Verb::Show(job) | Verb::Wait(job) | Verb::Stop(job) => &mut job.connection,
+            Verb::List(connection) => connection,
+        }
+    }
+
+    pub(crate) async fn run(&mut self) -> Result<(), CliError> {
+        let (client, as_json) = (self.connection().client()?, self.connection().json);
+        let report: BulkReport = match &self.verb {
+            Verb::Cancel(change) => return change.run(&client, BulkAction::Cancel, None).await,
+            Verb::Replay(change) => return change.run(&client, BulkAction::Replay, None).await,
+            Verb::Priority { priority, change } => {
+                return change.run(&client, BulkAction::Priority, Some(*priority)).await;
+            }
+            Verb::Wait(job) => return judge(&follow(&client, job.id, as_json).await?, as_json),
+            Verb::List(_) => return client.call("list_bulks", &json!({})).await.map(|jobs| list(&jobs, as_json)),
+            Verb::Show(job) => client.call("describe_bulk", &json!({"bulk_id": job.id})).await?,
+            Verb::Stop(job) => {
+                client.call::<BulkReport>("cancel_bulk", &json!({"bulk_id": job.id})).await?;
+                follow(&client, job.id, as_json).await?
+            }
+        };
+        render::show(&report, as_json);
+        Ok(())
+    }
+}
+
+impl Change {
+    async fn run(&self, client: &HttpClient, action: BulkAction, priority: Option<i32>) -> Result<(), CliError> {
+        let (filter, as_json) = (self.filter.0.resolve(client).await?, self.connection.json);
+        let mut order = json!({"action": action, "filter": filter, "priority": priority, "reason": self.reason});
+        let preview = preview(client, order.clone()).await?;
+        // Work that arrives while the operator reads the preview stays out.
+        let seen_until = preview.created_at.0.plus(1);
+        order["filter"]["until"] = json!(Rfc3339(preview.filter.until.map_or(seen_until, |at| at.0.min(seen_until))));
+        order["filter"]["state"] = json!(preview.filter.state);
+        order["bulk_id"] = json!(preview.bulk_id);
+        if !as_json {
+            if preview.matched > 0 && (self.dry_run || !self.yes) {
+                let mut sample = order["filter"].clone();
+                sample["limit"] = preview.matched.min(5).into();
+                output::data(&looking::rows(&looking::find(client, sample).await?.items).to_string());
+            }
+            output::data(&format!("matches for {action}: {}", preview.matched));
+        }
+        if self.dry_run || preview.matched == 0 {
+            if as_json {
+                render::show(&preview, true);
+            }
+            return Ok(());
+        }
+        if !self.yes && (as_json || !is_confirmed()) {
+            return Err(CliError::Failed(format!("nothing was changed; --yes changes all {}", preview.matched)));
+        }
+        let id = preview.bulk_id;
+        if !as_json {
+            output::note(&format!("the job outlives this command; `leasehold bulk stop {id}` stops it"));
+        }
+        let started: BulkReport = client.call("start_bulk", &order).await?;
+        judge(&if self.no_wait { started } else { follow(client, id, as_json).await? }, as_json)
+    }
+}
+
+/// Adds up the pages of a preview.
+async fn preview(client: &HttpClient, mut order: Value) -> Result<BulkReport, CliError> {
+    order["dry_run"] = true.into();
+    let mut all: BulkReport = client.call("start_bulk", &order).await?;
+    while let Some(cursor) = all.next.take() {
+        order["filter"]["cursor"] = cursor.into();
+        order["filter"]["limit"] = all.filter.limit.map(|limit| u64::from(limit).saturating_sub(all.matched)).into();
+        let page: BulkReport = client.call("start_bulk", &order).await?;
+        all.matched += page.matched;
+        all.next = page.next;
+    }
+    Ok(all)
+}
+
+fn is_confirmed() -> bool {
+    if !std::io::stdin().is_terminal() {
+        return false;
+    }
+    output::note("Change them all? [y/N]");
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer).is_ok() && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+}
+
+async fn follow(client: &HttpClient, id: BulkId, is_quiet: bool) -> Result<BulkReport, CliError> {
+    loop {
+        let report: BulkReport = match client.call("describe_bulk", &json!({"bulk_id": id, "wait_ms": 2000})).await {
+            Err(CliError::Client(cause)) if cause.may_pass() => {
+                return Err(CliError::EndUnknown { cause, command: format!("bulk wait {id}") });
+            }
+            report => report?,
+        };
+        if !report.state.is_open() {
+            return Ok(report);
+        }
+        if !is_quiet {
+            output::note(&format!(
+                "{} changed, {} skipped, {} refused",
+                report.changed, report.skipped, report.refused
+            ));
+        }
+    }
+}
+
+/// Shows a report, and fails if the job left a match undone.
+fn judge(report: &BulkReport, as_json: bool) -> Result<(), CliError> {
+    render::show(report, as_json);
+    match (report.state, report.refused) {
+        (BulkState::Cancelled | BulkState::Failed, _) => {
+            Err(CliError::Failed(format!("the job ended as {}", report.state)))
+        }
+        (_, 0) => Ok(()),
+        (_, refused) => Err(CliError::Failed(format!("{refused} of {} changes were refused", report.matched))),
+    }
+}
+
+fn list(jobs: &BulkReports, as_json: bool) {
+    if as_json {
+        return render::show(jobs, true);
+    }
+    let mut table = Table::new(["JOB", "ACTION", "STATE", "CHANGED", "SKIPPED", "REFUSED", "STARTED", "REASON"]);
+    for job in &jobs.items {
+        let [changed, skipped, refused] = [job.changed, job.skipped, job.refused].map(|count| count.to_string());
+        let (id, at) = (job.bulk_id.to_string(), job.created_at.to_string());
+        let reason = output::shortened(job.reason.as_deref().unwrap_or_default(), 64);
+        table.row([id.as_str(), job.action.as_str(), job.state.as_str(), &changed, &skipped, &refused, &at, &reason]);
+    }
+    output::data(&table.to_string());
+}

@@ -1,0 +1,250 @@
+//! Turns the fields of a JSON schema into arguments of a command, and what was typed back into JSON.
+
+use crate::error::CliError;
+use crate::http_client::HttpClient;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Arg, ArgAction, ArgMatches};
+use leasehold_core::time::TimestampMs;
+use serde_json::{Map, Value, json};
+use std::error::Error;
+use utoipa::ToSchema;
+use utoipa::openapi::{RefOr, Schema};
+
+/// The spelling of one value.
+#[derive(Clone, Debug)]
+enum Form {
+    Text,
+    Flag,
+    Number,
+    Json,
+    Word(Vec<String>),
+    Duration,
+    Milliseconds,
+    /// The sign is that of a duration without `in` or `ago`.
+    Time(i64),
+    List(Box<Form>),
+    Entry(Box<Form>),
+}
+
+/// One value as it was typed.
+#[derive(Clone, Debug)]
+enum Typed {
+    Value(Value),
+    /// Milliseconds from now, by the server's clock.
+    FromNow(i64),
+}
+
+impl Form {
+    fn of(name: &str, schema: &Value, types: &Map<String, Value>) -> Self {
+        let schema = essence(schema);
+        let inner = |schema| Box::new(Self::of("", schema, types));
+        let is = |kind| has(&schema["type"], kind);
+        match schema["$ref"].as_str().and_then(|path| path.rsplit('/').next()) {
+            Some("Rfc3339" | "Instant") => {
+                Self::Time(if name == "until" || name.contains("since") || name.contains("before") { -1 } else { 1 })
+            }
+            Some(other) => types.get(other).map_or(Self::Text, |schema| Self::of(name, schema, types)),
+            None if is("string") => serde_json::from_value(schema["enum"].clone()).map_or(Self::Text, Self::Word),
+            None if is("boolean") => Self::Flag,
+            None if is("integer") && name.ends_with("_ms") && !name.ends_with("_at_ms") => Self::Milliseconds,
+            None if is("integer") || is("number") => Self::Number,
+            None if is("array") => Self::List(inner(&schema["items"])),
+            None if schema["additionalProperties"].is_object() => Self::Entry(inner(&schema["additionalProperties"])),
+            None => Self::Json,
+        }
+    }
+
+    fn value(&self, text: &str) -> Result<Value, Box<dyn Error + Send + Sync>> {
+        Ok(match self {
+            Self::Text | Self::Word(_) => text.into(),
+            Self::Flag => text.parse::<bool>()?.into(),
+            Self::Number | Self::Milliseconds => {
+                Value::Number(text.trim().replace('_', "").parse().map_err(|_| "it is not a number")?)
+            }
+            Self::Json => serde_json::from_str(text).map_err(|error| format!("it is not JSON: {error}"))?,
+            Self::Duration => u64::try_from(leasehold_input::duration(text)?.as_millis())?.into(),
+            Self::Time(_) => leasehold_input::rfc3339(leasehold_input::instant(text)?).into(),
+            Self::List(item) => Value::Array(vec![item.value(text)?]),
+            Self::Entry(_) if text.starts_with('{') => Self::Json.value(text)?,
+            Self::Entry(item) => {
+                let (key, value) = text.split_once('=').ok_or("give KEY=VALUE")?;
+                Value::Object(Map::from_iter([(key.to_owned(), item.value(value)?)]))
+            }
+        })
+    }
+
+    fn read(&self, text: &str) -> Result<Typed, Box<dyn Error + Send + Sync>> {
+        let Self::Time(bare) = *self else { return self.value(text).map(Typed::Value) };
+        let (sign, span) = match (text.strip_prefix("in "), text.strip_suffix("ago")) {
+            _ if text == "now" => (1, "0s"),
+            (Some(span), _) => (1, span),
+            (_, Some(span)) => (-1, span),
+            _ => (bare, text),
+        };
+        // A duration also reads as `09:00:00`, which people mean as a time of day.
+        match leasehold_input::duration(span).ok().filter(|_| span.trim().ends_with(char::is_alphabetic)) {
+            Some(span) => Ok(Typed::FromNow(sign * i64::try_from(span.as_millis())?)),
+            None => Ok(Typed::Value(self.value(text).map_err(|error| format!("{error}, or `2h ago`"))?)),
+        }
+    }
+
+    fn shape(self, argument: Arg) -> Arg {
+        let argument = match &self {
+            Self::Word(words) => {
+                let words = PossibleValuesParser::new(words.clone());
+                return argument.value_parser(words.map(|word| Typed::Value(word.into())));
+            }
+            Self::Text => argument,
+            Self::Flag => {
+                argument.value_name("BOOL").num_args(0..=1).require_equals(true).default_missing_value("true")
+            }
+            Self::Number | Self::Milliseconds => argument.value_name("N").allow_negative_numbers(true),
+            Self::Json => argument.value_name("JSON"),
+            Self::Duration => argument.value_name("DURATION"),
+            Self::Time(..0) => argument.value_name("TIME|AGE"),
+            Self::Time(_) => argument.value_name("TIME|DELAY"),
+            Self::List(_) => argument.action(ArgAction::Append),
+            Self::Entry(_) => argument.value_name("KEY=VALUE").action(ArgAction::Append),
+        };
+        let is_positional = argument.get_long().is_none();
+        argument.value_parser(move |text: &str| self.read(if is_positional { text.trim() } else { text }))
+    }
+}
+
+/// Strips the alternative `null` from the schema of an optional field.
+fn essence(schema: &Value) -> &Value {
+    let choices = ["oneOf", "anyOf", "allOf"].into_iter().filter_map(|key| schema[key].as_array()).flatten();
+    let choices: Vec<_> = choices.filter(|choice| choice["type"] != "null").collect();
+    if let [only] = choices[..] { only } else { schema }
+}
+
+/// Returns true if the value is the word, or a list with it.
+fn has(value: &Value, word: &str) -> bool {
+    value == word || value.as_array().is_some_and(|words| words.iter().any(|listed| listed == word))
+}
+
+/// Opens the id of a duration's option, since its field also has one for milliseconds.
+const SPOKEN: &str = "spoken ";
+
+/// Returns an argument for each field of `T`. Those that are `positional` come in that order.
+pub(crate) fn arguments<T: ToSchema>(positional: &[&str]) -> Vec<Arg> {
+    let mut types = Vec::new();
+    T::schemas(&mut types);
+    of_schema(&T::schema(), types, positional)
+}
+
+fn of_schema(schema: &RefOr<Schema>, types: Vec<(String, RefOr<Schema>)>, positional: &[&str]) -> Vec<Arg> {
+    let (schema, mut arguments) = (json!(schema), Vec::new());
+    let types = types.into_iter().map(|(name, schema)| (name, json!(schema))).collect();
+    for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+        let help = field["description"].as_str().or(essence(field)["description"].as_str()).unwrap_or_default();
+        let (form, long, required) =
+            (Form::of(name, field, &types), name.replace('_', "-"), has(&schema["required"], name));
+        let argument =
+            Arg::new(name).value_name(name.to_uppercase()).help(help.trim_end_matches('.').replace('\n', " "));
+        let short =
+            |suffix| long.strip_suffix(suffix).filter(|short| schema["properties"][short.replace('-', "_")].is_null());
+        let argument = match (positional.iter().position(|one| one == name), short("-ms"), short("-id")) {
+            (Some(position), ..) => argument.index(position + 1).required(true),
+            (_, Some(short), _) if matches!(form, Form::Milliseconds) => {
+                let spoken = argument.clone().id(format!("{SPOKEN}{name}")).long(short.to_owned()).conflicts_with(name);
+                arguments.push(Form::Duration.shape(if required {
+                    spoken.required_unless_present(name)
+                } else {
+                    spoken
+                }));
+                argument.long(&long).hide(true)
+            }
+            (.., Some(short)) => argument.long(short.to_owned()).alias(&long).required(required),
+            _ if required && matches!(form, Form::Flag) => argument.long(&long).default_value("false"),
+            _ => argument.long(&long).required(required),
+        };
+        arguments.push(form.shape(argument));
+    }
+    arguments
+}
+
+/// The values that were typed, by field.
+#[derive(Debug)]
+pub(crate) struct Given(Vec<(String, Typed)>);
+
+impl Given {
+    pub(crate) fn read(arguments: &[Arg], matches: &ArgMatches) -> Self {
+        let values = arguments.iter().map(|argument| argument.get_id().as_str()).flat_map(|id| {
+            let typed = matches.get_many::<Typed>(id).into_iter().flatten();
+            typed.map(move |typed| (id.trim_start_matches(SPOKEN).to_owned(), typed.clone()))
+        });
+        Self(values.collect())
+    }
+
+    /// Returns them as a JSON object. Reads the server's clock only for a relative time.
+    pub(crate) async fn resolve(&self, client: &HttpClient) -> Result<Value, CliError> {
+        let is_relative = self.0.iter().any(|(_, typed)| matches!(typed, Typed::FromNow(_)));
+        Ok(self.at(if is_relative { client.server_time_ms().await? } else { 0 }))
+    }
+
+    fn at(&self, now: i64) -> Value {
+        let mut fields = json!({});
+        for (name, typed) in &self.0 {
+            match (&mut fields[name], typed.clone()) {
+                (Value::Array(all), Typed::Value(Value::Array(more))) => all.extend(more),
+                (Value::Object(all), Typed::Value(Value::Object(more))) => all.extend(more),
+                (field, Typed::Value(value)) => *field = value,
+                (field, Typed::FromNow(ms)) => {
+                    *field = leasehold_input::rfc3339(TimestampMs(now.saturating_add(ms))).into();
+                }
+            }
+        }
+        fields
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use leasehold_core::state::LaneState;
+    use leasehold_core::time::Rfc3339;
+    use std::collections::BTreeMap;
+
+    #[derive(serde::Serialize, ToSchema)]
+    struct Sample {
+        lane_id: Option<String>,
+        force: Option<bool>,
+        kinds: Option<Vec<String>>,
+        limits: Option<BTreeMap<String, u64>>,
+        age_ms: Option<u64>,
+        since: Option<Rfc3339>,
+        due_at: Option<Rfc3339>,
+        state: Option<LaneState>,
+    }
+
+    fn read(line: &str) -> Result<Value, String> {
+        let arguments = arguments::<Sample>(&[]);
+        let matches =
+            clap::Command::new("x").no_binary_name(true).args(&arguments).try_get_matches_from(line.split('|'));
+        Ok(Given::read(&arguments, &matches.map_err(|error| error.to_string())?).at(7_200_000))
+    }
+
+    #[test]
+    fn each_kind_of_field_is_read_as_people_type_it() {
+        let hour = |hour| format!("1970-01-01T0{hour}:00:00.000Z");
+        for (line, fields) in [
+            ("--lane|7|--force|--state|paused", json!({"lane_id": "7", "force": true, "state": "paused"})),
+            ("--lane-id|a|--force=false|--age-ms|5", json!({"lane_id": "a", "force": false, "age_ms": 5})),
+            ("--kinds|a,b|--kinds|c|--age|1m", json!({"kinds": ["a,b", "c"], "age_ms": 60_000})),
+            (r#"--limits|a=1_000|--limits|{"b":2}"#, json!({"limits": {"a": 1000, "b": 2}})),
+            ("--since|1h|--due-at|1h", json!({"since": hour(1), "due_at": hour(3)})),
+            ("--since|1970-01-01T06:00+01:00|--due-at|2h ago", json!({"since": hour(5), "due_at": hour(0)})),
+        ] {
+            assert_eq!(read(line), Ok(fields), "{line}");
+        }
+        for (line, remedy) in [
+            ("--age|7", "with a unit"),
+            ("--limits|a", "KEY=VALUE"),
+            ("--state|pause", "paused"),
+            ("--since|09:00:00", "2h ago"),
+        ] {
+            assert!(read(line).unwrap_err().contains(remedy), "{line}");
+        }
+    }
+}

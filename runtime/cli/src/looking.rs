@@ -1,0 +1,105 @@
+//! Shows the answers of `leasehold search`, `explain` and `approvals`.
+
+use crate::error::CliError;
+use crate::http_client::HttpClient;
+use crate::table::{Table, printable};
+use crate::{output, render, time};
+use leasehold_contract::{ApprovalPage, Explanation, FoundExecution, SearchPage};
+use leasehold_core::time::Rfc3339;
+use serde_json::Value;
+
+/// The most pages that one `search` asks for: a million executions.
+const PAGES_MAX: usize = 100;
+
+/// Follows short pages until the limit is reached.
+pub(crate) async fn find(client: &HttpClient, mut fields: Value) -> Result<SearchPage, CliError> {
+    let mut found: SearchPage = client.call("search_executions", &fields).await?;
+    let limit = fields["limit"].as_u64().unwrap_or(50) as usize;
+    for _ in 1..PAGES_MAX {
+        let Some(cursor) = found.next.as_deref().filter(|_| found.items.len() < limit) else { break };
+        fields["cursor"] = cursor.into();
+        fields["limit"] = (limit - found.items.len()).into();
+        let page: SearchPage = client.call("search_executions", &fields).await?;
+        found.items.extend(page.items);
+        found.next = page.next;
+        found.examined += page.examined;
+    }
+    Ok(found)
+}
+
+pub(crate) fn search(found: &SearchPage, as_json: bool) {
+    if as_json {
+        return render::show(found, true);
+    }
+    if found.items.is_empty() {
+        output::note(&format!("no match among {} executions", found.examined));
+    } else {
+        output::data(&rows(&found.items).to_string());
+    }
+    render::more("cursor", found.next.as_deref());
+}
+
+pub(crate) fn rows(items: &[FoundExecution]) -> Table {
+    let mut table = Table::new(["EXECUTION", "STATE", "KIND", "LANE", "ATTEMPTS", "ENDED OR CREATED", "ERROR"]);
+    for item in items {
+        let (at, attempts) = (item.ended_at.unwrap_or(item.created_at).to_string(), item.attempts.to_string());
+        let error = output::shortened(item.error.as_deref().unwrap_or_default(), 80);
+        table.row([item.id.as_str(), item.state.as_str(), &item.kind, item.lane_id.as_str(), &attempts, &at, &error]);
+    }
+    table
+}
+
+/// Formats an instant with its distance from now.
+fn moment(at: Rfc3339, now: i64) -> String {
+    match at.0.0.saturating_sub(now) {
+        ahead @ 0.. => format!("{at} (in {})", time::age(ahead)),
+        past => format!("{at} ({} ago)", time::age(past.saturating_neg())),
+    }
+}
+
+pub(crate) fn explain(explanation: &Explanation, now: i64) {
+    let mut lines = vec![format!("{} {}", explanation.execution_id.plain(), explanation.summary)];
+    lines.extend(explanation.deadline_at.map(|at| format!("It expires at {}", moment(at, now))));
+    for (number, blocker) in (1..).zip(&explanation.blockers) {
+        let (cause, detail, owner) = (&blocker.cause, &blocker.detail, &blocker.owner);
+        lines.extend([String::new(), format!("{number}. {cause}: {detail}"), format!("   up to  {owner}")]);
+        lines.extend(blocker.changes_at.map(|at| format!("   until  {}", moment(at, now))));
+        lines.extend(blocker.command.as_ref().map(|command| format!("   try    {command}")));
+    }
+    for line in lines {
+        output::data(&printable(&line));
+    }
+}
+
+pub(crate) fn approvals(page: &ApprovalPage, now: i64) {
+    let mut table = Table::new(["EXECUTION", "KIND", "WAITED", "DEADLINE", "MISSING", "WAITING FOR", "VOTES"]);
+    for item in &page.items {
+        let deadline = if item.needs_review {
+            Some("needs review".to_owned())
+        } else {
+            item.deadline_at.map(|at| moment(at, now))
+        };
+        let votes = item.votes.iter().map(|vote| match vote.by.as_str() {
+            by if by.is_empty() || by == vote.waitpoint_key => format!("{} {}", vote.waitpoint_key, vote.vote),
+            by => format!("{} {} by {by}", vote.waitpoint_key, vote.vote),
+        });
+        table.row([
+            item.execution_id.plain().as_str(),
+            &item.kind,
+            &time::age(now.saturating_sub(item.suspended_at.0.0)),
+            &deadline.unwrap_or_default(),
+            &item.missing.to_string(),
+            &output::shortened(&item.waiting_for.join(", "), 64),
+            &output::shortened(&votes.collect::<Vec<_>>().join(", "), 120),
+        ]);
+    }
+    if page.items.is_empty() {
+        output::note("no approval is waiting");
+    } else {
+        output::data(&table.to_string());
+    }
+    if page.is_partial {
+        output::note("too many executions are suspended to cover all; see `leasehold search --state suspended`");
+    }
+    render::more("cursor", page.next.as_deref());
+}

@@ -1,0 +1,176 @@
+//! The types of `search_executions`, `explain_execution` and `list_approvals`.
+
+use crate::EngineResult;
+use leasehold_core::command::fitted;
+use leasehold_core::ids::{ExecutionId, FlowId, LaneId, Namespace};
+use leasehold_core::record::Execution;
+use leasehold_core::search::{Filter, last_error};
+use leasehold_core::state::PublicState;
+use leasehold_core::time::Rfc3339;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use utoipa::ToSchema;
+
+pub use leasehold_core::approval::{ApprovalVote, PendingApproval};
+pub use leasehold_core::explain::{Blocker, Explanation};
+
+/// The most executions that one page of a search reads.
+pub const SEARCH_READ_MAX: usize = 10_000;
+
+/// Arguments of `search_executions`, and the filter of a bulk job. All conditions must hold.
+///
+/// The time of an ended execution is its end, and that of any other its creation.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SearchExecutions {
+    /// States separated by commas, such as `failed,expired`. `open` and `ended` each stand for several.
+    pub state: Option<String>,
+    /// The lane.
+    #[serde(alias = "lane_id")]
+    pub lane: Option<LaneId>,
+    /// The kind.
+    pub kind: Option<String>,
+    /// The namespace.
+    pub namespace: Option<Namespace>,
+    /// A tag, as `key` or `key=value`.
+    pub tag: Option<String>,
+    /// The flow.
+    pub flow_id: Option<FlowId>,
+    /// A part of the reason for which it failed, was cancelled or waits for a retry.
+    pub error: Option<String>,
+    /// Only those of this time or later.
+    pub since: Option<Rfc3339>,
+    /// Only those before this time.
+    pub until: Option<Rfc3339>,
+    /// The `next` of the page before.
+    pub cursor: Option<String>,
+    /// The most executions: in a search 1 to 1,000 and 50 by default, in a bulk job all by default.
+    pub limit: Option<u32>,
+}
+
+impl SearchExecutions {
+    /// Returns its conditions, or refuses them with `invalid_input` or `invalid_tag_key`.
+    pub fn filter(&self) -> EngineResult<Filter> {
+        let Self { state, lane: lane_id, kind, namespace, tag, flow_id, error, since, until, .. } = self.clone();
+        let states = state.as_deref().map(Filter::parse_states).transpose()?.unwrap_or_default();
+        let (since, until) = (since.map(|at| at.0), until.map(|at| at.0));
+        let filter = Filter { states, lane_id, kind, namespace, tag, flow_id, error, since, until };
+        filter.check().map(|()| filter)
+    }
+}
+
+impl From<Filter> for SearchExecutions {
+    fn from(Filter { states, lane_id: lane, kind, namespace, tag, flow_id, error, since, until }: Filter) -> Self {
+        let names: Vec<_> = states.into_iter().map(PublicState::as_str).collect();
+        let state = (!names.is_empty()).then(|| names.join(","));
+        let (since, until) = (since.map(Rfc3339), until.map(Rfc3339));
+        Self { state, lane, kind, namespace, tag, flow_id, error, since, until, cursor: None, limit: None }
+    }
+}
+
+/// A page of a search. It may be short or empty although more follow.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct SearchPage {
+    /// The matches, newest first.
+    pub items: Vec<FoundExecution>,
+    /// The cursor of the next page; `None` at the end.
+    pub next: Option<String>,
+    /// The number of executions read for this page.
+    pub examined: u32,
+}
+
+/// A row of a search.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct FoundExecution {
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The spelling of its id that needs no quoting.
+    pub id: String,
+    /// Its state.
+    pub state: PublicState,
+    /// Its kind.
+    pub kind: String,
+    /// Its lane.
+    pub lane_id: LaneId,
+    /// Its namespace.
+    pub namespace: Namespace,
+    /// Its priority.
+    pub priority: i32,
+    /// The number of its attempts.
+    pub attempts: u32,
+    /// Its flow.
+    pub flow_id: Option<FlowId>,
+    /// The time of its creation.
+    pub created_at: Rfc3339,
+    /// The time of its end.
+    pub ended_at: Option<Rfc3339>,
+    /// The reason for which it failed, was cancelled or waits for a retry, cut to 256 bytes.
+    pub error: Option<String>,
+    /// Its tags.
+    pub tags: BTreeMap<String, String>,
+}
+
+impl From<&Execution> for FoundExecution {
+    fn from(execution: &Execution) -> Self {
+        Self {
+            execution_id: execution.id,
+            id: execution.id.plain(),
+            state: execution.vector().public_state(),
+            kind: execution.spec.kind.to_string(),
+            lane_id: execution.lane_id.clone(),
+            namespace: execution.spec.namespace.clone(),
+            priority: execution.priority,
+            attempts: execution.total_attempt_count,
+            flow_id: execution.flow_id,
+            created_at: Rfc3339(execution.spec.created_at),
+            ended_at: execution.completed_at.map(Rfc3339),
+            error: last_error(execution).map(|error| fitted(error, 256)),
+            tags: (*execution.tags).clone(),
+        }
+    }
+}
+
+/// Arguments of `explain_execution`. Refused with `execution_not_found`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ExplainExecution {
+    /// The execution.
+    pub execution_id: ExecutionId,
+}
+
+impl ExplainExecution {
+    /// Names the execution.
+    pub const fn new(execution_id: ExecutionId) -> Self {
+        Self { execution_id }
+    }
+}
+
+/// Arguments of `list_approvals`. Refused with `invalid_input`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ListApprovals {
+    /// Only those of this lane.
+    #[serde(alias = "lane_id")]
+    pub lane: Option<LaneId>,
+    /// Only those of this namespace.
+    pub namespace: Option<Namespace>,
+    /// Only those that wait for a vote at the waitpoint with this key.
+    pub approver: Option<String>,
+    /// The `next` of the page before.
+    pub cursor: Option<String>,
+    /// The most approvals, from 1 to 1,000; 50 by default.
+    pub limit: Option<u32>,
+}
+
+/// A page of approvals.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ApprovalPage {
+    /// The approvals, most urgent first.
+    pub items: Vec<PendingApproval>,
+    /// The cursor of the next page; `None` at the end.
+    pub next: Option<String>,
+    /// The number of approvals on all pages.
+    pub total: u32,
+    /// True if more than 100,000 executions are suspended. The list then covers only that many.
+    pub is_partial: bool,
+}

@@ -1,0 +1,177 @@
+//! `keep_bulk` stores the progress of bulk jobs, and `act_in_bulk` changes one execution for a job.
+
+use super::flow::{FlowView, Halt, On, member_step};
+use super::{CancelExecution, ChangePriority, CommandSource, FenceTriple, ReplayExecution, Step, Subject, text};
+use crate::bulk::{
+    self, BulkAction, BulkJob, BulkRefusal, BulkRoll, BulkState, EXAMPLES_MAX, KEPT_MAX, RUNNING_MAX, Target,
+};
+use crate::error::EngineError;
+use crate::ids::BulkId;
+use crate::log::Notice;
+use crate::partition::Partition;
+use crate::record::{Named, RecordKey};
+use crate::search::Place;
+use crate::view::View;
+use std::sync::Arc;
+
+/// Arguments of `act_in_bulk`. Answers true if the job has changed the execution, now or before.
+#[derive(Clone, Debug)]
+pub struct ActInBulk {
+    /// The job.
+    pub job: Arc<BulkJob>,
+    /// The execution.
+    pub target: Target,
+}
+
+impl Step for ActInBulk {
+    fn subject(&self) -> Subject {
+        Subject::Execution(self.target.execution_id)
+    }
+
+    fn keys(&self) -> Vec<RecordKey> {
+        vec![RecordKey::Execution(self.target.execution_id.uuid())]
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<bool, Halt> {
+        let (bulk_id, order, execution_id) = (self.job.bulk_id, &self.job.order, self.target.execution_id);
+        let Some(execution) = view.view.find_execution(execution_id) else { return Ok(false) };
+        if bulk::changed_by(&execution) == Some(bulk_id) {
+            return Ok(true);
+        }
+        let has_moved_on = execution.replay_count != self.target.replay_count || !order.filter.matches(&execution);
+        if has_moved_on || order.priority == Some(execution.priority) {
+            return Ok(false);
+        }
+        let by = format!("bulk job {bulk_id}");
+        match order.action {
+            BulkAction::Cancel => {
+                let (source, fence) = (CommandSource::OperatorOverride, FenceTriple::default());
+                let reason = order.reason.clone().unwrap_or(by);
+                let notice = Notice::CancelRequested { reason: reason.clone(), source: source.as_str().to_owned() };
+                member_step::decide(&CancelExecution { execution_id, reason, source, fence }, view, on)?;
+                view.view.notify_of(execution_id, on.context.now, notice);
+            }
+            BulkAction::Replay => {
+                let replay = ReplayExecution { execution_id, requested_by: Some(by), reason: order.reason.clone() };
+                member_step::decide(&replay, view, on)?;
+            }
+            BulkAction::Priority => {
+                let new_priority = order.priority.unwrap_or(execution.priority);
+                member_step::decide(&ChangePriority { execution_id, new_priority }, view, on)?;
+            }
+        }
+        let mut marked = Arc::unwrap_or_clone(view.view.execution(execution_id)?);
+        marked.extras.change(|extras| extras.bulk_id = Some(bulk_id));
+        view.view.put_execution(Arc::new(marked));
+        Ok(true)
+    }
+}
+
+/// The results of one turn of a job.
+#[derive(Clone, Debug)]
+pub struct BulkTurn {
+    /// The job's count of turns when this one began.
+    pub number: u64,
+    /// The answer of `act_in_bulk` for each stored target.
+    pub acted: Vec<Result<bool, EngineError>>,
+    /// The next targets and the place after them, or the lasting failure of the search.
+    pub found: Result<(Vec<Target>, Option<Place>), EngineError>,
+}
+
+/// Arguments of `keep_bulk`. Answers with the jobs concerned.
+#[derive(Clone, Debug)]
+pub enum KeepBulk {
+    /// Stores a new job. A repeat finds the first.
+    Start(Arc<BulkJob>),
+    /// Lets a job take no further targets.
+    Cancel(BulkId),
+    /// Counts a turn and stores the next targets.
+    Advance(BulkId, BulkTurn),
+    /// Reads the jobs that have not ended.
+    ReadOpen,
+}
+
+impl Step for KeepBulk {
+    fn subject(&self) -> Subject {
+        Subject::Partition(Partition::SYSTEM)
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Vec<Arc<BulkJob>>, Halt> {
+        let view = &mut view.view;
+        let mut roll = Arc::unwrap_or_clone(view.named::<BulkRoll>(&BulkRoll::default().key()).unwrap_or_default());
+        let (bulk_id, turn) = match self {
+            Self::Start(job) => return Ok(vec![start(view, roll, job)?]),
+            Self::ReadOpen => return Ok(roll.open.iter().filter_map(|id| view.named(&BulkJob::key_of(*id))).collect()),
+            Self::Cancel(bulk_id) => (*bulk_id, None),
+            Self::Advance(bulk_id, turn) => (*bulk_id, Some(turn)),
+        };
+        let stored = view.named::<BulkJob>(&BulkJob::key_of(bulk_id)).ok_or_else(|| bulk::unknown(bulk_id))?;
+        if !stored.state.is_open() || turn.is_some_and(|turn| turn.number != stored.turn) {
+            return Ok(vec![stored]);
+        }
+        let mut job = Arc::unwrap_or_clone(stored);
+        match turn {
+            Some(turn) => advance(&mut job, turn),
+            None => job.state = BulkState::Stopping,
+        }
+        job.state = match job.state {
+            BulkState::Stopping if job.targets.is_empty() => BulkState::Cancelled,
+            BulkState::Running if job.targets.is_empty() && job.next.is_none() => BulkState::Completed,
+            state => state,
+        };
+        if !job.state.is_open() {
+            job.ended_at = Some(on.context.now);
+            roll.open.retain(|id| *id != bulk_id);
+            view.put_named(roll);
+        }
+        view.put_named(job.clone());
+        Ok(vec![Arc::new(job)])
+    }
+}
+
+fn start(view: &mut View<'_>, mut roll: BulkRoll, job: &Arc<BulkJob>) -> Result<Arc<BulkJob>, EngineError> {
+    if let Some(first) = view.named::<BulkJob>(&job.key()) {
+        let differs = || EngineError::invalid_input("bulk_id: a job with other arguments has this id");
+        return (first.order == job.order).then_some(first).ok_or_else(differs);
+    }
+    if roll.open.len() >= RUNNING_MAX {
+        let max = RUNNING_MAX as u64;
+        return Err(EngineError::ResourceExhausted { pool: "bulk_jobs", max, retry_after_ms: Some(1000) });
+    }
+    if roll.kept.len() >= KEPT_MAX
+        && let Some(oldest) = roll.kept.iter().position(|id| !roll.open.contains(id))
+    {
+        view.set(BulkJob::key_of(roll.kept.remove(oldest)), None);
+    }
+    roll.kept.push(job.bulk_id);
+    roll.open.push(job.bulk_id);
+    view.put_named(roll);
+    view.put_named((**job).clone());
+    Ok(job.clone())
+}
+
+fn advance(job: &mut BulkJob, turn: &BulkTurn) {
+    let shown = |error: &EngineError| text::fitted(&error.to_string(), text::KIND_BYTES_MAX);
+    job.turn += 1;
+    for (target, acted) in std::mem::take(&mut job.targets).into_iter().zip(&turn.acted) {
+        match acted {
+            Ok(true) => job.changed += 1,
+            Ok(false) => job.skipped += 1,
+            Err(error) => {
+                *job.refusals.entry(error.code().to_owned()).or_default() += 1;
+                if job.examples.len() < EXAMPLES_MAX {
+                    job.examples.push(BulkRefusal { execution_id: target.execution_id, error: shown(error) });
+                }
+            }
+        }
+    }
+    match &turn.found {
+        _ if job.state == BulkState::Stopping => {}
+        Ok((targets, next)) => {
+            job.targets.clone_from(targets);
+            job.matched += targets.len() as u64;
+            job.next = next.filter(|_| job.room() > 0);
+        }
+        Err(error) => (job.state, job.error) = (BulkState::Failed, Some(shown(error))),
+    }
+}

@@ -1,0 +1,100 @@
+//! Finds the blockers around an execution: its lane, its limits and its workers.
+
+use super::{Blocker, ENGINE, Facts, OPERATOR, Offer, WORKER};
+use crate::record::Execution;
+use crate::record::limits::LimitId;
+
+pub(super) fn add(execution: &Execution, facts: &Facts, found: &mut Vec<Blocker>) {
+    let lane = execution.lane_id.as_str();
+    let positional: &[&str] = if lane.starts_with('-') { &["--", lane] } else { &[lane] };
+    if let Some((state, reason)) = facts.lane.as_ref().filter(|(state, _)| !state.hands_out()) {
+        let blocker = Blocker::new(&format!("lane_{state}"), OPERATOR, format!("lane {lane} is {state}"));
+        found.push(blocker.because(reason.as_deref()).help(&[&["lane", "resume"][..], positional].concat()));
+    }
+    found.extend(limits(execution, facts));
+    let lack = workers(execution, &facts.workers);
+    // Full slots say nothing about the time at which a delay or a wait ends.
+    let is_due = execution.vector().is_eligible() || execution.vector().is_active();
+    if let Some((cause, detail)) = lack.filter(|(cause, _)| is_due || *cause != BUSY) {
+        found.push(Blocker::new(cause, OPERATOR, detail).help(&["workers", &format!("--lane={lane}")]));
+    }
+    if found.is_empty() {
+        let detail = format!("it waits for its turn in lane {lane}, at priority {}", execution.priority);
+        found.push(Blocker::new("queued", WORKER, detail).help(&[&["describe-lane"][..], positional].concat()));
+    }
+}
+
+const BUSY: &str = "workers_busy";
+
+/// Narrows the lane's workers condition by condition, and names the condition that leaves none.
+fn workers(execution: &Execution, all: &[Offer]) -> Option<(&'static str, String)> {
+    let (lane, kind, required) = (&execution.lane_id, &*execution.spec.kind, &execution.spec.requirements);
+    let mut left: Vec<_> = all.iter().collect();
+    let mut none = |fits: &dyn Fn(&Offer) -> bool| {
+        left.retain(|worker| fits(worker));
+        left.is_empty()
+    };
+    Some(if all.is_empty() {
+        let needs = if required.is_empty() { String::new() } else { format!(" and offers {}", required.to_csv()) };
+        ("no_worker", format!("no worker serves lane {lane}; start one that handles {kind}{needs}"))
+    } else if none(&|worker| required.is_subset_of(&worker.capabilities)) {
+        let lacks = all.iter().map(|worker| required.missing_from(&worker.capabilities));
+        let least = lacks.min_by_key(|names| names.matches(',').count()).unwrap_or_default();
+        (
+            "capability_missing",
+            format!("no worker of lane {lane} offers {}; the nearest lacks {least}", required.to_csv()),
+        )
+    } else if none(&|worker| worker.kinds.is_empty() || worker.kinds.iter().any(|known| known == kind)) {
+        ("no_worker_for_kind", format!("no worker of lane {lane} that can claim it has a handler for {kind}"))
+    } else if none(&|worker| !worker.is_resting) {
+        ("workers_draining", "every worker that can run it drains or is unhealthy".to_owned())
+    } else if none(&|worker| !worker.is_full) {
+        (BUSY, "no worker that can run it has a free slot".to_owned())
+    } else {
+        return None;
+    })
+}
+
+/// Looks at every limit, because the execution shows none before a worker has tried to claim it.
+fn limits(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
+    let mut found = Vec::new();
+    for budget in facts.budgets.iter().filter(|budget| budget.head.created_at.is_some()) {
+        let Some((dimension, limit)) = budget.spent().and_then(|name| budget.terms.hard_limits.get_key_value(name))
+        else {
+            continue;
+        };
+        let (id, taken) = (budget.id.to_string(), budget.taken(dimension));
+        let detail =
+            format!("budget {id} allows no more {dimension}, at {taken} of {limit}; raise the limit or reset it");
+        found.push(
+            Blocker::new("budget_spent", OPERATOR, detail).until(budget.next_reset_at).help(&["budget", "reset", &id]),
+        );
+    }
+    if let Some(quota) = facts.quota.as_ref().filter(|quota| quota.head.created_at.is_some()) {
+        let (id, terms) = (quota.id.to_string(), quota.terms);
+        let raise = |cause, detail: String, option, limit: u64| {
+            Blocker::new(cause, OPERATOR, detail).help(&[
+                "quota",
+                "update",
+                &id,
+                option,
+                &limit.saturating_add(1).to_string(),
+            ])
+        };
+        if quota.active >= quota.cap() && !execution.gate().seated {
+            let detail = format!("quota {id} has {} of {} slots taken", quota.active, quota.cap());
+            found.push(raise("concurrency_limit", detail, "--max-concurrent", quota.active));
+        }
+        if let Some(at) = quota.rate_frees_at(facts.now) {
+            let detail = format!("quota {id} lets {} start in {} s", terms.rate, terms.window_seconds);
+            found.push(raise("rate_limit", detail, "--max-requests-per-window", terms.rate).until(Some(at)));
+        }
+    }
+    if let Some(limit) = execution.gate().waits_for.filter(|_| found.is_empty()) {
+        let (word, id) =
+            (if matches!(limit, LimitId::Budget(_)) { "budget" } else { "quota" }, limit.uuid().to_string());
+        let detail = format!("{word} {id} has room again and calls its waiters in order");
+        found.push(Blocker::new("limit_queue", ENGINE, detail).help(&[word, "show", &id]));
+    }
+    found
+}

@@ -1,0 +1,160 @@
+//! Lists all that keeps an execution from running, as a function of facts that the engine gathers.
+//!
+//! Its own state comes first, then its lane, its limits and its workers.
+
+mod around;
+mod own;
+
+use crate::capability::CapabilitySet;
+use crate::flow::SlotState;
+use crate::ids::ExecutionId;
+use crate::record::flow::{Flow, Member};
+use crate::record::limits::{Budget, Quota};
+use crate::record::{Execution, Waits};
+use crate::state::{LaneState, OwnershipState, PublicState};
+use crate::time::{Rfc3339, TimestampMs};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// The most upstreams that an explanation names.
+pub const UPSTREAMS_MAX: usize = 10;
+
+/// The answer of `explain_execution`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Explanation {
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// Its state.
+    pub state: PublicState,
+    /// One sentence on its state.
+    pub summary: String,
+    /// The time at which it expires, whatever it waits for.
+    pub deadline_at: Option<Rfc3339>,
+    /// All that keeps it from running, nearest first. Empty if it runs or has completed.
+    pub blockers: Vec<Blocker>,
+}
+
+/// One thing that keeps an execution from running.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Blocker {
+    /// A stable code, such as `lane_paused`. Later versions may add codes.
+    pub cause: String,
+    /// The facts, for people.
+    pub detail: String,
+    /// The party that can change it: `operator`, `approver`, `application`, `worker` or `engine`.
+    pub owner: String,
+    /// The time at which it may change by itself.
+    pub changes_at: Option<Rfc3339>,
+    /// The command that helps, quoted for a POSIX shell.
+    pub command: Option<String>,
+}
+
+const OPERATOR: &str = "operator";
+const APPROVER: &str = "approver";
+const APPLICATION: &str = "application";
+const WORKER: &str = "worker";
+const ENGINE: &str = "engine";
+
+impl Blocker {
+    fn new(cause: &str, owner: &str, detail: impl Into<String>) -> Self {
+        Self { cause: cause.into(), detail: detail.into(), owner: owner.into(), changes_at: None, command: None }
+    }
+
+    /// Appends the reason that somebody gave.
+    fn because(mut self, reason: Option<&str>) -> Self {
+        self.detail.extend(reason.filter(|reason| !reason.is_empty()).into_iter().flat_map(|reason| [": ", reason]));
+        self
+    }
+
+    fn until(self, at: Option<TimestampMs>) -> Self {
+        Self { changes_at: at.map(Rfc3339), ..self }
+    }
+
+    fn help(self, words: &[&str]) -> Self {
+        let words: Vec<_> = words.iter().copied().map(quoted).collect();
+        Self { command: Some(format!("leasehold {}", words.join(" "))), ..self }
+    }
+}
+
+/// Quotes a word for a POSIX shell, unless it needs none.
+pub fn quoted(word: &str) -> String {
+    let is_plain =
+        word.starts_with(|c| c != '=') && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=".contains(c));
+    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
+}
+
+/// A worker that serves the execution's lane.
+#[derive(Clone, Debug)]
+pub struct Offer {
+    /// Its capabilities.
+    pub capabilities: CapabilitySet,
+    /// The kinds that it handles; empty if unknown.
+    pub kinds: Vec<String>,
+    /// True if every slot is taken.
+    pub is_full: bool,
+    /// True if it drains or is unhealthy.
+    pub is_resting: bool,
+}
+
+/// The facts besides the execution's own record.
+#[derive(Clone, Debug, Default)]
+pub struct Facts {
+    /// The time.
+    pub now: TimestampMs,
+    /// The end of its lease, as its owner has promised it.
+    pub lease_expires_at: Option<TimestampMs>,
+    /// Its waits.
+    pub waits: Option<Arc<Waits>>,
+    /// Its flow and its place there.
+    pub flow: Option<(Arc<Flow>, Arc<Member>)>,
+    /// The first upstreams whose dependency [matters], with their names.
+    pub upstreams: Vec<(String, Arc<Execution>)>,
+    /// The number of all such upstreams.
+    pub upstream_count: usize,
+    /// The state of its lane with the operator's reason, if one was set.
+    pub lane: Option<(LaneState, Option<String>)>,
+    /// The budgets of its policy.
+    pub budgets: Vec<Arc<Budget>>,
+    /// The quota of its policy.
+    pub quota: Option<Arc<Quota>>,
+    /// The workers of its lane.
+    pub workers: Vec<Offer>,
+}
+
+impl Facts {
+    /// Returns true if the execution has yet to be claimed, so that lane, limits and workers matter.
+    pub fn needs_claim(&self, execution: &Execution) -> bool {
+        let is_leased = execution.vector().ownership_state() == OwnershipState::Leased;
+        !(execution.vector().is_terminal() || is_leased && self.lease_expires_at > Some(self.now))
+    }
+}
+
+/// Returns true if a dependency in this state explains the execution's state.
+pub fn matters(execution: &Execution, slot: Option<SlotState>) -> bool {
+    matches!(
+        (execution.vector().public_state(), slot),
+        (PublicState::WaitingChildren, Some(SlotState::Unsatisfied))
+            | (PublicState::Skipped, Some(SlotState::Impossible))
+    )
+}
+
+/// Explains an execution.
+pub fn explain(execution: &Execution, facts: &Facts) -> Explanation {
+    let (state, since) = (execution.vector().public_state(), Rfc3339(execution.last_transition_at));
+    let mut blockers = own::blockers(execution, facts);
+    let summary = match &execution.lease {
+        _ if facts.needs_claim(execution) => {
+            around::add(execution, facts, &mut blockers);
+            format!("does not run; {state} since {since}")
+        }
+        Some(lease) if state == PublicState::Active => {
+            format!("runs on worker {} ({}) since {since}", lease.worker_id, lease.worker_instance_id)
+        }
+        _ => format!("ended as {state} at {since}"),
+    };
+    let deadline_at = execution.deadline_at.filter(|_| !execution.vector().is_terminal()).map(Rfc3339);
+    Explanation { execution_id: execution.id, state, summary, deadline_at, blockers }
+}

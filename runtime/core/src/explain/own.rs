@@ -1,0 +1,168 @@
+//! Finds the blockers in an execution's own state, its suspension and its flow.
+
+use super::{APPLICATION, APPROVER, Blocker, ENGINE, Facts, OPERATOR, WORKER};
+use crate::approval::lacking;
+use crate::flow::name_list;
+use crate::record::flow::Beneath;
+use crate::record::{Execution, Suspension, SuspensionReason};
+use crate::search::last_error;
+use crate::state::{BlockingReason, EligibilityState, LifecyclePhase, PublicState};
+use crate::suspension::ResumeCondition;
+use crate::time::TimestampMs;
+
+pub(super) fn blockers(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
+    let mut found = match execution.vector().lifecycle_phase() {
+        LifecyclePhase::Terminal => return ended(execution, facts),
+        LifecyclePhase::Active if !facts.needs_claim(execution) => Vec::new(),
+        LifecyclePhase::Active => vec![lost_lease(execution)],
+        LifecyclePhase::Suspended => {
+            facts.waits.iter().filter_map(|waits| waits.open()).map(|open| suspended(execution, open)).collect()
+        }
+        LifecyclePhase::Submitted | LifecyclePhase::Runnable => parked(execution, facts),
+    };
+    found.extend(execution.live_grant(facts.now).map(|grant| {
+        let detail = format!("worker {} has a grant and has not claimed it", grant.worker_id);
+        Blocker::new("granted", WORKER, detail).until(Some(grant.expires_at))
+    }));
+    found
+}
+
+fn ended(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
+    let mut found = match execution.vector().public_state() {
+        PublicState::Completed => return Vec::new(),
+        PublicState::Skipped if !facts.upstreams.is_empty() => upstreams("dependency_failed", OPERATOR, "needs", facts),
+        state => {
+            vec![Blocker::new(state.as_str(), OPERATOR, format!("it ended as {state}")).because(last_error(execution))]
+        }
+    };
+    let flow = facts.flow.as_ref().map(|(flow, _)| flow);
+    if let Some(cancelled) = flow.and_then(|flow| flow.cancelled.as_ref()) {
+        let blocker = Blocker::new("flow_cancelled", APPLICATION, "its flow is cancelled and cannot be replayed");
+        found.push(blocker.because(Some(&cancelled.reason)));
+    } else if execution.replay_count >= execution.replay_cap() {
+        let detail = format!("its policy allows {} replays; submit it anew", execution.replay_cap());
+        found.push(Blocker::new("replays_exhausted", APPLICATION, detail));
+    } else {
+        let help = |blocker: Blocker| match flow {
+            Some(flow) => blocker.help(&["flow", "replay", &flow.flow_id.to_string()]),
+            None => blocker.help(&["replay", &execution.id.plain()]),
+        };
+        return found.into_iter().map(help).collect();
+    }
+    found
+}
+
+fn lost_lease(execution: &Execution) -> Blocker {
+    let worker = execution.lease.as_ref().map_or("", |lease| lease.worker_instance_id.as_str());
+    let (cause, verb) = match execution.lease_revoked_at {
+        Some(_) => ("lease_revoked", "was revoked"),
+        None => ("lease_expired", "ran out"),
+    };
+    let detail = format!("a worker has to reclaim it; the lease of {worker} {verb}");
+    Blocker::new(cause, WORKER, detail).because(execution.lease_revoke_reason.as_deref())
+}
+
+fn suspended(execution: &Execution, suspension: &Suspension) -> Blocker {
+    let (id, (missing, open)) = (execution.id.plain(), lacking(suspension));
+    let places = open.iter().map(|bound| match suspension.condition.required_signal_names(&bound.waitpoint_key) {
+        names if names.is_empty() => bound.waitpoint_key.to_string(),
+        names => format!("{} ({})", bound.waitpoint_key, names.join(", ")),
+    });
+    let places = name_list(places, open.len());
+    let lacks = |what| format!("it needs {missing} more {what}{} at {places}", if missing == 1 { "" } else { "s" });
+    let resume = |cause, owner, detail| Blocker::new(cause, owner, detail).help(&["resume", &id]);
+    let detail = execution.blocking_detail.as_deref();
+    let mut blocker = match (&suspension.reason, open.first()) {
+        (SuspensionReason::WaitingForOperatorReview, _) => {
+            resume("needs_review", OPERATOR, "it needs a review").because(detail)
+        }
+        (SuspensionReason::PausedByBudget, _) => {
+            resume("stopped_by_budget", OPERATOR, "a budget stopped it").because(detail)
+        }
+        (SuspensionReason::WaitingForApproval, Some(first)) => {
+            Blocker::new("approval_missing", APPROVER, lacks("vote")).help(&[
+                "approve",
+                &id,
+                &first.waitpoint_id.to_string(),
+            ])
+        }
+        (_, Some(_)) => Blocker::new("signal_missing", APPLICATION, lacks("signal")).help(&["waitpoints", &id]),
+        _ if *suspension.condition == ResumeCondition::TimeoutOnly => {
+            resume("sleeping", ENGINE, "it waits for its timeout")
+        }
+        (reason, None) => resume("paused", OPERATOR, "no signal resumes it").because(Some(reason.as_str())),
+    };
+    blocker.detail.extend(suspension.timeout.map(|timeout| format!("; on timeout: {}", timeout.behavior)));
+    blocker.until(suspension.timeout.map(|timeout| timeout.at))
+}
+
+fn parked(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
+    let (id, vector, detail) = (execution.id.plain(), execution.vector(), execution.blocking_detail.as_deref());
+    let held =
+        |reason| Blocker::new("held", OPERATOR, "an operator holds it").because(reason).help(&["release-hold", &id]);
+    let later = |at: Option<TimestampMs>| at.filter(|at| *at > facts.now).map(|at| delayed(execution, Some(at)));
+    match vector.eligibility_state() {
+        EligibilityState::EligibleNow | EligibilityState::NotApplicable => Vec::new(),
+        EligibilityState::NotEligibleUntilTime => {
+            vec![delayed(execution, execution.delay_until).help(&["promote", &id, "--now"])]
+        }
+        EligibilityState::BlockedByOperator => [held(detail)].into_iter().chain(later(execution.delay_until)).collect(),
+        EligibilityState::BlockedByDependencies => {
+            let mut found = dependencies(execution, facts);
+            let beneath = facts.flow.as_ref().and_then(|(_, member)| member.beneath.as_ref());
+            if let Some(Beneath::Hold(reason) | Beneath::HoldOverDelay(reason, _)) = beneath {
+                found.push(held(reason.as_deref()));
+            }
+            found.extend(later(beneath.and_then(Beneath::wake_at)));
+            found
+        }
+        _ if execution.gate().waits_for.is_some() => Vec::new(),
+        _ => {
+            let text = format!("it is blocked as {} until POST /v1/executions/{id}/unblock", vector.blocking_reason());
+            vec![Blocker::new("blocked", APPLICATION, text).because(detail)]
+        }
+    }
+}
+
+fn delayed(execution: &Execution, until: Option<TimestampMs>) -> Blocker {
+    let blocker = match (execution.vector().blocking_reason(), last_error(execution)) {
+        (BlockingReason::WaitingForRetryBackoff, error) | (_, error @ Some(_)) => {
+            Blocker::new("retry_backoff", ENGINE, format!("it waits for retry {}", execution.retry_count))
+                .because(error)
+        }
+        _ => Blocker::new("delayed", ENGINE, "its start time has not come"),
+    };
+    blocker.until(until)
+}
+
+fn dependencies(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
+    let mut found = upstreams("dependency_open", WORKER, "waits for", facts);
+    if let Some((flow, member)) = &facts.flow
+        && !(flow.sealed && member.inbound.is_complete())
+    {
+        let detail =
+            if flow.sealed { "a dependency is staged but not applied" } else { "its flow is not submitted in full" };
+        found.push(Blocker::new("flow_incomplete", APPLICATION, detail).help(&[
+            "flow",
+            "show",
+            &flow.flow_id.to_string(),
+        ]));
+    }
+    if found.is_empty() {
+        let blocker = Blocker::new("dependency_open", ENGINE, "its dependencies are being resolved");
+        found.push(blocker.because(execution.blocking_detail.as_deref()));
+    }
+    found
+}
+
+fn upstreams(cause: &str, owner: &str, verb: &str, facts: &Facts) -> Vec<Blocker> {
+    let named = facts.upstreams.iter().map(|(name, upstream)| {
+        let detail = format!("it {verb} {name} ({})", upstream.vector().public_state());
+        Blocker::new(cause, owner, detail).because(last_error(upstream)).help(&["explain", &upstream.id.plain()])
+    });
+    let more = facts.upstream_count.saturating_sub(facts.upstreams.len());
+    let rest = facts.flow.as_ref().filter(|_| more > 0).map(|(flow, _)| {
+        Blocker::new(cause, owner, format!("it {verb} {more} more")).help(&["flow", "show", &flow.flow_id.to_string()])
+    });
+    named.chain(rest).collect()
+}

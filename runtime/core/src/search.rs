@@ -1,0 +1,145 @@
+//! Selects executions by a filter, and orders them for a search.
+
+use crate::command::text;
+use crate::error::EngineError;
+use crate::ids::{ExecutionId, FlowId, LaneId, Namespace};
+use crate::record::{Execution, Pending};
+use crate::state::PublicState;
+use crate::tags::validate_tag_key;
+use crate::time::TimestampMs;
+use std::fmt;
+use std::str::FromStr;
+use uuid::Uuid;
+
+/// A position in a list that is ordered by time, then id. Its text is a cursor that needs no quoting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, bincode::Encode, bincode::Decode)]
+pub struct Place(pub TimestampMs, pub ExecutionId);
+
+impl Place {
+    /// Places an ended execution at its end, and any other at its creation.
+    pub fn of(execution: &Execution) -> Self {
+        Self(execution.ended_at().unwrap_or(execution.spec.created_at), execution.id)
+    }
+
+    /// Returns the lowest place of an instant.
+    pub const fn first_at(at: TimestampMs) -> Self {
+        Self(at, ExecutionId::from_parts(0, Uuid::nil()))
+    }
+}
+
+impl fmt::Display for Place {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}.{}", self.1.plain(), self.0)
+    }
+}
+
+impl FromStr for Place {
+    type Err = EngineError;
+
+    fn from_str(text: &str) -> Result<Self, EngineError> {
+        let read = |(id, ms): (&str, &str)| Some(Self(TimestampMs(ms.parse().ok()?), id.parse().ok()?));
+        let place = text.trim().split_once('.').and_then(read);
+        place.ok_or_else(|| EngineError::invalid_input("cursor: give `next` of the page before, unchanged"))
+    }
+}
+
+/// Conditions that all have to hold. An absent one holds for every execution.
+#[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct Filter {
+    /// The states, of which it has one.
+    pub states: Vec<PublicState>,
+    /// The lane.
+    pub lane_id: Option<LaneId>,
+    /// The kind.
+    pub kind: Option<String>,
+    /// The namespace.
+    pub namespace: Option<Namespace>,
+    /// A tag, as `key` or `key=value`.
+    pub tag: Option<String>,
+    /// The flow.
+    pub flow_id: Option<FlowId>,
+    /// A part of its [last error](last_error).
+    pub error: Option<String>,
+    /// The earliest time of its place.
+    pub since: Option<TimestampMs>,
+    /// The time before which its place lies.
+    pub until: Option<TimestampMs>,
+}
+
+impl Filter {
+    /// Reads states separated by commas. `open` and `ended` each stand for several.
+    pub fn parse_states(list: &str) -> Result<Vec<PublicState>, EngineError> {
+        let mut states = std::collections::BTreeSet::new();
+        for word in list.split(',').map(|word| word.trim().to_ascii_lowercase().replace('-', "_")) {
+            match word.as_str() {
+                "open" | "ended" => {
+                    states.extend(PublicState::ALL.iter().copied().filter(|state| is_end(*state) == (word == "ended")));
+                }
+                "running" => states.extend([PublicState::Active]),
+                "canceled" => states.extend([PublicState::Cancelled]),
+                word => states.extend([PublicState::parse(word).ok_or_else(|| {
+                    let known = PublicState::ALL.iter().map(|state| state.as_str()).collect::<Vec<_>>().join(", ");
+                    let word = text::fitted(word, 64);
+                    EngineError::invalid_input(format!("state: {word:?} is none of {known}, open, ended"))
+                })?]),
+            }
+        }
+        Ok(states.into_iter().collect())
+    }
+
+    /// Refuses conditions that nothing can meet. An empty text is one: it is mostly an unset variable of a script.
+    pub fn check(&self) -> Result<(), EngineError> {
+        self.lane_id.as_ref().map(|lane| lane.as_str().parse::<LaneId>()).transpose()?;
+        self.namespace.as_ref().map(|name| name.as_str().parse::<Namespace>()).transpose()?;
+        text::optional(text::name, "kind", self.kind.as_deref())?;
+        text::optional(text::name, "error", self.error.as_deref())?;
+        text::optional(text::reason, "tag", self.tag.as_deref())?;
+        self.tag_parts().map(|(key, _)| validate_tag_key(key)).transpose()?;
+        if self.since.zip(self.until).is_some_and(|(since, until)| since >= until) {
+            return Err(EngineError::invalid_input("since: it must lie before `until`"));
+        }
+        Ok(())
+    }
+
+    fn tag_parts(&self) -> Option<(&str, Option<&str>)> {
+        self.tag.as_deref().map(|tag| tag.split_once('=').map_or((tag, None), |(key, value)| (key, Some(value))))
+    }
+
+    /// Returns true if an execution can match that has `ended`, or has not.
+    pub fn admits(&self, ended: bool) -> bool {
+        self.states.is_empty() || self.states.iter().any(|state| is_end(*state) == ended)
+    }
+
+    /// Returns true if the execution meets every condition.
+    pub fn matches(&self, execution: &Execution) -> bool {
+        let Place(at, _) = Place::of(execution);
+        !execution.is_being_removed()
+            && (self.states.is_empty() || self.states.contains(&execution.vector().public_state()))
+            && self.lane_id.as_ref().is_none_or(|lane| *lane == execution.lane_id)
+            && self.kind.as_deref().is_none_or(|kind| kind == &*execution.spec.kind)
+            && self.namespace.as_ref().is_none_or(|name| *name == execution.spec.namespace)
+            && self.tag_parts().is_none_or(|(key, wanted)| {
+                execution.tags.get(key).is_some_and(|value| wanted.is_none_or(|wanted| wanted == value))
+            })
+            && self.flow_id.is_none_or(|flow| execution.flow_id == Some(flow))
+            && self.error.as_deref().is_none_or(|part| last_error(execution).is_some_and(|all| all.contains(part)))
+            && self.since.is_none_or(|since| at >= since)
+            && self.until.is_none_or(|until| at < until)
+    }
+}
+
+pub(crate) const fn is_end(state: PublicState) -> bool {
+    use PublicState::{Cancelled, Completed, Expired, Failed, Skipped};
+    matches!(state, Completed | Failed | Cancelled | Expired | Skipped)
+}
+
+/// Returns the reason for which the execution failed, expired, was cancelled or waits for a retry.
+pub fn last_error(execution: &Execution) -> Option<&str> {
+    let reason = match (execution.vector().public_state(), &execution.pending) {
+        (PublicState::Cancelled, _) => execution.cancellation_reason.as_deref(),
+        (PublicState::Failed | PublicState::Expired, _) => execution.failure_reason.as_deref(),
+        (_, Some(Pending::Retry { reason, .. })) => Some(reason.as_str()),
+        _ => None,
+    };
+    reason.filter(|reason| !reason.is_empty())
+}
