@@ -1,0 +1,51 @@
+//! Counts values in fixed buckets, without a lock or an allocation.
+
+/// The upper bounds of buckets, and the number of their units in the metric's own.
+pub(crate) struct Scale {
+    pub bounds: &'static [u64],
+    pub per_unit: f64,
+}
+
+/// Milliseconds, from 5 ms to 6 hours.
+pub(super) const WORK: Scale = Scale {
+    bounds: &[5, 25, 100, 250, 1000, 2500, 5000, 15_000, 60_000, 300_000, 900_000, 3_600_000, 21_600_000],
+    per_unit: 1e3,
+};
+
+/// Microseconds, from 0.5 ms to a minute.
+pub(super) const CALL: Scale = Scale {
+    bounds: &[500, 1000, 2500, 5000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 5_000_000, 60_000_000],
+    per_unit: 1e6,
+};
+
+pub(super) const ROWS: Scale = Scale { bounds: &[1, 4, 16, 64, 256, 1024, 4096, 16_384], per_unit: 1.0 };
+
+/// The counts of one series. The bucket after the last bound takes all larger values.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Histogram {
+    pub buckets: [u64; 14],
+    pub sum: u64,
+}
+
+impl Histogram {
+    pub fn observe(&mut self, scale: &Scale, value: u64) {
+        self.buckets[scale.bounds.partition_point(|bound| *bound < value)] += 1;
+        self.sum = self.sum.saturating_add(value);
+    }
+
+    pub fn merge(&mut self, other: &Self) {
+        add(&mut self.buckets, &other.buckets);
+        self.sum = self.sum.saturating_add(other.sum);
+    }
+
+    pub fn count(&self) -> u64 {
+        self.buckets.iter().sum()
+    }
+}
+
+/// Adds counts place by place.
+pub(super) fn add(sums: &mut [u64], counts: &[u64]) {
+    for (sum, count) in sums.iter_mut().zip(counts) {
+        *sum += count;
+    }
+}

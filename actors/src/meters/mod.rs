@@ -1,0 +1,168 @@
+//! Counts executions and their changes in memory, for `read_stats` and the metrics.
+//!
+//! # Model
+//!
+//! Each partition has a [`Tally`], which its actor updates once per durable commit. A tally has two parts:
+//!
+//! * The *stock* counts stored executions. A reader sums the stocks of all partitions.
+//! * The *traffic* counts changes. It moves to the node's [`Totals`] for a reader, each minute and when it is large.
+//!
+//! A tally is locked before the totals, never after.
+//!
+//! # Failures
+//!
+//! Nothing is stored. A failed commit was never counted, so it needs no repair. A new actor starts with an unknown
+//! stock, and a *census* reads its partition once a reader wants the counts.
+
+mod histogram;
+#[cfg(test)]
+mod monitoring;
+mod sheet;
+mod spans;
+mod stock;
+pub(crate) mod table;
+mod totals;
+mod traffic;
+
+pub(crate) use sheet::Sheet;
+pub(crate) use stock::{Depth, Stock, is_leased, is_queued};
+pub(crate) use totals::Totals;
+pub(crate) use traffic::{Note, Traffic};
+
+use leasehold_core::ids::{LaneId, Namespace};
+use leasehold_core::partition::Partition;
+use leasehold_core::time::TimestampMs;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+use tokio::sync::Notify;
+
+/// The counts of one partition.
+pub(crate) struct Tally {
+    pub stock: Stock,
+    pub traffic: Traffic,
+}
+
+/// A tally that its actor writes and readers sum.
+pub(crate) type SharedTally = Arc<Mutex<Tally>>;
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The counts of a node.
+pub(crate) struct Meters {
+    tallies: Mutex<BTreeMap<Partition, SharedTally>>,
+    totals: Mutex<Totals>,
+    flow_partitions: u16,
+    /// The start of the node, as monotonic time and as a date.
+    pub started: (Duration, TimestampMs),
+    /// The namespaces that get a label.
+    pub namespaces: OnceLock<Vec<Namespace>>,
+    /// True once a reader has wanted the stocks.
+    wanted: AtomicBool,
+    /// Wakes the census.
+    pub census: Notify,
+    /// Wakes the readers that wait for the census.
+    pub progress: Notify,
+}
+
+impl Meters {
+    pub fn new(flow_partitions: u16, started: (Duration, TimestampMs)) -> Self {
+        Self {
+            tallies: Mutex::default(),
+            totals: Mutex::default(),
+            flow_partitions,
+            started,
+            namespaces: OnceLock::new(),
+            wanted: AtomicBool::new(false),
+            census: Notify::new(),
+            progress: Notify::new(),
+        }
+    }
+
+    /// Gives a new actor its tally. A `fresh` partition has never had an owner.
+    pub fn open(&self, partition: Partition, fresh: bool) -> SharedTally {
+        let stock = Stock::new(fresh || !partition.holds_executions());
+        let tally = Arc::new(Mutex::new(Tally { stock, traffic: Traffic::default() }));
+        lock(&self.tallies).insert(partition, tally.clone());
+        self.totals().takeovers += u64::from(!fresh);
+        if self.wanted.load(Ordering::Acquire) {
+            self.census.notify_one();
+        }
+        tally
+    }
+
+    /// Keeps the traffic of an actor that has ended, and drops its stock.
+    pub fn close(&self, partition: Partition, tally: &SharedTally) {
+        self.drain(&mut lock(tally).traffic);
+        let mut tallies = lock(&self.tallies);
+        if tallies.get(&partition).is_some_and(|current| Arc::ptr_eq(current, tally)) {
+            tallies.remove(&partition);
+        }
+    }
+
+    pub fn totals(&self) -> MutexGuard<'_, Totals> {
+        lock(&self.totals)
+    }
+
+    /// Moves the traffic of a partition to the totals.
+    pub fn drain(&self, traffic: &mut Traffic) {
+        self.totals().absorb(std::mem::take(traffic));
+    }
+
+    /// Returns the totals with all traffic so far.
+    pub fn drained(&self) -> MutexGuard<'_, Totals> {
+        for (_, tally) in self.tallies() {
+            self.drain(&mut lock(&tally).traffic);
+        }
+        self.totals()
+    }
+
+    pub fn tallies(&self) -> BTreeMap<Partition, SharedTally> {
+        lock(&self.tallies).clone()
+    }
+
+    /// Starts the census, or lets it retry.
+    pub fn want(&self) {
+        self.wanted.store(true, Ordering::Release);
+        self.census.notify_one();
+    }
+
+    /// Returns the number of flow partitions with an exact stock. Starts the census if one is missing.
+    pub fn counted_partitions(&self) -> u16 {
+        let tallies = self.tallies();
+        let counted = tallies.iter().filter(|(at, tally)| at.holds_executions() && lock(tally).stock.is_exact());
+        let counted = counted.count() as u16;
+        if counted < self.flow_partitions {
+            self.want();
+        }
+        counted
+    }
+
+    /// Waits until all stocks are exact.
+    pub async fn counted(&self) {
+        loop {
+            let progress = self.progress.notified();
+            if self.counted_partitions() == self.flow_partitions {
+                return;
+            }
+            progress.await;
+        }
+    }
+
+    /// Sums the stocks by lane, and returns true with them if they are exact. Otherwise starts the census.
+    pub fn depths(&self, lane: Option<&LaneId>) -> (BTreeMap<LaneId, Depth>, bool) {
+        let (mut depths, mut counted) = (BTreeMap::new(), 0);
+        for (_, tally) in self.tallies().into_iter().filter(|(partition, _)| partition.holds_executions()) {
+            let tally = lock(&tally);
+            tally.stock.add_to(&mut depths, lane);
+            counted += u16::from(tally.stock.is_exact());
+        }
+        if counted < self.flow_partitions {
+            self.want();
+        }
+        (depths, counted == self.flow_partitions)
+    }
+}

@@ -1,0 +1,182 @@
+//! Makes the alert rules, the dashboard and the manual's table from the table of metrics, and compares the files.
+
+use super::table::{Kind, PREFIX, Row, TABLE};
+use serde_json::{Value, json};
+use std::fmt::Write;
+
+/// Name, severity, duration, expression, summary and remedy. `@` stands for the prefix.
+const ALERTS: [[&str; 6]; 8] = [
+    [
+        "WorkIsLate",
+        "warning",
+        "5m",
+        "max by (job, lane) (@oldest_runnable_seconds) > 300",
+        "Work in lane {{ $labels.lane }} has waited {{ $value | humanizeDuration }} for a worker",
+        "`leasehold describe-lane LANE` shows a pause and the capabilities needed. Otherwise add workers.",
+    ],
+    [
+        "WorkWithoutWorker",
+        "critical",
+        "5m",
+        "max by (job, lane) (@oldest_runnable_seconds) > 60 unless sum by (job, lane) (@worker_slots) > 0 \
+         unless sum by (job, lane) (increase(@wait_seconds_count[5m])) > 0",
+        "Lane {{ $labels.lane }} has work and no worker",
+        "Start a worker for the lane. `leasehold workers` lists the known ones.",
+    ],
+    [
+        "AttemptsFail",
+        "warning",
+        "5m",
+        "(sum by (job, lane, kind) (increase(@attempts_total{result!=\"ok\"}[10m])) >= 5) \
+         / sum by (job, lane, kind) (increase(@attempts_total[10m])) > 0.2",
+        "{{ $value | humanizePercentage }} of the attempts of {{ $labels.kind }} in lane {{ $labels.lane }} fail",
+        "`leasehold search --state failed,delayed --since 1h` finds them, and `leasehold inspect ID` shows the reason.",
+    ],
+    [
+        "ExecutionsStuck",
+        "critical",
+        "5m",
+        "sum by (job, reason) (@stuck_executions) > 0",
+        "{{ $value }} executions are stuck: {{ $labels.reason }}",
+        "Run `leasehold doctor --deep`. docs/monitoring.md explains each reason.",
+    ],
+    [
+        "TimersLate",
+        "warning",
+        "10m",
+        "histogram_quantile(0.99, sum by (job, le) (rate(@timer_lag_seconds_bucket[5m]))) > 5",
+        "Timers fire {{ $value | humanizeDuration }} late",
+        "Check the time of commits and the CPU of the node. Spread timers that are due together.",
+    ],
+    [
+        "CommitsFail",
+        "critical",
+        "3m",
+        "sum by (job, instance, result) (increase(@commits_total{result!=\"ok\"}[2m])) > 0 \
+         or @partitions{state=\"unserved\"} > 0",
+        "Node {{ $labels.instance }} cannot write: {{ $labels.result }}{{ $labels.state }}",
+        "/healthz names the cause, and `leasehold doctor` the remedy.",
+    ],
+    [
+        "TakeoversRepeat",
+        "warning",
+        "0m",
+        "changes(@partition_takeovers_total[30m]) > 3 or changes(@start_time_seconds[30m]) > 3",
+        "Node {{ $labels.instance }} keeps restarting or losing its partitions",
+        "Read its log for panics, a lapsed node lease and restarts of the store.",
+    ],
+    [
+        "ApprovalsOverdue",
+        "warning",
+        "0m",
+        "sum by (job) (increase(@suspension_timeouts_total{reason=\"waiting_for_approval\"}[15m])) > 0",
+        "Approvals reached their deadline without an answer",
+        "`leasehold approvals` lists the open ones.",
+    ],
+];
+
+fn name(row: &Row) -> String {
+    format!("{}{}", row.name, if matches!(row.kind, Kind::Counter) { "_total" } else { "" })
+}
+
+/// Adds the prefix to each metric of an expression, and checks its name against the table.
+fn resolved(expression: &str) -> String {
+    for rest in expression.split('@').skip(1) {
+        let used = rest.split(|c: char| !c.is_ascii_lowercase() && c != '_').next().unwrap();
+        let is_row = |row: &Row| match row.kind {
+            Kind::Histogram(_) => matches!(used.strip_prefix(row.name), Some("_bucket" | "_count")),
+            _ => used == name(row),
+        };
+        assert!(TABLE.iter().any(is_row), "the table has no metric {used}");
+    }
+    expression.replace('@', &format!("{PREFIX}_"))
+}
+
+fn alerts() -> String {
+    let mut text = "# Written by `cargo xtask monitoring`.\ngroups:\n  - name: leasehold\n    rules:\n".to_owned();
+    for [name, severity, lasting, expression, summary, remedy] in ALERTS {
+        let expression = resolved(expression);
+        writeln!(text, "      - alert: Leasehold{name}\n        expr: '{expression}'\n        for: {lasting}").unwrap();
+        writeln!(text, "        labels:\n          severity: {severity}\n        annotations:").unwrap();
+        writeln!(text, "          summary: '{summary}'\n          description: '{remedy}'").unwrap();
+    }
+    text
+}
+
+fn panel((place, row): (usize, &Row)) -> Value {
+    let lane = if row.labels.contains(&"lane") { ", lane=~\"$lane\"" } else { "" };
+    let (name, only) = (name(row), format!("{{job=~\"$job\"{lane}}}"));
+    let (by, is_time) = (row.labels.join(", "), name.ends_with("_seconds"));
+    let unit = if is_time { "s" } else { "short" };
+    let (title, unit, expression) = match row.kind {
+        Kind::Gauge if name == "start_time_seconds" => ("uptime".to_owned(), unit, format!("time() - @{name}{only}")),
+        Kind::Gauge => {
+            (name.clone(), unit, format!("{} by ({by}) (@{name}{only})", if is_time { "max" } else { "sum" }))
+        }
+        Kind::Counter => (row.name.to_owned(), "ops", format!("sum by ({by}) (rate(@{name}{only}[$__rate_interval]))")),
+        Kind::Histogram(_) => {
+            let by = [row.labels, &["le"]].concat().join(", ");
+            let rates = format!("sum by ({by}) (rate(@{name}_bucket{only}[$__rate_interval]))");
+            (format!("{name}, p99"), unit, format!("histogram_quantile(0.99, {rates})"))
+        }
+    };
+    let legend: Vec<_> = row.labels.iter().map(|label| format!("{{{{{label}}}}}")).collect();
+    json!({
+        "datasource": {"type": "prometheus", "uid": "${source}"},
+        "description": row.help,
+        "fieldConfig": {"defaults": {"min": 0, "unit": unit}},
+        "gridPos": {"h": 8, "w": 8, "x": place % 3 * 8, "y": place / 3 * 8},
+        "id": place + 1,
+        "targets": [{"expr": resolved(&expression), "legendFormat": legend.join(" "), "refId": "A"}],
+        "title": title.replace('_', " "),
+        "type": "timeseries",
+    })
+}
+
+fn dashboard() -> String {
+    let choice = |label: &str, metric: &str| {
+        json!({
+            "allValue": ".*", "current": {"text": "All", "value": "$__all"},
+            "datasource": {"type": "prometheus", "uid": "${source}"}, "includeAll": true, "multi": true, "name": label,
+            "query": resolved(&format!("label_values({metric}, {label})")), "refresh": 2, "type": "query",
+        })
+    };
+    let source = json!({"name": "source", "query": "prometheus", "type": "datasource"});
+    let dashboard = json!({
+        "panels": TABLE.iter().enumerate().map(panel).collect::<Vec<_>>(),
+        "refresh": "30s",
+        "schemaVersion": 39,
+        "templating": {"list": [source, choice("job", "@build_info"), choice("lane", "@executions")]},
+        "time": {"from": "now-3h", "to": "now"},
+        "title": "Leasehold",
+        "uid": "leasehold",
+    });
+    format!("{dashboard:#}\n")
+}
+
+fn manual() -> String {
+    let mut text =
+        format!("# Metrics\n\nEach name begins with `{PREFIX}_`. `cargo xtask monitoring` writes this page.\n\n");
+    text.push_str("| name | type | labels | meaning |\n|---|---|---|---|\n");
+    for row in TABLE {
+        let kind = match row.kind {
+            Kind::Gauge => "gauge",
+            Kind::Counter => "counter",
+            Kind::Histogram(_) => "histogram",
+        };
+        writeln!(text, "| `{}` | {kind} | {} | {} |", name(row), row.labels.join(", "), row.help).unwrap();
+    }
+    text
+}
+
+#[test]
+fn the_checked_in_monitoring_files_are_current() {
+    for (file, text) in [("alerts.yml", alerts()), ("grafana.json", dashboard()), ("metrics.md", manual())] {
+        let path = format!("../docs/monitoring/{file}");
+        if std::env::var_os("LEASEHOLD_WRITE_MONITORING").is_some_and(|value| value == "1") {
+            std::fs::write(&path, &text).unwrap();
+        }
+        let current = std::fs::read_to_string(&path).is_ok_and(|stored| stored == text);
+        assert!(current, "{path} is outdated; run `cargo xtask monitoring`");
+    }
+}

@@ -1,0 +1,167 @@
+//! Counts the stored executions of one partition.
+//!
+//! The census walks the partition by id while it changes. A change up to the *edge* of the walk is counted, and a
+//! change beyond it is left to a later page. A page may show either side of a change that was under way, so the
+//! owner's own durable version overrules it.
+
+use super::histogram::add;
+use super::spans::Spans;
+use leasehold_core::ids::LaneId;
+use leasehold_core::index::stored_due;
+use leasehold_core::record::Execution;
+use leasehold_core::state::{BlockingReason, OwnershipState, PublicState};
+use leasehold_core::time::TimestampMs;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// Versions of executions by id; `None` for one that does not exist.
+type Versions = BTreeMap<Uuid, Option<Arc<Execution>>>;
+
+/// The counts of a lane.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Depth {
+    states: [u64; PublicState::ALL.len()],
+    /// Executions that wait only for a worker.
+    pub runnable: u64,
+    /// Executions that belong in a ready window.
+    pub queued: u64,
+    /// Executions under a lease.
+    pub leased: u64,
+    pub oldest_runnable: Option<TimestampMs>,
+}
+
+impl Depth {
+    pub fn of(&self, state: PublicState) -> u64 {
+        self.states[state as usize]
+    }
+
+    pub fn ended(&self) -> u64 {
+        use PublicState::{Cancelled, Completed, Expired, Failed, Skipped};
+        [Completed, Failed, Cancelled, Expired, Skipped].into_iter().map(|state| self.of(state)).sum()
+    }
+
+    pub fn live(&self) -> u64 {
+        self.states.iter().sum::<u64>() - self.ended()
+    }
+
+    pub fn merge(&mut self, other: &Self) {
+        add(&mut self.states, &other.states);
+        self.runnable += other.runnable;
+        self.queued += other.queued;
+        self.leased += other.leased;
+        self.oldest_runnable = self.oldest_runnable.into_iter().chain(other.oldest_runnable).min();
+    }
+}
+
+pub(crate) fn is_leased(execution: &Execution) -> bool {
+    execution.vector().ownership_state() == OwnershipState::Leased
+}
+
+pub(crate) fn is_queued(execution: &Execution) -> bool {
+    execution.vector().is_eligible() && execution.grant.is_none()
+}
+
+/// Returns the time since which an execution has waited only for a worker.
+pub(super) fn runnable_since(execution: &Execution) -> Option<TimestampMs> {
+    if execution.vector().is_reclaimable() && execution.gate().waits_for.is_none() {
+        return execution.lease_expired_at.max(execution.lease_revoked_at);
+    }
+    execution.vector().is_eligible().then_some(execution.last_transition_at)
+}
+
+/// The durable counts of a partition.
+#[derive(Default)]
+pub(crate) struct Stock {
+    lanes: BTreeMap<LaneId, (Depth, Spans)>,
+    /// Suspended executions by blocking reason.
+    pub suspended: [u64; BlockingReason::ALL.len()],
+    /// Executions that belong in the index of timers.
+    pub timed: u64,
+    /// The last id that is counted.
+    edge: Option<Uuid>,
+    /// The changes beyond the edge since a page was asked for.
+    meanwhile: Option<Versions>,
+}
+
+impl Stock {
+    pub fn new(empty: bool) -> Self {
+        Self { edge: empty.then(Uuid::max), ..Self::default() }
+    }
+
+    pub fn is_exact(&self) -> bool {
+        self.edge == Some(Uuid::max())
+    }
+
+    /// Adds the counts of all lanes, or of `only` one.
+    pub fn add_to(&self, sums: &mut BTreeMap<LaneId, Depth>, only: Option<&LaneId>) {
+        for (lane, (depth, spans)) in self.lanes.iter().filter(|(lane, _)| only.is_none_or(|only| only == *lane)) {
+            sums.entry(lane.clone()).or_default().merge(&Depth { oldest_runnable: spans.earliest(), ..*depth });
+        }
+    }
+
+    /// Counts a durable change.
+    pub fn change(&mut self, old: Option<&Arc<Execution>>, new: Option<&Arc<Execution>>) {
+        let Some(id) = new.or(old).map(|execution| execution.id.uuid()) else { return };
+        if Some(id) <= self.edge {
+            // The new version goes first, so that the lane's entry stays.
+            if let Some(new) = new {
+                self.count(new, 1);
+            }
+            if let Some(old) = old {
+                self.count(old, -1);
+            }
+        } else if let Some(meanwhile) = &mut self.meanwhile {
+            meanwhile.insert(id, new.cloned());
+        }
+    }
+
+    fn count(&mut self, execution: &Execution, by: i64) {
+        let step = |count: &mut u64, applies: bool| *count = count.saturating_add_signed(by * i64::from(applies));
+        let (depth, spans) = match self.lanes.get_mut(&execution.lane_id) {
+            Some(lane) => lane,
+            None => self.lanes.entry(execution.lane_id.clone()).or_default(),
+        };
+        let (state, since) = (execution.vector().public_state(), runnable_since(execution));
+        step(&mut depth.states[state as usize], true);
+        step(&mut depth.runnable, since.is_some());
+        step(&mut depth.queued, is_queued(execution));
+        step(&mut depth.leased, is_leased(execution));
+        step(&mut self.timed, stored_due(execution).is_some());
+        step(&mut self.suspended[execution.vector().blocking_reason() as usize], state == PublicState::Suspended);
+        match since {
+            Some(since) if by > 0 => spans.insert(since),
+            Some(since) => spans.remove(since),
+            None => {}
+        }
+        if by < 0 && depth.states.iter().all(|count| *count == 0) {
+            self.lanes.remove(&execution.lane_id);
+        }
+    }
+
+    /// Returns the id after which the next page starts.
+    pub fn begin_page(&mut self) -> Option<Uuid> {
+        self.meanwhile = Some(Versions::new());
+        self.edge
+    }
+
+    pub fn abandon_page(&mut self) {
+        self.meanwhile = None;
+    }
+
+    /// Counts a page. `before_staged` has the durable versions of executions with a staged change.
+    pub fn finish_page(&mut self, page: Vec<Arc<Execution>>, is_last: bool, before_staged: Versions) {
+        // The page was read for an earlier actor.
+        let Some(meanwhile) = self.meanwhile.take() else { return };
+        let edge = page.last().filter(|_| !is_last).map_or(Uuid::max(), |execution| execution.id.uuid());
+        let mut versions: Versions = page.into_iter().map(|execution| (execution.id.uuid(), Some(execution))).collect();
+        versions.extend(meanwhile);
+        versions.extend(before_staged);
+        for (id, version) in versions {
+            if let Some(execution) = version.filter(|_| self.edge < Some(id) && id <= edge) {
+                self.count(&execution, 1);
+            }
+        }
+        self.edge = Some(edge);
+    }
+}

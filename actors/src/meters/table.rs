@@ -1,0 +1,58 @@
+//! Lists the metrics. The scrape, the alerts, the dashboard and the manual derive from this table.
+
+use super::histogram::{CALL, ROWS, Scale, WORK};
+
+pub(crate) const PREFIX: &str = "leasehold";
+
+pub(super) enum Kind {
+    Gauge,
+    Counter,
+    Histogram(&'static Scale),
+}
+
+pub(super) struct Row {
+    /// The name without the prefix, and without the `_total` of a counter.
+    pub name: &'static str,
+    pub kind: Kind,
+    pub labels: &'static [&'static str],
+    pub help: &'static str,
+}
+
+macro_rules! metrics {
+    ($($metric:ident $name:literal $kind:ident $(($scale:ident))? [$($label:ident)*] $help:literal)*) => {
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        pub(crate) enum Metric { $($metric),* }
+
+        /// The rows in the order of [`Metric`].
+        pub(super) const TABLE: &[Row] = &[$(
+            Row { name: $name, kind: Kind::$kind $((&$scale))?, labels: &[$(stringify!($label)),*], help: $help }
+        ),*];
+    };
+}
+
+metrics! {
+    OldestRunnable "oldest_runnable_seconds" Gauge [lane] "The longest current wait for a worker"
+    Wait "wait_seconds" Histogram(WORK) [lane] "The time from runnable to claimed"
+    Run "run_seconds" Histogram(WORK) [lane kind] "The time from a claim to the return of its lease"
+    Created "executions_created" Counter [lane kind namespace] "Executions created"
+    Ended "executions_ended" Counter [lane kind namespace outcome] "Executions ended"
+    Attempts "attempts" Counter [lane kind namespace result] "Attempts ended: ok, retry, failed, timeout, panic, lease_lost"
+    Executions "executions" Gauge [lane state] "Stored executions"
+    WorkerSlots "worker_slots" Gauge [lane state] "Slots that are free for the lane, or busy with its work"
+    LeasesExpired "leases_expired" Counter [lane] "Leases that lapsed"
+    FencedCalls "fenced_calls" Counter [reason] "Calls refused because their lease was gone"
+    Suspended "suspended" Gauge [reason] "Suspended executions"
+    SuspensionTimeouts "suspension_timeouts" Counter [reason] "Suspensions that reached their deadline"
+    Signals "signals" Counter [result] "Signals by effect, or by the code of their refusal"
+    TimerLag "timer_lag_seconds" Histogram(WORK) [] "The lateness of delays, deadlines and timeouts"
+    Stuck "stuck_executions" Gauge [reason] "Executions that the watchdog reports; must be 0"
+    CommitTime "commit_seconds" Histogram(CALL) [result] "The time of one commit"
+    Commits "commits" Counter [result] "Commits sent: ok, busy, full, unknown, fenced, failed"
+    CommitRows "commit_rows" Histogram(ROWS) [] "The rows of one commit"
+    CommandTime "command_seconds" Histogram(CALL) [operation] "The time from the admission of a write to its durable answer"
+    HttpTime "http_request_seconds" Histogram(CALL) [route status] "The time to the head of a response, long polls included"
+    Partitions "partitions" Gauge [state] "Partitions: served, counting (served, with gauges still too low), unserved"
+    Takeovers "partition_takeovers" Counter [] "Partitions taken that had an owner before"
+    StartTime "start_time_seconds" Gauge [] "The start of the node, as Unix time"
+    BuildInfo "build_info" Gauge [version store] "Always 1"
+}

@@ -1,0 +1,140 @@
+//! Counts the durable changes and the answers of one partition.
+
+use super::histogram::{CALL, Histogram, WORK, add};
+use super::stock::{is_leased, runnable_since};
+use super::table::Metric;
+use leasehold_core::backoff::FailureClass;
+use leasehold_core::ids::{LaneId, Namespace};
+use leasehold_core::index::next_due;
+use leasehold_core::record::Execution;
+use leasehold_core::state::{AttemptLifecycle, OwnershipState, TerminalOutcome};
+use leasehold_core::time::TimestampMs;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The series from which a partition passes its traffic on.
+const SERIES_MAX: usize = 32;
+
+/// The labels of [`Ending`], in its order.
+pub(super) const RESULTS: [&str; 6] = ["ok", "retry", "failed", "timeout", "panic", "lease_lost"];
+
+#[derive(Clone, Copy, PartialEq)]
+enum Ending {
+    Ok,
+    Retry,
+    Failed,
+    Timeout,
+    Panic,
+    LeaseLost,
+}
+
+/// A counter with one label, and the value of that label.
+pub(crate) type Note = (Metric, &'static str);
+
+/// A lane, a kind and a namespace that gets a label.
+pub(super) type Key = (LaneId, Arc<str>, Option<Namespace>);
+
+/// The counts under one [`Key`].
+#[derive(Clone, Default)]
+pub(super) struct Series {
+    pub created: u64,
+    pub ended: [u64; TerminalOutcome::ALL.len()],
+    pub attempts: [u64; RESULTS.len()],
+    pub leases_expired: u64,
+    pub wait: Histogram,
+    pub run: Histogram,
+}
+
+impl Series {
+    pub fn merge(&mut self, other: &Self) {
+        self.created += other.created;
+        add(&mut self.ended, &other.ended);
+        add(&mut self.attempts, &other.attempts);
+        self.leases_expired += other.leases_expired;
+        self.wait.merge(&other.wait);
+        self.run.merge(&other.run);
+    }
+}
+
+/// The counts of a partition since it last passed them on.
+#[derive(Default)]
+pub(crate) struct Traffic {
+    /// The minute of monotonic time to which all series belong.
+    pub minute: u64,
+    pub notes: BTreeMap<Note, u64>,
+    pub(super) series: Vec<(Key, Series)>,
+    pub(super) commands: Vec<(&'static str, Histogram)>,
+    pub(super) timer_lag: Histogram,
+}
+
+impl Traffic {
+    pub fn is_large(&self) -> bool {
+        self.series.len() >= SERIES_MAX
+    }
+
+    pub fn answered(&mut self, operation: &'static str, took: Duration) {
+        let place = self.commands.iter().position(|(name, _)| *name == operation).unwrap_or_else(|| {
+            self.commands.push((operation, Histogram::default()));
+            self.commands.len() - 1
+        });
+        self.commands[place].1.observe(&CALL, took.as_micros() as u64);
+    }
+
+    /// Counts a change that was decided `at` a time. `labelled` lists the namespaces with series of their own.
+    pub fn change(&mut self, old: Option<&Execution>, new: &Execution, at: TimestampMs, labelled: &[Namespace]) {
+        let namespace = labelled.iter().find(|name| **name == new.spec.namespace);
+        let same = |key: &Key| key.1 == new.spec.kind && key.0 == new.lane_id && key.2.as_ref() == namespace;
+        let place = self.series.iter().position(|(key, _)| same(key)).unwrap_or_else(|| {
+            self.series.push(((new.lane_id.clone(), new.spec.kind.clone(), namespace.cloned()), Series::default()));
+            self.series.len() - 1
+        });
+        let series = &mut self.series[place].1;
+        if new.vector().is_terminal() && old.is_none_or(|old| !old.vector().is_terminal()) {
+            series.ended[new.vector().terminal_outcome() as usize] += 1;
+        }
+        let Some(old) = old else {
+            series.created += 1;
+            return;
+        };
+        if let Some(since) = runnable_since(old).filter(|_| is_leased(new)) {
+            series.wait.observe(&WORK, at.since(since));
+        }
+        let ending = ending(old, new);
+        if let Some(ending) = ending {
+            series.attempts[ending as usize] += 1;
+        }
+        if ending == Some(Ending::LeaseLost) {
+            series.leases_expired += u64::from(new.vector().ownership_state() != OwnershipState::LeaseRevoked);
+        } else if let Some(attempt) = old.attempt.as_ref().filter(|_| is_leased(old) && !is_leased(new)) {
+            series.run.observe(&WORK, at.since(attempt.resumed_at.unwrap_or(attempt.started_at)));
+        }
+        if let Some((due, _)) = next_due(old).filter(|due| due.0 <= at && next_due(new) != Some(*due)) {
+            // A timer that was set in the past is not late.
+            self.timer_lag.observe(&WORK, at.since(due.max(old.last_mutation_at)));
+        }
+    }
+}
+
+/// Returns the result of the attempt that a change ends. A lost lease counts at its loss, and a cancel not at all.
+fn ending(old: &Execution, new: &Execution) -> Option<Ending> {
+    let (before, after) = (old.attempt.as_ref()?, new.attempt.as_ref()?);
+    if before.lifecycle.is_terminal() || old.vector().is_reclaimable() {
+        return None;
+    }
+    if new.vector().is_reclaimable() || before.index != after.index {
+        return Some(Ending::LeaseLost);
+    }
+    match after.lifecycle {
+        AttemptLifecycle::EndedSuccess => Some(Ending::Ok),
+        AttemptLifecycle::InterruptedReclaimed => Some(Ending::LeaseLost),
+        AttemptLifecycle::EndedFailure => Some(match (after.failure_category.as_deref(), new.vector().is_terminal()) {
+            (Some(leasehold_fleet::CATEGORY_PANIC), _) => Ending::Panic,
+            // Only deadlines fail an attempt without a category.
+            (category, _) if category.is_none_or(|name| name == FailureClass::Timeout.as_str()) => Ending::Timeout,
+            (_, true) => Ending::Failed,
+            (_, false) => Ending::Retry,
+        }),
+        _ => None,
+    }
+}

@@ -1,0 +1,68 @@
+# Written by `cargo xtask monitoring`.
+groups:
+  - name: leasehold
+    rules:
+      - alert: LeaseholdWorkIsLate
+        expr: 'max by (job, lane) (leasehold_oldest_runnable_seconds) > 300'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Work in lane {{ $labels.lane }} has waited {{ $value | humanizeDuration }} for a worker'
+          description: '`leasehold describe-lane LANE` shows a pause and the capabilities needed. Otherwise add workers.'
+      - alert: LeaseholdWorkWithoutWorker
+        expr: 'max by (job, lane) (leasehold_oldest_runnable_seconds) > 60 unless sum by (job, lane) (leasehold_worker_slots) > 0 unless sum by (job, lane) (increase(leasehold_wait_seconds_count[5m])) > 0'
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Lane {{ $labels.lane }} has work and no worker'
+          description: 'Start a worker for the lane. `leasehold workers` lists the known ones.'
+      - alert: LeaseholdAttemptsFail
+        expr: '(sum by (job, lane, kind) (increase(leasehold_attempts_total{result!="ok"}[10m])) >= 5) / sum by (job, lane, kind) (increase(leasehold_attempts_total[10m])) > 0.2'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value | humanizePercentage }} of the attempts of {{ $labels.kind }} in lane {{ $labels.lane }} fail'
+          description: '`leasehold search --state failed,delayed --since 1h` finds them, and `leasehold inspect ID` shows the reason.'
+      - alert: LeaseholdExecutionsStuck
+        expr: 'sum by (job, reason) (leasehold_stuck_executions) > 0'
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $value }} executions are stuck: {{ $labels.reason }}'
+          description: 'Run `leasehold doctor --deep`. docs/monitoring.md explains each reason.'
+      - alert: LeaseholdTimersLate
+        expr: 'histogram_quantile(0.99, sum by (job, le) (rate(leasehold_timer_lag_seconds_bucket[5m]))) > 5'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Timers fire {{ $value | humanizeDuration }} late'
+          description: 'Check the time of commits and the CPU of the node. Spread timers that are due together.'
+      - alert: LeaseholdCommitsFail
+        expr: 'sum by (job, instance, result) (increase(leasehold_commits_total{result!="ok"}[2m])) > 0 or leasehold_partitions{state="unserved"} > 0'
+        for: 3m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Node {{ $labels.instance }} cannot write: {{ $labels.result }}{{ $labels.state }}'
+          description: '/healthz names the cause, and `leasehold doctor` the remedy.'
+      - alert: LeaseholdTakeoversRepeat
+        expr: 'changes(leasehold_partition_takeovers_total[30m]) > 3 or changes(leasehold_start_time_seconds[30m]) > 3'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.instance }} keeps restarting or losing its partitions'
+          description: 'Read its log for panics, a lapsed node lease and restarts of the store.'
+      - alert: LeaseholdApprovalsOverdue
+        expr: 'sum by (job) (increase(leasehold_suspension_timeouts_total{reason="waiting_for_approval"}[15m])) > 0'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Approvals reached their deadline without an answer'
+          description: '`leasehold approvals` lists the open ones.'

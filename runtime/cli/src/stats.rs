@@ -1,0 +1,80 @@
+//! `leasehold stats`: shows the counts of each lane.
+
+use crate::connection::Connection;
+use crate::error::CliError;
+use crate::http_client::encoded;
+use crate::table::{Table, printable};
+use crate::{output, time};
+use clap::Args;
+use leasehold_contract::{EngineStats, LaneStats};
+use leasehold_core::state::PublicState::{self, Active, Completed, Failed, Waiting};
+
+/// Count executions by lane and state.
+#[derive(Args, Debug)]
+pub struct StatsArgs {
+    /// The only lane to count.
+    #[arg(long, alias = "lane-id")]
+    lane: Option<String>,
+    /// Go on after this lane.
+    #[arg(long)]
+    cursor: Option<String>,
+    /// The most lanes to show, up to 1000.
+    #[arg(long, default_value_t = 200)]
+    limit: u32,
+    #[command(flatten)]
+    pub(crate) connection: Connection,
+}
+
+impl StatsArgs {
+    pub(crate) async fn run(&self) -> Result<(), CliError> {
+        // A small store is counted within this wait after a restart.
+        let mut path = format!("/v1/stats?wait_ms=2000&limit={}", self.limit);
+        for (name, value) in [("lane_id", &self.lane), ("cursor", &self.cursor)] {
+            path.extend(value.as_ref().map(|value| format!("&{name}={}", encoded(value))));
+        }
+        let answer = self.connection.client()?.get(&path).await?.json()?;
+        if self.connection.json {
+            output::json(&answer);
+            return Ok(());
+        }
+        let stats: EngineStats = serde_json::from_value(answer)
+            .map_err(|error| CliError::Failed(format!("the server's answer cannot be read: {error}")))?;
+        if !stats.items.is_empty() {
+            output::data(&table(&stats).to_string());
+            output::note(&format!("IN, OUT and ERRORS cover the last {}", time::age(stats.window_ms as i64)));
+        } else if stats.exact {
+            output::note("no executions");
+        }
+        if !stats.exact {
+            let (counted, all) = (stats.counted_partitions, stats.partitions);
+            output::note(&format!("still counting: {counted} of {all} partitions are done, so counts may be too low"));
+        }
+        for (reason, count) in &stats.stuck {
+            output::note(&format!("stuck: {count} ({}); run `leasehold doctor --deep`", printable(reason)));
+        }
+        if stats.next.is_some() {
+            output::note("more lanes follow; pass the last one as --cursor");
+        }
+        Ok(())
+    }
+}
+
+/// Leaves out the rarer states if no lane has them.
+fn table(stats: &EngineStats) -> Table {
+    let count = |lane: &LaneStats, state: &PublicState| lane.states.get(state).copied().unwrap_or(0);
+    let mut states = PublicState::ALL.to_vec();
+    states.retain(|state| [Waiting, Active, Completed, Failed].contains(state) || count(&stats.total, state) > 0);
+    let names: Vec<_> = states.iter().map(|state| state.as_str().to_uppercase()).collect();
+    let names = names.iter().map(String::as_str);
+    let mut table = Table::new(["LANE", "OLDEST"].into_iter().chain(names).chain(["IN", "OUT", "ERRORS"]));
+    for lane in stats.items.iter().chain((stats.items.len() > 1).then_some(&stats.total)) {
+        let mut cells = vec![
+            lane.lane_id.as_ref().map_or_else(|| "(all)".to_owned(), ToString::to_string),
+            lane.oldest_runnable_ms.map_or_else(|| "-".to_owned(), |ms| time::age(ms as i64)),
+        ];
+        let hour = [lane.last_hour.created, lane.last_hour.ended, lane.last_hour.failed];
+        cells.extend(states.iter().map(|state| count(lane, state)).chain(hour).map(|count| count.to_string()));
+        table.row(cells.iter().map(String::as_str));
+    }
+    table
+}

@@ -1,0 +1,176 @@
+//! Carries a W3C trace context from a submit to its handler.
+//!
+//! It enters as the member `trace_context` of the policy's JSON. It leaves among the tags of a task, under keys
+//! that the grammar of tags excludes.
+
+use crate::error::EngineError;
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+const MEMBER: &str = "trace_context";
+const PARENT_KEY: &str = ":traceparent";
+const STATE_KEY: &str = ":tracestate";
+
+/// The longest `tracestate`, which is the length that the standard asks everybody to pass on.
+const STATE_BYTES_MAX: usize = 512;
+
+type Tags = Arc<BTreeMap<String, String>>;
+
+/// The span that submitted an execution, in the form of W3C Trace Context.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, bincode::Encode, bincode::Decode, utoipa::ToSchema)]
+#[serde(try_from = "Unchecked")]
+pub struct TraceContext {
+    /// The version, trace id, span id and flags.
+    traceparent: String,
+    /// The entries of tracing vendors.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tracestate: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields, expecting = "trace_context as an object with `traceparent`")]
+struct Unchecked {
+    traceparent: String,
+    tracestate: Option<String>,
+}
+
+impl TryFrom<Unchecked> for TraceContext {
+    type Error = &'static str;
+
+    fn try_from(given: Unchecked) -> Result<Self, Self::Error> {
+        const FORM: &str = "traceparent: expected 00-<32 hex digits>-<16 hex digits>-<2 hex digits>, with no id all 0";
+        let text = given.traceparent.trim().to_ascii_lowercase();
+        let parts: Vec<_> = text.splitn(5, '-').collect();
+        let [version, trace, span, flags, ref later @ ..] = parts[..] else { return Err(FORM) };
+        let hex = |part: &str, digits| part.len() == digits && part.bytes().all(|byte| byte.is_ascii_hexdigit());
+        let id = |part: &str, digits| hex(part, digits) && part.bytes().any(|byte| byte != b'0');
+        // A later version may append fields.
+        let known = hex(version, 2) && version != "ff" && (later.is_empty() || version != "00");
+        if !(known && id(trace, 32) && id(span, 16) && hex(flags, 2)) {
+            return Err(FORM);
+        }
+        let state = given.tracestate.unwrap_or_default().trim().replace('\t', " ");
+        if state.len() > STATE_BYTES_MAX || !state.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
+            return Err("tracestate: expected at most 512 printable ASCII characters");
+        }
+        Ok(Self { traceparent: format!("00-{trace}-{span}-{flags}"), tracestate: (!state.is_empty()).then_some(state) })
+    }
+}
+
+impl TraceContext {
+    /// Checks the values of the two headers. Refuses a malformed one with `invalid_input`.
+    pub fn new(traceparent: &str, tracestate: Option<&str>) -> Result<Self, EngineError> {
+        let given = Unchecked { traceparent: traceparent.to_owned(), tracestate: tracestate.map(str::to_owned) };
+        Self::try_from(given).map_err(EngineError::invalid_input)
+    }
+
+    /// Returns the value of `traceparent`.
+    pub fn traceparent(&self) -> &str {
+        &self.traceparent
+    }
+
+    /// Returns the value of `tracestate`.
+    pub fn tracestate(&self) -> Option<&str> {
+        self.tracestate.as_deref()
+    }
+
+    /// Returns the 32 digits of the trace.
+    pub fn trace_id(&self) -> &str {
+        self.traceparent.split('-').nth(1).unwrap_or_default()
+    }
+
+    /// Returns the 16 digits of the submitting span.
+    pub fn span_id(&self) -> &str {
+        self.traceparent.split('-').nth(2).unwrap_or_default()
+    }
+
+    /// Adds itself to the JSON of a policy, unless that has the member or is malformed.
+    pub fn attach(&self, policy: &mut Option<Bytes>) {
+        let mut json = opening(&json!(self)).into_bytes();
+        match policy.as_deref().map(|given| (given.trim_ascii_start(), members(given))) {
+            None => json.push(b'}'),
+            Some((given, Some(members))) if !members.contains_key(MEMBER) => {
+                json.push(if members.is_empty() { b' ' } else { b',' });
+                json.extend_from_slice(&given[1..]);
+            }
+            Some(_) => return,
+        }
+        *policy = Some(json.into());
+    }
+
+    /// Returns the tags of a task that carries this context.
+    pub fn among(&self, tags: &Tags) -> Tags {
+        let mut tags = BTreeMap::clone(tags);
+        tags.insert(PARENT_KEY.to_owned(), self.traceparent.clone());
+        tags.extend(self.tracestate.clone().map(|state| (STATE_KEY.to_owned(), state)));
+        Arc::new(tags)
+    }
+
+    /// Takes the context out of the tags of a task from `poll_tasks`.
+    pub fn lift(tags: &mut Tags) -> Option<Self> {
+        if !tags.contains_key(PARENT_KEY) {
+            return None;
+        }
+        let tags = Arc::make_mut(tags);
+        Some(Self { traceparent: tags.remove(PARENT_KEY)?, tracestate: tags.remove(STATE_KEY) })
+    }
+}
+
+fn members(json: &[u8]) -> Option<Map<String, Value>> {
+    serde_json::from_slice(json).ok()
+}
+
+fn opening(context: &Value) -> String {
+    format!("{{\"{MEMBER}\":{context}")
+}
+
+/// Returns a policy as it was before [`TraceContext::attach`]. A repeat has another trace and the same policy.
+pub fn untraced(policy: Option<&[u8]>) -> Option<Cow<'_, [u8]>> {
+    let json = policy?;
+    let named = str::from_utf8(json).is_ok_and(|text| text.contains(MEMBER));
+    let mut members = named.then(|| members(json)).flatten().unwrap_or_default();
+    let Some(context) = members.remove(MEMBER) else { return Some(json.into()) };
+    match json.strip_prefix(opening(&context).as_bytes()) {
+        Some([b',', rest @ ..]) => Some([b"{", rest].concat().into()),
+        Some(b" }") => Some(b"{}".as_slice().into()),
+        _ => (!members.is_empty()).then(|| Value::Object(members).to_string().into_bytes().into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const IDS: &str = "0123456789abcdef0123456789abcdef-00000000000000a1-01";
+
+    #[test]
+    fn headers_are_read_as_version_0_or_refused() {
+        for good in [format!(" 00-{} ", IDS.to_uppercase()), format!("07-{IDS}-more")] {
+            assert_eq!(TraceContext::new(&good, Some("")).unwrap().traceparent(), format!("00-{IDS}"));
+        }
+        let zero = format!("00-{}", IDS.replace("a1", "00"));
+        for bad in [String::new(), format!("ff-{IDS}"), format!("00-{IDS}-"), format!("00-é{}", &IDS[2..]), zero] {
+            assert!(TraceContext::new(&bad, None).is_err(), "{bad}");
+        }
+        for bad in ["a=1\nb=2", &"a".repeat(513)] {
+            assert!(TraceContext::new(&format!("00-{IDS}"), Some(bad)).is_err());
+        }
+    }
+
+    #[test]
+    fn a_policy_keeps_its_bytes_and_its_first_context() {
+        let context = |state| TraceContext::new(&format!("00-{IDS}"), Some(state)).unwrap();
+        for given in [None, Some("{}"), Some(r#"{"z": 1, "a": "trace_context"}"#)] {
+            let mut policy = given.map(Bytes::from);
+            context("a=\"}").attach(&mut policy);
+            context("b=2").attach(&mut policy);
+            assert_eq!(members(policy.as_ref().unwrap()).unwrap()[MEMBER]["tracestate"], "a=\"}");
+            assert_eq!(untraced(policy.as_deref()).as_deref(), given.map(str::as_bytes));
+        }
+        assert_eq!(untraced(Some(br#"{"a":1,"trace_context":{}}"#)).as_deref(), Some(&br#"{"a":1}"#[..]));
+    }
+}

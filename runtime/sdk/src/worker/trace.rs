@@ -1,0 +1,14 @@
+//! Extracts the trace of the submit.
+
+use super::extract::{Call, FromCall, Rejection};
+use leasehold_core::trace::TraceContext;
+
+/// The span that submitted the execution, if it was given. The handler links its own span to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Trace(pub Option<TraceContext>);
+
+impl FromCall for Trace {
+    fn from_call(call: &Call) -> Result<Self, Rejection> {
+        Ok(Self(call.erased().trace_context().cloned()))
+    }
+}
