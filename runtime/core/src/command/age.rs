@@ -1,0 +1,42 @@
+//! `age`: moves an execution that has waited long to the front of its queue, for one claim.
+
+use super::flow::{FlowView, Halt, On};
+use super::{Step, Subject};
+use crate::ids::ExecutionId;
+use crate::record::{Execution, RecordKey};
+use crate::time::TimestampMs;
+use std::sync::Arc;
+
+/// The time for which a ready execution keeps strictly to its priority.
+const YOUNG_MS: u64 = 5 * 60_000;
+
+/// Ages an execution. The outcome is false if it is young, aged already or not ready.
+#[derive(Clone, Debug)]
+pub struct Age(pub ExecutionId);
+
+impl Age {
+    /// Returns true if the execution may be aged.
+    pub fn is_due(execution: &Execution, now: TimestampMs) -> bool {
+        execution.is_claimable(now) && !execution.is_aged() && now.since(execution.last_transition_at) >= YOUNG_MS
+    }
+}
+
+impl Step for Age {
+    fn subject(&self) -> Subject {
+        Subject::Execution(self.0)
+    }
+
+    fn keys(&self) -> Vec<RecordKey> {
+        vec![RecordKey::Execution(self.0.uuid())]
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<bool, Halt> {
+        let now = on.context.now;
+        let Some(old) = view.view.find_execution(self.0).filter(|old| Self::is_due(old, now)) else { return Ok(false) };
+        let mut next = (*old).clone();
+        next.extras.change(|extras| extras.aged_in = Some(old.lease_epoch));
+        next.last_mutation_at = now;
+        view.view.put_execution(Arc::new(next));
+        Ok(true)
+    }
+}

@@ -1,0 +1,60 @@
+//! Defines the registration of a worker's process.
+
+use super::{KeptKind, Named, RecordKey};
+use crate::capability::CapabilitySet;
+use crate::ids::{LaneId, Namespace, NodeId, WorkerId, WorkerInstanceId};
+use crate::time::TimestampMs;
+use std::collections::BTreeSet;
+
+/// A registered instance of a worker. It lives in the system partition.
+#[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct Registration {
+    /// The namespace in which it is listed.
+    pub namespace: Namespace,
+    /// The process.
+    pub instance: WorkerInstanceId,
+    /// The logical worker.
+    pub worker_id: WorkerId,
+    /// The lanes that it serves.
+    pub lanes: BTreeSet<LaneId>,
+    /// The capabilities that it offers.
+    pub capabilities: CapabilitySet,
+    /// The kinds that it has handlers for; empty if unknown.
+    pub kinds: BTreeSet<String>,
+    /// The number of executions that it runs at most.
+    pub slots: Option<u32>,
+    /// The version of its program.
+    pub version: Option<String>,
+    /// True while it takes no new work.
+    pub resting: bool,
+    /// The node in whose process it runs. It then lives as long as that node, without heartbeats.
+    pub node: Option<NodeId>,
+    /// The time that it lives after a heartbeat.
+    pub ttl_ms: u64,
+    /// The time of its first registration.
+    pub registered_at: TimestampMs,
+    /// The time of its last heartbeat or registration.
+    pub heard_at: TimestampMs,
+}
+
+impl Registration {
+    /// Returns the key of an instance. The empty instance sorts before all of its namespace.
+    pub fn key_of(namespace: &str, instance: &str) -> RecordKey {
+        KeptKind::Registration.key(&[namespace.as_bytes(), &[0], instance.as_bytes()])
+    }
+
+    /// Returns true if its time has not run out, or its node is not among the dead.
+    pub fn lives(&self, now: TimestampMs, dead_nodes: &[NodeId]) -> bool {
+        self.node.map_or(now < self.heard_at.plus(self.ttl_ms), |node| !dead_nodes.contains(&node))
+    }
+}
+
+impl Named for Registration {
+    fn key(&self) -> RecordKey {
+        Self::key_of(self.namespace.as_str(), self.instance.as_str())
+    }
+
+    fn weight(&self) -> usize {
+        500 + 80 * (self.lanes.len() + self.capabilities.len() + self.kinds.len())
+    }
+}
