@@ -1,0 +1,98 @@
+//! Admission when a node dies or a limit cannot be reached.
+
+use crate::fixture::{Fixture, settle};
+use leasehold_contract::{
+    CreateExecution, CreateQuotaPolicy, Executions, Leases, QuotaStatus, Quotas, ReadQuotaPolicyLimits, Work,
+};
+use leasehold_core::command::limits::{Admitted, ApplyEffects, NEEDS_ADMISSION, TakeSlots};
+use leasehold_core::command::{IssueGrantAndClaim, Operation};
+use leasehold_core::handle::BackendTag;
+use leasehold_core::ids::{ExecutionId, LaneId, QuotaPolicyId};
+use leasehold_core::partition::Partition;
+use leasehold_core::record::limits::{Effect, Gate, LimitId};
+use leasehold_core::record::{KeptKind, RecordKey};
+
+const QUOTA: QuotaPolicyId = QuotaPolicyId::from_uuid(uuid::Uuid::nil());
+
+/// Starts a node with a quota policy and so many executions under it.
+async fn limited(count: usize) -> (Fixture, Partition, Vec<ExecutionId>) {
+    let node = Fixture::new().await;
+    let policy = CreateQuotaPolicy { max_requests_per_window: 100, ..CreateQuotaPolicy::new(QUOTA) };
+    node.engine.create_quota_policy(policy).await.unwrap();
+    let ids: Vec<_> = (0..count).map(|_| node.id()).collect();
+    for id in &ids {
+        let policy_json = Some(format!(r#"{{"quota_policy_id":"{QUOTA}"}}"#).into());
+        node.engine
+            .create_execution(CreateExecution { policy_json, priority: 1, ..node.create_args(*id) })
+            .await
+            .unwrap();
+    }
+    let home = LimitId::Quota(QUOTA).home(&node.engine.env().options.partitions);
+    (node, home, ids)
+}
+
+async fn load(node: &Fixture) -> [u64; 2] {
+    settle().await;
+    node.engine.limits_settled().await;
+    let read = node.engine.read_quota_policy_limits(ReadQuotaPolicyLimits { quota_policy_id: QUOTA }).await;
+    let QuotaStatus { active, in_window, .. } = read.unwrap().policy.unwrap();
+    [active, in_window]
+}
+
+fn seize(node: &Fixture, execution_id: ExecutionId) -> IssueGrantAndClaim {
+    let (lease_id, attempt_id) = (node.entropy.uuid().into(), node.entropy.uuid().into());
+    IssueGrantAndClaim { execution_id, lane_id: LaneId::new("lane"), lease_id, attempt_id, lease_duration_ms: 9000 }
+}
+
+#[tokio::test]
+async fn a_slot_whose_claim_never_came_returns_and_its_ticket_is_void() {
+    for crashes in [true, false] {
+        let (mut node, home, ids) = limited(1).await;
+        let take = TakeSlots { home, id: QUOTA, asks: vec![(ids[0], Gate::default()); 2] };
+        assert_eq!(node.engine.router().submit(take).await.unwrap(), [Ok(Some(1)), Ok(Some(1))]);
+        assert_eq!(load(&node).await, [1, 1]);
+        let apply = |effect| ApplyEffects { home, effects: vec![effect] };
+        if crashes {
+            node.crash().await;
+            node.pass(1).await;
+        } else {
+            node.engine.router().submit(apply(Effect::Doubt(QUOTA, ids[0]))).await.unwrap();
+        }
+        assert_eq!(load(&node).await, [0, 0]);
+        let late = Admitted { execution_id: ids[0], ticket: Some(1), command: seize(&node, ids[0]).into_command() };
+        assert_eq!(node.engine.router().submit(late).await, Err(NEEDS_ADMISSION));
+        node.claim().await;
+        node.engine.router().submit(apply(Effect::Release(QUOTA, ids[0], 1))).await.unwrap();
+        assert_eq!(load(&node).await, [1, 1], "a late release leaves the slot of the next lease");
+    }
+}
+
+#[tokio::test]
+async fn one_intent_carries_the_ends_of_a_commit_and_outlives_its_node() {
+    let (mut node, home, _) = limited(8).await;
+    let tasks = node.engine.poll_tasks(node.poll(8, 1000)).await.unwrap();
+    let handles: Vec<_> = tasks.iter().map(|task| task.claimed.handle(BackendTag::Memory)).collect();
+    node.engine.router().routes().set(home, None);
+    futures::future::try_join_all(handles.iter().map(|handle| node.engine.complete(handle, None))).await.unwrap();
+    let intents = |node: &Fixture| {
+        let (keys, _) = node.store.keys(Partition::flow(0));
+        keys.iter().filter(|key| matches!(key, RecordKey::Named(key) if key.kind == KeptKind::Intent)).count()
+    };
+    assert_eq!((handles.len(), intents(&node)), (8, 1));
+    node.crash().await;
+    node.pass(2).await;
+    assert_eq!((load(&node).await, intents(&node)), ([0, 8], 0));
+}
+
+#[tokio::test]
+async fn a_limit_that_does_not_answer_admits_nothing_and_holds_up_no_other_work() {
+    let (node, home, ids) = limited(1).await;
+    let (routes, behind) = (node.engine.router().routes(), node.create().await);
+    let route = routes.get(home);
+    routes.set(home, None);
+    let refused = node.engine.issue_grant_and_claim(seize(&node, ids[0])).await.unwrap_err();
+    assert_eq!((refused.code(), node.claim().await.claimed.execution_id), ("partition_unavailable", behind));
+    routes.set(home, route);
+    node.pass(1).await;
+    assert_eq!(node.claim().await.claimed.execution_id, ids[0]);
+}

@@ -1,0 +1,380 @@
+//! The types of the operations on budgets.
+
+use leasehold_core::ids::{BudgetId, ExecutionId, LeaseEpoch};
+use leasehold_core::time::Rfc3339;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use utoipa::ToSchema;
+
+pub use leasehold_core::command::limits::{LimitOutcome, UsageOutcome};
+pub use leasehold_core::record::limits::StopWork;
+
+/// Arguments of `create_budget`. A budget has at most 64 dimensions.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CreateBudget {
+    /// A UUID of the caller's choice.
+    pub budget_id: BudgetId,
+    /// The most that each dimension may use. 0 is no limit.
+    #[serde(default)]
+    pub hard_limits: BTreeMap<String, u64>,
+    /// The usage above which a report is answered with a warning. 0 is no limit.
+    #[serde(default)]
+    pub soft_limits: BTreeMap<String, u64>,
+    /// The time between resets, at least one second. 0 is never.
+    #[serde(default)]
+    pub reset_interval_ms: u64,
+    /// The fate of a running execution whose report breaches a hard limit.
+    #[serde(default)]
+    pub stop_work: StopWork,
+    /// A label for the kind of owner, such as `tenant`.
+    #[serde(default)]
+    pub scope_type: String,
+    /// A label for the owner.
+    #[serde(default)]
+    pub scope_id: String,
+    /// A label that the engine stores and does not interpret.
+    #[serde(default)]
+    pub enforcement_mode: String,
+    /// A label that the engine stores and does not interpret.
+    #[serde(default)]
+    pub on_hard_limit: String,
+    /// A label that the engine stores and does not interpret.
+    #[serde(default)]
+    pub on_soft_limit: String,
+}
+
+impl CreateBudget {
+    /// Leaves every optional field unset.
+    pub const fn new(budget_id: BudgetId) -> Self {
+        Self {
+            budget_id,
+            hard_limits: BTreeMap::new(),
+            soft_limits: BTreeMap::new(),
+            reset_interval_ms: 0,
+            stop_work: StopWork::None,
+            scope_type: String::new(),
+            scope_id: String::new(),
+            enforcement_mode: String::new(),
+            on_hard_limit: String::new(),
+            on_soft_limit: String::new(),
+        }
+    }
+}
+
+/// Arguments of `update_budget`. Refused with `budget_not_found`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct UpdateBudget {
+    /// The budget.
+    pub budget_id: BudgetId,
+    /// The hard limits to change. 0 removes one.
+    #[serde(default)]
+    pub hard_limits: BTreeMap<String, u64>,
+    /// The soft limits to change. 0 removes one.
+    #[serde(default)]
+    pub soft_limits: BTreeMap<String, u64>,
+    /// A new time between resets, counted from now. 0 is never.
+    pub reset_interval_ms: Option<u64>,
+    /// A new fate for executions that breach a hard limit.
+    pub stop_work: Option<StopWork>,
+}
+
+impl UpdateBudget {
+    /// Leaves every optional field unset.
+    pub const fn new(budget_id: BudgetId) -> Self {
+        Self {
+            budget_id,
+            hard_limits: BTreeMap::new(),
+            soft_limits: BTreeMap::new(),
+            reset_interval_ms: None,
+            stop_work: None,
+        }
+    }
+}
+
+/// A budget with its usage.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct BudgetStatus {
+    /// The budget.
+    pub budget_id: BudgetId,
+    /// The usage since the last reset.
+    pub usage: BTreeMap<String, u64>,
+    /// The sum of the open reservations.
+    pub reserved: BTreeMap<String, u64>,
+    /// The most that each dimension may use. 0 is no limit.
+    pub hard_limits: BTreeMap<String, u64>,
+    /// The usage above which a report is answered with a warning. 0 is no limit.
+    pub soft_limits: BTreeMap<String, u64>,
+    /// The time between resets, at least one second. 0 is never.
+    pub reset_interval_ms: u64,
+    /// The fate of a running execution whose report breaches a hard limit.
+    pub stop_work: StopWork,
+    /// The dimension that keeps attached executions from starting.
+    pub spent_dimension: Option<String>,
+    /// The number of executions that wait for it.
+    pub waiting: u64,
+    /// The number of hard breaches ever.
+    pub breach_count: u64,
+    /// The number of soft breaches ever.
+    pub soft_breach_count: u64,
+    /// The time of the last hard breach since the reset.
+    pub last_breach_at: Option<Rfc3339>,
+    /// Its dimension.
+    pub last_breach_dim: Option<String>,
+    /// The number of resets.
+    pub reset_count: u64,
+    /// The time of the next reset.
+    pub next_reset_at: Option<Rfc3339>,
+    /// The time of its creation.
+    pub created_at: Rfc3339,
+    /// A label for the kind of owner, such as `tenant`.
+    pub scope_type: String,
+    /// A label for the owner.
+    pub scope_id: String,
+    /// A label that the engine stores and does not interpret.
+    pub enforcement_mode: String,
+    /// A label that the engine stores and does not interpret.
+    pub on_hard_limit: String,
+    /// A label that the engine stores and does not interpret.
+    pub on_soft_limit: String,
+}
+
+impl BudgetStatus {
+    /// Describes a record. Returns `None` if it has no definition.
+    #[doc(hidden)]
+    pub fn of(budget: &leasehold_core::record::limits::Budget) -> Option<Self> {
+        let terms = budget.terms.clone();
+        Some(Self {
+            budget_id: budget.id,
+            usage: budget.usage.clone(),
+            reserved: budget.reserved.clone(),
+            hard_limits: terms.hard_limits,
+            soft_limits: terms.soft_limits,
+            reset_interval_ms: terms.reset_interval_ms,
+            stop_work: terms.stop_work,
+            spent_dimension: budget.spent().cloned(),
+            waiting: budget.head.waiting,
+            breach_count: budget.breach_count,
+            soft_breach_count: budget.soft_breach_count,
+            last_breach_at: budget.last_breach.as_ref().map(|breach| Rfc3339(breach.at)),
+            last_breach_dim: budget.last_breach.as_ref().map(|breach| breach.dimension.clone()),
+            reset_count: budget.reset_count,
+            next_reset_at: budget.next_reset_at.map(Rfc3339),
+            created_at: Rfc3339(budget.head.created_at?),
+            scope_type: terms.scope_type,
+            scope_id: terms.scope_id,
+            enforcement_mode: terms.enforcement_mode,
+            on_hard_limit: terms.on_hard_limit,
+            on_soft_limit: terms.on_soft_limit,
+        })
+    }
+}
+
+/// The numbers of a budget. All are empty for an id that was never used.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct BudgetUsage {
+    /// The usage since the last reset.
+    pub usage: BTreeMap<String, u64>,
+    /// The most that each dimension may use. 0 is no limit.
+    pub hard_limits: BTreeMap<String, u64>,
+    /// The usage above which a report is answered with a warning. 0 is no limit.
+    pub soft_limits: BTreeMap<String, u64>,
+}
+
+/// Arguments of `list_budgets`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ListBudgets {
+    /// The `next` of the page before.
+    pub cursor: Option<BudgetId>,
+    /// The most entries to read, from 1 to 1,000. The default is 100.
+    pub limit: Option<u32>,
+}
+
+/// A page of budgets.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct BudgetPage {
+    /// The budgets, in a stable order.
+    pub items: Vec<BudgetStatus>,
+    /// The cursor of the next page, which may be empty.
+    pub next: Option<BudgetId>,
+}
+
+/// Arguments of `report_usage`. The amounts count even if the lease has ended.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReportUsage {
+    /// The budget.
+    pub budget_id: BudgetId,
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The epoch of the reporter's lease.
+    pub lease_epoch: LeaseEpoch,
+    /// The amount for each dimension.
+    pub dimensions: BTreeMap<String, u64>,
+    /// A key under which the amounts count once in 24 hours.
+    pub dedup_key: Option<String>,
+}
+
+impl ReportUsage {
+    /// Leaves every optional field unset.
+    pub const fn new(
+        budget_id: BudgetId,
+        execution_id: ExecutionId,
+        lease_epoch: LeaseEpoch,
+        dimensions: BTreeMap<String, u64>,
+    ) -> Self {
+        Self { budget_id, execution_id, lease_epoch, dimensions, dedup_key: None }
+    }
+}
+
+/// Arguments of `report_usage_admin`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReportUsageAdmin {
+    /// The budget.
+    pub budget_id: BudgetId,
+    /// The amount for each dimension.
+    pub dimensions: BTreeMap<String, u64>,
+    /// A key under which the amounts count once in 24 hours.
+    pub dedup_key: Option<String>,
+}
+
+impl ReportUsageAdmin {
+    /// Leaves every optional field unset.
+    pub const fn new(budget_id: BudgetId, dimensions: BTreeMap<String, u64>) -> Self {
+        Self { budget_id, dimensions, dedup_key: None }
+    }
+}
+
+/// Arguments of `record_spend`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct RecordSpend {
+    /// The budget.
+    pub budget_id: BudgetId,
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The amount for each dimension.
+    pub dimensions: BTreeMap<String, u64>,
+    /// A key under which the amounts count once in 24 hours.
+    pub idempotency_key: Option<String>,
+    /// The only lease that `stop_work` may end. The default is the current one.
+    pub lease_epoch: Option<LeaseEpoch>,
+}
+
+impl RecordSpend {
+    /// Leaves every optional field unset.
+    pub const fn new(budget_id: BudgetId, execution_id: ExecutionId, dimensions: BTreeMap<String, u64>) -> Self {
+        Self { budget_id, execution_id, dimensions, idempotency_key: None, lease_epoch: None }
+    }
+}
+
+/// Arguments of `release_budget`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReleaseBudget {
+    /// The budget.
+    pub budget_id: BudgetId,
+    /// The execution.
+    pub execution_id: ExecutionId,
+}
+
+/// Arguments of `reserve_budget`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReserveBudget {
+    /// The budget.
+    pub budget_id: BudgetId,
+    /// The name of the reservation within its budget.
+    pub key: String,
+    /// The amount for each dimension.
+    pub dimensions: BTreeMap<String, u64>,
+    /// The time after which the amounts return unless settled, at most a day. The default is ten minutes.
+    pub ttl_ms: Option<u64>,
+    /// The execution that spends.
+    pub execution_id: Option<ExecutionId>,
+    /// The only lease that `stop_work` may end. The default is the current one.
+    pub lease_epoch: Option<LeaseEpoch>,
+}
+
+impl ReserveBudget {
+    /// Leaves every optional field unset.
+    pub const fn new(budget_id: BudgetId, key: String, dimensions: BTreeMap<String, u64>) -> Self {
+        Self { budget_id, key, dimensions, ttl_ms: None, execution_id: None, lease_epoch: None }
+    }
+}
+
+/// Arguments of `settle_budget`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct SettleBudget {
+    /// The budget.
+    pub budget_id: BudgetId,
+    /// The name of the reservation within its budget.
+    pub key: String,
+    /// The amounts that were really spent.
+    pub dimensions: BTreeMap<String, u64>,
+    /// The execution that spends.
+    pub execution_id: Option<ExecutionId>,
+    /// The only lease that `stop_work` may end. The default is the current one.
+    pub lease_epoch: Option<LeaseEpoch>,
+}
+
+impl SettleBudget {
+    /// Leaves every optional field unset.
+    pub const fn new(budget_id: BudgetId, key: String, dimensions: BTreeMap<String, u64>) -> Self {
+        Self { budget_id, key, dimensions, execution_id: None, lease_epoch: None }
+    }
+}
+
+/// The result of recounting one page of budgets or quota policies.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct CountersReconciled {
+    /// The number that were recounted.
+    pub processed: u32,
+    /// The number of those with a wrong counter. They are mended unless `dry_run` is set.
+    pub wrong: u32,
+    /// The number that changed during the count and were left alone.
+    pub skipped: u32,
+    /// The number that could not be recounted. The log has the causes.
+    pub errors: u32,
+    /// The cursor of the next page, which may be empty.
+    pub next: Option<String>,
+}
+
+/// Arguments of `delete_budget`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct DeleteBudget {
+    /// The budget.
+    pub budget_id: BudgetId,
+}
+
+/// Arguments of `get_budget_status`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct GetBudgetStatus {
+    /// The budget.
+    pub budget_id: BudgetId,
+}
+
+/// Arguments of `read_budget_usage_and_limits`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReadBudgetUsageAndLimits {
+    /// The budget.
+    pub budget_id: BudgetId,
+}
+
+/// Arguments of `reset_budget`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ResetBudget {
+    /// The budget.
+    pub budget_id: BudgetId,
+}
+
+/// Arguments of `reconcile_budget_counters`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ReconcileBudgetCounters {
+    /// The `next` of the page before.
+    pub cursor: Option<String>,
+    /// The most entries to read, from 1 to 1,000. The default is 100.
+    pub limit: Option<u32>,
+    /// Counts wrong counters without changing anything.
+    #[serde(default)]
+    pub dry_run: bool,
+}

@@ -1,0 +1,209 @@
+//! The types of the operations on quota policies.
+
+use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
+use leasehold_core::time::Rfc3339;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+pub use leasehold_core::command::limits::AdmissionOutcome;
+
+/// Arguments of `create_quota_policy`. Refused with `invalid_quota_spec`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CreateQuotaPolicy {
+    /// A UUID of the caller's choice.
+    pub quota_policy_id: QuotaPolicyId,
+    /// The length of the sliding window, from 1 second to 366 days. The default is 60.
+    pub window_seconds: Option<u64>,
+    /// The most admissions within a window. 0 is no limit.
+    #[serde(default)]
+    pub max_requests_per_window: u64,
+    /// The most executions that run at once, up to 65,536. 0 sets no lower limit.
+    #[serde(default)]
+    pub max_concurrent: u64,
+    /// The most that `check_admission` adds at random to `retry_after_ms`.
+    #[serde(default)]
+    pub jitter_ms: u64,
+}
+
+impl CreateQuotaPolicy {
+    /// Leaves every optional field unset.
+    pub const fn new(quota_policy_id: QuotaPolicyId) -> Self {
+        Self { quota_policy_id, window_seconds: None, max_requests_per_window: 0, max_concurrent: 0, jitter_ms: 0 }
+    }
+}
+
+/// Arguments of `update_quota_policy`. An absent field keeps its value.
+///
+/// Refused with `quota_policy_not_found` and `invalid_quota_spec`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct UpdateQuotaPolicy {
+    /// The quota policy.
+    pub quota_policy_id: QuotaPolicyId,
+    /// The length of the sliding window, from 1 second to 366 days.
+    pub window_seconds: Option<u64>,
+    /// The most admissions within a window. 0 is no limit.
+    pub max_requests_per_window: Option<u64>,
+    /// The most executions that run at once, up to 65,536. 0 sets no lower limit.
+    pub max_concurrent: Option<u64>,
+    /// The most that `check_admission` adds at random to `retry_after_ms`.
+    pub jitter_ms: Option<u64>,
+}
+
+impl UpdateQuotaPolicy {
+    /// Leaves every optional field unset.
+    pub const fn new(quota_policy_id: QuotaPolicyId) -> Self {
+        Self {
+            quota_policy_id,
+            window_seconds: None,
+            max_requests_per_window: None,
+            max_concurrent: None,
+            jitter_ms: None,
+        }
+    }
+}
+
+/// A quota policy with its load.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QuotaStatus {
+    /// The quota policy.
+    pub quota_policy_id: QuotaPolicyId,
+    /// The length of the sliding window, from 1 second to 366 days.
+    pub window_seconds: u64,
+    /// The most admissions within a window. 0 is no limit.
+    pub max_requests_per_window: u64,
+    /// The most executions that run at once, up to 65,536. 0 sets no lower limit.
+    pub max_concurrent: u64,
+    /// The most that `check_admission` adds at random to `retry_after_ms`.
+    pub jitter_ms: u64,
+    /// The number of slots in use.
+    pub active: u64,
+    /// The admissions within the window. They are counted only under a rate limit.
+    pub in_window: u64,
+    /// The number of executions that wait for it.
+    pub waiting: u64,
+    /// The time of its creation.
+    pub created_at: Rfc3339,
+}
+
+impl QuotaStatus {
+    /// Describes a record. Returns `None` if it has no definition.
+    #[doc(hidden)]
+    pub fn of(quota: &leasehold_core::record::limits::Quota, now: leasehold_core::time::TimestampMs) -> Option<Self> {
+        let terms = quota.terms;
+        Some(Self {
+            quota_policy_id: quota.id,
+            window_seconds: terms.window_seconds,
+            max_requests_per_window: terms.rate,
+            max_concurrent: terms.cap,
+            jitter_ms: terms.jitter_ms,
+            active: quota.active,
+            in_window: quota.in_window(now),
+            waiting: quota.head.waiting,
+            created_at: Rfc3339(quota.head.created_at?),
+        })
+    }
+}
+
+/// Outcome of `read_quota_policy_limits`.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QuotaLimits {
+    /// The policy, if it exists.
+    pub policy: Option<QuotaStatus>,
+}
+
+/// Arguments of `list_quota_policies`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ListQuotaPolicies {
+    /// The `next` of the page before.
+    pub cursor: Option<QuotaPolicyId>,
+    /// The most entries to read, from 1 to 1,000. The default is 100.
+    pub limit: Option<u32>,
+}
+
+/// A page of quota policies.
+#[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct QuotaPolicyPage {
+    /// The policies, in a stable order.
+    pub items: Vec<QuotaStatus>,
+    /// The cursor of the next page, which may be empty.
+    pub next: Option<QuotaPolicyId>,
+}
+
+/// Arguments of `check_admission`. The four limits apply only while no policy is stored under the id.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct CheckAdmission {
+    /// The quota policy.
+    pub quota_policy_id: QuotaPolicyId,
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The length of the sliding window, from 1 second to 366 days.
+    pub window_seconds: Option<u64>,
+    /// The most admissions within a window. 0 is no limit.
+    pub max_requests_per_window: Option<u64>,
+    /// The most executions that run at once, up to 65,536. 0 sets no lower limit.
+    pub max_concurrent: Option<u64>,
+    /// The most that `check_admission` adds at random to `retry_after_ms`.
+    pub jitter_ms: Option<u64>,
+}
+
+impl CheckAdmission {
+    /// Leaves every optional field unset.
+    pub const fn new(quota_policy_id: QuotaPolicyId, execution_id: ExecutionId) -> Self {
+        Self {
+            quota_policy_id,
+            execution_id,
+            window_seconds: None,
+            max_requests_per_window: None,
+            max_concurrent: None,
+            jitter_ms: None,
+        }
+    }
+}
+
+/// Arguments of `release_admission`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReleaseAdmission {
+    /// The quota policy.
+    pub quota_policy_id: QuotaPolicyId,
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// Also takes the admission out of the window, because the work never started.
+    #[serde(default)]
+    pub rollback: bool,
+}
+
+impl ReleaseAdmission {
+    /// Leaves every optional field unset.
+    pub const fn new(quota_policy_id: QuotaPolicyId, execution_id: ExecutionId) -> Self {
+        Self { quota_policy_id, execution_id, rollback: false }
+    }
+}
+
+/// Arguments of `delete_quota_policy`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct DeleteQuotaPolicy {
+    /// The quota policy.
+    pub quota_policy_id: QuotaPolicyId,
+}
+
+/// Arguments of `read_quota_policy_limits`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+pub struct ReadQuotaPolicyLimits {
+    /// The quota policy.
+    pub quota_policy_id: QuotaPolicyId,
+}
+
+/// Arguments of `reconcile_quota_counters`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ReconcileQuotaCounters {
+    /// The `next` of the page before.
+    pub cursor: Option<String>,
+    /// The most entries to read, from 1 to 1,000. The default is 100.
+    pub limit: Option<u32>,
+    /// Counts wrong counters without changing anything.
+    #[serde(default)]
+    pub dry_run: bool,
+}

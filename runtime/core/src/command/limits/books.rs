@@ -1,0 +1,100 @@
+//! Opens the records of limits for one step, and stages those that changed together with their alarms.
+
+use crate::decision::Context;
+use crate::ids::{BudgetId, QuotaPolicyId};
+use crate::record::limits::{Alarm, Budget, Head, LimitId, Quota, Slots, Timed};
+use crate::record::{Kinded, Named, RecordKey};
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Records before and after.
+type Open<T> = BTreeMap<RecordKey, (Arc<T>, T)>;
+
+pub(super) struct Books<'a, 'v> {
+    pub view: &'a mut View<'v>,
+    pub now: TimestampMs,
+    pub random: f64,
+    budgets: Open<Budget>,
+    quotas: Open<Quota>,
+    slots: Open<Slots>,
+}
+
+fn edit<'a, T: Named + Clone>(open: &'a mut Open<T>, view: &mut View<'_>, unused: T) -> &'a mut T {
+    let (_, record) = open.entry(unused.key()).or_insert_with_key(|key| {
+        let old: Arc<T> = view.named(key).unwrap_or_else(|| Arc::new(unused));
+        (Arc::clone(&old), T::clone(&old))
+    });
+    record
+}
+
+fn changed<T: PartialEq>(open: Open<T>) -> impl Iterator<Item = (RecordKey, T)> {
+    open.into_iter().filter_map(|(key, (old, new))| (*old != new).then_some((key, new)))
+}
+
+/// Stages a record or its deletion, and moves its alarm along. Returns the earlier version.
+pub(super) fn replace<T: Timed>(view: &mut View<'_>, key: RecordKey, new: Option<T>) -> Option<Arc<T>> {
+    let old = view.named::<T>(&key);
+    let (before, after) = (old.as_deref().and_then(T::alarm), new.as_ref().and_then(T::alarm));
+    if before != after {
+        let record = |alarm: Alarm| Arc::new(alarm).into_record();
+        view.set_derived(before.map(record), after.map(record));
+    }
+    if old.is_some() || new.is_some() {
+        view.set(key, new.map(|new| Arc::new(new).into_record()));
+    }
+    old
+}
+
+impl<'a, 'v> Books<'a, 'v> {
+    pub fn open(view: &'a mut View<'v>, context: &Context) -> Self {
+        Self {
+            view,
+            now: context.now,
+            random: context.random,
+            budgets: Open::new(),
+            quotas: Open::new(),
+            slots: Open::new(),
+        }
+    }
+
+    pub fn budget(&mut self, id: BudgetId) -> &mut Budget {
+        edit(&mut self.budgets, self.view, Budget::unused(id))
+    }
+
+    pub fn quota(&mut self, id: QuotaPolicyId) -> &mut Quota {
+        edit(&mut self.quotas, self.view, Quota::unused(id)).follow_clock(self.now)
+    }
+
+    pub fn slots(&mut self, quota_id: QuotaPolicyId, partition: u16) -> (&mut Quota, &mut Slots) {
+        let slots = edit(&mut self.slots, self.view, Slots { quota_id, partition, held: BTreeMap::new() });
+        (edit(&mut self.quotas, self.view, Quota::unused(quota_id)).follow_clock(self.now), slots)
+    }
+
+    pub fn head(&mut self, limit: LimitId) -> &mut Head {
+        match limit {
+            LimitId::Budget(id) => &mut self.budget(id).head,
+            LimitId::Quota(id) => &mut self.quota(id).head,
+        }
+    }
+
+    /// Stages the changes. A limit without a definition goes once nothing depends on it.
+    pub fn close(self) {
+        let Self { view, now, budgets, quotas, slots, .. } = self;
+        let wanted = |head: Head| head.created_at.is_some() || head.waiting > 0;
+        for (key, mut budget) in changed(budgets) {
+            budget.head.version += 1;
+            budget.head.due_at = budget.next_due();
+            replace(view, key, (wanted(budget.head) || budget.kept_until > now).then_some(budget));
+        }
+        for (key, mut quota) in changed(quotas) {
+            quota.head.version += 1;
+            quota.head.due_at = quota.next_due(now);
+            replace(view, key, (wanted(quota.head) || quota.active > 0 || quota.in_window(now) > 0).then_some(quota));
+        }
+        for (key, page) in changed(slots) {
+            view.set(key, (!page.held.is_empty()).then(|| Arc::new(page).into_record()));
+        }
+    }
+}

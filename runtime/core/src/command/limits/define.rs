@@ -1,0 +1,232 @@
+//! Creates, changes, resets and deletes limits.
+
+use super::books::Books;
+use crate::command::text;
+use crate::error::{EngineError, Entity, ValidationKind};
+use crate::ids::{BudgetId, QuotaPolicyId};
+use crate::log::Notice;
+use crate::partition::Partition;
+use crate::record::limits::{Amounts, Budget, BudgetTerms, LimitId, Quota, QuotaTerms, SLOTS_MAX, StopWork};
+use std::collections::BTreeSet;
+
+const DIMENSIONS_MAX: usize = 64;
+const WINDOW_SECONDS_MAX: u64 = 366 * 86_400;
+
+/// Outcome of creating, deleting or releasing.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[serde(tag = "outcome", rename_all = "snake_case")]
+pub enum LimitOutcome {
+    /// This call created it.
+    Created,
+    /// It existed already, or was gone already. Nothing changed.
+    AlreadySatisfied,
+    /// This call deleted it.
+    Deleted,
+    /// Nothing is held any more.
+    Released,
+}
+
+/// Refuses a budget whose dimensions, with some more, are malformed or too many.
+pub(super) fn check_dimensions(budget: &Budget, more: &Amounts) -> Result<(), EngineError> {
+    let all = [&budget.terms.hard_limits, &budget.terms.soft_limits, &budget.usage, &budget.reserved, more];
+    let names: BTreeSet<_> = all.into_iter().flat_map(Amounts::keys).collect();
+    if names.len() > DIMENSIONS_MAX {
+        let detail = format!("dimensions: the budget would have {}, at most {DIMENSIONS_MAX}", names.len());
+        return Err(EngineError::invalid_input(detail));
+    }
+    names.into_iter().try_for_each(|name| text::name("dimension", name))
+}
+
+/// Drops limits of 0 and refuses a malformed definition.
+fn normalise(budget: &mut Budget) -> Result<(), EngineError> {
+    let terms = &mut budget.terms;
+    terms.hard_limits.retain(|_, limit| *limit > 0);
+    terms.soft_limits.retain(|_, limit| *limit > 0);
+    text::label("scope_type", &terms.scope_type)?;
+    text::label("scope_id", &terms.scope_id)?;
+    text::label("enforcement_mode", &terms.enforcement_mode)?;
+    text::label("on_hard_limit", &terms.on_hard_limit)?;
+    text::label("on_soft_limit", &terms.on_soft_limit)?;
+    if (1..1000).contains(&terms.reset_interval_ms) {
+        return Err(EngineError::invalid_input("reset_interval_ms: at least 1000, or 0 for never"));
+    }
+    check_dimensions(budget, &Amounts::new())
+}
+
+pub(super) fn checked(terms: QuotaTerms) -> Result<QuotaTerms, EngineError> {
+    let detail = if !(1..=WINDOW_SECONDS_MAX).contains(&terms.window_seconds) {
+        format!("window_seconds: {}, must be from 1 to {WINDOW_SECONDS_MAX}", terms.window_seconds)
+    } else if terms.cap > SLOTS_MAX {
+        format!("max_concurrent: {}, at most {SLOTS_MAX}", terms.cap)
+    } else {
+        return Ok(terms);
+    };
+    Err(EngineError::validation(ValidationKind::InvalidQuotaSpec, detail))
+}
+
+fn defined<'a>(books: &'a mut Books<'_, '_>, id: BudgetId) -> Result<&'a mut Budget, EngineError> {
+    let budget = books.budget(id);
+    budget.head.created_at.map(|_| budget).ok_or(EngineError::not_found(Entity::Budget))
+}
+
+/// Creates a budget. Earlier usage under its id counts.
+#[derive(Clone, Debug)]
+pub struct DefineBudget {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The budget.
+    pub id: BudgetId,
+    /// The definition.
+    pub terms: BudgetTerms,
+}
+
+impl DefineBudget {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<LimitOutcome, EngineError> {
+        let (now, budget) = (books.now, books.budget(self.id));
+        if budget.head.created_at.is_some() {
+            return Ok(LimitOutcome::AlreadySatisfied);
+        }
+        budget.head.created_at = Some(now);
+        budget.terms.clone_from(&self.terms);
+        budget.schedule(now);
+        normalise(budget).map(|()| LimitOutcome::Created)
+    }
+}
+
+/// Changes the definition of a budget.
+#[derive(Clone, Debug)]
+pub struct AdjustBudget {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The budget.
+    pub id: BudgetId,
+    /// The hard limits to change.
+    pub hard_limits: Amounts,
+    /// The soft limits to change.
+    pub soft_limits: Amounts,
+    /// A new interval.
+    pub reset_interval_ms: Option<u64>,
+    /// A new fate for executions that breach it.
+    pub stop_work: Option<StopWork>,
+}
+
+impl AdjustBudget {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Box<Budget>, EngineError> {
+        let (now, budget) = (books.now, defined(books, self.id)?);
+        budget.terms.hard_limits.extend(self.hard_limits.clone());
+        budget.terms.soft_limits.extend(self.soft_limits.clone());
+        budget.terms.stop_work = self.stop_work.unwrap_or(budget.terms.stop_work);
+        if let Some(interval) = self.reset_interval_ms.filter(|ms| *ms != budget.terms.reset_interval_ms) {
+            budget.terms.reset_interval_ms = interval;
+            budget.schedule(now);
+        }
+        budget.closed = None;
+        normalise(budget)?;
+        Ok(Box::new(budget.clone()))
+    }
+}
+
+/// Sets the usage of a budget to zero. Reservations, ledgers and receipts stay.
+#[derive(Clone, Debug)]
+pub struct ResetUsage {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The budget.
+    pub id: BudgetId,
+}
+
+impl ResetUsage {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Box<Budget>, EngineError> {
+        books.view.notify(books.now, Notice::BudgetReset { budget_id: self.id });
+        let (now, budget) = (books.now, defined(books, self.id)?);
+        // A dimension that went unused for a whole interval frees its place.
+        budget.usage.retain(|name, used| std::mem::take(used) > 0 || budget.terms.hard_limits.contains_key(name));
+        (budget.closed, budget.last_breach) = (None, None);
+        budget.reset_count += 1;
+        budget.schedule(now);
+        Ok(Box::new(budget.clone()))
+    }
+}
+
+/// Creates a quota policy.
+#[derive(Clone, Debug)]
+pub struct DefineQuota {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The quota policy.
+    pub id: QuotaPolicyId,
+    /// The definition.
+    pub terms: QuotaTerms,
+}
+
+impl DefineQuota {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<LimitOutcome, EngineError> {
+        let (terms, now, quota) = (checked(self.terms)?, books.now, books.quota(self.id));
+        if quota.head.created_at.is_some() {
+            return Ok(LimitOutcome::AlreadySatisfied);
+        }
+        (quota.head.created_at, quota.terms) = (Some(now), terms);
+        Ok(LimitOutcome::Created)
+    }
+}
+
+/// Changes the definition of a quota policy.
+#[derive(Clone, Debug)]
+pub struct AdjustQuota {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The quota policy.
+    pub id: QuotaPolicyId,
+    /// A new length of the window.
+    pub window_seconds: Option<u64>,
+    /// A new rate limit.
+    pub rate: Option<u64>,
+    /// A new concurrency limit.
+    pub cap: Option<u64>,
+    /// A new jitter.
+    pub jitter_ms: Option<u64>,
+}
+
+impl AdjustQuota {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Box<Quota>, EngineError> {
+        let quota = books.quota(self.id);
+        if quota.head.created_at.is_none() {
+            return Err(EngineError::not_found(Entity::QuotaPolicy));
+        }
+        quota.terms = checked(QuotaTerms {
+            window_seconds: self.window_seconds.unwrap_or(quota.terms.window_seconds),
+            rate: self.rate.unwrap_or(quota.terms.rate),
+            cap: self.cap.unwrap_or(quota.terms.cap),
+            jitter_ms: self.jitter_ms.unwrap_or(quota.terms.jitter_ms),
+        })?;
+        Ok(Box::new(quota.clone()))
+    }
+}
+
+/// Deletes the definition and the usage of a limit. Slots stay until their leases end.
+#[derive(Clone, Debug)]
+pub struct DeleteLimit {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The limit.
+    pub limit: LimitId,
+}
+
+impl DeleteLimit {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<LimitOutcome, EngineError> {
+        let mut existed = books.head(self.limit).created_at.take().is_some();
+        match self.limit {
+            LimitId::Budget(id) => {
+                let budget = books.budget(id);
+                existed |= !(budget.usage.is_empty() && budget.reserved.is_empty());
+                let generation = budget.generation + u64::from(existed);
+                *budget = Budget { head: budget.head, generation, kept_until: budget.kept_until, ..Budget::unused(id) };
+            }
+            LimitId::Quota(id) => {
+                let quota = books.quota(id);
+                (quota.terms, quota.window) = (QuotaTerms::default(), Vec::new());
+            }
+        }
+        Ok(if existed { LimitOutcome::Deleted } else { LimitOutcome::AlreadySatisfied })
+    }
+}

@@ -1,0 +1,51 @@
+//! Holds the rules of budgets and quota policies.
+//!
+//! ```text
+//! partition of the execution                      partition of the limit
+//!   a worker wants it   ── CheckBudget, TakeSlots ──▶  ticket or refusal
+//!   Admitted(claim), or HoldBack ── intent Wait ────▶  waiter
+//!   the lease ends      ── intent Release ──────────▶  room, so its alarm is due
+//!   WakeWaiters         ◀────────────────────────────  first waiters; then TendLimit
+//!   AuditSlots          ◀────────────────────────────  old slots; then TendLimit
+//! ```
+//!
+//! A slot is stored before its lease and freed after it. An audit voids the ticket of a slot before it frees the slot.
+
+mod admission;
+mod books;
+mod define;
+mod slots;
+mod spend;
+mod stop;
+mod upkeep;
+
+pub(super) use admission::follow;
+pub use admission::{Admitted, AuditSlots, HoldBack, NEEDS_ADMISSION, WakeWaiters};
+pub use define::{AdjustBudget, AdjustQuota, DefineBudget, DefineQuota, DeleteLimit, LimitOutcome, ResetUsage};
+pub use slots::{AdmissionOutcome, Ask, CheckBudget, Refusal, Ruling, TakeGuard, TakeSlots};
+pub use spend::{SpendBudget, Spending, Spent, UsageOutcome};
+pub use stop::StopLease;
+pub use upkeep::{ApplyEffects, ExpireRecords, RecountLimit, TendLimit};
+
+use super::flow::{FlowView, Halt, On};
+use super::{Step, Subject};
+
+macro_rules! steps {
+    ($($step:ident),*) => {$(
+        impl Step for $step {
+            fn subject(&self) -> Subject {
+                Subject::Partition(self.home)
+            }
+
+            fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Self::Outcome, Halt> {
+                let mut books = books::Books::open(&mut view.view, on.context);
+                let outcome = self.rule(&mut books)?;
+                books.close();
+                Ok(outcome)
+            }
+        }
+    )*};
+}
+
+steps!(DefineBudget, AdjustBudget, ResetUsage, DefineQuota, AdjustQuota, DeleteLimit, SpendBudget);
+steps!(CheckBudget, TakeSlots, TakeGuard, ApplyEffects, ExpireRecords, RecountLimit, TendLimit);

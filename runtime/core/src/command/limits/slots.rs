@@ -1,0 +1,151 @@
+//! Decides in the partition of a limit if an execution may start.
+
+use super::books::Books;
+use super::define::checked;
+use crate::error::EngineError;
+use crate::ids::{BudgetId, ExecutionId, QuotaPolicyId};
+use crate::partition::Partition;
+use crate::record::limits::{AUDIT_MS, Budget, Gate, LimitId, Quota, QuotaTerms, Slot, Slots};
+
+/// The reason why a limit keeps an execution from starting.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Refusal {
+    /// The limit.
+    pub limit: LimitId,
+    /// The dimension of a budget, or `rate` or `concurrency`.
+    pub cause: String,
+}
+
+impl std::fmt::Display for Refusal {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self.limit {
+            LimitId::Budget(id) => write!(f, "budget {id} is out of {}", self.cause),
+            LimitId::Quota(id) => write!(f, "quota policy {id} is at its {} limit", self.cause),
+        }
+    }
+}
+
+/// An admission, with the ticket of its slot if it has one, or a refusal.
+pub type Ruling = Result<Option<u64>, Refusal>;
+
+/// An execution that a worker wants.
+pub type Ask = (ExecutionId, Gate);
+
+/// Returns the refusal of a spent budget. It changes nothing.
+#[derive(Clone, Debug)]
+pub struct CheckBudget {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The budget.
+    pub id: BudgetId,
+}
+
+impl CheckBudget {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Option<Refusal>, EngineError> {
+        let limit = LimitId::Budget(self.id);
+        let budget = books.view.named::<Budget>(&limit.key());
+        Ok(budget.as_deref().and_then(Budget::spent).map(|cause| Refusal { limit, cause: cause.clone() }))
+    }
+}
+
+fn seat(quota: &mut Quota, slots: &mut Slots, id: ExecutionId, slot: Slot) {
+    quota.active += u64::from(slots.held.insert(id, slot).is_none());
+    quota.audit_at = Some(quota.audit_at.map_or(slot.audit_at, |at| at.min(slot.audit_at)));
+}
+
+/// Takes a slot for each execution for which a quota policy has room.
+#[derive(Clone, Debug)]
+pub struct TakeSlots {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The quota policy.
+    pub id: QuotaPolicyId,
+    /// The executions, best first.
+    pub asks: Vec<Ask>,
+}
+
+impl TakeSlots {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Vec<Ruling>, EngineError> {
+        if books.quota(self.id).head.created_at.is_none() {
+            return Ok(vec![Ok(None); self.asks.len()]);
+        }
+        Ok(self.asks.iter().map(|(id, gate)| self.take(books, *id, *gate)).collect())
+    }
+
+    fn take(&self, books: &mut Books<'_, '_>, id: ExecutionId, gate: Gate) -> Ruling {
+        let (now, (quota, slots)) = (books.now, books.slots(self.id, id.partition()));
+        let mut slot = Slot { ticket: gate.turn + 1, at: now, audit_at: now.plus(AUDIT_MS) };
+        let held = slots.held.get(&id).copied();
+        if let Some(unused) = held.filter(|held| held.ticket == 0 || held.ticket > gate.turn) {
+            (slot.ticket, slot.at) = (slot.ticket.max(unused.ticket), unused.at);
+        } else {
+            quota.called -= i64::from(gate.called);
+            quota.called_until = quota.called_until.filter(|_| quota.called > 0);
+            let ahead = if gate.called { 0 } else { quota.head.waiting + quota.expected(now) };
+            // The slot of its last lease may still be on its way back.
+            let free = (quota.cap() + u64::from(held.is_some())).saturating_sub(quota.active);
+            let rate = if quota.terms.rate == 0 { u64::MAX } else { quota.terms.rate };
+            let left = rate.saturating_sub(quota.in_window(now));
+            if free.min(left) <= ahead {
+                let cause = if left <= free { "rate" } else { "concurrency" };
+                return Err(Refusal { limit: LimitId::Quota(self.id), cause: cause.to_owned() });
+            }
+            quota.enter(now);
+        }
+        seat(quota, slots, id, slot);
+        Ok(Some(slot.ticket))
+    }
+}
+
+/// Outcome of `check_admission`.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[serde(tag = "outcome", rename_all = "snake_case")]
+pub enum AdmissionOutcome {
+    /// This call took a slot.
+    Admitted,
+    /// The execution has a slot already.
+    AlreadyAdmitted,
+    /// The window is full.
+    RateExceeded {
+        /// The time until it has room, plus jitter.
+        retry_after_ms: u64,
+    },
+    /// All slots are in use.
+    ConcurrencyExceeded,
+}
+
+/// Takes a slot for an outside scheduler.
+#[derive(Clone, Debug)]
+pub struct TakeGuard {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The quota policy.
+    pub id: QuotaPolicyId,
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The limits that apply while the policy has no definition.
+    pub terms: QuotaTerms,
+}
+
+impl TakeGuard {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<AdmissionOutcome, EngineError> {
+        let (terms, now, random) = (checked(self.terms)?, books.now, books.random);
+        let (quota, slots) = books.slots(self.id, self.execution_id.partition());
+        if quota.head.created_at.is_none() {
+            quota.terms = terms;
+        }
+        Ok(if slots.held.contains_key(&self.execution_id) {
+            AdmissionOutcome::AlreadyAdmitted
+        } else if let Some(at) = quota.rate_frees_at(now) {
+            let jitter = (random * (quota.terms.jitter_ms as f64 + 1.0)) as u64;
+            AdmissionOutcome::RateExceeded { retry_after_ms: at.since(now).saturating_add(jitter) }
+        } else if quota.room(now) == 0 {
+            AdmissionOutcome::ConcurrencyExceeded
+        } else {
+            quota.enter(now);
+            let slot = Slot { ticket: 0, at: now, audit_at: now.plus(quota.window_ms()) };
+            seat(quota, slots, self.execution_id, slot);
+            AdmissionOutcome::Admitted
+        })
+    }
+}

@@ -1,0 +1,62 @@
+//! Ends the lease of an execution that breached a budget.
+
+use crate::command::flow::{FlowView, Halt, On, member_step};
+use crate::command::{Decide, Step, Subject, leasing};
+use crate::decision::{Context, Rejection};
+use crate::ids::ExecutionId;
+use crate::record::limits::{Gate, LimitId, Stop};
+use crate::record::{Lease, RecordKey};
+use crate::state::{AttemptLifecycle, BlockedBy, OwnershipState, Park, TerminalOutcome};
+use crate::view::View;
+use std::sync::Arc;
+
+const CAUSE: &str = "budget_exceeded";
+
+/// Carries out the order of a budget. It changes nothing once that lease has ended.
+#[derive(Clone, Debug)]
+pub struct StopLease(pub Stop);
+
+impl Step for StopLease {
+    fn subject(&self) -> Subject {
+        Subject::Execution(self.0.execution_id)
+    }
+
+    fn keys(&self) -> Vec<RecordKey> {
+        vec![RecordKey::Execution(self.0.execution_id.uuid())]
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
+        member_step::decide(self, view, on)
+    }
+}
+
+impl Decide for StopLease {
+    fn execution_id(&self) -> ExecutionId {
+        self.0.execution_id
+    }
+
+    fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<(), Rejection> {
+        let (stop, now) = (&self.0, context.now);
+        let Some(found) = view.find_execution(stop.execution_id) else { return Ok(()) };
+        let meant =
+            |lease: &Lease| stop.lease_epoch.map_or(lease.acquired_at <= stop.at, |epoch| epoch == lease.lease_epoch);
+        if found.vector().ownership_state() != OwnershipState::Leased || !found.lease.as_ref().is_some_and(meant) {
+            return Ok(());
+        }
+        let mut next = (*found).clone();
+        if stop.fails {
+            let reason = format!("{CAUSE}: {}", stop.detail);
+            leasing::end_attempt(&mut next, AttemptLifecycle::EndedFailure, Some(&reason), Some(CAUSE), now);
+            next.failure_reason = Some(reason);
+            leasing::release(view, &mut next, "failed_terminal", now);
+            leasing::terminate(view, &mut next, TerminalOutcome::Failed, false, now);
+        } else {
+            leasing::interrupt(view, &mut next, CAUSE, Park::Blocked(BlockedBy::Budget), now);
+            (next.blocked_at, next.blocking_detail) = (Some(now), Some(stop.detail.clone()));
+            let (turn, waits_for) = (found.gate().turn + 1, Some(LimitId::Budget(stop.budget_id)));
+            next.extras.change(|extras| extras.gate = Gate { turn, waits_for, ..Gate::default() });
+        }
+        view.put_execution(Arc::new(next));
+        Ok(())
+    }
+}

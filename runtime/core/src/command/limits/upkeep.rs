@@ -1,0 +1,204 @@
+//! Applies effects to limits, acts on their alarms and mends their counters.
+
+use super::books::{Books, replace};
+use super::define::ResetUsage;
+use crate::error::EngineError;
+use crate::ids::{ExecutionId, QuotaPolicyId};
+use crate::partition::Partition;
+use crate::record::limits::{
+    AT_ONCE, AUDIT_MS, About, Alarm, Amounts, Effect, Ledger, LimitId, Receipt, Reservation, Slot, Timed,
+};
+use crate::record::{Kinded, Named};
+use crate::time::TimestampMs;
+use std::sync::Arc;
+
+/// Applies effects in the partition of their limits.
+#[derive(Clone, Debug)]
+pub struct ApplyEffects {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The effects, in order.
+    pub effects: Vec<Effect>,
+}
+
+impl ApplyEffects {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<(), EngineError> {
+        self.effects.iter().try_for_each(|effect| apply(books, effect))
+    }
+}
+
+fn apply(books: &mut Books<'_, '_>, effect: &Effect) -> Result<(), EngineError> {
+    match *effect {
+        Effect::Wait(waiter) | Effect::Leave(waiter) => {
+            let waits = matches!(effect, Effect::Wait(_));
+            if books.view.get(&waiter.key()).is_some() != waits {
+                books.view.set(waiter.key(), waits.then(|| Arc::new(waiter).into_record()));
+                let head = books.head(waiter.limit);
+                head.waiting = head.waiting.saturating_add_signed(if waits { 1 } else { -1 });
+                head.version += 1;
+            }
+        }
+        Effect::Release(quota, id, turn) => free(books, quota, id, false, |slot| slot.ticket <= turn),
+        Effect::RollBack(quota, id) => free(books, quota, id, true, |slot| slot.ticket == 0),
+        Effect::Revoke(quota, id, seen, unused) => free(books, quota, id, unused, |slot| *slot == seen),
+        Effect::Doubt(quota, id) => {
+            let (quota, slots) = books.slots(quota, id.partition());
+            if let Some(slot) = slots.held.get_mut(&id) {
+                (slot.audit_at, quota.audit_at) = (AT_ONCE, Some(AT_ONCE));
+                quota.doubts += 1;
+            }
+        }
+        Effect::Forget(budget, id) | Effect::Refund(budget, id) => {
+            let ledger = replace::<Ledger>(books.view, About::Ledger(id).key(LimitId::Budget(budget)), None);
+            let budget = books.budget(budget);
+            if let Some(ledger) = ledger.filter(|ledger| ledger.generation == budget.generation)
+                && matches!(effect, Effect::Refund(..))
+            {
+                for (dimension, used) in &mut budget.usage {
+                    *used = used.saturating_sub(ledger.amounts.get(dimension).copied().unwrap_or(0));
+                }
+                budget.closed = None;
+            }
+        }
+        Effect::Stop(_) => return Err(EngineError::corruption("intent", "target", "a stop was sent to a limit")),
+    }
+    Ok(())
+}
+
+fn free(books: &mut Books<'_, '_>, quota: QuotaPolicyId, id: ExecutionId, unused: bool, meant: impl Fn(&Slot) -> bool) {
+    let (now, (quota, slots)) = (books.now, books.slots(quota, id.partition()));
+    let Some(slot) = slots.held.get(&id).copied().filter(meant) else { return };
+    slots.held.remove(&id);
+    quota.active = quota.active.saturating_sub(1);
+    if unused {
+        quota.roll_back(slot.at, now);
+    }
+}
+
+/// Removes the receipts, reservations and ledgers of due alarms, and alarms that belong to no record.
+#[derive(Clone, Debug)]
+pub struct ExpireRecords {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The due alarms.
+    pub alarms: Vec<Arc<Alarm>>,
+}
+
+/// Removes the record of an alarm, unless it has another alarm by now.
+fn expire<T: Timed>(books: &mut Books<'_, '_>, alarm: &Alarm) -> Option<Arc<T>> {
+    let key = alarm.about.key(alarm.limit);
+    let due = books.view.named::<T>(&key)?.alarm().as_ref() == Some(alarm);
+    if due { replace(books.view, key, None) } else { None }
+}
+
+impl ExpireRecords {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<(), EngineError> {
+        for alarm in &self.alarms {
+            match alarm.about {
+                About::Limit if books.head(alarm.limit).due_at == Some(alarm.at) => continue,
+                About::Limit => {}
+                About::Receipt(_) => drop(expire::<Receipt>(books, alarm)),
+                About::Ledger(_) => drop(expire::<Ledger>(books, alarm)),
+                About::Reservation(_) => {
+                    if let Some(held) = expire::<Reservation>(books, alarm)
+                        && books.budget(held.budget_id).generation == held.generation
+                    {
+                        books.budget(held.budget_id).unreserve(&held.amounts);
+                    }
+                }
+            }
+            if books.view.get(&alarm.key()).is_some() {
+                books.view.set(alarm.key(), None);
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Ends a turn of upkeep: counts its results, resets a due budget and sets the next alarm.
+#[derive(Clone, Debug)]
+pub struct TendLimit {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The limit.
+    pub limit: LimitId,
+    /// The removals of waiters and slots.
+    pub effects: Vec<Effect>,
+    /// The number of executions that woke.
+    pub woken: u64,
+    /// The number of earlier ones that are written off.
+    pub absent: u64,
+    /// The version of the limit, if the turn saw all of its waiters.
+    pub emptied: Option<u64>,
+    /// After an audit, the doubts that it covered and the time at which the next slot is due.
+    pub audited: Option<(u64, TimestampMs)>,
+}
+
+impl TendLimit {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<(), EngineError> {
+        let emptied = self.emptied == Some(books.head(self.limit).version);
+        self.effects.iter().try_for_each(|effect| apply(books, effect))?;
+        let (now, head) = (books.now, books.head(self.limit));
+        head.version += 1;
+        if emptied {
+            // A count that is too high would keep the alarm due for ever.
+            head.waiting = 0;
+        }
+        match self.limit {
+            LimitId::Budget(id) => {
+                if books.budget(id).next_reset_at.is_some_and(|at| at <= now) {
+                    ResetUsage { home: self.home, id }.rule(books)?;
+                }
+            }
+            LimitId::Quota(id) => {
+                let quota = books.quota(id);
+                quota.count_calls(self.woken, self.absent, now);
+                if let Some((_, next)) = self.audited.filter(|(doubts, _)| *doubts == quota.doubts) {
+                    quota.audit_at = (quota.active > 0).then(|| next.clamp(now.plus(1000), now.plus(AUDIT_MS)));
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Compares the counters of a limit with its records. Answers if they were wrong, or `None` if it has changed.
+#[derive(Clone, Debug)]
+pub struct RecountLimit {
+    /// The partition that decides.
+    pub home: Partition,
+    /// The limit.
+    pub limit: LimitId,
+    /// Its version before the count.
+    pub version: u64,
+    /// The number of its waiters.
+    pub waiting: u64,
+    /// The number of its slots.
+    pub active: u64,
+    /// The sum of its reservations.
+    pub reserved: Amounts,
+    /// True to store the counts.
+    pub mends: bool,
+}
+
+impl RecountLimit {
+    pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Option<bool>, EngineError> {
+        fn differs<T: PartialEq + Clone>(stored: &mut T, counted: &T, mends: bool) -> bool {
+            let wrong = *stored != *counted;
+            if mends {
+                stored.clone_from(counted);
+            }
+            wrong
+        }
+        let head = books.head(self.limit);
+        if head.version != self.version {
+            return Ok(None);
+        }
+        let waiters = differs(&mut head.waiting, &self.waiting, self.mends);
+        let held = match self.limit {
+            LimitId::Budget(id) => differs(&mut books.budget(id).reserved, &self.reserved, self.mends),
+            LimitId::Quota(id) => differs(&mut books.quota(id).active, &self.active, self.mends),
+        };
+        Ok(Some(waiters || held))
+    }
+}

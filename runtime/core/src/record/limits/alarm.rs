@@ -1,0 +1,105 @@
+//! Defines the waiters and timers that both kinds of limits have.
+
+use super::gate::LimitId;
+use crate::ids::ExecutionId;
+use crate::record::{KeptKind, Named, RecordKey, ordered};
+use crate::time::TimestampMs;
+use bincode::{Decode, Encode};
+
+/// The time of an alarm that is due on any clock.
+pub const AT_ONCE: TimestampMs = TimestampMs(0);
+
+/// The most waiters that one turn wakes.
+pub const CALLS_MAX: u64 = 256;
+
+/// The fields that every limit has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Head {
+    /// The time of its definition. `None` before that and after its deletion.
+    pub created_at: Option<TimestampMs>,
+    /// Grows with each change, so that a recount can tell that it is outdated.
+    pub version: u64,
+    /// The number of its [`Waiter`] records.
+    pub waiting: u64,
+    /// The time of its alarm.
+    pub due_at: Option<TimestampMs>,
+}
+
+/// An execution that waits for a limit. Waiters sort like the executions of a lane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Waiter {
+    /// The limit.
+    pub limit: LimitId,
+    /// The rank of the execution.
+    pub rank: i64,
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The turn in which it waits.
+    pub turn: u64,
+}
+
+impl Named for Waiter {
+    fn key(&self) -> RecordKey {
+        let (limit, execution) = (self.limit.uuid(), name_of(self.execution_id));
+        KeptKind::LimitWaiter.key(&[limit.as_bytes(), &ordered(self.rank), &execution, &self.turn.to_be_bytes()])
+    }
+}
+
+/// Returns the bytes that name an execution outside its partition.
+pub(super) fn name_of(id: ExecutionId) -> Vec<u8> {
+    [&id.uuid().as_bytes()[..], &id.partition().to_be_bytes()[..]].concat()
+}
+
+/// The record that an alarm belongs to.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub enum About {
+    /// The limit itself.
+    Limit,
+    /// The receipt of this name.
+    Receipt(String),
+    /// The reservation of this name.
+    Reservation(String),
+    /// The ledger of this execution.
+    Ledger(ExecutionId),
+}
+
+impl About {
+    /// Returns the key of the record.
+    pub fn key(&self, limit: LimitId) -> RecordKey {
+        let (kind, name) = self.parts(limit);
+        kind.key(&[limit.uuid().as_bytes(), &name])
+    }
+
+    fn parts(&self, limit: LimitId) -> (KeptKind, Vec<u8>) {
+        match self {
+            Self::Limit => (limit.kind(), Vec::new()),
+            Self::Receipt(name) => (KeptKind::BudgetReceipt, name.as_bytes().to_vec()),
+            Self::Reservation(name) => (KeptKind::BudgetReservation, name.as_bytes().to_vec()),
+            Self::Ledger(id) => (KeptKind::BudgetLedger, name_of(*id)),
+        }
+    }
+}
+
+/// A timer in the partition of a limit. It is derived from a [`Timed`] record and sorts by time.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Alarm {
+    /// The time at which it is due.
+    pub at: TimestampMs,
+    /// The limit.
+    pub limit: LimitId,
+    /// The record.
+    pub about: About,
+}
+
+impl Named for Alarm {
+    fn key(&self) -> RecordKey {
+        let (kind, name) = self.about.parts(self.limit);
+        KeptKind::LimitAlarm.key(&[&ordered(self.at.0), &[kind.byte()], self.limit.uuid().as_bytes(), &name])
+    }
+}
+
+/// A record that may have an alarm.
+pub trait Timed: Named {
+    /// Returns its alarm.
+    fn alarm(&self) -> Option<Alarm>;
+}

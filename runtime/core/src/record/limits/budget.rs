@@ -1,0 +1,231 @@
+//! Defines a budget and the records that depend on it.
+
+use super::alarm::{AT_ONCE, About, Alarm, CALLS_MAX, Head, Timed};
+use super::gate::LimitId;
+use crate::ids::{BudgetId, ExecutionId, LeaseEpoch};
+use crate::record::{Named, RecordKey};
+use crate::time::TimestampMs;
+use bincode::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// An amount for each dimension.
+pub type Amounts = BTreeMap<String, u64>;
+
+/// The fate of a running execution whose report breaches a hard limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum StopWork {
+    /// It goes on. Its handler decides.
+    #[default]
+    None,
+    /// It loses its lease. The same attempt goes on when the budget gains room. An amount above the whole limit fails it.
+    Suspend,
+    /// It fails without a retry.
+    Fail,
+}
+
+/// The definition of a budget.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct BudgetTerms {
+    /// The hard limits, each above 0.
+    pub hard_limits: Amounts,
+    /// The soft limits, each above 0.
+    pub soft_limits: Amounts,
+    /// The time between resets, or 0.
+    pub reset_interval_ms: u64,
+    /// The fate of an execution that breaches a hard limit.
+    pub stop_work: StopWork,
+    /// A label.
+    pub scope_type: String,
+    /// A label.
+    pub scope_id: String,
+    /// A label.
+    pub enforcement_mode: String,
+    /// A label.
+    pub on_hard_limit: String,
+    /// A label.
+    pub on_soft_limit: String,
+}
+
+/// An order to end the lease of an execution that breached a budget.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Stop {
+    /// The budget.
+    pub budget_id: BudgetId,
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The lease. `None` means the one that was held at `at`.
+    pub lease_epoch: Option<LeaseEpoch>,
+    /// The time of the breach.
+    pub at: TimestampMs,
+    /// True to fail the execution, false to suspend it.
+    pub fails: bool,
+    /// The cause, for people.
+    pub detail: String,
+}
+
+/// A hard breach.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Breach {
+    /// Its time.
+    pub at: TimestampMs,
+    /// Its dimension.
+    pub dimension: String,
+    /// The limit.
+    pub limit: u64,
+    /// The order that it caused.
+    pub stop: Option<Stop>,
+}
+
+/// A budget with its usage. Usage is also kept under an id without a definition.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Budget {
+    /// Its id.
+    pub id: BudgetId,
+    /// The fields of every limit.
+    pub head: Head,
+    /// Its definition.
+    pub terms: BudgetTerms,
+    /// Grows with each deletion. Dependent records of an earlier generation count as absent.
+    pub generation: u64,
+    /// The usage since the last reset.
+    pub usage: Amounts,
+    /// The sum of its reservations, without zeros.
+    pub reserved: Amounts,
+    /// The dimension for which an execution was suspended, until the budget gains room.
+    pub closed: Option<String>,
+    /// The number of hard breaches.
+    pub breach_count: u64,
+    /// The number of soft breaches.
+    pub soft_breach_count: u64,
+    /// The last hard breach since the reset.
+    pub last_breach: Option<Breach>,
+    /// The number of resets.
+    pub reset_count: u64,
+    /// The time of the next reset.
+    pub next_reset_at: Option<TimestampMs>,
+    /// The time until which it is kept without a definition. No dependent record lasts longer.
+    pub kept_until: TimestampMs,
+}
+
+impl Budget {
+    /// Returns the state of an id that was never used.
+    pub fn unused(id: BudgetId) -> Self {
+        Self {
+            id,
+            head: Head::default(),
+            terms: BudgetTerms::default(),
+            generation: 0,
+            usage: Amounts::new(),
+            reserved: Amounts::new(),
+            closed: None,
+            breach_count: 0,
+            soft_breach_count: 0,
+            last_breach: None,
+            reset_count: 0,
+            next_reset_at: None,
+            kept_until: AT_ONCE,
+        }
+    }
+
+    /// Returns the usage of a dimension.
+    pub fn used(&self, dimension: &str) -> u64 {
+        self.usage.get(dimension).copied().unwrap_or(0)
+    }
+
+    /// Returns the usage of a dimension with its reservations.
+    pub fn taken(&self, dimension: &str) -> u64 {
+        self.used(dimension).saturating_add(self.reserved.get(dimension).copied().unwrap_or(0))
+    }
+
+    /// Returns the dimension that keeps attached executions from starting.
+    pub fn spent(&self) -> Option<&String> {
+        let full = self.terms.hard_limits.iter().find(|(dimension, limit)| self.used(dimension) >= **limit);
+        full.map(|(dimension, _)| dimension).or(self.closed.as_ref())
+    }
+
+    /// Returns the number of waiters to wake.
+    pub fn calls(&self) -> u64 {
+        if self.head.waiting > 0 && self.spent().is_none() { CALLS_MAX } else { 0 }
+    }
+
+    /// Returns the time of its next upkeep.
+    pub(crate) fn next_due(&self) -> Option<TimestampMs> {
+        match self.head.created_at {
+            _ if self.calls() > 0 => Some(AT_ONCE),
+            Some(_) => self.next_reset_at,
+            None => Some(self.kept_until),
+        }
+    }
+
+    /// Starts an interval.
+    pub(crate) fn schedule(&mut self, now: TimestampMs) {
+        self.next_reset_at = (self.terms.reset_interval_ms > 0).then(|| now.plus(self.terms.reset_interval_ms));
+    }
+
+    /// Removes amounts from the reserved ones.
+    pub(crate) fn unreserve(&mut self, amounts: &Amounts) {
+        self.reserved.retain(|dimension, held| {
+            *held = held.saturating_sub(amounts.get(dimension).copied().unwrap_or(0));
+            *held > 0
+        });
+        self.closed.take_if(|dimension| amounts.contains_key(dimension.as_str()));
+    }
+}
+
+impl Named for Budget {
+    fn key(&self) -> RecordKey {
+        LimitId::Budget(self.id).key()
+    }
+
+    fn weight(&self) -> usize {
+        2000 + 200 * (self.usage.len() + self.terms.hard_limits.len())
+    }
+}
+
+impl Timed for Budget {
+    fn alarm(&self) -> Option<Alarm> {
+        Some(Alarm { at: self.head.due_at?, limit: LimitId::Budget(self.id), about: About::Limit })
+    }
+}
+
+macro_rules! dependents {
+    ($($(#[$doc:meta])* $kind:ident($name:ty) { $($amounts:ident)? })*) => {$(
+        $(#[$doc])*
+        #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+        pub struct $kind {
+            /// The budget.
+            pub budget_id: BudgetId,
+            /// Its name within the budget.
+            pub name: $name,
+            /// The generation of the budget.
+            pub generation: u64,
+            /// The time of its removal.
+            pub expires_at: TimestampMs,
+            $(#[doc = "The amounts."] pub $amounts: Amounts,)?
+        }
+
+        impl Named for $kind {
+            fn key(&self) -> RecordKey {
+                About::$kind(Clone::clone(&self.name)).key(LimitId::Budget(self.budget_id))
+            }
+        }
+
+        impl Timed for $kind {
+            fn alarm(&self) -> Option<Alarm> {
+                let about = About::$kind(Clone::clone(&self.name));
+                Some(Alarm { at: self.expires_at, limit: LimitId::Budget(self.budget_id), about })
+            }
+        }
+    )*};
+}
+
+dependents! {
+    /// The proof that a report or a settlement was counted.
+    Receipt(String) {}
+    /// Amounts that are set aside.
+    Reservation(String) { amounts }
+    /// The recorded spending of one execution.
+    Ledger(ExecutionId) { amounts }
+}

@@ -1,0 +1,246 @@
+//! Defines a quota policy with its sliding window and its slots.
+
+use super::alarm::{AT_ONCE, About, Alarm, CALLS_MAX, Head, Timed};
+use super::gate::LimitId;
+use crate::ids::{ExecutionId, QuotaPolicyId};
+use crate::record::{KeptKind, Named, RecordKey};
+use crate::time::TimestampMs;
+use bincode::{Decode, Encode};
+use std::collections::BTreeMap;
+
+/// The most slots of one quota policy.
+pub const SLOTS_MAX: u64 = 65_536;
+
+/// The age at which a slot is compared with its execution, and the time between such audits.
+pub const AUDIT_MS: u64 = 10_000;
+
+/// The time for which room is kept for woken waiters.
+const PATIENCE_MS: u64 = 250;
+
+/// A window is exact up to this many entries. Further admissions share one entry for each such part of its length.
+const WINDOW_PARTS: u64 = 64;
+
+/// The definition of a quota policy.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct QuotaTerms {
+    /// The length of the window.
+    pub window_seconds: u64,
+    /// The most admissions within the window, or 0.
+    pub rate: u64,
+    /// The most slots, or 0.
+    pub cap: u64,
+    /// The most that is added to the advised wait.
+    pub jitter_ms: u64,
+}
+
+/// A quota policy with its load.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Quota {
+    /// Its id.
+    pub id: QuotaPolicyId,
+    /// The fields of every limit.
+    pub head: Head,
+    /// Its definition, or else the limits of the last `check_admission`.
+    pub terms: QuotaTerms,
+    /// Admissions by time, oldest first. A shared entry has the time of its newest admission.
+    pub window: Vec<(TimestampMs, u64)>,
+    /// The number of its slots.
+    pub active: u64,
+    /// Woken waiters that have not asked yet. It is negative if they ask before their waking is counted.
+    pub called: i64,
+    /// The time at which those are written off.
+    pub called_until: Option<TimestampMs>,
+    /// The time of the next audit of its slots.
+    pub audit_at: Option<TimestampMs>,
+    /// Counts the requests for an audit, so that one during an audit is not lost.
+    pub doubts: u64,
+}
+
+impl Quota {
+    /// Returns the state of an id that was never used.
+    pub fn unused(id: QuotaPolicyId) -> Self {
+        Self {
+            id,
+            head: Head::default(),
+            terms: QuotaTerms::default(),
+            window: Vec::new(),
+            active: 0,
+            called: 0,
+            called_until: None,
+            audit_at: None,
+            doubts: 0,
+        }
+    }
+
+    pub(crate) const fn window_ms(&self) -> u64 {
+        self.terms.window_seconds.saturating_mul(1000)
+    }
+
+    /// Returns the most slots that it hands out.
+    pub const fn cap(&self) -> u64 {
+        if self.terms.cap == 0 { SLOTS_MAX } else { self.terms.cap }
+    }
+
+    /// Counts the admissions within the window.
+    pub fn in_window(&self, now: TimestampMs) -> u64 {
+        self.window.iter().filter(|(at, _)| at.plus(self.window_ms()) > now).map(|(_, count)| count).sum()
+    }
+
+    /// Returns the time at which a full window admits again.
+    pub fn rate_frees_at(&self, now: TimestampMs) -> Option<TimestampMs> {
+        let mut newer = 0;
+        let (at, _) = self.window.iter().rfind(|(_, count)| {
+            newer += count;
+            newer >= self.terms.rate
+        })?;
+        Some(at.plus(self.window_ms())).filter(|at| self.terms.rate > 0 && *at > now)
+    }
+
+    /// Returns the number of admissions that both limits allow now.
+    pub fn room(&self, now: TimestampMs) -> u64 {
+        let slots = self.cap().saturating_sub(self.active);
+        if self.terms.rate == 0 { slots } else { slots.min(self.terms.rate.saturating_sub(self.in_window(now))) }
+    }
+
+    /// Returns the number of woken waiters for which room is kept.
+    pub(crate) fn expected(&self, now: TimestampMs) -> u64 {
+        let patient = self.called_until.is_some_and(|until| (1..=PATIENCE_MS).contains(&until.since(now)));
+        if patient { self.called.max(0) as u64 } else { 0 }
+    }
+
+    /// Returns the number of woken waiters that no worker wanted in time.
+    pub fn absent(&self, now: TimestampMs) -> u64 {
+        self.called.max(0) as u64 - self.expected(now)
+    }
+
+    /// Returns the number of waiters to wake. It doubles while no worker wants them, so that those behind get a turn.
+    pub fn calls(&self, now: TimestampMs) -> u64 {
+        match self.room(now) {
+            _ if self.head.waiting == 0 => 0,
+            _ if self.head.created_at.is_none() => CALLS_MAX,
+            0 => 0,
+            room => (room + 2 * self.absent(now)).saturating_sub(self.expected(now)).min(CALLS_MAX),
+        }
+    }
+
+    /// Counts woken waiters, and writes absent ones off.
+    pub(crate) fn count_calls(&mut self, woken: u64, absent: u64, now: TimestampMs) {
+        self.called = (self.called + woken as i64 - absent as i64).max(0);
+        let running = self.called_until.filter(|_| absent == 0);
+        self.called_until = (self.called > 0).then(|| running.unwrap_or(now.plus(PATIENCE_MS)));
+    }
+
+    /// Moves a window that lies in the future, because the clock has stepped back.
+    pub(crate) fn follow_clock(&mut self, now: TimestampMs) -> &mut Self {
+        let ahead = self.window.last().map_or(0, |(at, _)| at.since(now));
+        self.window.iter_mut().for_each(|(at, _)| *at = at.minus(ahead));
+        self
+    }
+
+    /// Adds an admission to the window.
+    pub(crate) fn enter(&mut self, now: TimestampMs) {
+        let length = self.window_ms();
+        self.window.retain(|(at, count)| at.plus(length) > now && *count > 0);
+        let part = |at: TimestampMs| at.0 / (length / WINDOW_PARTS).max(1) as i64;
+        let long = self.window.len() as u64 >= WINDOW_PARTS;
+        match self.window.last_mut() {
+            _ if self.terms.rate == 0 => {}
+            Some(last) if last.0 == now || (long && part(last.0) == part(now)) => *last = (now, last.1 + 1),
+            _ => self.window.push((now, 1)),
+        }
+    }
+
+    /// Takes an admission out of the window.
+    pub(crate) fn roll_back(&mut self, admitted_at: TimestampMs, now: TimestampMs) {
+        if admitted_at.plus(self.window_ms()) > now
+            && let Some((_, count)) = self.window.iter_mut().find(|(at, _)| *at >= admitted_at)
+        {
+            *count = count.saturating_sub(1);
+        }
+    }
+
+    /// Returns the time of its next upkeep.
+    pub(crate) fn next_due(&self, now: TimestampMs) -> Option<TimestampMs> {
+        let call = match self.head.waiting {
+            0 => None,
+            _ if self.calls(now) > 0 => Some(AT_ONCE),
+            _ if self.room(now) > 0 => self.called_until,
+            _ => self.rate_frees_at(now),
+        };
+        let emptied = self.window.last().map(|(at, _)| at.plus(self.window_ms()));
+        let removal = emptied.filter(|at| self.head.created_at.is_none() && *at > now);
+        [call, self.audit_at, removal].into_iter().flatten().min()
+    }
+}
+
+impl Named for Quota {
+    fn key(&self) -> RecordKey {
+        LimitId::Quota(self.id).key()
+    }
+
+    fn weight(&self) -> usize {
+        200 + 16 * self.window.len()
+    }
+}
+
+impl Timed for Quota {
+    fn alarm(&self) -> Option<Alarm> {
+        Some(Alarm { at: self.head.due_at?, limit: LimitId::Quota(self.id), about: About::Limit })
+    }
+}
+
+/// The right of one execution to run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Slot {
+    /// The turn that it admits. It is 0 for a slot of `check_admission`.
+    pub ticket: u64,
+    /// The time of the admission.
+    pub at: TimestampMs,
+    /// The time from which it is freed unless the execution runs.
+    pub audit_at: TimestampMs,
+}
+
+/// The slots of one partition's executions. They share a record, because a claim takes many at once.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Slots {
+    /// The quota policy.
+    pub quota_id: QuotaPolicyId,
+    /// The partition of the executions.
+    pub partition: u16,
+    /// The slots.
+    pub held: BTreeMap<ExecutionId, Slot>,
+}
+
+impl Named for Slots {
+    fn key(&self) -> RecordKey {
+        KeptKind::QuotaSlots.key(&[self.quota_id.as_uuid().as_bytes(), &self.partition.to_be_bytes()])
+    }
+
+    fn weight(&self) -> usize {
+        100 + 80 * self.held.len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_window_of_bounded_size_never_admits_above_its_rate_and_little_below() {
+        let mut quota = Quota::unused(uuid::Uuid::nil().into());
+        quota.terms = QuotaTerms { window_seconds: 2, rate: 500, ..QuotaTerms::default() };
+        let mut admitted = Vec::new();
+        for now in (0..20_000).step_by(3).map(TimestampMs) {
+            assert_eq!(quota.room(now) == 0, quota.rate_frees_at(now).is_some());
+            if quota.room(now) > 0 {
+                quota.enter(now);
+                admitted.push(now);
+            }
+            assert!(quota.window.len() < 140);
+        }
+        assert!(admitted.windows(501).all(|run| run[500].since(run[0]) >= 2000));
+        assert!(admitted.len() >= 4900, "{}", admitted.len());
+        let earlier = TimestampMs(5000);
+        assert_eq!(quota.follow_clock(earlier).room(earlier.plus(2000)), 500);
+    }
+}
