@@ -1,0 +1,154 @@
+//! Reads a page of frames from the store, merging the modes by id.
+//!
+//! The head and the closed marker come from one snapshot. Frames never change, so later loads agree with it,
+//! except that trimmed frames are absent.
+
+use crate::engine::EngineHandle;
+use leasehold_contract::{EngineResult, FrameVisibility, StreamFrames};
+use leasehold_core::record::{AttemptKey, Execution, Named, Record, RecordKey};
+use leasehold_core::stream::{Closure, FrameId, StoredFrame, StreamHead, StreamId, StreamMode};
+use leasehold_core::time::Rfc3339;
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// The most frames and bytes of one load.
+const LOAD_FRAMES: usize = 256;
+const LOAD_BYTES: usize = 512 << 10;
+
+/// The frames that one step of a search loads.
+const PROBES: u64 = 8;
+
+/// The frames that a reader wants. Both ends are included.
+pub(super) struct Query {
+    pub stream: StreamId,
+    pub from: FrameId,
+    pub to: FrameId,
+    pub visibility: FrameVisibility,
+    pub limit: usize,
+    pub bytes: usize,
+}
+
+impl Query {
+    pub fn shows(&self, mode: StreamMode) -> bool {
+        self.visibility == FrameVisibility::All || mode != StreamMode::BestEffort
+    }
+}
+
+/// Frames, with the state of their stream.
+#[derive(Default)]
+pub(super) struct Page {
+    pub frames: Vec<Arc<StoredFrame>>,
+    pub has_more: bool,
+    /// The id of the stream's newest frame.
+    pub last_id: FrameId,
+    pub closure: Option<Closure>,
+    /// The execution. It is absent from a page of pushed frames.
+    pub execution: Option<Arc<Execution>>,
+}
+
+impl Page {
+    pub fn shown(&self) -> StreamFrames {
+        let fenced = self.closure.is_some_and(Closure::is_fenced);
+        let mut shown = StreamFrames::default();
+        shown.frames = self.frames.iter().map(|frame| frame.shown(fenced)).collect();
+        shown.has_more = self.has_more;
+        (shown.closed_at, shown.closed_reason) = self.closure.map(|closed| (Rfc3339(closed.at), closed.reason)).unzip();
+        shown
+    }
+}
+
+async fn load(engine: &EngineHandle, stream: StreamId, keys: &[RecordKey]) -> EngineResult<Vec<Option<Record>>> {
+    let loaded = engine.env.backend.load(stream.execution_id.home(), keys, &[]).await;
+    Ok(loaded.map_err(engine.store_failed("read_stream"))?.records)
+}
+
+/// Loads the head or the summary of a stream, and a page without frames.
+pub(super) async fn open<T: Named>(engine: &EngineHandle, stream: StreamId) -> EngineResult<(Option<Arc<T>>, Page)> {
+    if stream.execution_id.partition() >= engine.partition_count() {
+        return Ok((None, Page::default()));
+    }
+    let attempt = AttemptKey { execution: stream.execution_id.uuid(), index: stream.attempt_index };
+    let keys = [RecordKey::Execution(attempt.execution), RecordKey::Attempt(attempt), stream.key(T::KEPT)];
+    let records = load(engine, stream, &keys).await?;
+    let [Some(Record::Execution(execution)), earlier, record] = records.as_slice() else {
+        return Ok((None, Page::default()));
+    };
+    if execution.is_being_removed() {
+        return Ok((None, Page::default()));
+    }
+    let closure = match earlier {
+        Some(Record::Attempt(attempt)) => Closure::of_ended(attempt),
+        _ => Closure::of_current(execution).filter(|_| execution.current_attempt_index() == stream.attempt_index),
+    };
+    Ok((
+        record.as_ref().and_then(Record::named),
+        Page { closure, execution: Some(execution.clone()), ..Page::default() },
+    ))
+}
+
+/// The unread frames of one mode.
+struct Run {
+    mode: StreamMode,
+    places: Range<u64>,
+    loaded: VecDeque<Arc<StoredFrame>>,
+}
+
+pub(super) async fn read(engine: &EngineHandle, query: &Query) -> EngineResult<Page> {
+    let (head, mut page) = open::<StreamHead>(engine, query.stream).await?;
+    let Some(head) = head else { return Ok(page) };
+    page.last_id = head.last_id();
+    let (mut runs, mut bytes) = (Vec::new(), 0);
+    for &mode in StreamMode::ALL {
+        if query.shows(mode) && head.tracks[mode as usize].last_id >= query.from {
+            runs.push(Run { mode, places: seek(engine, &head, mode, query.from).await?, loaded: VecDeque::new() });
+        }
+    }
+    loop {
+        for Run { mode, places, loaded } in &mut runs {
+            while loaded.is_empty() && places.start < places.end {
+                let fitting = LOAD_BYTES / head.tracks[*mode as usize].weight_max.max(1) as usize;
+                let count = fitting.clamp(1, LOAD_FRAMES).min(query.limit + 1 - page.frames.len());
+                let keys: Vec<_> =
+                    places.by_ref().take(count).map(|place| head.stream.frame_key(*mode, place)).collect();
+                let records = load(engine, head.stream, &keys).await?;
+                loaded.extend(records.iter().flatten().filter_map(Record::named::<StoredFrame>));
+            }
+        }
+        let oldest = runs.iter_mut().min_by_key(|run| run.loaded.front().map_or(FrameId::MAX, |frame| frame.id));
+        let Some(frame) = oldest.and_then(|run| run.loaded.pop_front()).filter(|frame| frame.id <= query.to) else {
+            return Ok(page);
+        };
+        if page.frames.len() == query.limit || bytes >= query.bytes {
+            return Ok(Page { has_more: true, ..page });
+        }
+        bytes += frame.weight();
+        page.frames.push(frame);
+    }
+}
+
+/// Returns the places of a mode's frames from an id on.
+async fn seek(engine: &EngineHandle, head: &StreamHead, mode: StreamMode, from: FrameId) -> EngineResult<Range<u64>> {
+    let visible = head.visible(mode, engine.env.time.now());
+    if from.ms == 0 && from.seq <= 1 {
+        return Ok(visible);
+    }
+    // The guess is exact if no frame of another mode follows `from`.
+    let guess = visible.end.saturating_sub((head.last_id().seq + 1).saturating_sub(from.seq)).max(visible.start);
+    let (mut low, mut high) = (visible.start, visible.end);
+    let mut probes: Vec<_> = (guess.saturating_sub(1).max(low)..high.min(guess + 1)).collect();
+    while low < high {
+        let keys: Vec<_> = probes.iter().map(|place| head.stream.frame_key(mode, *place)).collect();
+        let records = load(engine, head.stream, &keys).await?;
+        for (place, record) in probes.into_iter().zip(records) {
+            if record.and_then(|record| record.named::<StoredFrame>()).is_some_and(|frame| frame.id >= from) {
+                high = place;
+                break;
+            }
+            low = place + 1;
+        }
+        probes = (1..=PROBES).map(|step| low + (high - low) * step / (PROBES + 1)).collect();
+        probes.dedup();
+    }
+    Ok(low..visible.end)
+}

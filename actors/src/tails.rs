@@ -1,0 +1,232 @@
+//! Pushes durable frames to the tails that wait on this node, and bounds the readers of streams.
+//!
+//! All tails of an execution share one small buffer. A partition never waits for a tail: one that falls behind
+//! the buffer reads the store.
+
+use leasehold_backend::Clock;
+use leasehold_core::decision::Change;
+use leasehold_core::error::EngineError;
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{Named, Record};
+use leasehold_core::stream::{Closure, StoredFrame, StreamId};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
+use std::time::Duration;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+/// The most tails of a node.
+const TAILS_MAX: usize = 10_000;
+
+/// The most reads at once. One more is refused.
+const READS_MAX: usize = 64;
+
+/// The most tails that read the store at once. The others wait.
+const CATCH_UPS_MAX: usize = 16;
+const CATCH_UP_WAIT: Duration = Duration::from_secs(10);
+
+/// The bytes of the buffer of an execution, beside its newest frame.
+const BUFFER_BYTES: usize = 64 << 10;
+
+/// A change that tails learn of once it is durable.
+pub enum Notice {
+    /// A frame was appended.
+    Frame(Arc<StoredFrame>),
+    /// A stream of the execution was closed, or the execution ended.
+    Closed(ExecutionId),
+}
+
+impl Notice {
+    /// Returns the notice of a change. The end of an execution is announced with its watchers instead.
+    pub(crate) fn of(change: &Change) -> Option<Self> {
+        match (&change.old, change.new.as_ref()?) {
+            (Some(Record::Execution(old)), Record::Execution(new)) => {
+                let was_open =
+                    !new.vector().is_terminal() && old.attempt.is_some() && Closure::of_current(old).is_none();
+                let replaced = old.current_attempt_index() != new.current_attempt_index();
+                (was_open && (replaced || Closure::of_current(new).is_some())).then_some(Self::Closed(new.id))
+            }
+            (_, new) => new.named().map(Self::Frame),
+        }
+    }
+}
+
+/// The newest frames of an execution, without gaps, and its tails.
+#[derive(Default)]
+struct Buffer {
+    /// Counts the changes after which a tail must read the store.
+    version: u64,
+    frames: VecDeque<Arc<StoredFrame>>,
+    bytes: usize,
+    tails: BTreeMap<u64, Option<Waker>>,
+}
+
+impl Buffer {
+    fn push(&mut self, frame: Arc<StoredFrame>) {
+        if self.frames.back().is_some_and(|last| (last.stream, last.id.seq + 1) != (frame.stream, frame.id.seq)) {
+            self.reset();
+        }
+        while self.bytes > BUFFER_BYTES
+            && let Some(oldest) = self.frames.pop_front()
+        {
+            self.bytes -= oldest.weight();
+        }
+        self.bytes += frame.weight();
+        self.frames.push_back(frame);
+        self.wake();
+    }
+
+    fn reset(&mut self) {
+        self.version += 1;
+        (self.frames, self.bytes) = (VecDeque::new(), 0);
+        self.wake();
+    }
+
+    fn wake(&mut self) {
+        self.tails.values_mut().filter_map(Option::take).for_each(Waker::wake);
+    }
+}
+
+/// The tails and stream readers of a node.
+pub(crate) struct Tails {
+    buffers: Mutex<BTreeMap<ExecutionId, Buffer>>,
+    places: Semaphore,
+    reads: Semaphore,
+    catch_ups: Semaphore,
+}
+
+impl Default for Tails {
+    fn default() -> Self {
+        let [places, reads, catch_ups] = [TAILS_MAX, READS_MAX, CATCH_UPS_MAX].map(Semaphore::new);
+        Self { buffers: Mutex::default(), places, reads, catch_ups }
+    }
+}
+
+const fn exhausted(pool: &'static str, max: usize) -> EngineError {
+    EngineError::ResourceExhausted { pool, max: max as u64, retry_after_ms: Some(1000) }
+}
+
+impl Tails {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ExecutionId, Buffer>> {
+        self.buffers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the number of open tails.
+    pub(crate) fn count(&self) -> usize {
+        TAILS_MAX - self.places.available_permits()
+    }
+
+    /// Admits a read, or refuses it at once.
+    pub(crate) fn admit_read(&self) -> Result<SemaphorePermit<'_>, EngineError> {
+        self.reads.try_acquire().map_err(|_| exhausted("stream_ops", READS_MAX))
+    }
+
+    /// Waits until a tail may read the store, for a limited time.
+    pub(crate) async fn catch_up(&self, clock: &dyn Clock) -> Result<SemaphorePermit<'_>, EngineError> {
+        let permit = tokio::select! {
+            biased;
+            permit = self.catch_ups.acquire() => permit.ok(),
+            () = async { clock.sleep(CATCH_UP_WAIT).await } => None,
+        };
+        permit.ok_or(exhausted("stream_ops", CATCH_UPS_MAX))
+    }
+
+    /// Registers a tail. It reads the store only afterwards, so that it misses nothing.
+    pub(crate) fn open(self: &Arc<Self>, execution_id: ExecutionId) -> Result<Seat, EngineError> {
+        self.places.try_acquire().map_err(|_| exhausted("stream_tails", TAILS_MAX))?.forget();
+        let mut buffers = self.lock();
+        let tails = &mut buffers.entry(execution_id).or_default().tails;
+        let number = tails.last_key_value().map_or(0, |(last, _)| last + 1);
+        tails.insert(number, None);
+        Ok(Seat { tails: self.clone(), execution_id, number })
+    }
+
+    /// Passes a durable change on. Takes no lock on a node without tails.
+    pub(crate) fn publish(&self, notice: Notice) {
+        let id = match &notice {
+            Notice::Frame(frame) => frame.stream.execution_id,
+            Notice::Closed(id) => *id,
+        };
+        if self.count() > 0
+            && let Some(buffer) = self.lock().get_mut(&id)
+        {
+            match notice {
+                Notice::Frame(frame) => buffer.push(frame),
+                Notice::Closed(_) => buffer.reset(),
+            }
+        }
+    }
+
+    /// Sends the tails of a partition to the store, because its actor has started or ended.
+    pub(crate) fn reload(&self, partition: Partition) {
+        self.lock().iter_mut().filter(|(id, _)| id.home() == partition).for_each(|(_, buffer)| buffer.reset());
+    }
+}
+
+/// The registration of one tail. Dropping it frees its place.
+pub(crate) struct Seat {
+    tails: Arc<Tails>,
+    execution_id: ExecutionId,
+    number: u64,
+}
+
+impl Seat {
+    /// Returns the version of the buffer. A tail takes it before it reads the store.
+    pub(crate) fn version(&self) -> u64 {
+        self.tails.lock().get(&self.execution_id).map_or(0, |buffer| buffer.version)
+    }
+
+    /// Waits for the frames after number `seen`. Returns `None` if the tail must read the store.
+    pub(crate) async fn pushed(&self, version: u64, stream: StreamId, seen: u64) -> Option<Vec<Arc<StoredFrame>>> {
+        std::future::poll_fn(|context| {
+            let mut buffers = self.tails.lock();
+            let Some(buffer) = buffers.get_mut(&self.execution_id).filter(|buffer| buffer.version == version) else {
+                return Poll::Ready(None);
+            };
+            let newest = buffer.frames.back().filter(|frame| frame.stream == stream).map_or(0, |frame| frame.id.seq);
+            if newest <= seen {
+                buffer.tails.insert(self.number, Some(context.waker().clone()));
+                // Tails wake in order, so the last is the likeliest to need the frames still.
+                if !buffer.frames.is_empty() && buffer.tails.values().rev().all(Option::is_some) {
+                    (buffer.frames, buffer.bytes) = (VecDeque::new(), 0);
+                }
+                return Poll::Pending;
+            }
+            let first = buffer.frames.len().checked_sub((newest - seen) as usize);
+            Poll::Ready(first.map(|first| buffer.frames.range(first..).cloned().collect()))
+        })
+        .await
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        let mut buffers = self.tails.lock();
+        if let Some(buffer) = buffers.get_mut(&self.execution_id) {
+            buffer.tails.remove(&self.number);
+            if buffer.tails.is_empty() {
+                buffers.remove(&self.execution_id);
+            }
+        }
+        self.tails.places.add_permits(1);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reads_and_tails_have_separate_bounds_and_give_their_places_back() {
+        let tails = Arc::new(Tails::default());
+        let open = |number: usize| tails.open(ExecutionId::from_parts(number as u16 % 7, uuid::Uuid::nil()));
+        let seats: Vec<_> = (0..10_000).map(|number| open(number).unwrap()).collect();
+        assert_eq!(open(0).err(), Some(exhausted("stream_tails", 10_000)));
+        let reads: Vec<_> = (0..64).map(|_| tails.admit_read().unwrap()).collect();
+        assert_eq!(tails.admit_read().err(), Some(exhausted("stream_ops", 64)));
+        drop((seats, reads));
+        assert!(tails.lock().is_empty());
+        assert!(tails.count() == 0 && tails.admit_read().is_ok());
+    }
+}

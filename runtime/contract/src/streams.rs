@@ -1,0 +1,242 @@
+//! The types of reading, tailing and following streams.
+
+use crate::feed::{Feed, Resumable};
+use leasehold_core::ids::{AttemptIndex, ExecutionId};
+use leasehold_core::state::PublicState;
+use leasehold_core::stream::{PATCH_KIND, StreamSummary};
+use leasehold_core::time::Rfc3339;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+pub use leasehold_core::stream::{
+    FRAME_BYTES_MAX, Frame, FrameEncoding, FrameId, FrameKind, NULL_SENTINEL, StreamCloseReason, StreamCursor,
+    StreamFrame, StreamMode,
+};
+
+/// The most frames of one read.
+pub const STREAM_READ_MAX: u32 = 10_000;
+
+/// The longest wait of `tail_stream`.
+pub const TAIL_BLOCK_MS_MAX: u64 = 30_000;
+
+/// The frames that a reader wants.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FrameVisibility {
+    /// Every frame.
+    #[default]
+    #[serde(alias = "")]
+    All,
+    /// Durable frames and patches of the summary.
+    ExcludeBestEffort,
+}
+
+/// Arguments of `read_stream`. Refused with `invalid_input` and with `resource_exhausted` of `stream_ops`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ReadStream {
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The attempt, from 0.
+    pub attempt_index: u32,
+    /// The first position, included. The default is `start`.
+    pub from: Option<StreamCursor>,
+    /// The last position, included. The default is `end`.
+    pub to: Option<StreamCursor>,
+    /// The most frames, from 1 to 10,000. The default is 100.
+    pub limit: Option<u32>,
+    /// The frames to return. The default is `all`.
+    pub visibility: Option<FrameVisibility>,
+}
+
+impl ReadStream {
+    /// Reads the first page of a stream.
+    pub const fn new(execution_id: ExecutionId, attempt_index: u32) -> Self {
+        Self { execution_id, attempt_index, from: None, to: None, limit: None, visibility: None }
+    }
+}
+
+/// Arguments of `tail_stream`. Refused with `invalid_input` and with `resource_exhausted` of `stream_tails`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct TailStream {
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The attempt, from 0.
+    pub attempt_index: u32,
+    /// The id of the last frame seen. The default is `0-0`, the beginning.
+    pub after: Option<StreamCursor>,
+    /// The longest wait for a frame, at most 30 seconds. The default is no wait.
+    pub block_ms: Option<u64>,
+    /// The most frames, from 1 to 10,000. The default is 50.
+    pub limit: Option<u32>,
+    /// The frames to return. The default is `all`.
+    pub visibility: Option<FrameVisibility>,
+}
+
+impl TailStream {
+    /// Tails from the beginning, without waiting.
+    pub const fn new(execution_id: ExecutionId, attempt_index: u32) -> Self {
+        Self { execution_id, attempt_index, after: None, block_ms: None, limit: None, visibility: None }
+    }
+}
+
+/// A page of a stream. A reader has everything once `closed_at` is set and `has_more` is false.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct StreamFrames {
+    /// The frames, oldest first. A page ends early after about 4 MiB.
+    pub frames: Vec<StreamFrame>,
+    /// True if the range has frames after this page.
+    pub has_more: bool,
+    /// The time since which the stream takes no frames.
+    pub closed_at: Option<Rfc3339>,
+    /// The reason for closing.
+    pub closed_reason: Option<StreamCloseReason>,
+}
+
+/// Arguments of `read_summary`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ReadSummary {
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The attempt, from 0.
+    pub attempt_index: u32,
+}
+
+impl ReadSummary {
+    /// Names the summary of an attempt.
+    pub const fn new(execution_id: ExecutionId, attempt_index: u32) -> Self {
+        Self { execution_id, attempt_index }
+    }
+}
+
+/// Outcome of `read_summary`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct SummaryRead {
+    /// The summary. It is absent before the first patch.
+    pub summary: Option<SummaryDocument>,
+    /// True if the attempt has been cut off.
+    pub fenced: bool,
+}
+
+/// The result of all patches of an attempt.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct SummaryDocument {
+    /// A JSON object.
+    pub document: serde_json::Value,
+    /// The number of patches so far.
+    pub version: u64,
+    /// The format of the patches.
+    pub patch_kind: String,
+    /// The time of the first patch.
+    pub first_applied_at: Rfc3339,
+    /// The time of the last patch.
+    pub last_updated_at: Rfc3339,
+}
+
+impl SummaryDocument {
+    /// Reads a summary's record.
+    pub fn of(summary: &StreamSummary) -> crate::EngineResult<Self> {
+        Ok(Self {
+            document: summary.parsed()?.into(),
+            version: summary.version,
+            patch_kind: PATCH_KIND.to_owned(),
+            first_applied_at: Rfc3339(summary.first_applied_at),
+            last_updated_at: Rfc3339(summary.last_updated_at),
+        })
+    }
+}
+
+/// Arguments of `follow_execution`.
+///
+/// Refused with `invalid_input`, `execution_not_found` and `resource_exhausted` of `stream_tails`.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct FollowExecution {
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The cursor of the last item seen, `<attempt>:<ms>-<seq>`. The default is `0:0-0`, the beginning.
+    pub cursor: Option<String>,
+}
+
+impl FollowExecution {
+    /// Follows from the first attempt.
+    pub const fn new(execution_id: ExecutionId) -> Self {
+        Self { execution_id, cursor: None }
+    }
+}
+
+impl Resumable<Followed> for FollowExecution {
+    fn id(item: &Followed) -> Option<String> {
+        Some(item.cursor.clone())
+    }
+
+    fn resume(&mut self, id: &str) -> crate::EngineResult<()> {
+        self.cursor = Some(id.to_owned());
+        Ok(())
+    }
+}
+
+/// Outcome of `follow_execution`.
+pub type FollowFeed = Feed<Followed>;
+
+/// An item of `follow_execution` with its position.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Followed {
+    /// The cursor that resumes after this item.
+    pub cursor: String,
+    /// The item.
+    #[serde(flatten)]
+    pub item: FollowItem,
+}
+
+/// A piece of an execution's output.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(tag = "type", rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum FollowItem {
+    /// A frame.
+    Frame(StreamFrame),
+    /// Frames that were trimmed before the reader reached them.
+    Skipped {
+        /// Their number.
+        count: u64,
+    },
+    /// The end of an attempt that wrote frames. Later frames belong to a new attempt.
+    Closed {
+        /// The attempt.
+        attempt_index: AttemptIndex,
+        /// The reason.
+        reason: StreamCloseReason,
+        /// True if the attempt was cut off. This marks all its frames.
+        fenced: bool,
+    },
+    /// The end of the execution. It is the last item.
+    Ended(FollowEnd),
+}
+
+/// The outcome of a followed execution.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct FollowEnd {
+    /// The state in which it ended.
+    pub public_state: PublicState,
+    /// The result, if it has one.
+    pub result: Option<String>,
+    /// The encoding of `result`: `base64` unless the bytes are UTF-8.
+    pub encoding: FrameEncoding,
+    /// The reason why it did not complete.
+    pub failure_reason: Option<String>,
+}
+
+impl FollowEnd {
+    /// Describes an end.
+    pub fn new(public_state: PublicState, result: Option<&[u8]>, failure_reason: Option<String>) -> Self {
+        let (result, encoding) = result.map(FrameEncoding::spell).unzip();
+        Self { public_state, result, encoding: encoding.unwrap_or_default(), failure_reason }
+    }
+}

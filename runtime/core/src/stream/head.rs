@@ -1,0 +1,107 @@
+//! Counts the frames of a stream and decides which are kept.
+
+use super::cursor::FrameId;
+use super::frame::{Frame, StoredFrame, StreamId, StreamMode};
+use crate::ids::LeaseEpoch;
+use crate::record::{KeptKind, Named, RecordKey};
+use crate::time::TimestampMs;
+use std::ops::Range;
+
+/// The patches that stay readable as frames.
+const PATCHES_KEPT: u64 = 64;
+
+/// The frames of one mode, by their places.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct Track {
+    /// The first that the store has. Those before `first` wait for their deletion.
+    pub stored: u64,
+    /// The first that readers see.
+    pub first: u64,
+    /// The place of the next.
+    pub next: u64,
+    /// The id of the newest.
+    pub last_id: FrameId,
+    /// The largest weight so far, by which readers size their loads.
+    pub weight_max: u32,
+}
+
+/// The counters of a stream.
+#[derive(Clone, Debug, PartialEq, bincode::Encode, bincode::Decode)]
+pub struct StreamHead {
+    /// The stream.
+    pub stream: StreamId,
+    /// The frames of each mode, in the order of [`StreamMode::ALL`].
+    pub tracks: [Track; 3],
+    /// The average rate of best-effort frames.
+    pub rate_hz: f64,
+    /// The end of a stream that has had only best-effort frames.
+    pub expires_at: Option<TimestampMs>,
+    /// The last numbered append: its lease, its number, its last frame and its version of the summary.
+    pub numbered: Option<(LeaseEpoch, u64, FrameId, Option<u64>)>,
+}
+
+impl Named for StreamHead {
+    fn key(&self) -> RecordKey {
+        self.stream.key(KeptKind::StreamHead)
+    }
+}
+
+impl StreamHead {
+    /// Makes the head of a stream without frames.
+    pub fn new(stream: StreamId) -> Self {
+        Self { stream, tracks: Default::default(), rate_hz: 0.0, expires_at: None, numbered: None }
+    }
+
+    /// Returns the id of the newest frame. Its `seq` counts all frames ever appended.
+    pub fn last_id(&self) -> FrameId {
+        self.tracks.iter().map(|track| track.last_id).max().unwrap_or_default()
+    }
+
+    /// Returns the places of the frames that readers see.
+    pub fn visible(&self, mode: StreamMode, now: TimestampMs) -> Range<u64> {
+        let track = &self.tracks[mode as usize];
+        if self.expires_at.is_some_and(|at| at <= now) { track.next..track.next } else { track.first..track.next }
+    }
+
+    /// Numbers a frame and trims its mode. Keeps `maxlen` durable frames.
+    pub(crate) fn push(&mut self, frame: &Frame, payload: Vec<u8>, maxlen: u64, now: TimestampMs) -> StoredFrame {
+        let last = self.last_id();
+        let id = FrameId { ms: last.ms.max(now.0.max(0) as u64), seq: last.seq + 1 };
+        let (ttl_ms, live) = (frame.live_ms(), self.visible(StreamMode::BestEffort, now));
+        self.tracks[StreamMode::BestEffort as usize].first = live.start;
+        self.expires_at = ttl_ms.filter(|_| live.end == last.seq).map(|ttl_ms| now.plus(2 * u64::from(ttl_ms)));
+        let kept = match ttl_ms {
+            Some(ttl_ms) => self.measure(frame, ttl_ms, id.ms),
+            None if frame.mode == StreamMode::Summary => PATCHES_KEPT,
+            None => maxlen,
+        };
+        let track = &mut self.tracks[frame.mode as usize];
+        let frame_type = frame.frame_type.as_deref().filter(|name| !name.is_empty()).unwrap_or(frame.kind.as_str());
+        let stored = StoredFrame {
+            id,
+            frame_type: frame_type.to_owned(),
+            correlation_id: frame.correlation_id.clone(),
+            summary_version: (frame.mode == StreamMode::Summary).then_some(track.next + 1),
+            ttl_ms,
+            payload,
+            ..StoredFrame::empty(self.stream, frame.mode, track.next)
+        };
+        track.next += 1;
+        track.first = track.first.max(track.next.saturating_sub(kept));
+        track.last_id = id;
+        track.weight_max = track.weight_max.max(stored.weight() as u32);
+        stored
+    }
+
+    /// Updates the rate, and returns the number of best-effort frames to keep.
+    fn measure(&mut self, frame: &Frame, ttl_ms: u32, at_ms: u64) -> u64 {
+        let track = self.tracks[StreamMode::BestEffort as usize];
+        if track.next > 0 {
+            let alpha = frame.ema_alpha.filter(|alpha| *alpha > 0.0 && *alpha <= 1.0).unwrap_or(0.2);
+            self.rate_hz = alpha * 1000.0 / (at_ms - track.last_id.ms).max(1) as f64 + (1.0 - alpha) * self.rate_hz;
+        }
+        let floor = frame.maxlen_floor.unwrap_or(64).max(1);
+        let ceiling = frame.maxlen_ceiling.unwrap_or(16_384).max(floor);
+        ((self.rate_hz * f64::from(ttl_ms) / 500.0).ceil() as u64).clamp(floor.into(), ceiling.into())
+    }
+}

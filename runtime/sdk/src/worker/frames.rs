@@ -1,0 +1,29 @@
+//! The argument through which a handler writes its stream.
+
+use super::extract::{Call, FromCall, Rejection};
+use leasehold_contract::{AppendFrameOutcome, EngineResult, Frame};
+use leasehold_fleet::HandlerContext;
+
+/// The stream of the running attempt, in a local or a remote worker.
+///
+/// Each call returns once its frames are durable. It outlasts an outage while the lease does, and never appends twice.
+#[derive(Clone, Debug)]
+pub struct Frames(HandlerContext);
+
+impl Frames {
+    /// Appends text, bytes or a [`Frame`].
+    pub async fn send(&self, frame: impl Into<Frame>) -> EngineResult<AppendFrameOutcome> {
+        self.send_all(vec![frame.into()]).await
+    }
+
+    /// Appends from 1 to 256 frames in one commit, at most 131,072 bytes together.
+    pub async fn send_all(&self, frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
+        self.0.append_frames(frames).await
+    }
+}
+
+impl FromCall for Frames {
+    fn from_call(call: &Call) -> Result<Self, Rejection> {
+        Ok(Self(call.erased()))
+    }
+}

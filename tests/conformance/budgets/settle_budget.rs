@@ -1,0 +1,27 @@
+//! `settle_budget`: real spending replaces a reservation.
+
+use crate::case::Case;
+use crate::limited::{budget, hard, keyed, tokens};
+use leasehold_contract::UsageOutcome;
+
+pub async fn a_settlement_counts_once_and_never_above_the_limit(case: &mut Case) {
+    budget(case, 100, 0).await;
+    for key in ["a", "b"] {
+        case.engine.reserve_budget(keyed(40, key)).await.unwrap();
+    }
+    for (key, amount, outcome, after) in [
+        ("a", 25, UsageOutcome::Ok, [25, 40]),
+        ("a", 25, UsageOutcome::AlreadyApplied, [25, 40]),
+        ("unreserved", 5, UsageOutcome::Ok, [30, 40]),
+        ("b", 90, hard(30, 100), [100, 0]),
+    ] {
+        assert_eq!(case.engine.settle_budget(keyed(amount, key)).await, Ok(outcome));
+        assert_eq!(tokens(case).await, after);
+    }
+    assert_eq!(case.engine.reserve_budget(keyed(40, "a")).await, Ok(UsageOutcome::AlreadyApplied));
+}
+
+crate::suite::cases! {
+    codes []
+    a_settlement_counts_once_and_never_above_the_limit
+}
