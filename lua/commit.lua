@@ -12,7 +12,7 @@
 --   8    how many executions are created, followed by their ids
 --   ...  how many executions must exist, followed by their ids
 --   ...  groups to the end: command, number of its key, number of arguments,
---        arguments. Commands are HSET, HDEL, ZADD, ZREM and XADD; arguments
+--        arguments. Commands are HSET, HDEL, ZADD, ZREM, XADD and XTRIM; arguments
 --        of XADD are one entry's id and the letter e and an event, repeated.
 -- Returns:
 --   1 when it was applied, 0 when the head differs.
@@ -25,8 +25,8 @@
 --   `broken` from then on, and nothing is written to the partition any more.
 
 -- How many arguments belong together, and how many come before them.
-local WIDTH = { HSET = 2, HDEL = 1, ZADD = 2, ZREM = 1, XADD = 2 }
-local BEFORE = { HSET = 0, HDEL = 0, ZADD = 0, ZREM = 0, XADD = 1 }
+local WIDTH = { HSET = 2, HDEL = 1, ZADD = 2, ZREM = 1, XADD = 2, XTRIM = 2 }
+local BEFORE = { HSET = 0, HDEL = 0, ZADD = 0, ZREM = 0, XADD = 1, XTRIM = 0 }
 
 -- Where the groups begin, or why the executions do not allow the write. One
 -- read of all of them costs less than a question for each.

@@ -9,7 +9,7 @@
 --   Partition time as decimal text, or nothing when the owner or the epoch is
 --   another one by now.
 -- Errors:
---   UPGRADE the partition holds records of format 1, as after a failover that lost its upgrade.
+--   UPGRADE the partition has an older format, as after a failover that lost its upgrade.
 --
 -- The head under which something was last written is kept as `previous_*`, so
 -- that an owner which lost an answer finds out whether its commit landed, also
@@ -21,11 +21,11 @@ local function take(keys, args)
     return false
   end
   local time = head[5] or '0'
-  if not head[6] and not head[7] then
+  if head[6] ~= '3' and not head[7] then
     if time ~= '0' then
-      return redis.error_reply('UPGRADE ' .. keys[1] .. ' has format 1; run `leasehold migrate`')
+      return redis.error_reply('UPGRADE ' .. keys[1] .. ' has an older format; run `leasehold migrate`')
     end
-    redis.call('HSET', keys[1], 'format', '2')
+    redis.call('HSET', keys[1], 'format', '3')
   end
   if head[4] and head[4] ~= '0' then
     redis.call('HSET', keys[1], 'previous_epoch', head[2], 'previous_nonce', head[3], 'previous_seq', head[4])

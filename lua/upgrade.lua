@@ -1,4 +1,4 @@
--- Applies one turn of the upgrade, unless the partition has format 2 by now.
+-- Applies one turn of the upgrade, unless the partition has format 3 by now.
 --
 -- Keys:
 --   1    the partition's head
@@ -11,7 +11,7 @@
 --   SHAPE the arguments do not add up.
 local function upgrade(keys, args)
   find_globals()
-  if call('HGET', keys[1], 'format') then
+  if call('HGET', keys[1], 'format') == '3' then
     return 0
   end
   local obstacle = check_groups(keys, args, 1)

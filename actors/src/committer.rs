@@ -198,7 +198,10 @@ impl Committer {
         while let Some(Round { mut jobs, tries }) = stack.pop() {
             let parts = jobs.iter_mut().map(Job::lend).collect();
             let batch = Batch { node: self.node, seq: self.seq, parts };
+            let sent = self.env.clock.monotonic();
             let answer = self.env.backend.commit(&batch).await;
+            let took = self.env.clock.monotonic().saturating_sub(sent);
+            self.env.meters.totals().committed(&answer, batch.parts.iter().map(|part| part.changes.rows()).sum(), took);
             for (job, part) in jobs.iter_mut().zip(batch.parts) {
                 job.part = part;
             }
@@ -257,6 +260,7 @@ impl Committer {
             match outcome {
                 PartOutcome::Applied => {
                     self.env.trouble.wrote(|| job.part.grows());
+                    self.env.log.committed(&job.part);
                     job.tell(Settled::Durable);
                 }
                 PartOutcome::Refused => job.tell(Settled::Lost),
@@ -319,6 +323,7 @@ impl Committer {
                             None => job.tell(Settled::Lost),
                             Some(&epoch) if landed => {
                                 job.client.slot.renew(epoch);
+                                self.env.log.committed(&job.part);
                                 job.tell(Settled::Recovered { epoch });
                             }
                             Some(&epoch) => {

@@ -2,6 +2,7 @@
 
 use crate::cache::Cache;
 use crate::journal::Journal;
+use crate::meters::Meters;
 use crate::reading::Reading;
 use crate::time::PartitionClock;
 use crate::trouble::Trouble;
@@ -158,12 +159,26 @@ pub struct Env {
     pub new_executions: Runs,
     /// Memory used by the cached records of all partitions.
     pub(crate) cache: Arc<Cache>,
+    /// The ends of the event logs, and their subscribers.
+    pub(crate) log: Arc<crate::log::Logs>,
     /// Orders the reads after a start.
     pub(crate) reading: Reading,
     /// The cause while the store fails.
     pub(crate) trouble: Trouble,
+    /// The state of the sweep that removes what has ended.
+    pub(crate) retention: crate::retention::Retention,
+    /// Recent pollers, and the signals of the duties for workers and lanes.
+    pub(crate) staffing: crate::staffing::Staffing,
+    /// Paces searches and wakes bulk jobs.
+    pub(crate) looking: crate::looking::Looking,
+    /// Has a receiver for each partition with an errand to another under way.
+    pub(crate) errands: tokio::sync::watch::Sender<()>,
     /// Sums up mishaps for the log.
     pub(crate) journal: Journal,
+    /// Counts executions for stats and metrics.
+    pub(crate) meters: Meters,
+    /// The readers of streams.
+    pub(crate) tails: Arc<crate::tails::Tails>,
     /// True if the store has an inbox for outside writers.
     pub outside_writers: bool,
     /// Announces new inbox entries from within this process.
@@ -186,18 +201,25 @@ impl Env {
         let [new_flows, new_executions] = [Runs::new(options.partitions), Runs::new(options.partitions)];
         let cache = Arc::new(Cache::new(options.cache_bytes, options.partitions.num_flow_partitions));
         Self {
+            retention: crate::retention::Retention::default(),
+            staffing: crate::staffing::Staffing::default(),
+            log: crate::log::Logs::new(&options.partitions, options.event_buffer),
             reading: Reading::new(&clock),
+            looking: crate::looking::Looking::default(),
             trouble: Trouble::new(clock.clone()),
             journal: Journal::default(),
+            meters: Meters::new(options.partitions.num_flow_partitions, (clock.monotonic(), time.now())),
             backend,
             clock,
             entropy,
             time,
             options,
             new_flows,
+            errands: tokio::sync::watch::Sender::new(()),
             new_executions,
             cache,
             outside_writers,
+            tails: Arc::default(),
             announcements: Hinter::default(),
             #[cfg(any(test, feature = "chaos"))]
             auditor: None,

@@ -13,9 +13,10 @@ use async_trait::async_trait;
 use futures::future::BoxFuture;
 use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::{
-    ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, SuspendArgs, SuspendOutcome, Task,
+    ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, RegisterWorker, SuspendArgs,
+    SuspendOutcome, Task,
 };
-use leasehold_core::command::Minted;
+use leasehold_core::command::{EnlistWorker, Minted};
 use leasehold_core::record::Holder;
 use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, Host, Intake, RunsHandlers};
@@ -103,6 +104,10 @@ impl Host for EngineHandle {
         self.requeue_stranded(&fleet.options().capabilities);
         self.node.fleets.add(fleet);
         Ok(())
+    }
+
+    async fn register(&self, worker: RegisterWorker) -> EngineResult<()> {
+        self.router.submit(EnlistWorker { worker, node: self.identity() }).await.map(drop)
     }
 
     async fn ready(&self, options: &FleetOptions) {

@@ -26,6 +26,7 @@
 //! A fleet survives that and registers with the new dispatcher. It stops with its node. Stopping a fleet
 //! stops nothing else.
 
+mod admission;
 mod cache;
 pub mod committer;
 mod delivery;
@@ -39,15 +40,21 @@ pub mod inbox;
 mod journal;
 mod last_suspension;
 pub mod lease;
+mod log;
+mod looking;
 mod messages;
+mod meters;
 pub mod node;
 pub mod partition;
 pub mod permits;
 mod reading;
+mod retention;
 pub mod router;
 pub mod routes;
 pub mod slot;
+mod staffing;
 mod store_error;
+mod tails;
 pub mod time;
 mod trouble;
 

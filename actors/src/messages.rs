@@ -126,6 +126,24 @@ pub enum PartitionMsg {
     ReadLanes(Vec<LaneTicket>),
     /// The partition has its route. It may have missed lanes that were wanted before.
     Routed,
+    /// A page of the census came from the store.
+    Census {
+        /// The executions, by id.
+        page: Vec<Arc<Execution>>,
+        /// True if no page follows.
+        is_last: bool,
+        /// Is answered when the page is counted.
+        port: oneshot::Sender<()>,
+    },
+    /// Runs the watchdog, which counts stuck executions by reason.
+    Stuck(oneshot::Sender<Option<[(&'static str, u64); 4]>>),
+    /// An errand to another partition has ended.
+    Errand {
+        /// Its result.
+        news: Box<crate::admission::News>,
+        /// The incarnation that started it.
+        life: u64,
+    },
     /// The next timer may be due.
     Tick,
     /// The next turn of what flows have left to do.
@@ -138,6 +156,8 @@ pub enum PartitionMsg {
     Watch(Uuid, Watcher),
     /// Say again what is ready, in full.
     Advertise,
+    /// The stored index was mended.
+    Reload,
     /// Panic inside the actor, so that a test sees it recover.
     #[cfg(any(test, feature = "chaos"))]
     Panic,
@@ -186,6 +206,8 @@ impl PartitionHandle {
 /// The state that recovery loads from the store.
 #[derive(Debug)]
 pub struct Recovered {
+    /// Undelivered intents, and the first alarm of a limit.
+    pub(crate) errands: Vec<Record>,
     /// The new epoch, where one was taken.
     pub(crate) taken: Option<Taken>,
     /// Active executions, with their leases.

@@ -16,9 +16,13 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// Bytes of payloads and results after which a commit takes no more.
 pub(crate) const COMMIT_BYTES: usize = 16 << 20;
 
-/// Counts the bytes of payloads and results that changes write.
+/// Counts the bytes of payloads, results and named records that changes write.
 pub(crate) fn blob_bytes(changes: &ChangeSet) -> usize {
-    changes.blobs.iter().filter_map(|blob| blob.bytes.as_ref()).map(Bytes::len).sum()
+    let named = changes.changes.iter().filter_map(|change| match &change.new {
+        Some(leasehold_core::record::Record::Named(record)) => Some(record.weight()),
+        _ => None,
+    });
+    changes.blobs.iter().filter_map(|blob| blob.bytes.as_ref()).map(Bytes::len).chain(named).sum()
 }
 
 /// A partition's staged changes.

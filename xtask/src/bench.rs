@@ -6,7 +6,7 @@ use crate::failure::{During, Failure, Outcome};
 use crate::workspace::Workspace;
 
 /// Every benchmark, in the order in which `bench all` runs them.
-const NAMES: [&str; 11] = [
+const NAMES: [&str; 13] = [
     "throughput",
     "latency",
     "idle",
@@ -15,6 +15,8 @@ const NAMES: [&str; 11] = [
     "inbox",
     "flow",
     "cancel",
+    "streams",
+    "admission",
     "suspend",
     "suspended",
     "waiting",

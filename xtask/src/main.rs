@@ -13,6 +13,7 @@ mod differential;
 mod failure;
 mod faults;
 mod kills;
+mod monitoring;
 mod mutants;
 mod nightly;
 mod openapi;
@@ -54,6 +55,7 @@ usage: cargo xtask <command>
                              _VALKEY and _VALKEY_CLUSTER; with --tls they require TLS
   tidy                       the rules for sources that no compiler checks
   openapi                    writes docs/openapi.json
+  monitoring                 writes docs/monitoring: alerts, dashboard and the table of metrics
   package                    packs the crates; runs the README's program on them and on a git address
   nightly                    long simulation, many kills and faults, all benchmarks, all mutants";
 
@@ -90,6 +92,7 @@ fn dispatch(args: &[String]) -> Outcome {
         "mutants" => mutants::run(&workspace, rest),
         "services" => services::run(&workspace, rest),
         "tidy" => tidy::run(&workspace, rest),
+        "monitoring" => monitoring::run(&workspace, rest),
         "openapi" => openapi::run(&workspace, rest),
         "package" => package::run(&workspace, rest),
         "nightly" => nightly::run(&workspace, rest),

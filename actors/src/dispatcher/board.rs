@@ -28,7 +28,7 @@ pub(super) struct Match {
 
 /// Heads and credits.
 pub(super) struct Board {
-    heads: Heads,
+    pub(super) heads: Heads,
     workers: BTreeMap<WorkerKey, Worker>,
     /// Of all workers together.
     credits: u64,
@@ -65,6 +65,16 @@ impl Board {
     /// Returns true if a worker of this lane has credits.
     pub(super) fn is_lane_open(&self, lane: &LaneId) -> bool {
         self.open_lanes.contains_key(lane)
+    }
+
+    pub(super) fn free_slots(&self) -> BTreeMap<LaneId, u64> {
+        let mut slots = BTreeMap::new();
+        for worker in self.workers.values() {
+            for lane in &worker.spec.lanes {
+                *slots.entry(lane.clone()).or_default() += u64::from(worker.credits);
+            }
+        }
+        slots
     }
 
     pub(super) fn set_head(&mut self, partition: Partition, group: ReadyGroup, head: Option<(i64, usize)>) {
@@ -132,7 +142,7 @@ impl Board {
                     break;
                 }
                 let spec = &worker.spec;
-                let Some((group, partition, count)) = self.heads.best(&spec.lanes, &spec.capabilities) else {
+                let Some((group, partition, count)) = self.heads.turn(&spec.lanes, &spec.capabilities) else {
                     break;
                 };
                 let asked = worker.credits.min(claim_batch).min(u32::try_from(count).unwrap_or(u32::MAX)).max(1);

@@ -1,9 +1,13 @@
-//! Orders the ready work that partitions advertise, best rank first.
+//! Orders the ready work that partitions advertise, best rank first, and lets lanes take turns.
 
+use crate::staffing::URGENT_TURNS;
 use leasehold_backend::ReadyGroup;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
+use leasehold_core::record::RANK_PER_PRIORITY;
+use std::cell::Cell;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -12,7 +16,22 @@ struct Group {
     shared: Arc<ReadyGroup>,
     ranked: BTreeSet<(i64, Partition)>,
     by_partition: BTreeMap<Partition, (i64, usize)>,
+    /// The turns that went to other lanes since its last one. A new group starts with one.
+    passed: Cell<u32>,
+    /// True until its first turn.
+    is_new: Cell<bool>,
 }
+
+impl Group {
+    fn serve(&self, partition: Partition, most: usize) -> (Arc<ReadyGroup>, Partition, usize) {
+        self.is_new.set(false);
+        self.passed.set(0);
+        (self.shared.clone(), partition, self.by_partition.get(&partition).map_or(0, |(_, count)| most.min(*count)))
+    }
+}
+
+/// The best head of a lane for one worker.
+type Entrant<'a> = (i64, Partition, &'a Group);
 
 /// Heads of all partitions.
 #[derive(Debug, Default)]
@@ -34,6 +53,8 @@ impl Heads {
                         shared: Arc::new(group),
                         ranked: BTreeSet::new(),
                         by_partition: BTreeMap::new(),
+                        passed: Cell::new(1),
+                        is_new: Cell::new(true),
                     });
                 if let Some((rank, _)) = slot.by_partition.insert(partition, head) {
                     slot.ranked.remove(&(rank, partition));
@@ -72,18 +93,47 @@ impl Heads {
         self.lanes.retain(|_, groups| !groups.is_empty());
     }
 
-    /// The best head among what a worker can do: its group, its partition and
-    /// how many are known there. Heads it cannot do never hide others.
-    pub fn best(&self, lanes: &[LaneId], offered: &CapabilitySet) -> Option<(Arc<ReadyGroup>, Partition, usize)> {
-        let (_, group, partition) = lanes
-            .iter()
-            .filter_map(|lane| self.lanes.get(lane))
-            .flat_map(BTreeMap::values)
-            .filter(|slot| slot.shared.requirements.is_subset_of(offered))
-            .filter_map(|slot| slot.ranked.first().map(|(rank, partition)| (*rank, slot, *partition)))
-            .min_by_key(|(rank, _, partition)| (*rank, *partition))?;
-        let count = group.by_partition.get(&partition).map_or(0, |(_, count)| *count);
-        Some((group.shared.clone(), partition, count))
+    /// Returns the best head of a lane that a worker can do. Heads that it cannot do never hide others.
+    fn entrant(&self, lane: &LaneId, offered: &CapabilitySet) -> Option<Entrant<'_>> {
+        let fitting = self.lanes.get(lane)?.values().filter(|slot| slot.shared.requirements.is_subset_of(offered));
+        fitting
+            .filter_map(|slot| slot.ranked.first().map(|(rank, partition)| (*rank, *partition, slot)))
+            .min_by_key(|(rank, partition, _)| (*rank, *partition))
+    }
+
+    /// Gives one of a worker's lanes its turn. Returns the group, the partition and the most executions to take.
+    ///
+    /// Lanes with the highest priority at their heads alternate. Another joins once it has missed [`URGENT_TURNS`].
+    pub fn turn(&self, lanes: &[LaneId], offered: &CapabilitySet) -> Option<(Arc<ReadyGroup>, Partition, usize)> {
+        if let [lane] = lanes {
+            return self.entrant(lane, offered).map(|(_, partition, group)| group.serve(partition, usize::MAX));
+        }
+        let entrants = || lanes.iter().filter_map(|lane| self.entrant(lane, offered));
+        let best = entrants().map(|(rank, ..)| rank).min()?;
+        let is_urgent = |rank: i64| rank - best < RANK_PER_PRIORITY / 2;
+        let (_, partition, group) = entrants()
+            .filter(|(rank, _, slot)| is_urgent(*rank) || slot.passed.get() >= URGENT_TURNS)
+            .min_by_key(|(rank, partition, slot)| (Reverse(slot.passed.get()), *rank, *partition))?;
+        group.is_new.set(false);
+        let mut most = usize::MAX;
+        for (rank, _, slot) in entrants() {
+            slot.passed.set(slot.passed.get().saturating_add(1));
+            if is_urgent(rank) && slot.is_new.get() {
+                // A batch must not take all slots before each lane has had one.
+                most = 1;
+            }
+        }
+        Some(group.serve(partition, most))
+    }
+
+    /// Lists the queues of a lane whose head ranks after `rank`, in ascending order.
+    pub fn queues(&self, lane: &LaneId, rank: i64) -> Vec<(Arc<ReadyGroup>, Partition)> {
+        let mut queues = Vec::new();
+        for slot in self.lanes.get(lane).into_iter().flat_map(BTreeMap::values) {
+            let later = slot.by_partition.iter().filter(|(_, head)| head.0 > rank);
+            queues.extend(later.map(|(partition, _)| (slot.shared.clone(), *partition)));
+        }
+        queues
     }
 
     /// Notes that so many were asked for; the partition says how it really
@@ -126,7 +176,7 @@ mod tests {
         let mut heads = Heads::default();
         heads.set(Partition::flow(1), group("a", &[]), Some((50, 3)));
         heads.set(Partition::flow(2), group("a", &[]), Some((-10, 1)));
-        let best = heads.best(&[LaneId::new("a")], &offer(&[])).unwrap();
+        let best = heads.turn(&[LaneId::new("a")], &offer(&[])).unwrap();
         assert_eq!((best.1.index, best.2), (2, 1));
     }
 
@@ -136,9 +186,21 @@ mod tests {
         heads.set(Partition::flow(1), group("a", &["gpu"]), Some((-100, 5)));
         heads.set(Partition::flow(2), group("a", &[]), Some((0, 1)));
         let lanes = [LaneId::new("a")];
-        assert_eq!(heads.best(&lanes, &offer(&[])).unwrap().1, Partition::flow(2));
-        assert_eq!(heads.best(&lanes, &offer(&["gpu"])).unwrap().1, Partition::flow(1));
-        assert!(heads.best(&[LaneId::new("b")], &offer(&["gpu"])).is_none());
+        assert_eq!(heads.turn(&lanes, &offer(&[])).unwrap().1, Partition::flow(2));
+        assert_eq!(heads.turn(&lanes, &offer(&["gpu"])).unwrap().1, Partition::flow(1));
+        assert!(heads.turn(&[LaneId::new("b")], &offer(&["gpu"])).is_none());
+    }
+
+    #[test]
+    fn lanes_alternate_at_equal_priority_and_a_lower_one_gets_every_ninth_turn() {
+        for (rank, expected) in [(86_400_000, "ababababababababab"), (RANK_PER_PRIORITY, "aaaaaaabaaaaaaaaba")] {
+            let mut heads = Heads::default();
+            heads.set(Partition::flow(1), group("a", &[]), Some((0, 99)));
+            heads.set(Partition::flow(2), group("b", &[]), Some((rank, 99)));
+            let lanes = ["b", "a"].map(LaneId::new);
+            let turns = (0..18).map(|_| heads.turn(&lanes, &offer(&[])).unwrap().0.lane_id.to_string());
+            assert_eq!(turns.collect::<String>(), expected);
+        }
     }
 
     #[test]

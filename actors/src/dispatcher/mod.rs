@@ -35,6 +35,7 @@ use leasehold_core::ids::{LaneId, RequestId, WorkerId, WorkerInstanceId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Holder;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use tokio::sync::mpsc;
@@ -197,6 +198,16 @@ impl DispatcherHandle {
     /// sink is closed.
     pub fn close(&self, worker: WorkerKey) {
         self.board().close(worker);
+    }
+
+    /// Sums the credits of fleets and waiting polls for each lane. A credit counts in every lane of its worker.
+    pub fn free_slots(&self) -> BTreeMap<LaneId, u64> {
+        self.board().free_slots()
+    }
+
+    /// Lists the offered queues of a lane whose head ranks after `rank`, in ascending order.
+    pub(crate) fn queues(&self, lane: &LaneId, rank: i64) -> Vec<(Arc<ReadyGroup>, Partition)> {
+        self.board().heads.queues(lane, rank)
     }
 
     /// Matches at once, without waiting for the actor's turn.

@@ -19,7 +19,6 @@ impl EngineHandle {
         let lease_ttl_ms = u64::from(policy.lease_ttl_ms);
         limits::lease_ttl("lease_ttl_ms", lease_ttl_ms)?;
         limits::offered(capabilities)?;
-        self.requeue_stranded(capabilities);
         let task = if let Some(wait_ms) = policy.max_wait_ms.filter(|ms| *ms > 0) {
             let poll = PollTasks {
                 lanes: vec![lane_id.clone()],
@@ -33,6 +32,7 @@ impl EngineHandle {
             };
             self.poll_tasks(poll).await?.into_iter().next()
         } else {
+            self.asks_for_work(&policy.worker_instance_id, std::slice::from_ref(lane_id), capabilities);
             let request = ClaimRequest {
                 lanes: vec![lane_id.clone()],
                 worker_id: policy.worker_id.clone(),

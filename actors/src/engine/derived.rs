@@ -1,15 +1,15 @@
-//! Implements the derived operations. A command goes to its partition, and a query to the file of its name.
+//! Implements the derived operations. A command goes to its partition, and any other to the module of its concern.
 
 use super::EngineHandle;
 use leasehold_contract::{self as contract, EngineResult};
 
 macro_rules! call {
-    (command $name:ident, $engine:ident, $args:ident) => {
+    (command $concern:ident $name:ident, $engine:ident, $args:ident) => {
         $engine.submit($args.execution_id, $args)
     };
-    (query $name:ident, $engine:ident, $args:ident) => {
+    ($other:ident $concern:ident $name:ident, $engine:ident, $args:ident) => {
         tracing::Instrument::instrument(
-            super::$name::read($engine, $args),
+            super::$concern::$name($engine, $args),
             tracing::debug_span!("engine", op = stringify!($name)),
         )
     };
@@ -23,7 +23,7 @@ macro_rules! implement {
         #[async_trait::async_trait]
         impl contract::$trait for EngineHandle {$(
             async fn $name(&self, args: contract::$args) -> EngineResult<contract::$outcome> {
-                call!($kind $name, self, args).await
+                call!($kind $concern $name, self, args).await
             }
         )*}
     )*};

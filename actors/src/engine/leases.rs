@@ -46,7 +46,7 @@ impl Leases for EngineHandle {
 
     async fn issue_claim_grant(&self, args: IssueClaimGrant) -> EngineResult<GrantIssued> {
         limits::grant_ttl(args.grant_ttl_ms)?;
-        self.submit(args.execution_id, args).await
+        self.submit_admitted(args.execution_id, args).await
     }
 
     async fn claim_execution(&self, args: ClaimExecution) -> EngineResult<Claimed> {
@@ -61,7 +61,7 @@ impl Leases for EngineHandle {
 
     async fn issue_grant_and_claim(&self, args: IssueGrantAndClaim) -> EngineResult<Claimed> {
         limits::lease_ttl("lease_duration_ms", args.lease_duration_ms)?;
-        self.submit(args.execution_id, args).await.map(|execution| self.claimed(execution))
+        self.submit_admitted(args.execution_id, args).await.map(|execution| self.claimed(execution))
     }
 
     async fn claim_resumed_execution(&self, args: ClaimResumedExecution) -> EngineResult<Claimed> {
@@ -159,7 +159,7 @@ impl Leases for EngineHandle {
 
     async fn issue_reclaim_grant(&self, args: IssueReclaimGrant) -> EngineResult<ReclaimGrantOutcome> {
         limits::grant_ttl(args.grant_ttl_ms)?;
-        self.submit(args.execution_id, args).await.map(grants::reclaim_grant)
+        self.submit_admitted(args.execution_id, args).await.map(grants::reclaim_grant)
     }
 
     async fn reclaim_execution(&self, args: ReclaimExecution) -> EngineResult<ReclaimClaim> {

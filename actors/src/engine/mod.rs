@@ -4,42 +4,62 @@
 //! directly to the store. The expiry of a live lease comes from its owner, because renewals are answered
 //! before they are stored.
 
+mod ageing;
+mod budgets;
+mod bulk;
+mod census;
 mod claim;
+mod controls;
 mod derived;
-mod describe_lane;
+mod duties;
+mod events;
 mod executions;
 mod expired;
 mod fields;
 mod flows;
 mod grants;
 mod inbox;
+mod lane_orders;
 mod leases;
+mod limit_pages;
 mod limits;
+mod looking;
 mod maintenance;
+mod metrics;
+mod named;
 mod operator;
 mod paging;
+mod quotas;
 mod reads;
 mod reasons;
 mod records;
+mod registry;
+mod retention;
 mod rotation;
+mod serving;
 mod start;
+mod stats;
 mod stranded;
+mod streams;
 mod suspension;
+mod upkeep;
 mod views;
 mod work;
+mod workers;
 
 #[cfg(test)]
 mod fixture;
 
 use crate::env::Env;
 use crate::router::Router;
+pub use events::LogTrimmed;
 use leasehold_backend::{Loaded, StoreError};
 use leasehold_contract::{EngineResult, Handle};
 use leasehold_core::command::Operation;
 use leasehold_core::error::{BugKind, EngineError, Entity};
 use leasehold_core::handle::{BackendTag, HandlePayload};
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::partition::{Partition, PartitionFamily};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, Execution, RecordKey};
 use leasehold_core::state::OwnershipState;
 use leasehold_core::time::TimestampMs;
@@ -55,6 +75,7 @@ pub struct EngineHandle {
     pub(crate) env: Arc<Env>,
     pub(crate) router: Router,
     pub(crate) node: Node,
+    log_trimmer: Arc<tokio::sync::Mutex<events::Trimmer>>,
     rotation: Arc<Rotation>,
     stranded: Arc<stranded::Stranded>,
 }
@@ -68,7 +89,14 @@ impl std::fmt::Debug for EngineHandle {
 impl EngineHandle {
     /// A handle on the engine behind the router.
     pub(crate) fn new(env: Arc<Env>, router: Router, node: Node) -> Self {
-        Self { env, router, node, rotation: Arc::new(Rotation::default()), stranded: Arc::default() }
+        Self {
+            env,
+            router,
+            node,
+            log_trimmer: Arc::default(),
+            rotation: Arc::new(Rotation::default()),
+            stranded: Arc::default(),
+        }
     }
 
     /// Which store this engine runs on; part of every handle it gives out.
@@ -118,8 +146,7 @@ impl EngineHandle {
 
     /// The number of a partition that holds executions.
     fn flow_partition(&self, partition: Partition) -> EngineResult<Partition> {
-        let holds_executions = matches!(partition.family, PartitionFamily::Flow | PartitionFamily::Execution);
-        if holds_executions && partition.index < self.partition_count() {
+        if partition.holds_executions() && partition.index < self.partition_count() {
             return Ok(Partition::flow(partition.index));
         }
         Err(EngineError::invalid_input(format!("partition {partition} holds no executions")))
@@ -154,7 +181,7 @@ impl EngineHandle {
         let loaded = self.env.backend.load(id.home(), &keys, blobs).await;
         let Loaded { records, blobs } = loaded.map_err(self.store_failed(op))?;
         let execution = records.into_iter().next().flatten().and_then(|record| record.as_execution().cloned());
-        Ok((execution, blobs))
+        Ok((execution.filter(|found| !found.is_being_removed()), blobs))
     }
 
     /// Loads an execution; none when it does not exist.

@@ -138,7 +138,11 @@ impl Reads for EngineHandle {
         );
         let (found, next) = page.await.map_err(self.store_failed("list_executions"))?;
         Ok(ExecutionPage {
-            executions: found.iter().map(|execution| execution.id).collect(),
+            executions: found
+                .iter()
+                .filter(|execution| !execution.is_being_removed())
+                .map(|execution| execution.id)
+                .collect(),
             next_cursor: next.map(|uuid| ExecutionId::from_parts(index.index, uuid)),
         })
     }

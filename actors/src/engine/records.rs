@@ -25,6 +25,14 @@ pub(super) fn missing(key: &RecordKey) -> EngineError {
     EngineError::corruption(key.kind(), &format!("{key:?}"), "missing")
 }
 
+/// Returns `None` for a read that retention has overtaken.
+pub(super) fn unless_removed<T>(read: EngineResult<T>) -> EngineResult<Option<T>> {
+    match read {
+        Err(EngineError::NotFound { .. }) => Ok(None),
+        read => read.map(Some),
+    }
+}
+
 /// A kind of record that readers ask for by type.
 pub(super) trait Kept: Sized {
     /// The record, if it is of this kind.
@@ -124,7 +132,16 @@ impl EngineHandle {
     ) -> EngineResult<Vec<Arc<T>>> {
         let keys: Vec<RecordKey> = keys.into_iter().map(Into::into).collect();
         let records = self.read(op, partition, &keys).await?;
+        if let Some((RecordKey::Flow(key), _)) = keys.iter().zip(&records).find(|(_, record)| record.is_none()) {
+            self.still_there(op, key.flow_id()).await?;
+        }
         keys.iter().zip(records).map(|(key, record)| named(key, record)).collect()
+    }
+
+    /// Fails with `flow_not_found` if retention has overtaken the read of a flow.
+    pub(super) async fn still_there(&self, op: &'static str, flow_id: FlowId) -> EngineResult<()> {
+        let header = self.read(op, self.flow_home(flow_id), &[FlowKey::Flow(flow_id).into()]).await?.pop().flatten();
+        header.map(drop).ok_or(EngineError::not_found(leasehold_core::error::Entity::Flow))
     }
 
     /// One record of a flow.

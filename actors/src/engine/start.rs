@@ -15,6 +15,7 @@ use leasehold_fleet::{FleetHandle, Fleets};
 use ractor::ActorRef;
 use std::sync::Arc;
 use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
 /// The parts of a node that the engine's handle uses.
 #[derive(Clone, Default)]
@@ -24,6 +25,8 @@ pub struct Node {
     pub(crate) identity: Arc<Identity>,
     pub(crate) events: Option<EventHub>,
     pub(crate) fleets: Arc<Fleets>,
+    /// Cancelled when the node ends.
+    pub(crate) stopped: CancellationToken,
 }
 
 impl EngineHandle {
@@ -35,8 +38,10 @@ impl EngineHandle {
     /// Any error of the store; nothing is left running then.
     pub async fn start(env: Env) -> StoreResult<Self> {
         let env = Arc::new(env);
-        env.backend.prepare(&env.options.partitions).await?;
-        let routes = Arc::new(Routes::new(env.options.partitions.flows()));
+        let store = env.backend.prepare(&env.options.partitions).await?;
+        env.log.store.get_or_init(|| store.store_id);
+        env.retention.born_format.get_or_init(|| store.born_format);
+        let routes = Arc::new(Routes::new(env.options.partitions.all()));
         let events = EventHub::new(env.options.event_buffer);
         let dispatcher = Arc::new(CurrentDispatcher::default());
         let identity = Arc::new(Identity::default());
@@ -51,13 +56,16 @@ impl EngineHandle {
             identity: identity.clone(),
         };
         let actor = node::start(args).await?;
-        let node = Node { actor: Some(actor), dispatcher, identity, events: Some(events), fleets: Arc::default() };
-        Ok(Self::new(env, router, node))
+        let node = Node { actor: Some(actor), dispatcher, identity, events: Some(events), ..Node::default() };
+        let engine = Self::new(env, router, node);
+        super::duties::start(&engine);
+        Ok(engine)
     }
 
     /// Ends the node at once: partitions stop, the node is buried, the store
     /// is closed. Call `shutdown_prepare` first to let work end.
     pub async fn shutdown(&self) {
+        self.node.stopped.cancel();
         if let Some(actor) = &self.node.actor {
             let (port, done) = oneshot::channel();
             if actor.cast(NodeMsg::Shutdown(port)).is_ok() {
@@ -71,6 +79,7 @@ impl EngineHandle {
     /// Ends the node as a crash would: nothing is flushed, nobody is told,
     /// the store is left as it is. For tests of recovery.
     pub async fn crash(&self) {
+        self.node.stopped.cancel();
         if let Some(actor) = &self.node.actor {
             actor.kill();
             let mut waited = 0;
@@ -97,7 +106,7 @@ impl EngineHandle {
         self.env.trouble.cause().map(|error| error.to_string())
     }
 
-    /// Counts the partitions whose head is being read. One that a caller needs is read first.
+    /// Counts the flow partitions whose head is being read. One that a caller needs is read first.
     pub fn loading_partitions(&self) -> usize {
         self.env.reading.loading()
     }

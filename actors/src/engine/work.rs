@@ -35,7 +35,7 @@ impl Work for EngineHandle {
     async fn poll_tasks(&self, args: PollTasks) -> EngineResult<Vec<Task>> {
         args.validate()?;
         self.router.admit_claims()?;
-        self.requeue_stranded(&args.capabilities);
+        self.asks_for_work(&args.worker_instance_id, &args.lanes, &args.capabilities);
         let PollTasks { credits, max_wait, .. } = args;
         let spec = worker_spec(args, Holder::Remote);
         let clock = self.env.clock.as_ref();

@@ -131,6 +131,7 @@ impl Life {
         }
         let options = &args.env.options;
         let arguments = PartitionArgs {
+            router: args.router.clone(),
             env: args.env.clone(),
             node: self.node,
             node_lease: args.lease.clone(),

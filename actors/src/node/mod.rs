@@ -52,9 +52,9 @@ const BEGIN_PAUSE: Duration = Duration::from_millis(200);
 pub struct NodeStatus {
     /// Its identity, while it lives.
     pub node: Option<NodeId>,
-    /// Partitions it serves.
+    /// Flow partitions it serves.
     pub served: u16,
-    /// Partitions there are.
+    /// Flow partitions there are.
     pub partitions: u16,
     /// True if the node's lease is valid.
     pub lease_holds: bool,
@@ -228,8 +228,9 @@ impl NodeState {
     }
 
     fn status(&self) -> NodeStatus {
-        let partitions = self.args.routes.count();
-        let unserved = u16::try_from(self.args.routes.unserved().len()).unwrap_or(u16::MAX);
+        let partitions = self.args.router.flow_count();
+        let unserved =
+            self.args.routes.unserved().iter().filter(|partition| partition.holds_executions()).count() as u16;
         NodeStatus {
             node: self.life.as_ref().map(|life| life.node),
             served: partitions.saturating_sub(unserved),

@@ -67,6 +67,7 @@ impl State {
         let fits = |group: &ReadyGroup| {
             request.group.as_ref().is_none_or(|wanted| **wanted == *group)
                 && request.lanes.contains(&group.lane_id)
+                && !self.closed_lanes.contains(&group.lane_id)
                 && group.requirements.is_subset_of(&request.capabilities)
         };
         let max = request.max as usize;
@@ -90,7 +91,7 @@ impl State {
             self.claim(request, sink);
             return;
         }
-        let mut missing = false;
+        let mut missing = self.want_lanes(&request);
         for id in &candidates {
             missing |= self.want(&[RecordKey::Execution(*id)]);
             let gone = self.hot.knows(&RecordKey::Execution(*id)) && self.hot.execution(*id).is_none();
@@ -105,6 +106,12 @@ impl State {
             self.mark_dirty(&candidates);
             self.parked.push_back(Parked::Claim(request, sink, candidates));
             return;
+        }
+        let unruled = self.unruled(&candidates);
+        if !unruled.is_empty() {
+            self.reserved.extend(candidates.iter().copied());
+            self.mark_dirty(&candidates);
+            return self.ask_limits(unruled, (request, sink, candidates));
         }
         self.unreserve(&candidates);
         let mut tasks = Vec::with_capacity(candidates.len());
@@ -131,6 +138,9 @@ impl State {
     }
 
     fn claim_one(&mut self, id: Uuid, request: &ClaimRequest) -> One {
+        if self.is_in_closed_lane(id) {
+            return One::Decided(None, 0);
+        }
         let Some(payload) = self.hot.payload(id).cloned() else {
             tracing::error!(execution = %id, "the payload of a ready execution is missing");
             self.drop_from_windows(id);
@@ -148,7 +158,7 @@ impl State {
             lease_ttl_ms: request.lease_ttl_ms,
         }
         .into_command();
-        let (outcome, commit) = match self.decide(&command) {
+        let (outcome, commit) = match self.decide_claim(id, command) {
             Tried::Decided(outcome, commit) => (outcome, commit),
             Tried::Missing => return One::Missing,
         };
@@ -291,6 +301,9 @@ impl State {
     /// The best rank of a group and how many are known to be ready. What a
     /// claim under way has chosen is not offered again.
     fn head(&self, group: &ReadyGroup) -> Option<Head> {
+        if self.closed_lanes.contains(&group.lane_id) {
+            return None;
+        }
         let mut window = self.ready.get(group).map(super::window::Window::iter).into_iter().flatten();
         let mut waiting = self.reclaimable.get(group).into_iter().flatten().copied();
         if self.reserved.is_empty() {
@@ -318,7 +331,10 @@ pub fn task(execution: &Execution, claimed: ClaimedExecution, payload: bytes::By
         execution_kind: execution.spec.kind.clone(),
         payload,
         payload_encoding: execution.spec.payload_encoding.clone(),
-        tags: execution.tags.clone(),
+        tags: match execution.extras.get().and_then(|extras| extras.trace_context.as_ref()) {
+            Some(trace) => trace.among(&execution.tags),
+            None => execution.tags.clone(),
+        },
         priority: execution.priority,
         created_at: execution.spec.created_at,
         retry_count: execution.retry_count,

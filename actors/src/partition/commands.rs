@@ -132,7 +132,8 @@ impl State {
         match result {
             Ok(loaded) => {
                 for (key, record) in keys.into_iter().zip(loaded.records) {
-                    self.hot.loaded(key, record);
+                    self.hot.loaded(key.clone(), record);
+                    self.note_lane(&key);
                 }
                 for (key, blob) in blobs.into_iter().zip(loaded.blobs) {
                     self.hot.loaded_blob(key, blob);
@@ -210,7 +211,7 @@ impl State {
         }
         if let Some(renewed) = self.renew_from_memory(&submit.command) {
             self.alone_decided(0);
-            answer(submit, Ok(renewed));
+            self.hold(submit, Ok(renewed), 0);
             return;
         }
         if submit.command.mints() {
@@ -236,6 +237,7 @@ impl State {
 
     /// Lets an answer wait for its commit.
     fn hold(&mut self, submit: Submit, outcome: EngineResult<Reply>, commit: u64) {
+        self.ledger.answer(&submit, outcome.as_ref(), (commit > self.durable).then_some(commit));
         if commit <= self.durable {
             answer(submit, outcome);
         } else {
@@ -251,7 +253,9 @@ impl State {
         if !self.rebase_for(command, &moment) {
             return Tried::Missing;
         }
-        self.decide_at(command, moment.now, self.env.entropy.unit())
+        // Upkeep draws nothing, so that its timing cannot change the numbers that callers get.
+        let draws = matches!(command, Command::TakeGuard(_)) || !matches!(command.subject(), Subject::Partition(_));
+        self.decide_at(command, moment.now, if draws { self.env.entropy.unit() } else { 0.0 })
     }
 
     /// Decides and stages at a given time.

@@ -30,15 +30,18 @@ impl State {
 
     fn became_durable(&mut self, commit: u64) {
         self.durable = commit;
+        self.ledger.durable(commit);
         for window in self.ready.values_mut() {
             window.durable(commit);
         }
         self.due.durable(commit);
+        self.unreported.durable(commit, &self.env.retention, self.partition, &mut self.hot);
         for release in self.waiting.take_until(commit) {
             match release {
                 Release::Answer { submit, outcome } => answer(*submit, outcome),
                 Release::Tasks { sink, tasks, request } => self.deliver(sink, tasks, &request),
                 Release::Event(event) => self.events.publish(event),
+                Release::Stream(notice) => self.env.tails.publish(notice),
                 Release::Ended(execution) => self.ended(&execution),
                 Release::Mishap(execution) => self.env.journal.mishap(&execution),
             }
@@ -65,6 +68,7 @@ impl State {
         for port in self.watchers.remove(&id).unwrap_or_default() {
             drop(port.send(Ok(Arc::clone(execution))));
         }
+        self.env.tails.publish(crate::tails::Notice::Closed(execution.id));
         self.hot.forget(id, self.durable);
     }
 
@@ -110,5 +114,6 @@ impl State {
             alarm.abort();
         }
         self.dispatcher.gone(self.partition);
+        self.env.tails.reload(self.partition);
     }
 }

@@ -5,6 +5,7 @@
 //! long delay is evicted as soon as it is durable. The due window reloads it in time.
 
 use crate::cache::CachePart;
+use foldhash::fast::RandomState;
 use leasehold_core::decision::ChangeSet;
 use leasehold_core::record::{Blob, BlobKey, BlobKind, Execution, Record, RecordKey, WaitRecord};
 use leasehold_core::state::PublicState;
@@ -23,10 +24,10 @@ struct Entry {
 
 /// Records and their blobs in memory.
 pub struct Hot {
-    entries: HashMap<RecordKey, Entry>,
+    entries: HashMap<RecordKey, Entry, RandomState>,
     /// The blobs of executions at hand; none where it is known that there is
     /// no such blob.
-    blobs: HashMap<BlobKey, Option<Blob>>,
+    blobs: HashMap<BlobKey, Option<Blob>, RandomState>,
     order: VecDeque<RecordKey>,
     /// Executions delayed for long, by the commit they were staged in.
     far: VecDeque<(u64, Uuid)>,
@@ -46,6 +47,11 @@ fn is_far(record: Option<&Record>) -> bool {
     })
 }
 
+/// Returns true for the key of a frame. Frames are written past the cache.
+fn is_frame(key: &RecordKey) -> bool {
+    matches!(key, RecordKey::Named(key) if key.kind == leasehold_core::record::KeptKind::StoredFrame)
+}
+
 /// Overhead of an entry, excluding its text and bytes.
 const ENTRY_BYTES: usize = 900;
 
@@ -56,6 +62,7 @@ fn bytes_of(record: Option<&Record>) -> usize {
         }
         Some(Record::Wait(WaitRecord::SignalBytes(bytes))) => 200 + bytes.bytes.len(),
         Some(Record::Wait(_) | Record::Flow(_)) => 500,
+        Some(Record::Named(record)) => 200 + record.weight(),
         _ => 200,
     }
 }
@@ -64,8 +71,8 @@ impl Hot {
     /// Nothing yet, and never much more than there is room for.
     pub fn new(part: CachePart) -> Self {
         Self {
-            entries: HashMap::new(),
-            blobs: HashMap::new(),
+            entries: HashMap::default(),
+            blobs: HashMap::default(),
             order: VecDeque::new(),
             far: VecDeque::new(),
             part,
@@ -80,7 +87,7 @@ impl Hot {
 
     /// Returns true if the record is known to be absent although no entry marks it so.
     fn lacks(&self, key: &RecordKey) -> bool {
-        self.complete && !matches!(key, RecordKey::Execution(_)) && !self.entries.contains_key(key)
+        self.complete && !is_frame(key) && !matches!(key, RecordKey::Execution(_)) && !self.entries.contains_key(key)
     }
 
     /// Returns true if the record is cached or known to be absent.
@@ -149,6 +156,9 @@ impl Hot {
     /// Takes in a staged change set.
     pub fn stage(&mut self, changes: &ChangeSet, commit: u64) {
         for change in &changes.changes {
+            if is_frame(&change.key) && !self.entries.contains_key(&change.key) {
+                continue;
+            }
             if let RecordKey::Execution(id) = change.key
                 && is_far(change.new.as_ref())
             {

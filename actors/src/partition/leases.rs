@@ -3,6 +3,7 @@
 //! A renewal is answered from memory and stored by a later commit. It promises at most one durable ttl beyond
 //! the durable expiry. A new owner of the partition waits that long, so the promise survives a takeover.
 
+use foldhash::fast::RandomState;
 use leasehold_core::ids::{LeaseFence, RequestId};
 use leasehold_core::record::{Execution, Holder};
 use leasehold_core::state::OwnershipState;
@@ -34,7 +35,7 @@ pub struct LeaseEntry {
 /// Live leases of a partition, by what is due next.
 #[derive(Debug, Default)]
 pub struct LeaseTable {
-    entries: HashMap<Uuid, LeaseEntry>,
+    entries: HashMap<Uuid, LeaseEntry, RandomState>,
     due: BTreeSet<(TimestampMs, Uuid)>,
     flushes: BTreeSet<(TimestampMs, Uuid)>,
 }

@@ -17,21 +17,29 @@
 //! the failure, the commands are retried one by one to isolate it. If the partition has another owner, the
 //! actor fails all waiting callers and stops.
 
+mod admission;
 mod claims;
 mod commands;
 mod ending;
+mod errands;
 mod flows;
 mod flows_left;
 mod hot;
+mod lanes;
 mod leases;
+mod ledger;
+mod outbox;
 mod parked;
 mod rebase;
 mod recovery;
 mod release;
+mod reload;
+mod retention;
 mod scans;
 mod state;
 mod sweep;
 mod timers;
+mod watchdog;
 mod window;
 
 use crate::committer::{CommitListener, CommitterHandle, Settled};
@@ -51,6 +59,8 @@ use std::sync::Arc;
 pub struct PartitionArgs {
     /// The store, time and options.
     pub env: Arc<Env>,
+    /// Reaches other partitions.
+    pub router: crate::router::Router,
     /// This node.
     pub node: NodeId,
     /// Its lease.

@@ -37,12 +37,18 @@ impl State {
         let retake = self.retake;
         let empty = self.first_life_is_empty && life == 1;
         self.hurry = CancellationToken::new();
-        let (hurry, loading) = (self.hurry.clone(), env.reading.begin_loading());
+        let (hurry, loading) = (self.hurry.clone(), partition.holds_executions().then(|| env.reading.begin_loading()));
         tokio::spawn(async move {
             let backend = env.backend.as_ref();
             let read = async {
-                let mut recovered =
-                    Recovered { taken: None, active: Vec::new(), groups: Vec::new(), flows_left: Vec::new(), empty };
+                let mut recovered = Recovered {
+                    taken: None,
+                    active: Vec::new(),
+                    groups: Vec::new(),
+                    flows_left: Vec::new(),
+                    errands: Vec::new(),
+                    empty,
+                };
                 if retake {
                     let floor = u64::try_from(env.time.now().0).unwrap_or(0);
                     let taken = backend.take_partitions(node, nonce, &[partition], floor).await?;
@@ -51,7 +57,13 @@ impl State {
                     };
                     recovered.taken = Some(*taken);
                 }
-                if empty {
+                if !empty && partition == leasehold_core::partition::Partition::SYSTEM {
+                    env.looking.recover(backend).await?;
+                }
+                if !empty {
+                    recovered.errands = crate::admission::deliver::left(backend, partition).await?;
+                }
+                if empty || !partition.holds_executions() {
                     return Ok(recovered);
                 }
                 loop {
@@ -125,6 +137,8 @@ impl State {
         }
         self.durable = self.slot.commit() - 1;
         self.recovered = true;
+        self.recover_lanes(recovered.empty);
+        self.env.tails.reload(self.partition);
         self.unread = recovered.groups.into_iter().collect();
         self.open_wanted();
         for ticket in std::mem::take(&mut self.tickets).into_values() {
@@ -132,9 +146,10 @@ impl State {
             self.tickets_done.push(ticket.clone());
             self.read_lane(ticket);
         }
-        if recovered.empty {
+        if recovered.empty || !self.partition.holds_executions() {
             self.due = Window::empty(self.env.options.due_window);
         }
+        self.errands.inherit(recovered.errands);
         let mut gone = Vec::new();
         for execution in recovered.active {
             self.leases.inherit(&execution);
@@ -167,6 +182,7 @@ impl State {
     /// decided on state that never came to be.
     pub(super) fn restart(&mut self, epoch: Option<u64>) {
         self.life += 1;
+        self.ledger.discard();
         self.retake = epoch.is_none();
         if let Some(epoch) = epoch {
             self.slot.reset(epoch);
@@ -184,6 +200,7 @@ impl State {
         self.crowded_commit = None;
         self.reclaimable.clear();
         self.reserved.clear();
+        self.drop_errands();
         self.due = Window::unknown(self.env.options.due_window);
         self.claimed_due.clear();
         self.settling.clear();

@@ -37,6 +37,8 @@ pub enum Release {
     Ended(Arc<Execution>),
     /// An execution failed for good or its lease lapsed.
     Mishap(Arc<Execution>),
+    /// A stream changed.
+    Stream(crate::tails::Notice),
 }
 
 impl Release {
@@ -47,7 +49,7 @@ impl Release {
             Self::Tasks { sink, .. } => {
                 sink(Err(error.clone()));
             }
-            Self::Event(_) | Self::Ended(..) | Self::Mishap(_) => {}
+            Self::Event(_) | Self::Ended(..) | Self::Mishap(_) | Self::Stream(_) => {}
         }
     }
 }

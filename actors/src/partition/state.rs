@@ -1,10 +1,13 @@
 //! Holds the state of a partition actor and updates it for each message and staged change.
 
+use super::errands::Errands;
 use super::flows_left::FlowsLeft;
 use super::hot::Hot;
 use super::leases::LeaseTable;
+use super::ledger::Ledger;
 use super::parked::{Alone, Parked};
 use super::release::{Release, Waiting};
+use super::retention::Unreported;
 use super::sweep::Rebasing;
 use super::window::Window;
 use super::{ClaimRequest, ClaimSink, Listener, PartitionArgs, PartitionMsg, Submit, Watcher};
@@ -34,6 +37,8 @@ use uuid::Uuid;
 /// The state of a partition actor.
 pub struct State {
     pub(super) env: Arc<Env>,
+    pub(super) router: crate::router::Router,
+    pub(super) errands: Errands,
     pub(super) node: NodeId,
     pub(super) node_lease: Arc<NodeLease>,
     pub(super) nonce: u64,
@@ -42,6 +47,7 @@ pub struct State {
     pub(super) committer: CommitterHandle,
     pub(super) dispatcher: DispatcherHandle,
     pub(super) events: EventHub,
+    _log: crate::log::Owned,
 
     pub(super) slot: Arc<Slot>,
     /// The turn of a slot that has something, until the committer is told.
@@ -49,6 +55,9 @@ pub struct State {
     pub(super) life: u64,
     pub(super) recovered: bool,
     pub(super) lost: bool,
+    pub(super) reload_asked: bool,
+    /// The life that ends for a reload once its changes are durable.
+    pub(super) closing_life: u64,
     /// A new epoch has to be taken before this life begins.
     pub(super) retake: bool,
     pub(super) first_life_is_empty: bool,
@@ -62,7 +71,9 @@ pub struct State {
     pub(super) hurry: CancellationToken,
     pub(super) rebasing: Rebasing,
 
+    pub(super) unreported: Unreported,
     pub(super) hot: Hot,
+    pub(super) ledger: Ledger,
     pub(super) waiting: Waiting,
     pub(super) parked: VecDeque<Parked>,
     pub(super) wanted: (BTreeSet<RecordKey>, BTreeSet<BlobKey>),
@@ -79,6 +90,8 @@ pub struct State {
     pub(super) tickets_done: Vec<LaneTicket>,
     pub(super) reclaimable: BTreeMap<ReadyGroup, BTreeSet<(i64, Uuid)>>,
     pub(super) reserved: HashSet<Uuid>,
+    /// Lanes that are known to hand out nothing.
+    pub(super) closed_lanes: BTreeSet<LaneId>,
     /// The heads last sent to the dispatcher.
     pub(super) told: BTreeMap<ReadyGroup, Head>,
     pub(super) dirty_groups: BTreeSet<ReadyGroup>,
@@ -109,8 +122,13 @@ impl State {
         let last_turn = args.env.clock.monotonic();
         Self {
             slot: Arc::new(Slot::new(partition, args.taken.epoch, args.nonce)),
+            unreported: Unreported::new(&args.env.retention, partition, args.taken.previous_owner.is_some()),
             unannounced: None,
+            _log: args.env.log.own(&args.taken, args.env.time.now()),
+            ledger: Ledger::new(&args.env, &args.taken),
             env: args.env,
+            router: args.router,
+            errands: Errands::default(),
             node: args.node,
             node_lease: args.node_lease,
             nonce: args.nonce,
@@ -122,6 +140,8 @@ impl State {
             life: 1,
             recovered: false,
             lost: false,
+            reload_asked: false,
+            closing_life: 0,
             retake: false,
             first_life_is_empty: args.taken.previous_owner.is_none(),
             durable: 0,
@@ -142,6 +162,7 @@ impl State {
             tickets_done: Vec::new(),
             reclaimable: BTreeMap::new(),
             reserved: HashSet::new(),
+            closed_lanes: BTreeSet::new(),
             told: BTreeMap::new(),
             dirty_groups: BTreeSet::new(),
             due: Window::unknown(due_window),
@@ -181,6 +202,13 @@ impl State {
             PartitionMsg::Swept { result, round } => self.rebasing.scanned(result, round),
             PartitionMsg::ReadLanes(tickets) => tickets.into_iter().for_each(|ticket| self.read_lane(ticket)),
             PartitionMsg::Routed => self.open_wanted(),
+            PartitionMsg::Reload => self.reload_asked = true,
+            PartitionMsg::Census { page, is_last, port } => {
+                self.ledger.page(page, is_last);
+                port.send(()).unwrap_or_default();
+            }
+            PartitionMsg::Stuck(port) => port.send(self.stuck()).unwrap_or_default(),
+            PartitionMsg::Errand { news, life } => self.errand_ended(*news, life),
             PartitionMsg::Tick => self.tick(),
             PartitionMsg::Advance => self.flows.turn_came(),
             // Whoever asked may have gone.
@@ -203,6 +231,7 @@ impl State {
             PartitionMsg::Panic => panic!("asked to"),
         }
         loop {
+            self.reload_if_asked();
             self.sweep();
             self.run_alone();
             self.advance_flows();
@@ -220,17 +249,20 @@ impl State {
         if !(self.recovered || self.parked.is_empty() && self.alone.is_empty()) {
             self.hurry.cancel();
         }
+        self.run_errands();
         self.announce();
         self.set_alarm();
     }
 
     /// Stages changes and brings everything derived from records up to date.
     /// Returns the commit they go out with.
-    pub(super) fn stage(&mut self, changes: ChangeSet, time: TimestampMs) -> u64 {
+    pub(super) fn stage(&mut self, mut changes: ChangeSet, time: TimestampMs) -> u64 {
         let records = changes.changes.clone();
         let blobs = changes.blobs.clone();
         let heard = self.events.is_heard();
-        let events: Vec<_> = if heard { changes.events.clone() } else { Vec::new() };
+        let told = changes.events.iter().filter(|entry| heard && !entry.facts.is_empty());
+        let events: Vec<_> = told.map(|entry| entry.event.clone()).collect();
+        self.errands.outbox.pack(&mut changes, &self.slot, &self.env.options.partitions);
         let staged = self.slot.stage(changes, time);
         let derived = ChangeSet { changes: records, blobs, ..ChangeSet::default() };
         if std::mem::replace(&mut self.last_staged, staged.commit) != staged.commit {
@@ -241,11 +273,19 @@ impl State {
             self.crowded_commit = Some(staged.commit);
         }
         self.hot.stage(&derived, staged.commit);
+        self.errands.staged(&derived, staged.commit);
+        self.env.looking.follow(self.partition, &derived);
         for change in &derived.changes {
             let old = change.old.as_ref().and_then(Record::as_execution);
             let new = change.new.as_ref().and_then(Record::as_execution);
             self.follow(old, new, staged.commit);
             self.flows.follow(change, time);
+            self.ledger.stage(change, staged.commit, time);
+            self.follow_lanes(change);
+            self.unreported.follow(change, staged.commit);
+            if let Some(notice) = crate::tails::Notice::of(change) {
+                self.waiting.add(staged.commit, Release::Stream(notice));
+            }
         }
         for event in events {
             self.waiting.add(staged.commit, Release::Event(Arc::new(event)));
@@ -328,7 +368,8 @@ impl State {
     /// Notes whether an execution waits to be reclaimed. Only a partition
     /// that acts by itself offers it.
     pub(super) fn follow_reclaimable(&mut self, execution: &Execution, present: bool) {
-        if !self.env.options.automatic || !execution.vector().is_reclaimable() || execution.grant.is_some() {
+        let free = execution.vector().is_reclaimable() && execution.grant.is_none();
+        if !self.env.options.automatic || !free || execution.gate().waits_for.is_some() {
             return;
         }
         let group = group_of(execution);

@@ -104,7 +104,7 @@ impl State {
         }
         let due = self.due.iter().find(|(_, id)| !self.settling.contains(id)).map(|(at, _)| at);
         let claimed = self.claimed_due.iter().find(|(_, id)| !self.settling.contains(id)).map(|(at, _)| *at);
-        let timers = [due, claimed, self.leases.next_due(), self.flows.next_due()];
+        let timers = [due, claimed, self.leases.next_due(), self.flows.next_due(), self.errands.next_due()];
         let Some(at) = timers.into_iter().flatten().min() else { return };
         // Not in this millisecond, so that a settlement under way is not
         // chased in circles.

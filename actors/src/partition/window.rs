@@ -66,6 +66,11 @@ impl<K: Ord + Copy> Window<K> {
         self.entries.is_empty() && self.complete && self.log.is_empty()
     }
 
+    /// Returns true if the window holds the whole index.
+    pub fn holds_all(&self) -> bool {
+        self.complete
+    }
+
     /// Returns true until the first scan has come.
     pub fn is_unread(&self) -> bool {
         !self.complete && self.edge.is_none()

@@ -47,7 +47,7 @@ impl Fixture {
         Self::over(MemoryStore::new().with_outside_writers(), |_| {}).await
     }
 
-    async fn over(store: MemoryStore, change: impl FnOnce(&mut EngineOptions)) -> Self {
+    pub async fn over(store: MemoryStore, change: impl FnOnce(&mut EngineOptions)) -> Self {
         let mut options = EngineOptions {
             partitions: PartitionConfig { num_flow_partitions: 1, ..PartitionConfig::default() },
             ..EngineOptions::default()

@@ -36,7 +36,7 @@ async fn stored(fixture: &Fixture) -> usize {
 
 async fn refusals(fixture: &Fixture) -> Vec<String> {
     let events = fixture.backend.read_events(Partition::flow(0), None, 1000).await.unwrap();
-    let facts = events.into_iter().flat_map(|logged| logged.event.facts);
+    let facts = events.into_iter().flat_map(|logged| logged.event.event.facts);
     facts
         .filter_map(|fact| match fact {
             Fact::CreateRefused { code, .. } => Some(code),

@@ -7,8 +7,11 @@ use leasehold_memory::CallFault;
 
 const PARTITIONS: u16 = 8;
 
-/// Leases, names of lanes, three kinds of unfinished flows, timers.
-const HEAD_READS: u64 = 6;
+/// Intents, leases, names of lanes, three kinds of unfinished flows, timers.
+const HEAD_READS: u64 = 7;
+
+/// Two reads for each budget partition, one for each quota partition, and one for bulk jobs.
+const OTHER_READS: u64 = 2 * 32 + 32 + 1;
 
 /// Puts one execution into each lane of each partition, the most urgent into the last partition.
 async fn filled(lanes: usize) -> Fixture {
@@ -33,7 +36,7 @@ async fn the_reads_up_to_the_first_claim_do_not_grow_with_the_lanes() {
         let mut fixture = filled(lanes).await;
         fixture.crash().await;
         // One read lists the nodes.
-        let heads = 1 + u64::from(PARTITIONS) * HEAD_READS;
+        let heads = 1 + OTHER_READS + u64::from(PARTITIONS) * HEAD_READS;
         assert_eq!(fixture.backend.reads(), heads, "{lanes} lanes");
         let tasks = fixture.engine.poll_tasks(fixture.poll(1, 0)).await.unwrap();
         assert_eq!(tasks[0].claimed.execution_id.partition(), PARTITIONS - 1);

@@ -1,7 +1,7 @@
 //! A commit: change sets of several partitions that become durable together.
 
 use crate::error::StoreError;
-use leasehold_core::decision::ChangeSet;
+use leasehold_core::decision::{Change, ChangeSet};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Record;
@@ -39,12 +39,13 @@ pub struct Part {
 }
 
 impl Part {
-    /// Returns true if the part adds an execution, a flow or a piece of a flow's graph. Other parts grow the
-    /// store only by the output of running work.
+    /// Returns true if the part adds an execution, a frame, a flow or a piece of a flow's graph. Other parts grow the
+    /// store only by the results of running work.
     pub fn grows(&self) -> bool {
         use FlowRecord::{Edge, Flow, Member};
         let added = |new: &Option<Record>| {
             matches!(new, Some(Record::Execution(_) | Record::Flow(Flow(_) | Member(_) | Edge(_))))
+                || matches!(new, Some(Record::Named(leasehold_core::record::NamedRecord::StoredFrame(_))))
         };
         self.changes.changes.iter().any(|change| change.old.is_none() && added(&change.new))
     }
@@ -74,4 +75,10 @@ pub enum PartOutcome {
     /// itself; the error says the same of this part as it would say of a batch
     /// of it alone.
     Failed(StoreError),
+}
+
+/// Returns true if an execution is deleted and another is created under its id. Its fixed columns change then.
+pub fn replaces_execution(change: &Change) -> bool {
+    matches!((&change.old, &change.new), (Some(Record::Execution(old)), Some(Record::Execution(new)))
+        if !std::sync::Arc::ptr_eq(&old.spec, &new.spec) && old.spec != new.spec)
 }

@@ -12,6 +12,7 @@
 //! and a store refuses the part whose pair differs. Nothing else protects the
 //! data: a late writer, a thawed process or a second node cannot get past it.
 
+mod audit;
 mod batch;
 mod clock;
 pub mod credentials;
@@ -20,11 +21,13 @@ mod error;
 mod inbox;
 mod inspect;
 mod kept;
+pub mod log;
 mod scan;
 mod silence;
 pub mod upgrade;
 
-pub use batch::{Batch, Expected, Part, PartOutcome};
+pub use audit::{AUDIT_PAGE, AuditPage, AuditPlace, Flaw, FlawKind};
+pub use batch::{Batch, Expected, Part, PartOutcome, replaces_execution};
 pub use clock::{Clock, ManualClock, Sleep, SystemClock};
 pub use entropy::{Entropy, SeededEntropy, SystemEntropy};
 pub use error::{StoreError, StoreResult};
@@ -32,7 +35,8 @@ pub use inbox::{Hinter, Hints, INBOX_PAGE_BYTES, InboxEntry};
 pub use inspect::{ClockReading, Holdings, Obstacle};
 pub use kept::{kept_bounds, kept_name, kept_record, kept_row};
 pub use scan::{
-    DueEntry, Ended, ExpiredLease, ExpiredLeaseCursor, Loaded, LoggedEvent, NodeRow, ReadyGroup, StoreIdentity, Taken,
+    DueEntry, Ended, ExpiredLease, ExpiredLeaseCursor, KeyPage, Loaded, LoggedEvent, NodeRow, ReadyGroup,
+    StoreIdentity, Taken, key_cursor, newest_place, split_key_cursor,
 };
 pub use silence::Silence;
 
@@ -53,19 +57,20 @@ pub const PAGE_MAX: usize = 1000;
 ///
 /// All methods may be called concurrently. Reads see each acknowledged commit. Pages are at most [`PAGE_MAX`] long.
 pub trait Backend:
-    Lifecycle + Ownership + Commits + Loads + Queues + Scans + Lists + Inbox + Send + Sync + 'static
+    Lifecycle + Ownership + Commits + Loads + Queues + Scans + Lists + Audits + Inbox + Send + Sync + 'static
 {
 }
 
 impl<T> Backend for T where
-    T: Lifecycle + Ownership + Commits + Loads + Queues + Scans + Lists + Inbox + Send + Sync + 'static
+    T: Lifecycle + Ownership + Commits + Loads + Queues + Scans + Lists + Audits + Inbox + Send + Sync + 'static
 {
 }
 
 /// Brings the methods of a concrete store into scope. `dyn Backend` needs no import.
 pub mod prelude {
     pub use crate::{
-        Commits as _, Inbox as _, Lifecycle as _, Lists as _, Loads as _, Ownership as _, Queues as _, Scans as _,
+        Audits as _, Commits as _, Inbox as _, Lifecycle as _, Lists as _, Loads as _, Ownership as _, Queues as _,
+        Scans as _,
     };
 }
 
@@ -236,6 +241,10 @@ pub trait Scans {
         after: Option<&RecordKey>,
         limit: usize,
     ) -> StoreResult<Vec<Record>>;
+
+    /// Returns about `limit` idempotency keys of creates, in any order. A key may come twice, and a page may be empty.
+    async fn scan_idempotency(&self, partition: Partition, cursor: Option<&[u8]>, limit: usize)
+    -> StoreResult<KeyPage>;
 }
 
 /// Reads lists for callers and for the checker.
@@ -251,6 +260,14 @@ pub trait Lists {
 
     /// Returns ended executions of all partitions by time of completion, then id, after a place.
     async fn list_ended(&self, after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>>;
+
+    /// Returns the ended or the other executions of all partitions by descending [`newest_place`], below a place.
+    async fn list_newest(
+        &self,
+        ended: bool,
+        before: Option<(TimestampMs, ExecutionId)>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Execution>>>;
 
     /// Active executions whose stored lease ran out by `as_of`, over all
     /// partitions, by (expiry, id).
@@ -281,9 +298,24 @@ pub trait Lists {
         limit: usize,
     ) -> StoreResult<Vec<LoggedEvent>>;
 
+    /// Returns the place of the last stored event whose epoch is lower than `epoch`.
+    async fn last_event_before(&self, partition: Partition, epoch: u64) -> StoreResult<Option<EventId>>;
+
     /// Returns an execution's queue name, score and due time, for the checker. They are read from the
     /// indexes, not from the record.
     async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>>;
+}
+
+/// Compares derived data with the records, while commits go on.
+#[async_trait]
+pub trait Audits {
+    /// Checks a bounded share of the store. A walk begins at the default place.
+    async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage>;
+
+    /// Mends a flaw, atomically and only if its record is as the audit saw it. Returns true if anything was written.
+    ///
+    /// The partition's actor must reload afterwards, because it caches index entries.
+    async fn mend(&self, flaw: &Flaw) -> StoreResult<bool>;
 }
 
 /// Reads the creates of outside writers.

@@ -1,11 +1,15 @@
 //! Defines the results of scans, loads and ownership calls.
 
+use crate::error::{StoreError, StoreResult};
 use leasehold_core::capability::CapabilitySet;
-use leasehold_core::event::{Event, EventId};
+use leasehold_core::event::EventId;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, LeaseEpoch, LeaseId, NodeId, WorkerInstanceId};
+use leasehold_core::index::{Queue, queue};
+use leasehold_core::log::LogEntry;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Blob, Record};
+use leasehold_core::record::{Blob, Execution, Idempotency, IdempotencyKey, Record};
 use leasehold_core::time::TimestampMs;
+use std::sync::Arc;
 use uuid::Uuid;
 
 /// Records and blobs in the order they were asked for; none where there is
@@ -78,7 +82,7 @@ pub struct LoggedEvent {
     /// Its place.
     pub id: EventId,
     /// The event.
-    pub event: Event,
+    pub event: LogEntry,
 }
 
 /// A node as the store knows it.
@@ -119,4 +123,31 @@ pub struct StoreIdentity {
     pub store_id: Uuid,
     /// The schema's version.
     pub schema_version: u32,
+    /// The format in which the store was set up. Formats 1 and 2 both give 2.
+    pub born_format: u32,
+}
+
+/// Returns an execution's place in a search: the time of its end, or else of its creation, and its id.
+pub fn newest_place(execution: &Execution) -> (TimestampMs, ExecutionId) {
+    match queue(execution) {
+        Queue::Terminal { completed_at } => (completed_at, execution.id),
+        _ => (execution.spec.created_at, execution.id),
+    }
+}
+
+/// Idempotency keys, and the cursor of the next page if there may be one.
+pub type KeyPage = (Vec<Arc<Idempotency>>, Option<Vec<u8>>);
+
+/// Returns the cursor behind a key, for stores that scan keys in order. The separator is no byte of any text.
+pub fn key_cursor(key: &IdempotencyKey) -> Vec<u8> {
+    [key.namespace.as_str().as_bytes(), key.key.as_bytes()].join(&u8::MAX)
+}
+
+/// Returns the namespace and the key of a [`key_cursor`]. Both are empty at the start.
+pub fn split_key_cursor(cursor: Option<&[u8]>) -> StoreResult<(&str, &str)> {
+    let mut parts = cursor.unwrap_or(&[u8::MAX]).split(|byte| *byte == u8::MAX).map(std::str::from_utf8);
+    match (parts.next(), parts.next()) {
+        (Some(Ok(namespace)), Some(Ok(key))) => Ok((namespace, key)),
+        _ => Err(StoreError::permanent("the cursor is of no scan of keys")),
+    }
 }

@@ -6,20 +6,17 @@ use crate::partition::PartitionData;
 use crate::plan::FaultPlan;
 use async_trait::async_trait;
 use leasehold_backend::{
-    Batch, Clock, Commits, DueEntry, Ended, ExpiredLease, ExpiredLeaseCursor, Hints, Inbox, InboxEntry, Lifecycle,
-    Lists, Loaded, Loads, LoggedEvent, NodeRow, Ownership, PAGE_MAX, Part, PartOutcome, Queues, ReadyGroup, Scans,
-    StoreError, StoreIdentity, StoreResult, StoredIndex, Taken, kept_bounds,
+    Batch, Clock, Commits, DueEntry, Hints, Inbox, InboxEntry, KeyPage, Lifecycle, Loaded, Loads, NodeRow, Ownership,
+    PAGE_MAX, Part, PartOutcome, Queues, ReadyGroup, Scans, StoreError, StoreIdentity, StoreResult, Taken, kept_bounds,
+    key_cursor, split_key_cursor,
 };
 use leasehold_core::error::EngineError;
-use leasehold_core::event::EventId;
 use leasehold_core::handle::BackendTag;
-use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, NodeId};
+use leasehold_core::ids::{ExecutionId, LaneId, NodeId};
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{Attempt, AttemptKey, BlobKey, Execution, KeptRange, Record, RecordKey};
+use leasehold_core::record::{BlobKey, Execution, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
-use std::collections::BTreeSet;
 use std::fmt;
-use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use uuid::Uuid;
@@ -33,6 +30,7 @@ pub struct MemoryBackend {
     pub(crate) faults: FaultPlan,
     pub(crate) crashed: AtomicBool,
     pub(crate) reads: AtomicU64,
+    pub(crate) entries_read: AtomicU64,
     exclusive: bool,
 }
 
@@ -44,7 +42,15 @@ impl MemoryBackend {
 
     /// A connection under a plan that may be shared with other connections.
     pub fn with_faults(store: MemoryStore, clock: Arc<dyn Clock>, faults: FaultPlan) -> Self {
-        Self { store, clock, faults, crashed: AtomicBool::new(false), reads: AtomicU64::new(0), exclusive: false }
+        Self {
+            store,
+            clock,
+            faults,
+            crashed: AtomicBool::new(false),
+            reads: AtomicU64::new(0),
+            entries_read: AtomicU64::new(0),
+            exclusive: false,
+        }
     }
 
     /// Kills the node as the end of its process would: no call returns any
@@ -65,6 +71,11 @@ impl MemoryBackend {
         self.reads.load(Ordering::Relaxed)
     }
 
+    /// Counts the executions that `list_newest` has returned on this connection.
+    pub fn entries_read(&self) -> u64 {
+        self.entries_read.load(Ordering::Relaxed)
+    }
+
     /// The plan of what goes wrong.
     pub const fn faults(&self) -> &FaultPlan {
         &self.faults
@@ -76,7 +87,7 @@ impl MemoryBackend {
     }
 
     /// Reads from one partition; one that was never written is empty.
-    async fn read_partition<T: Default>(
+    pub(crate) async fn read_partition<T: Default>(
         &self,
         partition: Partition,
         f: impl FnOnce(&PartitionData) -> StoreResult<T> + Send,
@@ -91,7 +102,7 @@ impl fmt::Debug for MemoryBackend {
     }
 }
 
-const fn page(limit: usize) -> usize {
+pub(crate) const fn page(limit: usize) -> usize {
     if limit < PAGE_MAX { limit } else { PAGE_MAX }
 }
 
@@ -105,42 +116,8 @@ fn resolve(
     ids.take(page(limit)).map(|id| partition.execution(id).cloned().ok_or_else(|| dangling(id))).collect()
 }
 
-fn dangling(id: Uuid) -> StoreError {
+pub(crate) fn dangling(id: Uuid) -> StoreError {
     EngineError::corruption("execution", "index", &format!("{id} has an entry and no record")).into()
-}
-
-fn lapsed(
-    index: u16,
-    partition: &PartitionData,
-    as_of: TimestampMs,
-    after: Option<&ExpiredLeaseCursor>,
-    limit: usize,
-) -> StoreResult<Vec<ExpiredLease>> {
-    let from = after.map_or(TimestampMs(i64::MIN), |cursor| cursor.expires_at);
-    partition
-        .entries
-        .lapsing(from)
-        .take_while(|(expires_at, _)| *expires_at <= as_of)
-        .map(|(expires_at, id)| {
-            (ExpiredLeaseCursor { expires_at, execution_id: ExecutionId::from_parts(index, id) }, id)
-        })
-        .filter(|(place, _)| after.is_none_or(|after| place > after))
-        .take(limit)
-        .map(|(place, id)| {
-            let execution = partition.execution(id).ok_or_else(|| dangling(id))?;
-            let lease = execution.lease.as_ref().ok_or_else(|| {
-                EngineError::corruption("execution", "lease", &format!("{id} has an expiry and no lease"))
-            })?;
-            Ok(ExpiredLease {
-                execution_id: place.execution_id,
-                lease_id: lease.lease_id,
-                lease_epoch: lease.lease_epoch,
-                worker_instance_id: lease.worker_instance_id.clone(),
-                expires_at: place.expires_at,
-                attempt_index: execution.current_attempt_index(),
-            })
-        })
-        .collect()
 }
 
 fn take(data: &mut Data, node: NodeId, nonce: u64, partitions: &[Partition], floor: u64) -> StoreResult<Vec<Taken>> {
@@ -312,6 +289,27 @@ impl Scans for MemoryBackend {
         self.read_partition(partition, scan).await
     }
 
+    async fn scan_idempotency(
+        &self,
+        partition: Partition,
+        cursor: Option<&[u8]>,
+        limit: usize,
+    ) -> StoreResult<KeyPage> {
+        let (after, limit) = (split_key_cursor(cursor)?, page(limit.max(1)));
+        self.read_partition(partition, |partition| {
+            let keys = partition.records.values().filter_map(|record| match record {
+                Record::Idempotency(found) if (found.key.namespace.as_str(), &*found.key.key) > after => {
+                    Some(found.clone())
+                }
+                _ => None,
+            });
+            let keys: Vec<_> = keys.take(limit).collect();
+            let next = keys.get(limit - 1).map(|last| key_cursor(&last.key));
+            Ok((keys, next))
+        })
+        .await
+    }
+
     async fn scan_kept(
         &self,
         partition: Partition,
@@ -324,113 +322,6 @@ impl Scans for MemoryBackend {
             Ok(partition.listed.range(names).take(page(limit)).map(|(_, record)| record.clone()).collect())
         })
         .await
-    }
-}
-
-#[async_trait]
-impl Lists for MemoryBackend {
-    async fn list_executions(
-        &self,
-        partition: Partition,
-        after: Option<Uuid>,
-        limit: usize,
-    ) -> StoreResult<Vec<Arc<Execution>>> {
-        self.read_partition(partition, |partition| {
-            let start = match after {
-                Some(id) => Bound::Excluded(RecordKey::Execution(id)),
-                None => Bound::Included(RecordKey::Execution(Uuid::nil())),
-            };
-            let records = partition.records.range((start, Bound::Unbounded));
-            Ok(records.map_while(|(_, record)| record.as_execution().cloned()).take(page(limit)).collect())
-        })
-        .await
-    }
-
-    async fn list_ended(&self, after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>> {
-        let from = after.map_or(TimestampMs(i64::MIN), |after| after.completed_at);
-        self.read(|data| {
-            let pages = data.partitions.iter().flat_map(|(partition, found)| {
-                let entry = |(completed_at, id)| Ended {
-                    completed_at,
-                    execution_id: ExecutionId::from_parts(partition.index, id),
-                };
-                found.entries.ended(from).map(entry).filter(|ended| Some(*ended) > after).take(page(limit))
-            });
-            Ok(pages.collect::<BTreeSet<_>>().into_iter().take(page(limit)).collect())
-        })
-        .await
-    }
-
-    async fn list_expired_leases(
-        &self,
-        as_of: TimestampMs,
-        after: Option<&ExpiredLeaseCursor>,
-        limit: usize,
-    ) -> StoreResult<Vec<ExpiredLease>> {
-        let limit = page(limit);
-        self.read(|data| {
-            let mut all = Vec::new();
-            for (&index, partition) in &data.partitions {
-                all.extend(lapsed(index.index, partition, as_of, after, limit)?);
-            }
-            all.sort_by_key(|lease| (lease.expires_at, lease.execution_id));
-            all.truncate(limit);
-            Ok(all)
-        })
-        .await
-    }
-
-    async fn list_attempts(
-        &self,
-        execution: ExecutionId,
-        after: Option<AttemptIndex>,
-        limit: usize,
-    ) -> StoreResult<Vec<Arc<Attempt>>> {
-        let key = |index| RecordKey::Attempt(AttemptKey { execution: execution.uuid(), index });
-        self.read_partition(execution.home(), |partition| {
-            let start =
-                after.map_or_else(|| Bound::Included(key(AttemptIndex(0))), |index| Bound::Excluded(key(index)));
-            let end = Bound::Included(key(AttemptIndex(u32::MAX)));
-            let attempt = |record: &Record| match record {
-                Record::Attempt(attempt) => Some(attempt.clone()),
-                _ => None,
-            };
-            let records = partition.records.range((start, end));
-            Ok(records.filter_map(|(_, record)| attempt(record)).take(page(limit)).collect())
-        })
-        .await
-    }
-
-    async fn list_lanes(&self, after: Option<&LaneId>, limit: usize) -> StoreResult<Vec<LaneId>> {
-        self.read(|data| {
-            let keys = data.partitions.values().flat_map(|partition| partition.records.keys());
-            let lane = |key: &RecordKey| match key {
-                RecordKey::Lane(lane) => Some(lane.clone()),
-                _ => None,
-            };
-            let lanes: BTreeSet<LaneId> =
-                keys.filter_map(lane).filter(|lane| after.is_none_or(|after| lane > after)).collect();
-            Ok(lanes.into_iter().take(page(limit)).collect())
-        })
-        .await
-    }
-
-    async fn read_events(
-        &self,
-        partition: Partition,
-        after: Option<EventId>,
-        limit: usize,
-    ) -> StoreResult<Vec<LoggedEvent>> {
-        self.read_partition(partition, |partition| {
-            let start = after.map_or(Bound::Unbounded, Bound::Excluded);
-            let events = partition.events.range((start, Bound::Unbounded)).take(page(limit));
-            Ok(events.map(|(id, event)| LoggedEvent { id: *id, event: event.clone() }).collect())
-        })
-        .await
-    }
-
-    async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
-        self.read_partition(execution.home(), |partition| Ok(partition.entries.stored(execution.uuid()))).await
     }
 }
 

@@ -7,6 +7,7 @@ use crate::partition::PartitionData;
 use leasehold_backend::{Batch, Clock, PartOutcome, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
+use leasehold_core::record::{BlobKey, RecordKey};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -47,6 +48,7 @@ struct Late {
 #[derive(Debug)]
 pub(crate) struct Data {
     store_id: Uuid,
+    born_format: u32,
     config: Option<PartitionConfig>,
     pub nodes: Nodes,
     pub partitions: BTreeMap<Partition, PartitionData>,
@@ -66,6 +68,7 @@ impl MemoryStore {
     pub fn with_identity(store_id: Uuid) -> Self {
         let data = Data {
             store_id,
+            born_format: leasehold_backend::upgrade::FORMAT,
             config: None,
             nodes: Nodes::default(),
             partitions: BTreeMap::new(),
@@ -83,6 +86,20 @@ impl MemoryStore {
             data.inbox.get_or_insert_default();
         });
         self
+    }
+
+    /// The same store, as if a program of format 2 had set it up.
+    #[must_use]
+    pub fn upgraded(self) -> Self {
+        self.with(|data| data.born_format = 2);
+        self
+    }
+
+    /// Returns the keys of all records and blobs of a partition.
+    pub fn keys(&self, partition: Partition) -> (Vec<RecordKey>, Vec<BlobKey>) {
+        let keys =
+            |found: &PartitionData| (found.records.keys().cloned().collect(), found.blobs.keys().copied().collect());
+        self.with(|data| data.partitions.get(&partition).map(keys).unwrap_or_default())
     }
 
     /// Returns the outcomes of late commits so far.
@@ -110,7 +127,11 @@ impl Data {
             ))),
             _ => {
                 self.config = Some(config);
-                Ok(StoreIdentity { store_id: self.store_id, schema_version: SCHEMA_VERSION })
+                Ok(StoreIdentity {
+                    store_id: self.store_id,
+                    schema_version: SCHEMA_VERSION,
+                    born_format: self.born_format,
+                })
             }
         }
     }

@@ -30,6 +30,8 @@ enum Entry {
     Held(WorkerInstanceId),
     /// Has ended.
     Ended(TimestampMs),
+    /// Has not ended, and was created at this time.
+    Unended(TimestampMs),
 }
 
 /// The indexes of one partition.
@@ -58,6 +60,7 @@ fn entries_of(execution: Option<&Execution>) -> BTreeSet<Entry> {
         _ => {}
     }
     entries.insert(Entry::Queued { lane_id: derived.lane_id, queue: derived.queue });
+    entries.extend((!execution.vector().is_terminal()).then_some(Entry::Unended(execution.spec.created_at)));
     entries.extend(derived.due_at.map(Entry::Due));
     entries.extend(derived.held_by.map(Entry::Held));
     entries
@@ -170,6 +173,34 @@ impl Entries {
             Entry::Ended(at) => Some((*at, *id)),
             _ => None,
         })
+    }
+
+    /// Ended or other executions by descending (time, id), from a time down.
+    pub fn newest(&self, ended: bool, from: TimestampMs) -> impl Iterator<Item = (TimestampMs, Uuid)> + '_ {
+        let at = if ended { Entry::Ended } else { Entry::Unended };
+        let places = self.places.range((at(TimestampMs(i64::MIN)), Uuid::nil())..=(at(from), Uuid::max()));
+        places.rev().filter_map(|(entry, id)| match entry {
+            Entry::Ended(at) | Entry::Unended(at) => Some((*at, *id)),
+            _ => None,
+        })
+    }
+
+    /// Returns the executions that have entries.
+    pub fn ids(&self) -> impl Iterator<Item = Uuid> + '_ {
+        self.of.keys().copied()
+    }
+
+    /// Returns true if the entries of an id are those of this record.
+    pub fn agree(&self, id: Uuid, execution: Option<&Execution>) -> bool {
+        self.of.get(&id).into_iter().flatten().eq(&entries_of(execution))
+    }
+
+    /// Replaces the entries of an id by those of this record.
+    pub fn rebuild(&mut self, id: Uuid, execution: Option<&Execution>) {
+        for entry in self.of.remove(&id).unwrap_or_default() {
+            self.places.remove(&(entry, id));
+        }
+        self.follow(id, None, execution);
     }
 
     /// Returns the index entries of one execution. If it is in several queues, their names are joined into

@@ -22,12 +22,14 @@
 //! packet stays in the network, when the node that sent it is gone; it is
 //! applied when it arrives, if its heads still match.
 
+mod audit;
 mod backend;
 mod call;
 mod data;
 mod entries;
 mod fault;
 pub mod inbox;
+mod lists;
 mod nodes;
 mod partition;
 mod plan;

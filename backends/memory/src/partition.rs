@@ -4,8 +4,9 @@ use crate::entries::Entries;
 use bytes::Bytes;
 use leasehold_backend::{Expected, Part};
 use leasehold_core::decision::Change;
-use leasehold_core::event::{Event, EventId};
+use leasehold_core::event::EventId;
 use leasehold_core::ids::NodeId;
+use leasehold_core::log::LogEntry;
 use leasehold_core::record::{BlobKey, Execution, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
@@ -34,7 +35,7 @@ pub struct PartitionData {
     /// The records of listed kinds, by name.
     pub listed: BTreeMap<Vec<u8>, Record>,
     pub blobs: BTreeMap<BlobKey, Bytes>,
-    pub events: BTreeMap<EventId, Event>,
+    pub events: BTreeMap<EventId, LogEntry>,
     pub entries: Entries,
 }
 
@@ -74,7 +75,7 @@ impl PartitionData {
         if let Some(change) = part.changes.changes.iter().find(misplaced) {
             return Some(format!("{:?} is not the key of the record written under it", change.key));
         }
-        let collides = |(id, _): &(EventId, &Event)| self.events.contains_key(id);
+        let collides = |(id, _): &(EventId, &LogEntry)| self.events.contains_key(id);
         numbered(part).find(collides).map(|(id, _)| format!("event {id:?} exists"))
     }
 
@@ -101,6 +102,10 @@ impl PartitionData {
                 None => self.blobs.remove(&write.key),
             };
         }
+        if let Some(last) = part.changes.trim_log {
+            self.events = self.events.split_off(&last);
+            self.events.remove(&last);
+        }
         self.events.extend(numbered(part).map(|(id, event)| (id, event.clone())));
         self.head.seq += 1;
         self.time = self.time.max(part.time);
@@ -116,7 +121,7 @@ fn execution(record: Option<&Record>) -> Option<&Execution> {
     record.and_then(Record::as_execution).map(Arc::as_ref)
 }
 
-fn numbered(part: &Part) -> impl Iterator<Item = (EventId, &Event)> {
+fn numbered(part: &Part) -> impl Iterator<Item = (EventId, &LogEntry)> {
     let id = |number| EventId { epoch: part.expected.epoch, number };
     (part.first_event..).map(id).zip(&part.changes.events)
 }

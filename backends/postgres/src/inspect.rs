@@ -39,8 +39,8 @@ const VERSION: &str = "SELECT coalesce(max(version), 0) FROM @migrations";
 /// Reads the store's id and partition counts.
 const META: &str = "SELECT store_id, flow_partitions, budget_partitions, quota_partitions FROM @meta";
 
-/// Counts the flow partitions of each owner.
-const HELD: &str = "SELECT owner, count(*) FROM @partitions WHERE partition < 65536 GROUP BY owner";
+/// Counts the partitions of each owner.
+const HELD: &str = "SELECT owner, count(*) FROM @partitions GROUP BY owner";
 
 /// The properties that a server reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -330,7 +330,7 @@ async fn holdings(
         let count = u32::try_from(column.count(1, "count")?).map_err(|error| column.corrupt("count", error))?;
         held.insert(owner, count);
     }
-    let free = u32::from(config.num_flow_partitions).saturating_sub(held.values().sum());
+    let free = (config.all().count() as u32).saturating_sub(held.values().sum());
     Ok(Holdings { nodes, held, free })
 }
 

@@ -44,7 +44,6 @@ mod dialer;
 mod errors;
 pub mod inbox;
 pub mod inspect;
-mod log;
 mod open;
 mod options;
 mod ownership;

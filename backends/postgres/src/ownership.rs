@@ -35,7 +35,7 @@ const REGISTER: &str = concat!(
     " AS now), forgotten AS (DELETE FROM @nodes AS n USING t WHERE n.dead AND n.expires_at < t.now - ?::int8 \
         AND NOT EXISTS (SELECT FROM @partitions AS p WHERE p.owner = n.node)) \
     INSERT INTO @nodes (node, expires_at, dead, commit_seq, fence, time, format) \
-    SELECT ?::uuid, t.now + ?::int8, false, 0, 0, 0, 2 FROM t ON CONFLICT (node) DO NOTHING"
+    SELECT ?::uuid, t.now + ?::int8, false, 0, 0, 0, 3 FROM t ON CONFLICT (node) DO NOTHING"
 );
 
 /// Renews a lease that has not lapsed.

@@ -15,6 +15,12 @@ use uuid::Uuid;
 /// transaction.
 const ALONE: &str = "SELECT pg_advisory_xact_lock(hashtextextended('leasehold prepares ' || ?::text, 0))";
 
+/// Returns a row if the transaction that made the store also applied format 3. An older identity, restored
+/// into a new schema, gives none.
+const BORN_3: &str = "SELECT 1 FROM @migrations AS a JOIN @migrations AS b USING (applied_at) \
+    WHERE a.version = 1 AND b.version = 8 \
+    AND floor(extract(epoch FROM applied_at) * 1000) <= (SELECT created_at FROM @meta)";
+
 /// Notes a migration.
 const APPLIED: &str = "INSERT INTO @migrations (version) VALUES (?::int8::int4)";
 
@@ -46,6 +52,7 @@ pub(crate) async fn prepare(store: &PostgresBackend, config: &PartitionConfig) -
             (set_up(store, &mut transaction, config).await?, MIGRATIONS.len())
         }
     };
+    let upgraded = transaction.run(store.texts().get(BORN_3), Binds::default()).await?.is_empty();
     transaction.commit().await?;
     for risk in server.risks().into_iter().chain(store.pools.dialer.address.risk()) {
         tracing::warn!(remedy = risk.mend, "{}", risk.what);
@@ -53,7 +60,7 @@ pub(crate) async fn prepare(store: &PostgresBackend, config: &PartitionConfig) -
     if version < MIGRATIONS.len() {
         upgrade::run(store, config, &SystemClock::default()).await?;
     }
-    Ok(StoreIdentity { store_id, schema_version: MIGRATIONS.len() as u32 })
+    Ok(StoreIdentity { store_id, schema_version: MIGRATIONS.len() as u32, born_format: if upgraded { 2 } else { 3 } })
 }
 
 async fn create(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<()> {

@@ -8,10 +8,18 @@ pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/0004_replica_identity.sql"),
     include_str!("../migrations/0005_node_format.sql"),
     include_str!("../migrations/0006_ended.sql"),
+    include_str!("../migrations/0007_node_format.sql"),
+    include_str!("../migrations/0008_format_3.sql"),
 ];
 
-/// The version during the upgrade to format 2: older programs are shut out, and records are being converted.
-pub(crate) const UPGRADING: usize = 5;
+/// Returns the version that shuts out the programs of a store, or `None` if no older program serves this version.
+pub(crate) const fn shutting_out(version: u32) -> Option<usize> {
+    match version {
+        0..=4 => Some(5),
+        6 => Some(7),
+        _ => None,
+    }
+}
 
 /// The first version with the table of kept records.
 pub(crate) const WITH_KEPT: u32 = 3;

@@ -3,7 +3,7 @@
 use crate::binds::Binds;
 use crate::pool::Transaction;
 use crate::read::Column;
-use crate::schema::{MIGRATIONS, UNCONVERTED, UPGRADING};
+use crate::schema::{MIGRATIONS, UNCONVERTED, shutting_out};
 use crate::{PostgresBackend, inspect, ownership, prepare};
 use async_trait::async_trait;
 use leasehold_backend::upgrade::{Move, TURN_RECORDS, Turn, Upgrade};
@@ -42,7 +42,10 @@ impl Upgrade for PostgresBackend {
         let mut transaction = self.lock_nodes().await?;
         match self.early_answer(&mut transaction, gone).await? {
             Some(unburied) => transaction.commit().await.map(|()| unburied),
-            None => self.migrate_to(transaction, UPGRADING).await.map(|()| Vec::new()),
+            None => {
+                let version = shutting_out(inspect::version(self, &mut transaction).await?).unwrap_or_default();
+                self.migrate_to(transaction, version).await.map(|()| Vec::new())
+            }
         }
     }
 
@@ -109,7 +112,7 @@ impl PostgresBackend {
     ) -> StoreResult<Option<Vec<NodeRow>>> {
         // The version is read last: if it is still old, so are the nodes.
         let mut unburied = ownership::nodes_in(self, transaction).await?;
-        if inspect::version(self, transaction).await? as usize >= UPGRADING {
+        if shutting_out(inspect::version(self, transaction).await?).is_none() {
             return Ok(Some(Vec::new()));
         }
         unburied.retain(|row| !row.dead);

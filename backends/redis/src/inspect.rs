@@ -20,7 +20,7 @@ use redis::Value;
 use uuid::Uuid;
 
 /// The version of the key layout.
-pub const SCHEMA_VERSION: u32 = 2;
+pub const SCHEMA_VERSION: u32 = 3;
 
 /// The fields of the store's description.
 pub(crate) const FIELDS: [&str; 5] = ["schema", "store_id", "flow_partitions", "budget_partitions", "quota_partitions"];
@@ -179,11 +179,11 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
     let contents = contents(store, config).await?;
     let (mut holdings, mut upgrade) = (None, None);
     if let Contents::Store { mut version, partitions, .. } = contents {
-        let mut found = nodes::holdings(store, version, partitions.num_flow_partitions).await;
+        let mut found = nodes::holdings(store, version, partitions).await;
         // An upgrade may have moved the nodes meanwhile.
         if found.is_err() && description(store).await? != contents {
             version = SCHEMA_VERSION;
-            found = nodes::holdings(store, version, partitions.num_flow_partitions).await;
+            found = nodes::holdings(store, version, partitions).await;
         }
         let mut nodes = holdings.insert(found?).nodes.clone();
         nodes.retain(|row| version < SCHEMA_VERSION && row.lives_at(told));
@@ -299,8 +299,8 @@ async fn description(store: &RedisBackend) -> StoreResult<Contents> {
 
 /// A key that a store would use, where there is no store.
 async fn stray(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Option<String>> {
-    let nodes = (SYSTEM_TAG.to_owned(), vec![store.keys.nodes(), store.keys.older_nodes()]);
-    let partitions = config.flows().map(|partition| {
+    let nodes = (SYSTEM_TAG.to_owned(), std::iter::once(store.keys.nodes()).chain(store.keys.older_nodes()).collect());
+    let partitions = config.all().map(|partition| {
         let names = Kind::ALL.iter().map(|kind| store.keys.of(partition, *kind)).collect();
         (tag_of(partition), names)
     });

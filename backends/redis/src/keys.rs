@@ -24,7 +24,7 @@ pub(crate) enum Kind {
     Execution,
     /// Sorted set: ids of all executions.
     Ids,
-    /// Sorted set: what is ready, active or due.
+    /// Sorted set: what is ready, active, waiting or due.
     Index,
     /// Hash: payloads and large results.
     Blob,
@@ -112,12 +112,12 @@ impl Keys {
 
     /// The nodes.
     pub(crate) fn nodes(&self) -> Vec<u8> {
-        format!("{}:{{s}}:roster", self.prefix).into_bytes()
+        format!("{}:{{s}}:members", self.prefix).into_bytes()
     }
 
-    /// The nodes of format 1.
-    pub(crate) fn older_nodes(&self) -> Vec<u8> {
-        format!("{}:{{s}}:nodes", self.prefix).into_bytes()
+    /// The nodes of formats 1 and 2.
+    pub(crate) fn older_nodes(&self) -> [Vec<u8>; 2] {
+        ["nodes", "roster"].map(|name| format!("{}:{{s}}:{name}", self.prefix).into_bytes())
     }
 }
 
@@ -139,6 +139,7 @@ pub(crate) const SYSTEM_TAG: &str = "s";
 const READY: u8 = b'r';
 const ACTIVE: u8 = b'a';
 const DUE: u8 = b'd';
+const WAITING: u8 = b'w';
 
 /// Eight bytes in the order of the numbers.
 pub(crate) const fn ordered(number: i64) -> [u8; 8] {
@@ -224,6 +225,7 @@ pub(crate) enum Entry {
     Ready { group: ReadyGroup, rank: i64, id: Uuid },
     Due { at: TimestampMs, id: Uuid },
     Active { id: Uuid },
+    Waiting,
 }
 
 /// Reads a member of the index.
@@ -233,6 +235,7 @@ pub(crate) fn entry(member: &[u8]) -> Option<Entry> {
     match rest.split_first()? {
         (&ACTIVE, []) => Some(Entry::Active { id }),
         (&DUE, at) => Some(Entry::Due { at: TimestampMs(number(at)?), id }),
+        (&WAITING, at) => number(at).map(|_| Entry::Waiting),
         (&READY, _) => {
             let (name, rank) = rest.split_at_checked(rest.len().checked_sub(8)?)?;
             let group = group_of(name.strip_suffix(&[0])?)?;
@@ -250,8 +253,11 @@ pub(crate) fn members(execution: &Execution, id: Uuid) -> [Option<Vec<u8>>; 2] {
             Some(ready_member(&group_name(&execution.lane_id, &execution.spec.requirements), rank, id))
         }
         Queue::Active { .. } => Some(active_member(id)),
-        // Ended executions have a set of their own. Nothing scans the other queues.
-        Queue::Delayed { .. } | Queue::Blocked { .. } | Queue::Suspended | Queue::Terminal { .. } => None,
+        Queue::Delayed { .. } | Queue::Blocked { .. } | Queue::Suspended => {
+            Some([&[WAITING][..], &ordered(execution.spec.created_at.0), id.as_bytes()].concat())
+        }
+        // Ended executions have a set of their own.
+        Queue::Terminal { .. } => None,
     };
     [place, index::stored_due(execution).map(|at| due_member(at, id))]
 }

@@ -44,7 +44,7 @@ impl Name {
     fn shown(self) -> String {
         match self {
             Self::Meta => "{s}:meta".to_owned(),
-            Self::Nodes => "{s}:roster".to_owned(),
+            Self::Nodes => "{s}:members".to_owned(),
             Self::Of(kind) => format!("{{pN}}:{}", kind.as_str()),
         }
     }
@@ -195,8 +195,8 @@ impl Walk {
             }
             match key.get(prefix.len() + 1..).and_then(Name::read) {
                 Some(name) => known.push((name, key)),
-                // Holds the nodes of format 1, or the mark that shuts them out.
-                None if key == Keys::new(prefix).older_nodes() => {}
+                // Holds the nodes of an older format, or the mark that shuts them out.
+                None if Keys::new(prefix).older_nodes().contains(&key) => {}
                 None => self.stray(&key),
             }
         }

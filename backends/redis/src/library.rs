@@ -9,7 +9,7 @@
 use std::sync::LazyLock;
 
 /// The library's version.
-pub(crate) const VERSION: u32 = 3;
+pub(crate) const VERSION: u32 = 4;
 
 /// A function of the library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +42,10 @@ pub(crate) enum Function {
     ShutOut,
     /// Applies a turn of the upgrade.
     Upgrade,
+    /// Finds the youngest executions that have not ended.
+    Unended,
+    /// Tries repairs of derived entries.
+    Audit,
 }
 
 impl Function {
@@ -62,6 +66,8 @@ impl Function {
             Self::Setup => "setup",
             Self::ShutOut => "shut_out",
             Self::Upgrade => "upgrade",
+            Self::Unended => "unended",
+            Self::Audit => "audit",
         }
     }
 
@@ -91,7 +97,7 @@ pub(crate) fn name() -> &'static str {
 }
 
 /// The files, in the order in which they build on each other.
-const FILES: [&str; 15] = [
+const FILES: [&str; 17] = [
     include_str!("../lua/library.lua"),
     include_str!("../lua/commit.lua"),
     include_str!("../lua/commit_finishing.lua"),
@@ -107,6 +113,8 @@ const FILES: [&str; 15] = [
     include_str!("../lua/setup.lua"),
     include_str!("../lua/shut_out.lua"),
     include_str!("../lua/upgrade.lua"),
+    include_str!("../lua/unended.lua"),
+    include_str!("../lua/audit.lua"),
 ];
 
 /// The library as it is loaded.
@@ -128,7 +136,7 @@ mod tests {
     #[test]
     fn a_library_that_changes_takes_the_next_number() {
         let sum = fnv1a64(FILES.join("\n").as_bytes());
-        assert_eq!((VERSION, format!("{sum:016x}").as_str()), (3, "d2c60c3080730c75"));
+        assert_eq!((VERSION, format!("{sum:016x}").as_str()), (4, "9ff8abc694ea1291"));
     }
 
     #[test]
@@ -148,6 +156,8 @@ mod tests {
             Function::Setup,
             Function::ShutOut,
             Function::Upgrade,
+            Function::Unended,
+            Function::Audit,
         ];
         for function in all {
             let registration = format!("LIBRARY .. '_{}'", function.name());

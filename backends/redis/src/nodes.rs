@@ -17,7 +17,7 @@ use crate::wire::{Call, How, Lane};
 use async_trait::async_trait;
 use leasehold_backend::{Holdings, NodeRow, Ownership, StoreError, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
-use leasehold_core::partition::Partition;
+use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::time::TimestampMs;
 use redis::{Cmd, Value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -164,10 +164,15 @@ fn node_row(pair: &[Vec<u8>]) -> StoreResult<NodeRow> {
 }
 
 /// Nodes and partitions, of a store with so many partitions.
-pub(crate) async fn holdings(store: &RedisBackend, version: u32, partitions: u16) -> StoreResult<Holdings> {
-    let key = if version == 1 { store.keys.older_nodes() } else { store.keys.nodes() };
+pub(crate) async fn holdings(store: &RedisBackend, version: u32, partitions: PartitionConfig) -> StoreResult<Holdings> {
+    let [first, second] = store.keys.older_nodes();
+    let key = match version {
+        1 => first,
+        2 => second,
+        _ => store.keys.nodes(),
+    };
     let mut holdings = Holdings { nodes: read(store, key).await?, ..Holdings::default() };
-    for seen in owners(store, &(0..partitions).map(Partition::flow).collect()).await? {
+    for seen in owners(store, &partitions.all().collect()).await? {
         match seen.owner {
             Some(owner) => *holdings.held.entry(owner).or_default() += 1,
             None => holdings.free += 1,

@@ -6,12 +6,16 @@ use crate::keys::SYSTEM_TAG;
 use crate::library::Function;
 use crate::server;
 use crate::upgrade::unconverted;
+use crate::values::Place;
 use crate::wire::{Call, How, Lane};
 use leasehold_backend::{
     Entropy, Obstacle, StoreError, StoreIdentity, StoreResult, SystemClock, SystemEntropy, upgrade,
 };
 use leasehold_core::partition::PartitionConfig;
 use uuid::Uuid;
+
+/// The field of the description that only the setup of a new store writes.
+const BORN: &str = "born_format";
 
 /// Brings the library up to date and checks that the store belongs to this
 /// configuration.
@@ -47,7 +51,11 @@ pub(crate) async fn prepare(store: &RedisBackend, config: &PartitionConfig) -> S
     if version < SCHEMA_VERSION || (known.is_some() && !unconverted(store, config).await?.is_empty()) {
         upgrade::run(store, config, &SystemClock::default()).await?;
     }
-    Ok(StoreIdentity { store_id, schema_version: SCHEMA_VERSION })
+    let get = redis::cmd("HGET").arg(store.keys.meta()).arg(BORN).clone();
+    let born =
+        store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![get])).await.read()?.pop().unwrap_or(redis::Value::Nil);
+    let born_format = Place::new("meta", &store.options.prefix).maybe_number(BORN, &born)?.unwrap_or(2);
+    Ok(StoreIdentity { store_id, schema_version: SCHEMA_VERSION, born_format })
 }
 
 fn refuse(obstacle: Option<Obstacle>) -> StoreResult<()> {
@@ -77,6 +85,7 @@ async fn set_up(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<(
     for (field, value) in FIELDS.iter().zip(&values) {
         call.arg(field).arg(value);
     }
+    call.arg(BORN).arg(upgrade::FORMAT);
     let how = How { lane: Lane::Ownership, repeatable: true, wait: None };
     store.wire.call(&how, Call::new(SYSTEM_TAG, vec![call])).await.read()?;
     // Another node may have been faster: what stands there counts.

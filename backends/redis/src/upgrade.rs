@@ -20,7 +20,7 @@ use redis::Value;
 use std::ops::RangeInclusive;
 
 /// The keys that a turn may write, the head first.
-const WRITTEN: [Kind; 4] = [Kind::Head, Kind::Kept, Kind::Listed, Kind::Ended];
+const WRITTEN: [Kind; 5] = [Kind::Head, Kind::Kept, Kind::Listed, Kind::Ended, Kind::Index];
 
 /// Returns the partitions that an older program has taken and that are not converted. Broken ones are left out.
 pub(crate) async fn unconverted(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Vec<Partition>> {
@@ -33,7 +33,9 @@ pub(crate) async fn unconverted(store: &RedisBackend, config: &PartitionConfig) 
     let mut found = Vec::new();
     for (partition, answer) in config.flows().zip(answers) {
         let head = Place::new("head", &partition).list(answer.read()?.pop().unwrap_or(Value::Nil))?;
-        if matches!(head[..], [Value::BulkString(_), Value::Nil, Value::Nil]) {
+        if let [Value::BulkString(_), format, Value::Nil] = &head[..]
+            && !matches!(format, Value::BulkString(text) if text == b"3")
+        {
             found.push(partition);
         }
     }
@@ -43,7 +45,8 @@ pub(crate) async fn unconverted(store: &RedisBackend, config: &PartitionConfig) 
 #[async_trait]
 impl Upgrade for RedisBackend {
     async fn shut_out(&self, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
-        let mut call = Function::ShutOut.call(&[&self.keys.meta(), &self.keys.older_nodes(), &self.keys.nodes()]);
+        let [first, second] = self.keys.older_nodes();
+        let mut call = Function::ShutOut.call(&[&self.keys.meta(), &first, &second, &self.keys.nodes()]);
         for row in gone {
             call.arg(row.node.to_string()).arg(row.expires_at.0);
         }
@@ -63,7 +66,14 @@ impl Upgrade for RedisBackend {
         kinds: RangeInclusive<u8>,
         cursor: Option<&[u8]>,
     ) -> StoreResult<Turn> {
-        self.read_turn(partition, Kind::Kept, &[b'[', *kinds.start(), b'-', *kinds.end(), b']', b'*'], cursor).await
+        self.scan_hash(
+            partition,
+            Kind::Kept,
+            &[b'[', *kinds.start(), b'-', *kinds.end(), b']', b'*'],
+            cursor,
+            TURN_RECORDS,
+        )
+        .await
     }
 
     async fn apply_moves(&self, partition: Partition, moves: &[Move]) -> StoreResult<()> {
@@ -80,16 +90,20 @@ impl Upgrade for RedisBackend {
 
     async fn finish_partition(&self, partition: Partition) -> StoreResult<()> {
         let suspend_keys = [KeptKind::SuspendDedup.byte(), b'*'];
-        self.fill_set(partition, (Kind::Kept, Kind::Listed), &suspend_keys, |(name, _)| Some(name)).await?;
-        let ended = |(_, bytes): Row| match codec::decode::<Execution>(&bytes) {
-            Ok(execution) => keys::ended_member(&execution).map(Vec::from),
+        self.fill_set(partition, Kind::Kept, &suspend_keys, |(name, _)| Some((Kind::Listed, name))).await?;
+        let place = |(_, bytes): Row| match codec::decode::<Execution>(&bytes) {
+            Ok(execution) => {
+                let [queued, _] = keys::members(&execution, execution.id.uuid());
+                let ended = keys::ended_member(&execution).map(|member| (Kind::Ended, member.to_vec()));
+                ended.or(queued.map(|member| (Kind::Index, member)))
+            }
             Err(error) => {
                 tracing::warn!(%partition, %error, "a damaged execution is not indexed");
                 None
             }
         };
-        self.fill_set(partition, (Kind::Execution, Kind::Ended), b"*", ended).await?;
-        self.write_turn(&[partition], &head_field(b"format", b"2")).await
+        self.fill_set(partition, Kind::Execution, b"*", place).await?;
+        self.write_turn(&[partition], &head_field(b"format", b"3")).await
     }
 
     /// No index spans partitions.
@@ -99,19 +113,19 @@ impl Upgrade for RedisBackend {
 }
 
 impl RedisBackend {
-    /// Derives the members of a sorted set from the matching fields of a hash.
+    /// Derives the members of sorted sets from the matching fields of a hash.
     async fn fill_set(
         &self,
         partition: Partition,
-        (hash, set): (Kind, Kind),
+        hash: Kind,
         pattern: &[u8],
-        member: impl Fn(Row) -> Option<Vec<u8>>,
+        member: impl Fn(Row) -> Option<(Kind, Vec<u8>)>,
     ) -> StoreResult<()> {
         let mut cursor = None;
         loop {
-            let turn = self.read_turn(partition, hash, pattern, cursor.as_deref()).await?;
+            let turn = self.scan_hash(partition, hash, pattern, cursor.as_deref(), TURN_RECORDS).await?;
             let mut groups = Groups::default();
-            for member in turn.rows.into_iter().filter_map(&member) {
+            for (set, member) in turn.rows.into_iter().filter_map(&member) {
                 push_pair(&mut groups, set, Verb::ZAdd, b"0", &member);
             }
             self.write_turn(&[partition], &groups).await?;
@@ -120,25 +134,6 @@ impl RedisBackend {
                 return Ok(());
             }
         }
-    }
-
-    async fn read_turn(
-        &self,
-        partition: Partition,
-        hash: Kind,
-        pattern: &[u8],
-        cursor: Option<&[u8]>,
-    ) -> StoreResult<Turn> {
-        let mut scan = redis::cmd("HSCAN");
-        scan.arg(self.keys.of(partition, hash)).arg(cursor.unwrap_or(b"0"));
-        scan.arg("MATCH").arg(pattern).arg("COUNT").arg(TURN_RECORDS);
-        let answer = self.wire.call(&How::READ, Call::new(&tag_of(partition), vec![scan])).await;
-        let place = Place::new(hash.as_str(), &partition);
-        let mut page = place.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
-        let mut fields = place.bytes_list(page.pop().unwrap_or(Value::Nil))?.into_iter();
-        let next = place.bytes(page.pop().unwrap_or(Value::Nil))?;
-        let rows = std::iter::from_fn(|| fields.next().zip(fields.next())).collect();
-        Ok(Turn { rows, next: (next != b"0").then_some(next) })
     }
 
     async fn write_turn(&self, partitions: &[Partition], groups: &Groups) -> StoreResult<()> {

@@ -20,7 +20,7 @@ use sqlx::sqlite::SqliteRow;
 /// Adds a node and forgets those long dead. An identity that was used before
 /// stays as it is, so that nobody comes back from the dead.
 const REGISTER: &str = "BEGIN IMMEDIATE; \
-    INSERT INTO nodes (node, expires_at, dead, commit_seq, time, format) VALUES (?, ?, 0, 0, 0, 2) \
+    INSERT INTO nodes (node, expires_at, dead, commit_seq, time, format) VALUES (?, ?, 0, 0, 0, 3) \
     ON CONFLICT (node) DO NOTHING; \
     DELETE FROM nodes WHERE dead = 1 AND expires_at < ? AND node NOT IN (SELECT owner FROM partitions); COMMIT";
 

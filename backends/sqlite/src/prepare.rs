@@ -14,7 +14,8 @@ use uuid::Uuid;
 
 /// Notes once what the store was set up for.
 const SET_UP: &str = "INSERT INTO meta \
-    (only_row, store_id, flow_partitions, budget_partitions, quota_partitions, created_at) VALUES (1, ?, ?, ?, ?, ?)";
+    (only_row, store_id, flow_partitions, budget_partitions, quota_partitions, created_at, born_format) \
+    VALUES (1, ?, ?, ?, ?, ?, 3)";
 
 /// Sixteen random bytes of SQLite's own generator.
 const RANDOM: &str = "SELECT randomblob(16)";
@@ -33,7 +34,10 @@ pub(crate) async fn prepare(store: &SqliteBackend, config: &PartitionConfig) -> 
     if version < MIGRATIONS.len() {
         upgrade::run(store, config, store.clock.as_ref()).await?;
     }
-    Ok(StoreIdentity { store_id, schema_version: MIGRATIONS.len() as u32 })
+    let rows = store.read("SELECT born_format FROM meta".into(), Binds::default()).await?;
+    let row = rows.first().ok_or_else(|| errors::corrupt("meta", "store", "born_format", "it is missing"))?;
+    let born_format = Column::of(row, "meta", &"store").index(0, "born_format")?.into();
+    Ok(StoreIdentity { store_id, schema_version: MIGRATIONS.len() as u32, born_format })
 }
 
 /// Sets up an empty file. Returns the identity and the version of the store.

@@ -11,9 +11,10 @@ pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/0003_kept.sql"),
     include_str!("../migrations/0004_ended_and_node_format.sql"),
     include_str!("../migrations/0005_format_2.sql"),
+    include_str!("../migrations/0006_format_3.sql"),
 ];
 
-/// The version during the upgrade to format 2: older programs are shut out, and records are being converted.
+/// The version during the upgrade from format 1: older programs are shut out, and records are being converted.
 pub(crate) const UPGRADING: usize = 4;
 
 /// The first version with the table of kept records.

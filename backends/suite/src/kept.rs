@@ -4,7 +4,6 @@ use crate::{Engine, Place, START};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Backend, Batch, Expected, PAGE_MAX, Part, PartOutcome, StoreError};
 use leasehold_core::decision::{Change, ChangeSet};
-use leasehold_core::flow::StateCounts;
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace, SignalId, WaitpointId};
 use leasehold_core::partition::{Partition, PartitionFamily};
 use leasehold_core::record::flow::{Flow, FlowRecord, FlowSummary};
@@ -41,13 +40,7 @@ fn flow(number: u128, flow_kind: &str) -> Record {
 }
 
 fn summary(number: u128) -> Record {
-    let summary = FlowSummary {
-        flow_id: flow_id(number),
-        counts: StateCounts::default(),
-        cancels_pending: false,
-        work_left: false,
-        last_summary_update_at: START,
-    };
+    let summary = FlowSummary::new(flow_id(number), START);
     Record::Flow(FlowRecord::Summary(Arc::new(summary)))
 }
 

@@ -17,6 +17,8 @@ pub mod pages;
 #[doc(hidden)]
 pub mod records;
 #[doc(hidden)]
+pub mod upkeep;
+#[doc(hidden)]
 pub mod whole;
 
 pub use engine::{Engine, START, TTL_MS, create_command, engine_node};
@@ -91,6 +93,14 @@ macro_rules! every_store {
             events_come_in_commit_order_across_epochs,
             no_page_is_longer_than_the_longest,
         );
+        $crate::tests_at!($place, upkeep:
+            the_newest_come_first_whatever_their_queue_and_priority,
+            removal_leaves_nothing_even_when_the_id_is_used_again_at_once,
+            orphans_are_found_on_every_page_and_spared_once_they_have_a_record,
+            a_log_is_trimmed_by_whole_rows_from_its_old_end,
+            a_walk_meets_every_idempotency_key_while_they_are_deleted,
+            a_new_store_remembers_its_format,
+        );
         $crate::tests_at!($place, ownership:
             a_lapsed_lease_is_not_renewed,
             only_a_lapsed_node_is_buried_without_proof,
@@ -141,6 +151,7 @@ mod tests {
             include_str!("pages.rs"),
             include_str!("ownership.rs"),
             include_str!("commits.rs"),
+            include_str!("upkeep.rs"),
             include_str!("whole.rs"),
         ];
         for module in modules {

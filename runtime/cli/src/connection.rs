@@ -47,6 +47,11 @@ impl Connection {
         Ok(client.watched(if self.json { Watch::silent() } else { Watch::with_notice() }))
     }
 
+    /// Returns the typed engine of the server.
+    pub(crate) fn engine(&self) -> Result<leasehold_client::HttpEngine, CliError> {
+        Ok(self.client()?.into_engine())
+    }
+
     /// Takes address and token from the configuration unless an address is given.
     /// The configured token thus never goes to another server.
     pub(crate) fn complete(&mut self, configured: impl FnOnce(Option<&Path>) -> Configured) -> Result<(), CliError> {

@@ -1,22 +1,50 @@
 //! Builds the commands of the derived operations from their rows and the schemas of their arguments.
 //!
-//! A parameter of the path is positional. Every other argument is an option of its name.
+//! A parameter of the path is positional. Every other argument is an option. A row with two words joins the group of
+//! the first. A hand-written command hides the rows that begin with its word.
 
 use crate::connection::Connection;
-use crate::error::CliError;
-use crate::output;
+use crate::error::{CliError, invalid};
+use crate::fields::{Given, arguments};
+use crate::{looking, output, render};
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches, Subcommand};
-use leasehold_client::{Call, DEADLINE_DEFAULT};
+use futures::future::BoxFuture;
+use leasehold_client::HttpEngine;
 use leasehold_operations::{Operation, named};
-use serde_json::{Map, Value, json};
-use utoipa::PartialSchema;
+use serde_json::Value;
+use serde_json::value::RawValue;
+use std::sync::OnceLock;
 
+/// Prints the items of a feed, as JSON if the flag is set.
+type Follow = fn(HttpEngine, Value, bool) -> BoxFuture<'static, Result<(), CliError>>;
+
+#[derive(Debug)]
 struct Row {
     operation: &'static Operation,
     /// The lines of its doc comment.
     help: &'static [&'static str],
-    schema: fn() -> Value,
+    arguments: fn(&[&str]) -> Vec<Arg>,
+    follow: Option<Follow>,
+}
+
+macro_rules! follow {
+    (feed $trait:ident $name:ident) => {
+        Some(|engine, fields, as_json| {
+            Box::pin(async move {
+                let args = serde_json::from_value(fields).map_err(|error| invalid("arguments", error))?;
+                let mut feed = leasehold_contract::$trait::$name(&engine, args).await?;
+                while !output::is_closed() {
+                    let Some(item) = feed.next().await else { break };
+                    render::line(&item?, as_json);
+                }
+                Ok(())
+            })
+        })
+    };
+    ($other:ident $trait:ident $name:ident) => {
+        None
+    };
 }
 
 macro_rules! rows {
@@ -27,7 +55,8 @@ macro_rules! rows {
         &[$($(Row {
             operation: named(stringify!($name)),
             help: &[$($doc),*],
-            schema: || json!(leasehold_contract::$args::schema()),
+            arguments: arguments::<leasehold_contract::$args>,
+            follow: follow!($kind $trait $name),
         },)*)*]
     };
 }
@@ -35,72 +64,82 @@ macro_rules! rows {
 const ROWS: &[Row] = leasehold_operations::derived_operations!(rows);
 
 impl Row {
-    fn find(word: &str) -> Option<&'static Self> {
-        ROWS.iter().find(|row| row.operation.cli == Some(word))
+    /// Returns its first word and its second, if it has one.
+    fn words(&self) -> Option<(&'static str, Option<&'static str>)> {
+        let mut words = self.operation.cli?.split(' ');
+        Some((words.next()?, words.next()))
     }
 
-    fn command(&self) -> Option<Command> {
+    /// Returns the rows that begin with a word, each with its second word.
+    fn under(word: &str) -> impl Iterator<Item = (&'static Self, Option<&'static str>)> {
+        ROWS.iter().filter_map(move |row| Some((row, row.words().filter(|words| words.0 == word)?.1)))
+    }
+
+    fn command(&self, word: &'static str) -> Command {
         let help: Vec<_> = self.help.iter().map(|line| line.trim()).collect();
-        let command = Connection::augment_args(Command::new(self.operation.cli?).args(self.arguments()));
-        Some(command.about(help.first()?.trim_end_matches('.')).long_about(help.join("\n")))
+        let command = Connection::augment_args(Command::new(word).args(self.arguments()));
+        command.about(help.first().map_or("", |line| line.trim_end_matches('.'))).long_about(help.join("\n"))
     }
 
     fn arguments(&self) -> Vec<Arg> {
-        let schema = (self.schema)();
-        let argument = |(name, field): (&String, &Value)| {
-            let is_json =
-                ["integer", "number", "boolean", "array", "object"].iter().any(|kind| has(&field["type"], kind));
-            let position = self.operation.path_parameters().position(|parameter| parameter == name);
-            let parse = move |text: &str| match position {
-                _ if is_json => serde_json::from_str::<Value>(text),
-                Some(_) => Ok(text.trim().into()),
-                None => Ok(text.into()),
-            };
-            let help = field["description"].as_str().unwrap_or_default().trim_end_matches('.').to_owned();
-            let argument = Arg::new(name)
-                .value_name(name.to_uppercase())
-                .help(help)
-                .required(has(&schema["required"], name))
-                .value_parser(parse);
-            match position {
-                Some(position) => argument.index(position + 1),
-                None => argument.long(name.replace('_', "-")),
-            }
-        };
-        schema["properties"].as_object().into_iter().flatten().map(argument).collect()
+        (self.arguments)(&self.operation.path_parameters().collect::<Vec<_>>())
     }
 }
 
-/// Returns true if the value is the word, or a list with it.
-fn has(value: &Value, word: &str) -> bool {
-    value == word || value.as_array().is_some_and(|words| words.iter().any(|listed| listed == word))
+fn group(word: &'static str) -> Command {
+    let commands: Vec<_> = Row::under(word).filter_map(|(row, second)| Some(row.command(second?))).collect();
+    let verbs: Vec<_> = commands.iter().map(Command::get_name).collect();
+    let about = format!("Run a {word} command: {}", verbs.join(", "));
+    Command::new(word).about(about).subcommands(commands).subcommand_required(true).arg_required_else_help(true)
 }
 
 /// A call of a derived operation.
 #[derive(Debug)]
 pub struct DerivedCommand {
-    call: Call,
+    row: &'static Row,
+    given: Given,
     pub(crate) connection: Connection,
 }
 
 impl DerivedCommand {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let answer = self.connection.client()?.send(self.call.request(DEADLINE_DEFAULT)?).await?.json()?;
-        output::step(&answer, self.connection.json);
+        let (client, as_json, name) = (self.connection.client()?, self.connection.json, self.row.operation.name);
+        let fields = self.given.resolve(&client).await?;
+        if let Some(follow) = self.row.follow {
+            return follow(self.connection.engine()?, fields, as_json).await;
+        }
+        match (name, as_json) {
+            ("search_executions", _) => looking::search(&looking::find(&client, fields).await?, as_json),
+            ("explain_execution", false) => {
+                looking::explain(&client.call(name, &fields).await?, client.server_time_ms().await?);
+            }
+            ("list_approvals", false) => {
+                looking::approvals(&client.call(name, &fields).await?, client.server_time_ms().await?);
+            }
+            _ => {
+                let answer: Box<RawValue> = client.call(name, &fields).await?;
+                let options = self.row.arguments();
+                match options.iter().filter_map(Arg::get_long).find(|long| ["cursor", "after"].contains(long)) {
+                    Some(option) => render::page(&answer, option, as_json),
+                    None => render::show(&answer, as_json),
+                }
+            }
+        }
         Ok(())
     }
 }
 
 impl FromArgMatches for DerivedCommand {
     fn from_arg_matches(matches: &ArgMatches) -> Result<Self, Error> {
-        let found = matches.subcommand().and_then(|(word, given)| Some((Row::find(word)?, given)));
-        let (row, given) = found.ok_or_else(|| Error::new(ErrorKind::InvalidSubcommand))?;
-        let names = row.arguments().into_iter().map(|argument| argument.get_id().to_string());
-        let fields: Map<_, _> =
-            names.filter_map(|name| given.get_one::<Value>(&name).map(|value| (name, value.clone()))).collect();
+        let found = matches.subcommand().and_then(|(word, outer)| {
+            let (row, _) = Row::under(word).find(|(_, second)| *second == outer.subcommand_name())?;
+            Some((row, outer.subcommand().map_or(outer, |(_, inner)| inner)))
+        });
+        let (row, matches) = found.ok_or_else(|| Error::new(ErrorKind::InvalidSubcommand))?;
         Ok(Self {
-            call: Call::with_arguments(row.operation, &fields),
-            connection: Connection::from_arg_matches(given)?,
+            row,
+            given: Given::read(&row.arguments(), matches),
+            connection: Connection::from_arg_matches(matches)?,
         })
     }
 
@@ -109,9 +148,19 @@ impl FromArgMatches for DerivedCommand {
     }
 }
 
+/// The words of the hand-written commands. Clap asks a flattened variant first, so it must decline these.
+static TAKEN: OnceLock<Vec<String>> = OnceLock::new();
+
 impl Subcommand for DerivedCommand {
     fn augment_subcommands(command: Command) -> Command {
-        command.subcommands(ROWS.iter().filter_map(Row::command))
+        TAKEN.get_or_init(|| command.get_subcommands().map(|taken| taken.get_name().to_owned()).collect());
+        ROWS.iter().fold(command, |command, row| {
+            match row.words().filter(|(word, _)| command.find_subcommand(word).is_none()) {
+                Some((word, None)) => command.subcommand(row.command(word)),
+                Some((word, Some(_))) => command.subcommand(group(word)),
+                None => command,
+            }
+        })
     }
 
     fn augment_subcommands_for_update(command: Command) -> Command {
@@ -119,7 +168,7 @@ impl Subcommand for DerivedCommand {
     }
 
     fn has_subcommand(word: &str) -> bool {
-        Row::find(word).is_some()
+        Row::under(word).next().is_some() && TAKEN.get().is_none_or(|taken| taken.iter().all(|one| one != word))
     }
 }
 

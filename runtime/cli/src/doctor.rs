@@ -3,6 +3,8 @@
 //! The binary looks at the configuration and at the store, which need the
 //! engine, and hands its findings over; this asks the server.
 
+mod deep;
+
 use crate::connection::DEFAULT_URL;
 use crate::http_client::{ClientError, HttpClient};
 use crate::output;
@@ -40,6 +42,12 @@ pub struct DoctorArgs {
     /// Also count the keys of a Valkey or Redis store by kind.
     #[arg(long)]
     pub keys: bool,
+    /// Also have the server compare all indexes and counters with the records. This reads the whole store.
+    #[arg(long)]
+    pub deep: bool,
+    /// Mend the flaws that --deep finds. Payloads, results and attempts without an execution are deleted.
+    #[arg(long, requires = "deep")]
+    pub mend: bool,
     /// Print JSON for programs.
     #[arg(long)]
     pub json: bool,
@@ -149,7 +157,7 @@ async fn server(args: &DoctorArgs) -> Vec<Finding> {
             Some(refusal) if refusal.status == StatusCode::SERVICE_UNAVAILABLE => {
                 findings.push(Finding::ok("http", format!("{url} answers")));
                 let remedy = "a node that starts or loses its store takes a lease's time to recover; if it stays so, \
-                              look at the server's log";
+                              look at the server's log and run `leasehold doctor --deep`";
                 findings.push(Finding::failure("ownership", refusal.error(), remedy));
             }
             Some(refusal) => {
@@ -169,8 +177,13 @@ async fn server(args: &DoctorArgs) -> Vec<Finding> {
             }
         },
     }
-    let (engine, clock) = tokio::join!(engine(&client), clock(&client));
+    let (engine, clock, retention) = tokio::join!(engine(&client), clock(&client), retention(&client));
+    let answers = engine.verdict == Verdict::Ok;
     findings.extend([engine, clock]);
+    findings.extend(retention.filter(|_| answers));
+    if args.deep && answers {
+        findings.extend(deep::findings(&client, args.mend).await);
+    }
     findings
 }
 
@@ -191,6 +204,35 @@ async fn engine(client: &HttpClient) -> Finding {
         }
         Err(error) => Finding::failure("engine", error.to_string(), remedy_of(&error)),
     }
+}
+
+/// Returns nothing for a server of a release without retention.
+async fn retention(client: &HttpClient) -> Option<Finding> {
+    const CHECK: &str = "retention";
+    let rules = match in_time(client, async { client.get("/v1/retention").await?.json() }).await {
+        Ok(rules) => rules,
+        Err(error) if error.refusal().is_some_and(|refusal| refusal.status == StatusCode::NOT_FOUND) => return None,
+        Err(error) => return Some(Finding::failure(CHECK, error.to_string(), remedy_of(&error))),
+    };
+    if let Some(cause) = rules["trouble"].as_str() {
+        let detail = format!("removal has stopped: {}", output::printable(cause));
+        return Some(Finding::warning(CHECK, detail, "look at the server's log and run `leasehold doctor --deep`"));
+    }
+    let commands: Vec<_> = [("executions", "--max-age 30d"), ("events", "--events --max-age 7d")]
+        .into_iter()
+        .filter(|&(of, _)| rules[of]["max_age_ms"].is_null() && rules[of]["max_count"].is_null())
+        .map(|(_, limit)| format!("`leasehold retention set {limit}`"))
+        .collect();
+    let summary = output::printable(rules["summary"].as_str().unwrap_or_default());
+    Some(if commands.is_empty() {
+        Finding::ok(CHECK, summary)
+    } else {
+        Finding::warning(
+            CHECK,
+            summary,
+            format!("the store only grows; to delete old entries, run {}", commands.join(" and ")),
+        )
+    })
 }
 
 fn remedy_of(error: &ClientError) -> &'static str {

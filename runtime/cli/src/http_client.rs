@@ -229,6 +229,10 @@ impl HttpClient {
         self.send(Request::new(Method::PUT, path).json(body.to_string())).await
     }
 
+    pub(crate) fn into_engine(self) -> leasehold_client::HttpEngine {
+        leasehold_client::HttpEngine::new(self.client)
+    }
+
     /// Reads the server's clock, in unix milliseconds.
     pub(crate) async fn server_time_ms(&self) -> Result<i64, ClientError> {
         let time = self.get("/v1/time").await?.json()?;

@@ -12,17 +12,23 @@
 
 mod approve;
 mod backup;
+mod bulk;
+mod call;
 mod cancel;
 mod connection;
 mod demo;
 mod derived;
 pub mod doctor;
 mod error;
+mod fields;
 mod flow;
+mod frames;
 pub mod http_client;
 mod inspect;
 mod keys;
+mod lane;
 mod list;
+mod looking;
 mod migrate;
 pub mod output;
 mod partitions;
@@ -30,20 +36,25 @@ mod payload;
 mod priority;
 mod promote;
 mod reconnect;
+mod render;
 mod replay;
 mod reschedule;
 mod serve;
 mod signal;
 mod start;
+mod stats;
 mod submit;
 mod table;
+mod tail;
 mod time;
 mod wait;
 mod waits;
 mod watch;
+mod workers;
 
 pub use approve::ApproveArgs;
 pub use backup::BackupArgs;
+pub use bulk::BulkArgs;
 pub use cancel::CancelArgs;
 pub use connection::{Configured, Connection, DEFAULT_URL};
 pub use demo::{DemoArgs, DemoWorkerArgs};
@@ -53,6 +64,7 @@ pub use error::CliError;
 pub use flow::FlowArgs;
 pub use inspect::InspectArgs;
 pub use keys::{KeysArgs, RotateKeyArgs, SeedKeyArgs};
+pub use lane::LaneArgs;
 pub use list::ListArgs;
 pub use migrate::MigrateArgs;
 pub use priority::PriorityArgs;
@@ -61,12 +73,15 @@ pub use replay::ReplayArgs;
 pub use reschedule::RescheduleArgs;
 pub use serve::ServeArgs;
 pub use signal::SignalArgs;
+pub use stats::StatsArgs;
 pub use submit::SubmitArgs;
 pub use table::Table;
+pub use tail::TailArgs;
 pub use wait::WaitArgs;
 pub use waits::{
     CloseWaitpointArgs, ExpireSuspensionArgs, ResumeArgs, SuspendedArgs, WaitpointTokenArgs, WaitpointsArgs,
 };
+pub use workers::WorkersArgs;
 
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::path::Path;
@@ -132,12 +147,18 @@ pub enum ClientCommand {
     Wait(WaitArgs),
     /// Show an execution, its attempts and its result.
     Inspect(InspectArgs),
+    /// Print events as they happen, or the frames of one execution.
+    Tail(TailArgs),
     /// List executions.
     List(ListArgs),
+    /// Count executions by lane and state.
+    Stats(StatsArgs),
     /// Cancel an execution that has not ended.
     Cancel(CancelArgs),
     /// Run an ended execution once more.
     Replay(ReplayArgs),
+    /// Cancel, replay or reprioritise all executions that match a filter.
+    Bulk(BulkArgs),
     /// Move a waiting or delayed execution within its queue.
     Priority(PriorityArgs),
     /// Give a delayed or waiting execution another start time.
@@ -172,6 +193,10 @@ pub enum ClientCommand {
     SeedKey(SeedKeyArgs),
     /// Show which keys mint and verify waitpoint tokens.
     Keys(KeysArgs),
+    /// Pause, resume, drain or disable a lane.
+    Lane(LaneArgs),
+    /// List the live workers.
+    Workers(WorkersArgs),
     /// A command that derives from the table of operations.
     #[command(flatten)]
     Derived(DerivedCommand),
@@ -180,6 +205,7 @@ pub enum ClientCommand {
 impl ClientCommand {
     const fn connection(&mut self) -> &mut Connection {
         match self {
+            Self::Tail(args) => &mut args.connection,
             Self::Wait(args) => &mut args.connection,
             Self::Reschedule(args) => &mut args.connection,
             Self::Promote(args) => &mut args.connection,
@@ -189,7 +215,10 @@ impl ClientCommand {
             Self::List(args) => &mut args.connection,
             Self::Cancel(args) => &mut args.connection,
             Self::Replay(args) => &mut args.connection,
+            Self::Lane(args) => args.connection(),
+            Self::Workers(args) => &mut args.connection,
             Self::Priority(args) => &mut args.connection,
+            Self::Bulk(args) => args.connection(),
             Self::Flow(args) => args.connection(),
             Self::Approve(args) | Self::Reject(args) => &mut args.connection,
             Self::Signal(args) => &mut args.connection,
@@ -202,6 +231,7 @@ impl ClientCommand {
             Self::RotateKey(args) => &mut args.connection,
             Self::SeedKey(args) => &mut args.connection,
             Self::Derived(args) => &mut args.connection,
+            Self::Stats(args) => &mut args.connection,
             Self::Keys(args) => &mut args.connection,
         }
     }
@@ -232,6 +262,7 @@ pub async fn run_configured(
 
 async fn dispatch(command: &mut ClientCommand) -> Result<(), CliError> {
     match command {
+        ClientCommand::Tail(args) => args.run().await,
         ClientCommand::Wait(args) => args.run().await,
         ClientCommand::Reschedule(args) => args.run().await,
         ClientCommand::Promote(args) => args.run().await,
@@ -241,9 +272,12 @@ async fn dispatch(command: &mut ClientCommand) -> Result<(), CliError> {
         ClientCommand::List(args) => args.run().await,
         ClientCommand::Cancel(args) => args.run().await,
         ClientCommand::Replay(args) => args.run().await,
+        ClientCommand::Lane(args) => args.run().await,
+        ClientCommand::Workers(args) => args.run().await,
         ClientCommand::Priority(args) => args.run().await,
         ClientCommand::Approve(args) => args.run("approved").await,
         ClientCommand::Reject(args) => args.run("rejected").await,
+        ClientCommand::Bulk(args) => args.run().await,
         ClientCommand::Flow(args) => args.run().await,
         ClientCommand::Signal(args) => args.run().await,
         ClientCommand::Resume(args) => args.run().await,
@@ -255,6 +289,7 @@ async fn dispatch(command: &mut ClientCommand) -> Result<(), CliError> {
         ClientCommand::RotateKey(args) => args.run().await,
         ClientCommand::SeedKey(args) => args.run().await,
         ClientCommand::Derived(args) => args.run().await,
+        ClientCommand::Stats(args) => args.run().await,
         ClientCommand::Keys(args) => args.run().await,
     }
 }

@@ -14,17 +14,29 @@ pub use crate::table::printable;
 /// The exit code of a command that was carried out but could not write its data.
 const UNWRITTEN: u8 = 4;
 
+static CLOSED: AtomicBool = AtomicBool::new(false);
 static DATA_LOST: AtomicBool = AtomicBool::new(false);
 
 /// Writes a line of data to the standard output.
 pub fn data(line: &str) {
     let mut out = std::io::stdout().lock();
-    if let Err(error) = writeln!(out, "{line}").and_then(|()| out.flush())
-        && error.kind() != ErrorKind::BrokenPipe
-        && !DATA_LOST.swap(true, Ordering::Relaxed)
-    {
-        note(&format!("error: the standard output cannot be written: {error}"));
+    match writeln!(out, "{line}").and_then(|()| out.flush()) {
+        Ok(()) => {}
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => CLOSED.store(true, Ordering::Relaxed),
+        Err(error) => lost(&error),
     }
+}
+
+/// Notes that data could not be written.
+pub(crate) fn lost(cause: &dyn std::error::Error) {
+    if !DATA_LOST.swap(true, Ordering::Relaxed) {
+        note(&format!("error: the standard output cannot be written: {cause}"));
+    }
+}
+
+/// Returns true once the standard output takes no more. A command that follows a feed ends then.
+pub(crate) fn is_closed() -> bool {
+    CLOSED.load(Ordering::Relaxed) || DATA_LOST.load(Ordering::Relaxed)
 }
 
 /// Repeats the id of what was just created on the standard error output, if the data was lost.

@@ -45,6 +45,12 @@ pub struct SubmitArgs {
     /// The policy for retries, timeouts and routing, as JSON.
     #[arg(long, value_name = "JSON")]
     pub policy: Option<String>,
+    /// A budget to attach; may be repeated.
+    #[arg(long, value_name = "ID")]
+    pub budget: Vec<leasehold_core::ids::BudgetId>,
+    /// A quota policy to attach.
+    #[arg(long, value_name = "ID")]
+    pub quota: Option<leasehold_core::ids::QuotaPolicyId>,
     /// Makes repeats safe: a second submission with the same key finds the first.
     #[arg(long)]
     pub idempotency_key: Option<String>,
@@ -86,6 +92,9 @@ impl SubmitArgs {
         if let Some(policy) = &self.policy {
             let checked = leasehold_input::policy(policy.as_bytes())?;
             request["policy"] = serde_json::from_slice(&checked).map_err(|error| invalid("--policy", error))?;
+        }
+        if !self.budget.is_empty() || self.quota.is_some() {
+            leasehold_input::attach_limits(&mut request["policy"], &self.budget, self.quota);
         }
         if self.refuse_different {
             request["refuse_different"] = true.into();

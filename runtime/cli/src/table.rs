@@ -45,7 +45,8 @@ impl fmt::Display for Table {
 /// A text from outside with nothing in it that a terminal would obey.
 pub fn printable(text: &str) -> String {
     text.chars().fold(String::with_capacity(text.len()), |mut shown, c| {
-        if c.is_control() {
+        // The ranges break a line or reverse the text after them.
+        if c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
             shown.extend(c.escape_default());
         } else {
             shown.push(c);

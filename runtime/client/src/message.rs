@@ -12,7 +12,7 @@ use std::time::Duration;
 pub const DEADLINE_DEFAULT: Duration = Duration::from_secs(90);
 
 /// The largest body that is read into memory.
-const BODY_BYTES_MAX: usize = 64 << 20;
+pub(crate) const BODY_BYTES_MAX: usize = 64 << 20;
 
 /// A request. Its path begins with a slash and is already encoded.
 #[derive(Clone)]

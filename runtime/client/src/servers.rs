@@ -3,7 +3,7 @@
 use crate::call::Call;
 use crate::client::Client;
 use crate::error::Error;
-use crate::message::Response;
+use crate::message::{Download, Request, Response};
 use bytes::Bytes;
 use hyper::StatusCode;
 use leasehold_contract::{EngineError, EngineResult};
@@ -53,15 +53,34 @@ impl Servers {
         Arc::strong_count(&self.in_flight) - 1
     }
 
-    /// Tries each address at most once. Returns the body of the answer, or `None` if the server has nothing.
-    pub async fn send(&self, call: &Call, deadline: Duration, ErrorMap(map): &ErrorMap) -> EngineResult<Option<Bytes>> {
+    /// Returns the body of the answer, or `None` if the server has nothing.
+    pub async fn send(&self, call: &Call, deadline: Duration, map: &ErrorMap) -> EngineResult<Option<Bytes>> {
+        let answer = self.ask(call, deadline, map, false).await?;
+        Ok(if let Some(Answer::Whole(response)) = answer { Some(response.bytes) } else { None })
+    }
+
+    /// Returns the answer as soon as its headers have arrived.
+    pub async fn open(&self, call: &Call, deadline: Duration, map: &ErrorMap) -> EngineResult<Option<Download>> {
+        let answer = self.ask(call, deadline, map, true).await?;
+        Ok(if let Some(Answer::Open(download)) = answer { Some(download) } else { None })
+    }
+
+    /// Tries each address at most once.
+    async fn ask(
+        &self,
+        call: &Call,
+        deadline: Duration,
+        ErrorMap(map): &ErrorMap,
+        streams: bool,
+    ) -> EngineResult<Option<Answer>> {
         let _in_flight = self.in_flight.clone();
         let first = if call.is_for_one_node { 0 } else { self.preferred.load(Ordering::Relaxed) };
         let (mut index, mut unknown) = (first, None);
         loop {
             let client = &self.clients[index];
-            let (error, was_sent) = match client.send(call.request(deadline)?).await {
-                Ok(response) => match read(call, response, &**map) {
+            let (error, was_sent) = match exchange(client, call.request(deadline)?, streams).await {
+                Ok(open @ Answer::Open(_)) => return Ok(Some(open)),
+                Ok(Answer::Whole(response)) => match read(call, response, &**map) {
                     Err(error) if is_of_the_address(&error) => (error, true),
                     // This address did not judge the call, so an earlier try may still have taken effect.
                     Err(error) if error.is_retryable() || matches!(error.code(), "unauthorized" | "unavailable") => {
@@ -87,6 +106,23 @@ impl Servers {
     }
 }
 
+enum Answer {
+    Whole(Response),
+    Open(Download),
+}
+
+async fn exchange(client: &Client, request: Request<'_>, streams: bool) -> Result<Answer, Error> {
+    if !streams {
+        return client.send(request).await.map(Answer::Whole);
+    }
+    let deadline = request.deadline;
+    let download = client.download(request).await?;
+    if download.status().is_success() {
+        return Ok(Answer::Open(download));
+    }
+    download.finish(deadline).await.map(Answer::Whole)
+}
+
 /// Returns true if another address may answer better.
 fn is_of_the_address(error: &EngineError) -> bool {
     matches!(
@@ -98,9 +134,9 @@ fn is_of_the_address(error: &EngineError) -> bool {
     )
 }
 
-fn read(call: &Call, Response { status, bytes }: Response, map: &Map) -> EngineResult<Option<Bytes>> {
+fn read(call: &Call, Response { status, bytes }: Response, map: &Map) -> EngineResult<Option<Answer>> {
     if status.is_success() {
-        return Ok((status != StatusCode::NO_CONTENT).then_some(bytes));
+        return Ok((status != StatusCode::NO_CONTENT).then_some(Answer::Whole(Response { status, bytes })));
     }
     // A proxy's own page is not repeated: it may echo the request's headers.
     let foreign =

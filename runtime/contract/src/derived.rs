@@ -1,12 +1,12 @@
 //! Declares the traits of the derived operations, and exports their types.
 
+use crate::{Executions, Flows, Leases, Maintenance, Operator, Reads, Suspension, Work};
+
 macro_rules! types {
     (command $name:ident $args:ident $outcome:ident) => {
         pub use leasehold_core::command::{$args, $outcome};
     };
-    (query $name:ident $args:ident $outcome:ident) => {
-        pub use crate::$name::*;
-    };
+    ($other:ident $name:ident $args:ident $outcome:ident) => {};
 }
 
 macro_rules! traits {
@@ -14,6 +14,7 @@ macro_rules! traits {
         $($(#[doc = $doc:literal])* $kind:ident $name:ident($args:ident) -> $outcome:ident:
             $method:ident $path:literal $attributes:tt;)*
     })*) => {$(
+        pub use crate::$concern::*;
         $(types!($kind $name $args $outcome);)*
 
         $(#[$about])*
@@ -22,7 +23,15 @@ macro_rules! traits {
             $(#[doc = $doc])*
             async fn $name(&self, args: $args) -> crate::EngineResult<$outcome>;
         )*}
-    )*};
+    )*
+        /// Everything an engine does.
+        pub trait Engine: Executions + Leases + Suspension + Flows + Reads + Maintenance + Work + Operator
+            $(+ $trait)* {}
+
+        impl<T> Engine for T where
+            T: Executions + Leases + Suspension + Flows + Reads + Maintenance + Work + Operator $(+ $trait)* + ?Sized
+        {}
+    };
 }
 
 leasehold_operations::derived_operations!(traits);

@@ -13,19 +13,31 @@
 //! right now). All three are retryable. After `outcome_unknown` the write may have been applied, so a repeat is safe if
 //! the operation is idempotent, such as a create with the same id or idempotency key.
 
+mod budgets;
+mod bulk;
+mod controls;
 mod derived;
-mod describe_lane;
+mod events;
 mod executions;
+mod feed;
 mod flows;
 mod leases;
+mod looking;
 mod maintenance;
 mod operator;
+mod quotas;
 mod reads;
+mod retention;
+mod stats;
+mod streams;
 mod suspension;
+mod upkeep;
 mod work;
+mod workers;
 
 pub use derived::*;
 pub use executions::{BULK_MAX, Executions};
+pub use feed::{Feed, Resumable};
 pub use flows::{
     EdgeDirection, EdgeGroupSnapshot, EdgeSnapshot, FlowEdgeSpec, FlowEntry, FlowMember, FlowMemberPage, FlowNodeSpec,
     FlowPage, FlowSnapshot, FlowSpec, FlowStatus, Flows, InboundEdge, SubmitFlowOutcome,
@@ -71,11 +83,3 @@ pub use leasehold_core::token::SecretHex;
 
 /// Result of an engine call.
 pub type EngineResult<T> = Result<T, EngineError>;
-
-/// Everything an engine does.
-pub trait Engine: Executions + Leases + Suspension + Flows + Reads + Maintenance + Work + Operator + Controls {}
-
-impl<T: Executions + Leases + Suspension + Flows + Reads + Maintenance + Work + Operator + Controls + ?Sized> Engine
-    for T
-{
-}

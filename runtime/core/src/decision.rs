@@ -1,7 +1,8 @@
 //! Defines the parts of a decision: changes to records, blobs, events and the reply.
 
 use crate::error::EngineError;
-use crate::event::Event;
+use crate::event::EventId;
+use crate::log::LogEntry;
 use crate::record::{Blob, BlobKey, Lease, Record, RecordKey};
 use crate::time::TimestampMs;
 use std::collections::HashMap;
@@ -61,7 +62,11 @@ pub struct ChangeSet {
     /// Blobs, in order.
     pub blobs: Vec<BlobWrite>,
     /// Events, in order.
-    pub events: Vec<Event>,
+    pub events: Vec<LogEntry>,
+    /// Removes the stored entries of the log up to and including this one.
+    ///
+    /// A store that packs several entries into a row keeps a row that also holds later ones.
+    pub trim_log: Option<EventId>,
     /// Numbers of inbox entries that are dealt with by this commit and leave
     /// the inbox with it.
     pub inbox: Vec<i64>,
@@ -70,7 +75,7 @@ pub struct ChangeSet {
 impl ChangeSet {
     /// Returns true if there is nothing to write.
     pub fn is_empty(&self) -> bool {
-        self.changes.is_empty() && self.blobs.is_empty() && self.events.is_empty() && self.inbox.is_empty()
+        self.rows() == 0 && self.trim_log.is_none()
     }
 
     /// Returns the number of rows or keys to write.
@@ -83,7 +88,7 @@ impl ChangeSet {
 #[derive(Debug, Default)]
 pub struct Merged {
     set: ChangeSet,
-    position: HashMap<RecordKey, usize>,
+    position: HashMap<RecordKey, usize, foldhash::fast::RandomState>,
 }
 
 impl Merged {
@@ -99,6 +104,7 @@ impl Merged {
         }
         self.set.blobs.extend(later.blobs);
         self.set.events.extend(later.events);
+        self.set.trim_log = self.set.trim_log.max(later.trim_log);
         self.set.inbox.extend(later.inbox);
     }
 

@@ -146,7 +146,20 @@ pub struct Event {
 
 /// An event's place in its partition's log. Ownership epochs make it unique
 /// even where a store lost its last writes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    serde::Serialize,
+    serde::Deserialize,
+    bincode::Encode,
+    bincode::Decode,
+)]
 pub struct EventId {
     /// The ownership epoch of the partition that wrote it.
     pub epoch: u64,

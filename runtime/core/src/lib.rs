@@ -6,28 +6,37 @@
 //! time give a [`decision::Decision`] or a typed rejection; stores apply what
 //! was decided and know no rule of their own.
 
+pub mod approval;
 pub mod backoff;
+pub mod bulk;
 pub mod capability;
 pub mod codec;
 pub mod command;
 pub mod decision;
 pub mod error;
 pub mod event;
+pub mod explain;
 pub mod flow;
 pub mod handle;
 pub mod ids;
 pub mod inbox;
 pub mod index;
 pub mod invariant;
+pub mod log;
 pub mod partition;
 pub mod policy;
 pub mod record;
+pub mod retention;
 mod schema;
+pub mod search;
 pub mod state;
+pub mod stream;
 pub mod suspension;
 pub mod tags;
+pub mod tail;
 pub mod time;
 pub mod token;
+pub mod trace;
 pub mod view;
 pub mod wait_lists;
 pub mod wait_view;

@@ -118,6 +118,17 @@ impl PartitionConfig {
         (0..self.num_flow_partitions).map(Partition::flow)
     }
 
+    /// Returns the partitions of every family in order.
+    pub fn all(&self) -> impl Iterator<Item = Partition> + Clone + use<> {
+        use PartitionFamily::{Budget, Flow, Quota, System};
+        [Flow, Budget, Quota, System].map(|family| self.of_family(family)).into_iter().flatten()
+    }
+
+    /// Returns the partitions of one family in order.
+    pub fn of_family(&self, family: PartitionFamily) -> impl Iterator<Item = Partition> + Clone + use<> {
+        (0..self.count(family)).map(move |index| Partition { family, index })
+    }
+
     /// Returns true if a store with these counts has the partition.
     pub const fn contains(&self, partition: Partition) -> bool {
         partition.index < self.count(partition.family)
@@ -208,6 +219,11 @@ impl Partition {
     /// The flow partition with this number.
     pub const fn flow(index: u16) -> Self {
         Self { family: PartitionFamily::Flow, index }
+    }
+
+    /// Returns true for a partition of flows and executions.
+    pub const fn holds_executions(self) -> bool {
+        matches!(self.family, PartitionFamily::Flow | PartitionFamily::Execution)
     }
 
     /// Returns the number that SQL stores keep: the family times 65,536, plus the index.

@@ -71,7 +71,9 @@ impl Serialize for Rfc3339 {
 
 impl<'de> Deserialize<'de> for Rfc3339 {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let at: jiff::Timestamp = String::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)?;
+        const FORM: &str = "give an RFC 3339 time like 2027-01-05T09:00:00Z; in a URL, write + as %2B";
+        let at: jiff::Timestamp =
+            String::deserialize(deserializer)?.parse().map_err(|_| serde::de::Error::custom(FORM))?;
         Ok(Self(TimestampMs(at.as_millisecond())))
     }
 }

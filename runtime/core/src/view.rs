@@ -11,15 +11,15 @@
 
 use crate::decision::{BlobWrite, Change, ChangeSet};
 use crate::error::EngineError;
-use crate::event::{Event, Fact};
 use crate::ids::{ExecutionId, LaneId};
 use crate::record::flow::FlowKey;
-use crate::record::{Blob, BlobKey, Execution, Idempotency, IdempotencyKey, Lane, Record, RecordKey};
-use crate::time::TimestampMs;
+use crate::record::{Blob, BlobKey, Execution, Idempotency, IdempotencyKey, Lane, Named, Record, RecordKey};
+use foldhash::fast::RandomState;
 use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
+mod logging;
 #[cfg(test)]
 mod tests;
 
@@ -73,10 +73,10 @@ pub struct View<'a> {
     source: &'a dyn Source,
     set: ChangeSet,
     /// The index of each key's change, once there are more than a few.
-    position: HashMap<RecordKey, usize>,
+    position: HashMap<RecordKey, usize, RandomState>,
     touched: Vec<RecordKey>,
     /// The keys in `touched`, once there are more than a few.
-    known: HashSet<RecordKey>,
+    known: HashSet<RecordKey, RandomState>,
     missing: Vec<Need>,
 }
 
@@ -86,9 +86,9 @@ impl<'a> View<'a> {
         Self {
             source,
             set: ChangeSet::default(),
-            position: HashMap::new(),
+            position: HashMap::default(),
             touched: Vec::new(),
-            known: HashSet::new(),
+            known: HashSet::default(),
             missing: Vec::new(),
         }
     }
@@ -209,6 +209,11 @@ impl<'a> View<'a> {
         }
     }
 
+    /// Deletes a kept record that other records prove to exist, without loading it. `stand_in` has its key.
+    pub(crate) fn delete_unread(&mut self, stand_in: Record) {
+        self.set_derived(self.source.find(&stand_in.key()).flatten().or(Some(stand_in)), None);
+    }
+
     fn push(&mut self, key: RecordKey, old: Option<Record>, new: Option<Record>) {
         self.touch(&key);
         let at = self.set.changes.len();
@@ -236,7 +241,7 @@ impl<'a> View<'a> {
     ///
     /// `execution_not_found`.
     pub fn execution(&mut self, id: ExecutionId) -> Result<Arc<Execution>, EngineError> {
-        self.find_execution(id).ok_or_else(EngineError::execution_not_found)
+        self.find_execution(id).filter(|found| !found.is_being_removed()).ok_or_else(EngineError::execution_not_found)
     }
 
     /// A lane, if this partition has seen it.
@@ -253,6 +258,16 @@ impl<'a> View<'a> {
             Some(Record::Idempotency(idempotency)) => Some(idempotency),
             _ => None,
         }
+    }
+
+    /// Returns a named record.
+    pub fn named<T: Named>(&mut self, key: &RecordKey) -> Option<Arc<T>> {
+        self.get(key)?.named()
+    }
+
+    /// Stages a named record. Its earlier version must be in memory.
+    pub fn put_named(&mut self, record: impl Named) {
+        self.put(Arc::new(record).into_record());
     }
 
     /// Stages a record.
@@ -296,14 +311,5 @@ impl<'a> View<'a> {
     pub fn take_back(&mut self) {
         self.set = ChangeSet::default();
         self.position.clear();
-    }
-
-    /// Tells something. Facts of one execution share an event.
-    pub fn tell(&mut self, execution_id: ExecutionId, at: TimestampMs, fact: Fact) {
-        if let Some(event) = self.set.events.iter_mut().find(|event| event.execution_id == execution_id) {
-            event.facts.push(fact);
-            return;
-        }
-        self.set.events.push(Event { execution_id, at, facts: vec![fact] });
     }
 }

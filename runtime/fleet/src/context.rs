@@ -6,7 +6,10 @@ use crate::pausing::SuspendError;
 use crate::pool::Pool;
 use crate::{Host, settle};
 use futures::future::BoxFuture;
-use leasehold_contract::{EngineResult, Handle, ProgressUpdated, SuspendArgs, SuspendOutcome, Task};
+use leasehold_contract::{
+    AppendFrame, AppendFrameOutcome, EngineError, EngineResult, Frame, Handle, ProgressUpdated, SuspendArgs,
+    SuspendOutcome, Task,
+};
 use leasehold_core::ids::{ExecutionId, LeaseFence};
 use leasehold_core::time::TimestampMs;
 use std::convert::Infallible;
@@ -59,6 +62,11 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.lease.claimed.execution_id
     }
 
+    /// Returns the span that submitted the execution, if it was given.
+    pub fn trace_context(&self) -> Option<&leasehold_core::trace::TraceContext> {
+        self.lease.trace.get().map(|trace| &**trace)
+    }
+
     /// Returns the lease's fence, for writes to systems that check it.
     pub fn fence(&self) -> LeaseFence {
         self.lease.claimed.fence()
@@ -107,6 +115,25 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     /// the retryable errors of the machinery.
     pub async fn progress(&self, percent: Option<u8>, message: Option<String>) -> EngineResult<ProgressUpdated> {
         self.host.engine().progress(&self.handle(), percent, message).await.inspect_err(|error| self.lease.learn(error))
+    }
+
+    /// Appends frames to the attempt's stream, durably and once. Repeats the call during an outage.
+    ///
+    /// # Errors
+    ///
+    /// The refusals of [`AppendFrame`]. A full store refuses at once, so that the handler can still end.
+    pub async fn append_frames(&self, frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
+        let mut sequence = self.lease.appends.lock().await;
+        *sequence += 1;
+        let mut args = AppendFrame::new(self.execution_id(), self.fence(), frames);
+        args.sequence = Some(*sequence);
+        let send = || async {
+            match self.host.engine().append_frame(args.clone()).await {
+                Err(full @ EngineError::ResourceExhausted { pool: "store", .. }) => Ok(Err(full)),
+                other => other.map(Ok),
+            }
+        };
+        self.repeat(send).await?
     }
 
     /// Suspends the execution, and says it again while the engine cannot tell

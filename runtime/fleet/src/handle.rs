@@ -2,11 +2,11 @@
 
 use crate::context::{HandlerContext, RunsHandlers};
 use crate::intensity::Intensity;
-use crate::options::{self, FleetOptions};
+use crate::options::{self, FleetOptions, FleetProfile};
 use crate::pool::{FleetStatus, Pool};
-use crate::{intake, renewals};
+use crate::{intake, presence, renewals};
 use futures::FutureExt;
-use leasehold_contract::EngineResult;
+use leasehold_contract::{EngineResult, RegisterWorker};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
@@ -52,6 +52,7 @@ async fn supervise(running: Running) {
         pool.closed();
     }));
     loops.spawn(restarting(pool.clone(), "renewals", renewals::run, |_| {}));
+    tokio::spawn(presence::run(pool.clone()));
     pool.over.run_until_cancelled(pool.host.stopped()).await;
 }
 
@@ -113,11 +114,21 @@ impl FleetHandle {
         options: FleetOptions,
         handler: Arc<H::Handler>,
     ) -> EngineResult<Self> {
+        Self::start_as(host, options, FleetProfile::default(), handler).await
+    }
+
+    /// Starts a fleet as [`Self::start`] does, with a profile for the registry.
+    pub async fn start_as<H: RunsHandlers>(
+        host: H,
+        options: FleetOptions,
+        profile: FleetProfile,
+        handler: Arc<H::Handler>,
+    ) -> EngineResult<Self> {
         options.validate()?;
         let host = Arc::new(host);
         let erased = host.clone();
         let start = move |task, pool, lease| H::run(&handler, task, HandlerContext { host: host.clone(), pool, lease });
-        let fleet = Self { pool: Arc::new(Pool::new(erased, options, Box::new(start))) };
+        let fleet = Self { pool: Arc::new(Pool::new(erased, options, profile, Box::new(start))) };
         fleet.pool.host.attach(&fleet).await?;
         tokio::spawn(supervise(Running(fleet.pool.clone())));
         Ok(fleet)
@@ -156,6 +167,7 @@ impl FleetHandle {
             {
                 tracing::error!(worker = %pool.options.worker_instance_id, stuck, "handlers block their threads");
             }
+            presence::leave(pool).await;
         });
         self.pool.over.cancelled().await;
         DrainReport { given_back: self.pool.given_back(), stuck: self.pool.status().running }
@@ -167,11 +179,17 @@ impl FleetHandle {
         running.0.begin_drain();
         end_handlers(&running.0, Duration::ZERO).await;
         running.0.over.run_until_cancelled(running.0.until_idle()).await;
+        presence::leave(&running.0).await;
     }
 
     /// Returns the fleet's current status.
     pub fn status(&self) -> FleetStatus {
         self.pool.status()
+    }
+
+    /// Describes the fleet as it registers itself.
+    pub fn registration(&self) -> RegisterWorker {
+        self.pool.registration()
     }
 
     /// Returns the options that the fleet was started with.

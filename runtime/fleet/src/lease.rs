@@ -22,6 +22,10 @@ pub(crate) struct Lease {
     pub(crate) pausing: Pausing,
     /// Its handler has ended for good.
     pub(crate) settling: AtomicBool,
+    /// The sequence number of the last append. Its lock keeps appends in order.
+    pub(crate) appends: tokio::sync::Mutex<u64>,
+    /// The trace of the submit.
+    pub(crate) trace: std::sync::OnceLock<Box<leasehold_core::trace::TraceContext>>,
     expires_at_ms: AtomicI64,
     lapses_at_ms: AtomicI64,
     renew_at_ms: AtomicI64,
@@ -40,6 +44,8 @@ impl Lease {
             token: CancellationToken::new(),
             pausing: Pausing::default(),
             settling: AtomicBool::new(false),
+            trace: std::sync::OnceLock::new(),
+            appends: tokio::sync::Mutex::default(),
             expires_at_ms: AtomicI64::new(expires_at.0),
             lapses_at_ms: AtomicI64::new(begun.plus(ttl_ms).0),
             renew_at_ms: AtomicI64::new(begun.plus(ttl_ms / 3).0),
@@ -123,7 +129,14 @@ impl Lease {
 pub(crate) fn means_lost(error: &EngineError) -> bool {
     match error.root() {
         EngineError::State { kind } => {
-            matches!(kind, StateKind::StaleLease | StateKind::LeaseExpired | StateKind::LeaseRevoked)
+            matches!(
+                kind,
+                StateKind::StaleLease
+                    | StateKind::LeaseExpired
+                    | StateKind::LeaseRevoked
+                    | StateKind::StaleOwnerCannotAppend
+                    | StateKind::StreamClosed
+            )
         }
         EngineError::Contention { kind } => matches!(kind, ContentionKind::ExecutionNotActive(_)),
         EngineError::NotFound { entity } => matches!(entity, Entity::Execution),

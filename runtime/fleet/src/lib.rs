@@ -6,6 +6,7 @@
 //! supervisor          ends with the fleet or with its host
 //!  ├── intake         grants credits, starts handlers
 //!  ├── renewals       one loop renews every lease of the fleet
+//!  ├── presence       keeps the fleet in the registry of workers
 //!  └── handler × n    one tokio task per execution, at most `slots`
 //! ```
 //!
@@ -42,6 +43,7 @@ mod options;
 mod outcome;
 mod pausing;
 mod pool;
+mod presence;
 mod registry;
 mod renewals;
 mod run;
@@ -49,7 +51,7 @@ mod settle;
 
 pub use context::{HandlerContext, RunsHandlers};
 pub use handle::{DrainReport, FleetHandle};
-pub use options::{FleetOptions, SLOTS_MAX};
+pub use options::{FleetOptions, FleetProfile, SLOTS_MAX};
 pub use outcome::{CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, HandlerOutcome};
 pub use pausing::{Asking, Pause, Pausing, SuspendError};
 pub use pool::{FleetHealth, FleetStatus};
@@ -58,7 +60,8 @@ pub use registry::Fleets;
 use async_trait::async_trait;
 use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::{
-    ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, SuspendArgs, SuspendOutcome, Task,
+    ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, RegisterWorker, SuspendArgs,
+    SuspendOutcome, Task,
 };
 use leasehold_core::error::ContentionKind;
 use leasehold_core::time::TimestampMs;
@@ -106,6 +109,11 @@ pub trait Host: Send + Sync + 'static {
     /// Accepts a fleet that is about to start, or refuses it.
     async fn attach(&self, _fleet: &FleetHandle) -> EngineResult<()> {
         Ok(())
+    }
+
+    /// Lists the fleet in the registry, or keeps it there.
+    async fn register(&self, worker: RegisterWorker) -> EngineResult<()> {
+        self.engine().register_worker(worker).await.map(drop)
     }
 
     /// Waits until an intake can deliver tasks in their order.

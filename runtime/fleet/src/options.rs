@@ -80,6 +80,25 @@ impl FleetOptions {
     }
 }
 
+/// The facts that the registry shows beside a fleet's options.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct FleetProfile {
+    /// The kinds that it has handlers for. With none or more than 256, they are shown as unknown.
+    pub kinds: Vec<String>,
+    /// The version of its program.
+    pub version: Option<String>,
+}
+
+impl FleetProfile {
+    /// Collects a profile.
+    pub fn new(kinds: impl IntoIterator<Item = impl AsRef<str>>, version: Option<&str>) -> Self {
+        let mut kinds: Vec<_> = kinds.into_iter().map(|kind| kind.as_ref().to_owned()).collect();
+        kinds.sort_unstable();
+        Self { kinds, version: version.map(|version| version.trim().to_owned()) }
+    }
+}
+
 /// Refuses a number of slots nobody can have.
 pub(crate) fn check_slots(slots: u32) -> EngineResult<()> {
     if slots == 0 || slots > SLOTS_MAX {

@@ -2,11 +2,12 @@
 
 use crate::intensity::Intensity;
 use crate::lease::Lease;
-use crate::options::FleetOptions;
+use crate::options::{FleetOptions, FleetProfile};
 use crate::outcome::HandlerOutcome;
 use crate::{Host, Intake};
 use futures::future::BoxFuture;
-use leasehold_contract::Task;
+use leasehold_contract::{RegisterWorker, Task};
+use leasehold_core::command::WORKER_KINDS_MAX;
 use leasehold_core::ids::LeaseId;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
@@ -77,6 +78,13 @@ pub(crate) struct Pool {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) handler: Start,
     pub(crate) options: FleetOptions,
+    profile: FleetProfile,
+    /// The number of slots has changed.
+    pub(crate) resized: Notify,
+    /// Cancelled when the fleet is to leave the registry.
+    pub(crate) leaving: CancellationToken,
+    /// Cancelled once it has tried to.
+    pub(crate) left: CancellationToken,
     /// Futures of handlers are dropped from here on.
     pub(crate) abandon: CancellationToken,
     /// There is a lease to renew.
@@ -92,7 +100,7 @@ pub(crate) struct Pool {
 }
 
 impl Pool {
-    pub(crate) fn new(host: Arc<dyn Host>, options: FleetOptions, handler: Start) -> Self {
+    pub(crate) fn new(host: Arc<dyn Host>, options: FleetOptions, profile: FleetProfile, handler: Start) -> Self {
         let state = State {
             health: FleetHealth::Claiming,
             slots: options.slots,
@@ -108,6 +116,10 @@ impl Pool {
             host,
             handler,
             options,
+            profile,
+            resized: Notify::new(),
+            leaving: CancellationToken::new(),
+            left: CancellationToken::new(),
             abandon: CancellationToken::new(),
             busy: Notify::new(),
             idle: Notify::new(),
@@ -136,6 +148,19 @@ impl Pool {
             slots: state.slots,
             running: state.running(),
             panics: self.panics.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Describes the fleet for the registry.
+    pub(crate) fn registration(&self) -> RegisterWorker {
+        let (options, profile, status) = (&self.options, &self.profile, self.status());
+        RegisterWorker {
+            capabilities: options.capabilities.iter().map(str::to_owned).collect(),
+            kinds: if profile.kinds.len() > WORKER_KINDS_MAX { Vec::new() } else { profile.kinds.clone() },
+            slots: Some(status.slots),
+            version: profile.version.clone(),
+            resting: status.health != FleetHealth::Claiming,
+            ..RegisterWorker::new(options.worker_id.clone(), options.worker_instance_id.clone(), options.lanes.clone())
         }
     }
 
@@ -206,6 +231,7 @@ impl Pool {
     pub(crate) fn resize(&self, slots: u32) {
         let mut state = self.lock();
         state.slots = slots;
+        self.resized.notify_one();
         if state.offered > 0 && state.offered.saturating_add(state.taken()) > slots {
             // Credits cannot be taken back one by one.
             self.open_anew(&mut state);
@@ -319,6 +345,7 @@ impl Pool {
     /// Stops the fleet at once.
     pub(crate) fn end(&self) {
         self.over.cancel();
+        self.leaving.cancel();
         self.wanted.send_replace(Wanted::Stop);
         self.close();
         self.cancel_all();

@@ -11,9 +11,11 @@ use futures::FutureExt;
 use leasehold_contract::Task;
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::handle::HandleKind;
+use leasehold_core::trace::TraceContext;
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use tracing::{Instrument, Span};
 
 /// Frees the slot at the latest when everything about an execution has ended,
 /// in whatever way.
@@ -43,8 +45,10 @@ pub(crate) async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
     let slot = Slot { pool: pool.clone(), lease: lease.clone() };
     lease.pausing.enter();
     let mut task = task;
+    let trace = TraceContext::lift(&mut task.tags).map(|trace| &**lease.trace.get_or_init(|| Box::new(trace)));
+    let span = span(&task, trace);
     loop {
-        let ended = once(&pool, &lease, task.clone()).await;
+        let ended = once(&pool, &lease, task.clone()).instrument(span.clone()).await;
         if let Ended::Panicked(message) = &ended {
             tracing::warn!(execution = %lease.claimed.execution_id, message, "a handler panicked");
             pool.panicked();
@@ -80,6 +84,19 @@ pub(crate) async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
         }
     }
     drop(slot);
+}
+
+/// Opens the span of a run. It links to the submit and has no parent, because days may lie between the two.
+fn span(task: &Task, trace: Option<&TraceContext>) -> Span {
+    tracing::info_span!(
+        parent: None,
+        "run",
+        execution_id = %task.claimed.execution_id,
+        attempt = task.claimed.attempt_index.0,
+        kind = &*task.execution_kind,
+        link.trace_id = trace.map(TraceContext::trace_id),
+        link.span_id = trace.map(TraceContext::span_id),
+    )
 }
 
 /// One run of the handler. Its future is gone when this ends.

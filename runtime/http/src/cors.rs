@@ -122,10 +122,13 @@ fn permit(policy: &Policy, request: &Request, origin: &HeaderValue, response: &m
     let (methods, headers) = match (&policy.cors, policy.token) {
         (Cors::Any, _) => (asked(ACCESS_CONTROL_REQUEST_METHOD), asked(ACCESS_CONTROL_REQUEST_HEADERS)),
         (_, true) => (
-            Some(HeaderValue::from_static("GET,POST,PUT")),
-            Some(HeaderValue::from_static("content-type,authorization")),
+            Some(HeaderValue::from_static("GET,POST,PUT,DELETE")),
+            Some(HeaderValue::from_static("content-type,authorization,last-event-id")),
         ),
-        (_, false) => (Some(HeaderValue::from_static("GET,POST,PUT")), Some(HeaderValue::from_static("content-type"))),
+        (_, false) => (
+            Some(HeaderValue::from_static("GET,POST,PUT,DELETE")),
+            Some(HeaderValue::from_static("content-type,last-event-id")),
+        ),
     };
     let answer = response.headers_mut();
     answer.insert(ACCESS_CONTROL_ALLOW_ORIGIN, policy.cors.allow_origin(origin));

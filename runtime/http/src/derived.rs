@@ -6,14 +6,43 @@ use crate::error::Refusal;
 use crate::path::Segments;
 use crate::query;
 use crate::routes::Routes;
-use axum::Json;
+use crate::serve::feed::Seat;
+use crate::serve::{Closing, blocks};
 use axum::extract::{FromRequest, FromRequestParts, Request, State};
+use axum::{Extension, Json};
+use futures::TryStream;
+use futures::future::{Either, select};
 use leasehold_contract as contract;
 use leasehold_operations::{Operation, named};
 use leasehold_wire::openapi::Endpoint;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
+use std::pin::pin;
+
+macro_rules! route {
+    (feed $name:ident($args:ident) -> $outcome:ident, $row:ident, $routes:ident) => {
+        let handler = move |State(api): State<Api>, request: Request| async move {
+            let seat = Seat::take(&request)?;
+            let mut args = arguments($row, request, &api).await?;
+            seat.resume::<contract::$args, <contract::$outcome as TryStream>::Ok>(&mut args)?;
+            seat.serve::<contract::$args, _>(api.engine.$name(args).await)
+        };
+        let endpoint = Endpoint::of($row).typed::<contract::$args, <contract::$outcome as TryStream>::Ok>();
+        $routes.mount(endpoint.streamed(), handler);
+    };
+    ($kind:ident $name:ident($args:ident) -> $outcome:ident, $row:ident, $routes:ident) => {
+        let handler = move |State(api): State<Api>, request: Request| async move {
+            let closing = request.extensions().get::<Closing>().filter(|_| blocks(request.uri())).cloned();
+            let args = arguments($row, request, &api).await?;
+            match select(api.engine.$name(args), pin!(stopped(closing))).await {
+                Either::Left((outcome, _)) => outcome.map(Json).map_err(Refusal::from),
+                Either::Right((refusal, _)) => Err(refusal),
+            }
+        };
+        $routes.mount(Endpoint::of($row).typed::<contract::$args, contract::$outcome>(), handler);
+    };
+}
 
 macro_rules! routes {
     ($($(#[$about:meta])* $concern:ident: $trait:ident {
@@ -23,11 +52,7 @@ macro_rules! routes {
         /// Adds the route of each row.
         pub(crate) fn mount(routes: &mut Routes) {$($(
             let row = const { named(stringify!($name)) };
-            let handler = move |State(api): State<Api>, request: Request| async move {
-                let args = arguments(row, request, &api).await?;
-                Ok::<_, Refusal>(Json(api.engine.$name(args).await?))
-            };
-            routes.mount(Endpoint::of(row).typed::<contract::$args, contract::$outcome>(), handler);
+            route!($kind $name($args) -> $outcome, row, routes);
         )*)*}
     };
 }
@@ -40,8 +65,37 @@ impl Requested for Map<String, Value> {
     }
 }
 
+/// The body of `append_frame`.
+#[derive(serde::Deserialize)]
+struct Frame(Map<String, Value>);
+
+impl Requested for Frame {
+    fn limit(limits: &crate::options::BodyLimits) -> usize {
+        limits.other.max(1 << 20)
+    }
+}
+
+/// Returns the answer of a blocking read once the server stops.
+async fn stopped(closing: Option<Closing>) -> Refusal {
+    Closing::closed(closing.map(Extension)).await;
+    contract::EngineError::ResourceExhausted { pool: "draining", max: 0, retry_after_ms: Some(1000) }.into()
+}
+
 /// Reads the arguments from the path, and from the query of a `GET` or else the body.
 async fn arguments<A: DeserializeOwned>(row: &Operation, request: Request, api: &Api) -> Result<A, Refusal> {
+    let fields = match given(row, request, api).await? {
+        Either::Left(uri) => return query::read(&uri).map(|read| read.0),
+        Either::Right(fields) => fields,
+    };
+    let mut track = serde_path_to_error::Track::new();
+    let fields = serde_path_to_error::Deserializer::new(fields, &mut track);
+    let read = leasehold_input::known_fields(fields, "field", IGNORED)
+        .map_err(|(_, unknown)| Refusal::invalid_input(unknown.to_string()))?;
+    read.map_err(|error| Refusal::invalid_input(format!("{}: {error}", track.path())))
+}
+
+/// Returns the query or the body, joined with the parameters of the path.
+async fn given(row: &Operation, request: Request, api: &Api) -> Result<Either<axum::http::Uri, Value>, Refusal> {
     let (mut parts, body) = request.into_parts();
     let Segments::<BTreeMap<String, String>>(mut path) = Segments::from_request_parts(&mut parts, api).await?;
     // An application may nest the router under a prefix with parameters of its own.
@@ -51,19 +105,19 @@ async fn arguments<A: DeserializeOwned>(row: &Operation, request: Request, api: 
             .extend_pairs(path)
             .finish();
         let uri = format!("/?{query}").parse().map_err(|error| Refusal::invalid_input(format!("query: {error}")))?;
-        return query::read(&uri).map(|read| read.0);
+        return Ok(Either::Left(uri));
     }
-    let Body::<Map<String, Value>>(mut fields) = Body::from_request(Request::from_parts(parts, body), api).await?;
+    let request = Request::from_parts(parts, body);
+    let mut fields = match row.name {
+        "append_frame" => Body::<Frame>::from_request(request, api).await?.0.0,
+        _ => Body::<Map<String, Value>>::from_request(request, api).await?.0,
+    };
     for (name, text) in path {
         if fields.insert(name.clone(), text.as_str().into()).is_some_and(|given| !given.is_null() && given != text) {
             return Err(Refusal::invalid_input(format!("{name}: the body differs from the path; leave it out")));
         }
     }
-    let mut track = serde_path_to_error::Track::new();
-    let fields = serde_path_to_error::Deserializer::new(Value::Object(fields), &mut track);
-    let read = leasehold_input::known_fields(fields, "field", IGNORED)
-        .map_err(|(_, unknown)| Refusal::invalid_input(unknown.to_string()))?;
-    read.map_err(|error| Refusal::invalid_input(format!("{}: {error}", track.path())))
+    Ok(Either::Right(fields.into()))
 }
 
 #[cfg(test)]

@@ -91,6 +91,18 @@ impl Refusal {
         refusal
     }
 
+    /// Returns true if retention may be the reason.
+    pub fn may_be_removed(&self) -> bool {
+        matches!(self.0.envelope.error.as_str(), "execution_not_found" | "flow_not_found" | "result_not_found")
+    }
+
+    /// Adds the horizon of retention.
+    pub fn removed_up_to(mut self, at: leasehold_core::time::Rfc3339) -> Self {
+        self.0.envelope.message =
+            Some(format!("{}; if it ended by {at}, retention may have removed it", self.message()));
+        self
+    }
+
     /// A request for which no connection is free.
     pub fn overloaded(detail: &str) -> Self {
         let mut refusal = Self::coded(StatusCode::SERVICE_UNAVAILABLE, "too_many_connections", detail);
@@ -327,7 +339,7 @@ impl IntoResponse for Refusal {
         if status == StatusCode::UNAUTHORIZED {
             response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
-        if from_store || status.is_server_error() {
+        if from_store || status.is_server_error() || self.may_be_removed() {
             // The gate adds the cause and writes the log.
             response.extensions_mut().insert(self);
         }

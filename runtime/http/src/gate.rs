@@ -5,7 +5,7 @@
 use crate::api::Api;
 use crate::error::Refusal;
 use crate::{auth, guard, query};
-use axum::extract::{Request, State};
+use axum::extract::{MatchedPath, Request, State};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 
@@ -18,11 +18,28 @@ fn admit(api: &Api, request: &Request) -> Result<(), Refusal> {
 }
 
 pub(crate) async fn apply(State(api): State<Api>, request: Request, next: Next) -> Response {
-    if let Err(refusal) = admit(&api, &request) {
+    let begun = api
+        .extras
+        .metrics
+        .as_ref()
+        .map(|_| (request.extensions().get::<MatchedPath>().cloned(), tokio::time::Instant::now()));
+    let response = respond(&api, request, next).await;
+    if let Some((metrics, (route, at))) = api.extras.metrics.as_ref().zip(begun) {
+        metrics.observe(route.as_ref().map_or("other", MatchedPath::as_str), response.status().as_u16(), at.elapsed());
+    }
+    response
+}
+
+async fn respond(api: &Api, request: Request, next: Next) -> Response {
+    if let Err(refusal) = admit(api, &request) {
         return refusal.into_response();
     }
+    let uri = request.uri().clone();
     let mut response = next.run(request).await;
     let Some(refusal) = response.extensions_mut().remove::<Refusal>() else { return response };
+    if refusal.may_be_removed() {
+        return Box::pin(crate::horizon::explain(api, uri.path(), refusal)).await.into_response();
+    }
     let refusal = api.with_cause(refusal);
     let status = refusal.status();
     if status.is_server_error()

@@ -2,6 +2,7 @@
 
 use crate::cors::Cors;
 use crate::guard::Hosts;
+use crate::metrics::Metrics;
 use crate::secret::Secret;
 use futures::future::BoxFuture;
 use leasehold_backend::Entropy;
@@ -111,6 +112,8 @@ pub struct Extras {
     pub health_details: Option<HealthDetails>,
     /// Supplies the `cause` of refusals that come from the store.
     pub store_trouble: Option<StoreTrouble>,
+    /// Supplies `/metrics`. Without it the router leaves that path to the application.
+    pub metrics: Option<Arc<dyn Metrics>>,
 }
 
 impl Default for Extras {
@@ -121,6 +124,7 @@ impl Default for Extras {
             backup: None,
             health_details: None,
             store_trouble: None,
+            metrics: None,
         }
     }
 }

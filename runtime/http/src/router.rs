@@ -6,7 +6,7 @@ use crate::error::Refusal;
 use crate::options::{Extras, HttpOptions};
 use crate::routes::Routes;
 use crate::signature::Signature as _;
-use crate::{batch, cors, fallback, gate, health, maintenance, suspension, work};
+use crate::{batch, cors, fallback, gate, health, maintenance, metrics, suspension, work};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
@@ -23,7 +23,10 @@ pub fn router(engine: Arc<dyn Engine>, options: HttpOptions) -> Router {
 
 /// Builds the routes of [`router`] with further settings and hooks.
 pub fn router_with(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extras) -> Router {
-    let Routes { router, endpoints } = routes();
+    let Routes { mut router, endpoints } = routes();
+    if let Some(source) = extras.metrics.clone() {
+        router = router.route(metrics::PATH, metrics::route(source));
+    }
     let api = Api::new(engine, &options, extras, endpoints);
     let routes = router
         .fallback(fallback::no_route)
@@ -77,6 +80,7 @@ fn routes() -> Routes {
 pub(crate) fn document() -> Result<serde_json::Value, String> {
     let mut endpoints = routes().endpoints;
     endpoints.push(health::handle.described(Endpoint::new("maintenance", "health", "GET", "/healthz")));
+    endpoints.push(metrics::endpoint());
     leasehold_wire::openapi::document(&endpoints)
 }
 

@@ -4,6 +4,7 @@
 //! `/healthz`, submits and results pass while waiting workers hold all others.
 
 mod connection;
+pub(crate) mod feed;
 mod socket;
 mod unread;
 
@@ -57,20 +58,25 @@ impl ConnectionLimits {
     }
 }
 
-/// Notifies waiting requests that the server is about to stop.
+/// Notifies waiting requests that the server is about to stop. On a regular connection it also has the seats of feeds.
 #[derive(Clone, Debug)]
-pub(crate) struct Closing(watch::Receiver<bool>);
+pub(crate) struct Closing(watch::Receiver<bool>, Option<Arc<Semaphore>>);
 
 impl Closing {
     /// Ends when the server is stopped; never ends without a server.
     pub async fn closed(closing: Option<Extension<Self>>) {
-        if let Some(Extension(Self(mut closing))) = closing
+        if let Some(Extension(Self(mut closing, _))) = closing
             && closing.wait_for(|closing| *closing).await.is_ok()
         {
             return;
         }
         std::future::pending::<()>().await;
     }
+}
+
+/// Returns true if the query asks a read to wait for data.
+pub(crate) fn blocks(uri: &axum::http::Uri) -> bool {
+    uri.query().is_some_and(|query| query.split('&').any(|pair| pair.starts_with("block_ms=") && pair != "block_ms=0"))
 }
 
 /// State that all connections share.
@@ -110,13 +116,16 @@ pub async fn serve_with(
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
     let (close, closing) = watch::channel(false);
+    let max_connections = limits.connections(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX));
+    // Feeds leave a quarter of the connections to workers and other callers.
+    let feeds = Arc::new(Semaphore::new(max_connections - max_connections / 4));
     let shared = Arc::new(Shared {
         // Builds the routes' services once instead of for each request.
         router: router.with_state(()),
         listening: Listening(listener.local_addr()?.ip()),
-        closing: Closing(closing),
+        closing: Closing(closing, Some(feeds)),
         idle_timeout: limits.idle_timeout,
-        max_connections: limits.connections(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)),
+        max_connections,
         spares: Arc::new(Semaphore::new(SPARES)),
     });
     tokio::select! {
@@ -175,5 +184,7 @@ impl Shared {
 
 #[cfg(test)]
 mod client_tests;
+#[cfg(test)]
+mod feed_tests;
 #[cfg(test)]
 mod tests;

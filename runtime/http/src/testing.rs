@@ -66,7 +66,8 @@ impl Answer {
 
     async fn read(response: Response) -> Self {
         let (parts, body) = response.into_parts();
-        let bytes = body.collect().await.unwrap().to_bytes();
+        let is_feed = parts.headers.get("content-type").is_some_and(|media| media == "text/event-stream");
+        let bytes = if is_feed { Bytes::new() } else { body.collect().await.unwrap().to_bytes() };
         let body = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
         Self { status: parts.status, headers: parts.headers, body, bytes }
     }

@@ -4,6 +4,7 @@
 //! `leasehold-core`: the engine parses stored requests again, and a stricter
 //! rule there would drop work that it has already acknowledged.
 
+mod attach;
 mod fields;
 mod json;
 mod names;
@@ -12,6 +13,7 @@ mod priority;
 mod text;
 mod time;
 
+pub use attach::attach_limits;
 pub use fields::known_fields;
 pub use json::{JsonError, from_json, from_json_ignoring};
 pub use names::{nearest, shown, unknown};

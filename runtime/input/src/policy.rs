@@ -3,6 +3,7 @@
 use crate::{Instant, from_json, json_bytes, shown, unknown};
 use leasehold_core::error::{EngineError, ValidationKind};
 use leasehold_core::policy::{ExecutionPolicy, POLICY_BYTES_MAX};
+use leasehold_core::record::Extras;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use std::fmt::Display;
@@ -34,7 +35,9 @@ pub fn policy(json: &[u8]) -> Result<Vec<u8>, EngineError> {
     if json.len() > POLICY_BYTES_MAX {
         return Err(invalid(format!("too_large: {} bytes, at most {POLICY_BYTES_MAX}", json.len())));
     }
-    match (ExecutionPolicy::from_json(&json), from_json::<ExecutionPolicy>(&json)) {
+    Extras::from_policy(&json)?;
+    object("policy", &mut value)?.retain(|name, _| !Extras::POLICY_MEMBERS.contains(&name.as_str()));
+    match (ExecutionPolicy::from_json(&json), from_json::<ExecutionPolicy>(value.to_string().as_bytes())) {
         (Err(error @ EngineError::Validation { kind: ValidationKind::InvalidCapabilities, .. }), _)
         | (Err(error), Ok(_)) => Err(error),
         (_, Err(error)) => Err(invalid(error)),

@@ -22,6 +22,12 @@ use toml::Table;
 /// The file that is read when none is named and it is there.
 pub const DEFAULT_FILE: &str = "cluster.toml";
 
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Metrics {
+    pub namespaces: Vec<leasehold_core::ids::Namespace>,
+}
+
 /// The configuration.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -31,6 +37,7 @@ pub struct Config {
     pub waitpoints: Waitpoints,
     pub http: Http,
     pub node: Engine,
+    pub metrics: Metrics,
     pub log: Log,
 }
 

@@ -29,6 +29,8 @@
 pub mod embed;
 #[cfg(feature = "http")]
 mod health;
+#[cfg(feature = "http")]
+mod metrics;
 mod runtime;
 
 pub use embed::{Node, NodeBuilder};
@@ -47,4 +49,6 @@ pub use leasehold_redis::{Durability, RedisOptions};
 pub use leasehold_sdk::*;
 #[cfg(feature = "sqlite")]
 pub use leasehold_sqlite::{SqliteOptions, Synchronous, inbox as sqlite_inbox};
+#[cfg(feature = "http")]
+pub use metrics::http_metrics;
 pub use runtime::runtime;

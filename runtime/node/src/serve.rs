@@ -95,6 +95,8 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
         ..HttpOptions::new(options::partitions(&config), Arc::new(SystemEntropy::default()))
     };
     let mut extras = http_extras(&node);
+    node.engine().label_namespaces(config.metrics.namespaces.clone());
+    extras.metrics = Some(leasehold::http_metrics(node.engine().clone()));
     extras.hosts = hosts;
     extras.body_timeout = ms(config.http.body_timeout_ms);
     let router = router_with(Arc::new(node.engine().clone()), http, extras);

@@ -33,6 +33,23 @@ const INTERNAL: &[Operation] = &[
     Operation::internal("settle").touches_flow(),
     Operation::internal("store_renewal"),
     Operation::internal("rebase"),
+    Operation::internal("ask_limit").free(),
+    Operation::internal("claim_admitted").free().touches_flow(),
+    Operation::internal("tend_limit").free(),
+    Operation::internal("apply_effects").free().touches_flow(),
+    Operation::internal("act_in_bulk").touches_flow(),
+    Operation::internal("keep_bulk"),
+    Operation::internal("age"),
+    // A flood of creates must not keep an operator from closing its lane.
+    Operation::internal("apply_lane_order").holder(),
+    Operation::internal("settle_lane_order").holder(),
+    Operation::internal("sweep_workers"),
+    Operation::internal("remove_executions"),
+    Operation::internal("purge_execution"),
+    Operation::internal("remove_flow").touches_flow(),
+    Operation::internal("dismiss_reminders"),
+    Operation::internal("save_sweep"),
+    Operation::internal("trim_log"),
     Operation::internal("admit").grows(),
     Operation::internal("advance_flow").touches_flow(),
     Operation::internal("build_flow").grows().touches_flow(),
@@ -87,8 +104,9 @@ mod tests {
     #[test]
     fn a_derived_operation_has_a_route_and_a_command_of_its_own() {
         for row in DERIVED {
-            let same =
-                all().filter(|other| (other.method, other.path) == (row.method, row.path) || other.cli == row.cli);
+            let same = all().filter(|other| {
+                (other.method, other.path) == (row.method, row.path) || row.cli.is_some() && other.cli == row.cli
+            });
             assert_eq!(same.count(), 1, "{}", row.name);
         }
     }

@@ -29,7 +29,7 @@ pub struct Operation {
     pub class: Class,
     /// True if it changes no record.
     pub reads: bool,
-    /// True if it adds executions or parts of a flow. A full store refuses it.
+    /// True if it adds executions, frames or parts of a flow. A full store refuses it.
     pub grows: bool,
     /// True if a caller may send the same arguments again after an unknown outcome.
     pub repeatable: bool,

@@ -38,8 +38,8 @@ pub use client::{Client, Flow, Outcome, Signal, Submission, Submitted, Submitted
 #[cfg(feature = "engine")]
 pub use worker::{ActorHandler, ActorTask, Context, Worker, WorkerBuilder, WorkerRuntime};
 pub use worker::{
-    Call, Cancel, Data, FenceOf, FromCall, HandlerError, IntoHandler, IntoOutcome, Json, Payload, PayloadBytes,
-    Rejection, TaskInfo, Upstreams, category,
+    Call, Cancel, Data, FenceOf, Frames, FromCall, HandlerError, IntoHandler, IntoOutcome, Json, Payload, PayloadBytes,
+    Rejection, Reserved, Spend, SpendError, TaskInfo, Trace, Upstreams, category,
 };
 
 #[cfg(feature = "remote")]
@@ -51,9 +51,12 @@ pub use leasehold_actors::events::{Received, Subscription};
 #[cfg(feature = "engine")]
 pub use leasehold_actors::fleet::HandlerContext;
 pub use leasehold_contract::Task;
+pub use leasehold_contract::{CursorTooOld, EventCursor, EventFamily, EventStream, EventView, Notice, Subscribe};
+pub use leasehold_contract::{FollowItem, Frame};
 pub use leasehold_core::backoff::FailureClass;
 pub use leasehold_core::flow::OnSatisfied;
 pub use leasehold_core::record::TimeoutBehavior;
+pub use leasehold_core::trace::TraceContext;
 pub use leasehold_fleet::{DrainReport, FleetHealth, FleetOptions, FleetStatus, HandlerOutcome, SLOTS_MAX};
 
 /// The lane of submissions and workers that name none.

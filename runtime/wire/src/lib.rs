@@ -27,6 +27,7 @@ mod payload;
 mod reads;
 mod signals;
 mod suspension;
+mod trace;
 mod values;
 mod work;
 

@@ -16,6 +16,12 @@ const ALIASES: [(&[&str], &str, &str); 6] = [
     (&["CompleteRequest"], "result", "result_json"),
 ];
 
+/// The media type of server-sent events.
+pub const EVENT_STREAM: &str = "text/event-stream";
+
+const STREAMED: &str = "Server-sent events. The schema describes the data of each unnamed one. \
+    `end` or `refusal` is the last; after any other end, repeat a GET with `Last-Event-ID`.";
+
 type Definition = (String, RefOr<Schema>);
 
 /// A type whose schema is built on demand.
@@ -84,6 +90,12 @@ impl Endpoint {
         self
     }
 
+    /// Turns the JSON answer into the data of server-sent events.
+    pub fn streamed(mut self) -> Self {
+        self.answers.push((200, Content::Media(EVENT_STREAM)));
+        self
+    }
+
     fn path_parameters(&self) -> impl Iterator<Item = &'static str> {
         self.path.split(['{', '}']).skip(1).step_by(2)
     }
@@ -145,6 +157,10 @@ fn operation(endpoint: &Endpoint, used: &mut Vec<Definition>) -> Value {
         operation["responses"][status.to_string()] = match answer {
             Content::Empty => json!({"description": "Nothing to return."}),
             Content::Json(shape) => json!({"description": description, "content": content(shape, used)}),
+            Content::Media(EVENT_STREAM) => {
+                let item = &operation["responses"]["200"]["content"]["application/json"];
+                json!({"description": STREAMED, "content": {EVENT_STREAM: item}})
+            }
             Content::Media(media) => json!({"description": description, "content": {media: {}}}),
         };
     }
@@ -153,7 +169,7 @@ fn operation(endpoint: &Endpoint, used: &mut Vec<Definition>) -> Value {
 
 fn parameters(endpoint: &Endpoint, used: &mut Vec<Definition>) -> Vec<Value> {
     let in_path = endpoint.path_parameters().map(|name| {
-        let kind = if name == "partition" { "integer" } else { "string" };
+        let kind = if matches!(name, "partition" | "attempt_index") { "integer" } else { "string" };
         json!({"name": name, "in": "path", "required": true, "schema": {"type": kind}})
     });
     let query = json!(endpoint.query.map(|query| query.0(used).1));

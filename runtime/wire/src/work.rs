@@ -73,7 +73,9 @@ pub struct TaskView {
     /// A label of the payload's encoding; not interpreted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub payload_encoding: Option<Arc<str>>,
-    /// Labels with keys of the form `namespace.name`.
+    /// The tags of a [`Task`]. In JSON its trace is the member `trace_context` beside them.
+    #[serde(flatten, with = "crate::trace")]
+    #[schema(value_type = crate::trace::TaskLabels)]
     pub tags: Arc<BTreeMap<String, String>>,
     /// 0 to 9000; higher runs first.
     pub priority: i32,

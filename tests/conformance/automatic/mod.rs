@@ -1,6 +1,7 @@
 //! Tests the transitions that the engine makes by itself as time passes.
 
 pub mod cancel_flow_header;
+pub mod claim;
 pub mod create_execution;
 pub mod create_waitpoint;
 pub mod delay;

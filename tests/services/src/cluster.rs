@@ -1,6 +1,7 @@
 //! A private Valkey Cluster: three primaries with a replica each.
 
 use crate::error::{ServiceError, ServiceResult};
+use crate::ports::BUS;
 use crate::redis::{Flavour, Redis, RedisConfig, field_of};
 use crate::resp::Reply;
 use crate::wait::wait_for;
@@ -91,11 +92,7 @@ impl ValkeyCluster {
             let (first, past) = (index * SLOTS / PRIMARIES, (index + 1) * SLOTS / PRIMARIES);
             node.command(&["CLUSTER", "ADDSLOTSRANGE", &first.to_string(), &(past - 1).to_string()])?;
         }
-        for (index, node) in self.nodes.iter().enumerate() {
-            for other in &self.nodes[index + 1..] {
-                node.command(&["CLUSTER", "MEET", "127.0.0.1", &other.port().to_string()])?;
-            }
-        }
+        wait_for(LIMIT, || self.meet().map(|met| met.then_some(())))?.ok_or_else(|| failed("its nodes do not meet"))?;
         for (replica, primary) in self.nodes[PRIMARIES..].iter().zip(&self.nodes) {
             attach(replica, primary)?;
         }
@@ -110,6 +107,24 @@ impl ValkeyCluster {
         follows.ok_or_else(|| failed("its replicas do not follow"))?;
         let settled = wait_for(LIMIT, || self.can_be_restarted().map(|settled| settled.then_some(())))?;
         settled.ok_or_else(|| failed("its nodes do not agree on shards"))
+    }
+
+    /// Introduces each node to those that it lacks. Returns true once all know each other.
+    ///
+    /// A node drops a handshake that takes too long, as on a busy machine, and never repeats it.
+    fn meet(&self) -> ServiceResult<bool> {
+        let mut met = true;
+        for node in &self.nodes {
+            let Reply::Text(known) = node.command(&["CLUSTER", "NODES"])? else {
+                return Err(failed("a node has no list of nodes"));
+            };
+            met &= !known.contains("handshake");
+            for other in self.nodes.iter().filter(|other| !known.contains(&format!("@{}", other.port() + BUS))) {
+                node.command(&["CLUSTER", "MEET", "127.0.0.1", &other.port().to_string()])?;
+                met = false;
+            }
+        }
+        Ok(met)
     }
 
     /// Returns true if every node has saved each replica under the shard of its primary. A node killed before that

@@ -109,7 +109,7 @@ async fn completed_once(rig: &Rig, members: usize) -> BenchResult<()> {
             let page = rig.backend.read_events(Partition::flow(partition), after, PAGE_MAX).await?;
             let Some(last) = page.last() else { break };
             after = Some(last.id);
-            for event in page.iter().map(|logged| &logged.event) {
+            for event in page.iter().map(|logged| &logged.event).filter(|event| !event.facts.is_empty()) {
                 let count = event.facts.iter().filter(|fact| matches!(fact, Fact::Completed { .. })).count();
                 *told.entry(event.execution_id).or_default() += count as u32;
             }

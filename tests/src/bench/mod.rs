@@ -6,20 +6,26 @@
 //! is a test: a slow machine fails nothing. What fails a bench is a store that
 //! does not show what the bench believes to have done.
 
+mod admission;
 mod cancel;
 mod fill;
 mod flow;
 mod history;
 mod idle;
 mod inbox;
+mod lanes;
 mod latency;
 mod machine;
 mod options;
 mod remote;
 mod report;
+mod retention;
 mod rig;
+mod search;
 mod shape;
 mod stores;
+mod streams;
+mod subscribe;
 mod summary;
 mod suspend;
 mod suspended;
@@ -49,11 +55,17 @@ pub async fn run(options: Options) -> BenchResult<()> {
         Command::Throughput(args) => throughput::run(args).await,
         Command::Remote(args) => remote::run(args).await,
         Command::Latency(args) => latency::run(args).await,
+        Command::Lanes(args) => lanes::run(args).await,
+        Command::Subscribe(args) => subscribe::run(args).await,
         Command::Idle(args) => idle::run(args).await,
         Command::Timers(args) => timers::run(args).await,
         Command::History(args) => history::run(args).await,
+        Command::Retention(args) => retention::run(args).await,
+        Command::Search(args) => search::run(args).await,
         Command::Inbox(args) => inbox::run(args).await,
         Command::Flow(args) => flow::run(args).await,
+        Command::Streams(args) => streams::run(args).await,
+        Command::Admission(args) => admission::run(args).await,
         Command::Cancel(args) => cancel::run(args).await,
         Command::Suspend(args) => suspend::run(args).await,
         Command::Suspended(args) => suspended::run(args),

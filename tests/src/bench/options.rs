@@ -19,18 +19,30 @@ pub(super) enum Command {
     Remote(Remote),
     /// Submit to handler start to result on an idle node.
     Latency(Latency),
+    /// A drain beside subscribers, and a subscriber that keeps dying.
+    Subscribe(Subscribing),
     /// A node with nothing to do.
     Idle(Idle),
+    /// The first claim of a second lane beside a flooded one.
+    Lanes(Lanes),
     /// Delays that fall due one after the other.
     Timers(Timers),
     /// A drain beside a million ended and many delayed executions.
     History(History),
+    /// Searches and a drain beside few and beside many ended executions.
+    Search(Search),
+    /// The size of a store under steady load, and a drain beside removal.
+    Retention(super::retention::Args),
     /// Commit of a transactional create to handler start.
     Inbox(Inbox),
     /// Whole flows of one shape: how many per second, and how long one takes.
     Flow(Flow),
     /// The cancellation of a flow whose members all run.
     Cancel(Cancel),
+    /// The memory of many tails, and the lag of one.
+    Streams(Streams),
+    /// Drains under limits that do not bind.
+    Admission(Admission),
     /// Suspend, signal, resume and complete.
     Suspend(Suspend),
     /// Resident memory with suspended executions at rest, and one deadline that
@@ -323,4 +335,82 @@ pub(super) struct WaitingNode {
     /// The database.
     #[arg(long)]
     pub(super) file: PathBuf,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Lanes {
+    #[command(flatten)]
+    pub(super) common: Common,
+    /// Executions in the flooded lane.
+    #[arg(long, default_value_t = 100_000)]
+    pub(super) executions: usize,
+    /// Workers that serve both lanes; several numbers run one after the other.
+    #[arg(long, value_delimiter = ',', default_values_t = [1, 16, 256])]
+    pub(super) workers: Vec<usize>,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Subscribing {
+    #[command(flatten)]
+    pub(super) common: Common,
+    /// Executions per drain. Each has three events.
+    #[arg(long, default_value_t = 10_000)]
+    pub(super) executions: usize,
+    /// Subscribers in the node during the second drain.
+    #[arg(long, default_value_t = 4)]
+    pub(super) subscribers: usize,
+    /// Deaths of the subscriber over HTTP.
+    #[arg(long, default_value_t = 1000)]
+    pub(super) kills: usize,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Streams {
+    #[command(flatten)]
+    pub(super) common: Common,
+    /// Open tails, each on its own execution.
+    #[arg(long, default_value_t = 1000)]
+    pub(super) tails: usize,
+    /// Frames a second of the fast stream.
+    #[arg(long, default_value = "1000")]
+    pub(super) rate: std::num::NonZeroU32,
+    /// Frames of the fast stream. Trimming begins at 10,000.
+    #[arg(long, default_value = "15000")]
+    pub(super) frames: std::num::NonZeroUsize,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Admission {
+    #[command(flatten)]
+    pub(super) common: Common,
+    /// Executions per drain.
+    #[arg(long, default_value = "10000")]
+    pub(super) executions: std::num::NonZeroUsize,
+    /// Slots.
+    #[arg(long, default_value_t = 256)]
+    pub(super) workers: u32,
+    /// Rounds of the three drains.
+    #[arg(long, default_value_t = 3)]
+    pub(super) rounds: usize,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Search {
+    #[command(flatten)]
+    pub(super) common: Common,
+    /// Ended executions in the small store.
+    #[arg(long, default_value_t = 10_000)]
+    pub(super) small: usize,
+    /// Ended executions in the large store.
+    #[arg(long, default_value_t = 1_000_000)]
+    pub(super) large: usize,
+    /// Executions of each drain.
+    #[arg(long, default_value_t = 20_000)]
+    pub(super) executions: usize,
+    /// Slots.
+    #[arg(long, default_value_t = 256)]
+    pub(super) workers: u32,
+    /// Alternating rounds of the two stores.
+    #[arg(long, default_value_t = 5)]
+    pub(super) rounds: usize,
 }

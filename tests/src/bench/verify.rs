@@ -77,7 +77,7 @@ async fn read_events(
         let page = backend.read_events(Partition::flow(partition), after, PAGE_MAX).await?;
         let Some(last) = page.last() else { return Ok(()) };
         after = Some(last.id);
-        for event in page.into_iter().map(|logged| logged.event) {
+        for event in page.into_iter().map(|logged| logged.event.event).filter(|event| !event.facts.is_empty()) {
             let told = told.entry(event.execution_id.uuid()).or_default();
             for fact in event.facts {
                 match fact {

@@ -21,6 +21,10 @@ use std::time::{Duration, Instant};
 const PROGRAMS_FOR_ALL: u64 = 50;
 const EXTRA_MAX: u64 = 150;
 
+/// Operations that need not succeed in a run; conformance proves them. An audit is never drawn, because its counts
+/// depend on the layout of the store. A drawn id rarely names a bulk job.
+const OPTIONAL: [&str; 3] = ["reconcile_execution_index", "describe_bulk", "cancel_bulk"];
+
 /// Transcripts a target may be ahead of the slowest.
 const AHEAD: usize = 2;
 
@@ -164,7 +168,11 @@ struct Totals {
 impl Totals {
     /// Returns the operations that never succeeded. One that is only ever refused proves little.
     fn missing(&self) -> Vec<&'static str> {
-        self.offered.iter().copied().filter(|name| !self.granted.contains_key(name)).collect()
+        self.offered
+            .iter()
+            .copied()
+            .filter(|name| !OPTIONAL.contains(name) && !self.granted.contains_key(name))
+            .collect()
     }
 
     fn add(&mut self, transcript: &Transcript) {

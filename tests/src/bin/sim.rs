@@ -57,10 +57,21 @@ fn main() -> ExitCode {
     std::panic::set_hook(Box::new(|_| {}));
     let args: Vec<String> = std::env::args().collect();
     let Some(seeds) = argument(&args, "--seeds") else {
-        println!("usage: sim --seeds N [--from S] [--trace]");
+        println!("usage: sim --seeds N [--from S] [--trace] [--limited EXECUTIONS]");
         return ExitCode::from(2);
     };
     let from = argument(&args, "--from").unwrap_or(0);
+    if let Some(count) = argument(&args, "--limited") {
+        let mut found = 0;
+        for seed in from..from + seeds {
+            for violation in sim::limits::run(seed, count) {
+                println!("seed {seed} FAILED: {violation}");
+                found += 1;
+            }
+        }
+        println!("{seeds} seeds of {count} executions under limits, {found} violations");
+        return ExitCode::from(u8::from(found > 0));
+    }
     let show_trace = args.iter().any(|arg| arg == "--trace");
     let mut commands: BTreeMap<&'static str, u64> = BTreeMap::new();
     let mut faults: BTreeMap<&'static str, u64> = BTreeMap::new();

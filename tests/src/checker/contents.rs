@@ -47,6 +47,8 @@ pub struct Contents {
     pub executions: BTreeMap<Uuid, Stored>,
     /// The log.
     pub events: Vec<LoggedEvent>,
+    /// The start of the log, if it was trimmed.
+    pub log_start: Option<leasehold_core::log::LogStart>,
     /// The ready scan of each group.
     pub ready: Vec<(ReadyGroup, Vec<Arc<Execution>>)>,
     /// The eligible scan of each lane, one page.
@@ -145,6 +147,13 @@ fn id_of(execution: &Arc<Execution>) -> Uuid {
 }
 
 impl Contents {
+    /// Returns true if trimming may have removed events of an execution.
+    pub fn may_lack_events(&self, id: Uuid, assumptions: super::Assumptions) -> bool {
+        let stored = self.executions.get(&id).filter(|_| !assumptions.clock_stepped_back);
+        self.log_start
+            .is_some_and(|start| stored.map(|stored| stored.execution.spec.created_at) <= Some(start.removed_until))
+    }
+
     /// Reads one partition.
     pub async fn read(backend: &dyn Backend, partition: u16, report: &mut Report) -> Self {
         let mut listed = Pages::new(Rule::PageOrder, "list_executions", id_of);
@@ -160,6 +169,7 @@ impl Contents {
         while events.more() {
             events.add(backend.read_events(Partition::flow(partition), events.after(), PAGE).await, report);
         }
+        let log_start = answer(super::log::start(backend, Partition::flow(partition)).await, "load", report);
         let ready = read_ready(backend, partition, report).await;
         let lanes: BTreeSet<LaneId> =
             executions.values().map(|stored: &Stored| stored.execution.lane_id.clone()).collect();
@@ -180,7 +190,8 @@ impl Contents {
         Self {
             partition,
             executions,
-            events: events.into_all(),
+            events: super::log::kept(events.into_all(), log_start, report),
+            log_start,
             ready,
             eligible,
             due: due.into_all(),

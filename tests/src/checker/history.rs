@@ -60,10 +60,14 @@ pub fn check(contents: &Contents, assumptions: Assumptions, report: &mut Report)
         // What was refused at the inbox never became anything.
         let refused = event.facts.iter().all(|fact| matches!(fact, Fact::CreateRefused { .. }));
         report.ensure(known || refused, id, Rule::EventSubject, || format!("{:?} is about it", logged.id));
-        histories.entry(id.uuid()).or_default().follow(event, report);
+        if !contents.may_lack_events(id.uuid(), assumptions) {
+            histories.entry(id.uuid()).or_default().follow(event, report);
+        }
     }
     for (id, stored) in &contents.executions {
-        histories.remove(id).unwrap_or_default().compare(stored, report);
+        if !contents.may_lack_events(*id, assumptions) {
+            histories.remove(id).unwrap_or_default().compare(stored, report);
+        }
     }
 }
 

@@ -9,12 +9,19 @@
 //! Some rules leave no trace in a store and are not checked here. They concern refused commands, earlier
 //! versions of a record beyond those in the log, idempotency keys of creates, and events that never happen.
 
+mod bulk;
 pub(crate) mod contents;
+pub mod counts;
 pub mod flows;
 mod history;
 mod indexes;
+mod lanes;
+pub mod limits;
+pub(crate) mod log;
 mod records;
+mod retention;
 mod rule;
+mod streams;
 #[cfg(test)]
 mod tests;
 mod waits;
@@ -110,14 +117,20 @@ pub async fn check_store(backend: &dyn Backend, partitions: u16) -> Report {
 /// As [`check_store`], taking less for granted.
 pub async fn check_store_assuming(backend: &dyn Backend, partitions: u16, assumptions: Assumptions) -> Report {
     let mut report = Report::default();
+    bulk::check(backend, &mut report).await;
     let global = contents::read_global(backend, &mut report).await;
+    for lane in &global.lanes {
+        lanes::check(backend, lane, partitions, &mut report).await;
+    }
     for partition in 0..partitions {
-        let contents = Contents::read(backend, partition, &mut report).await;
+        let mut contents = Contents::read(backend, partition, &mut report).await;
         report.executions += contents.executions.len();
         report.events += contents.events.len();
+        retention::check(backend, &mut contents, assumptions, &mut report).await;
         records::check(&contents, assumptions, &mut report);
         indexes::check(&contents, &global, &mut report);
         history::check(&contents, assumptions, &mut report);
+        streams::check(backend, &contents, &mut report).await;
         flows::check(backend, &contents, &mut report).await;
         waits::check(backend, &contents, assumptions, &mut report).await;
     }

@@ -35,6 +35,8 @@ rules! {
     AttemptRows: "Attempts are numbered from 0, and there are as many as are counted.",
     AttemptEnded: "An attempt that another one followed has ended.",
     RetryCap: "Retries stay within the stored policy.",
+    Remains: "Nothing derived from a removed execution stays behind.",
+    Bulk: "Each bulk job is listed, and counts each of its matches once.",
     // Indexes.
     StoredIndex: "What the store keeps of an execution's index entries is derived from its record.",
     ReadyScan: "The ready scans show each ready execution once, in its group, by rank.",
@@ -42,6 +44,7 @@ rules! {
     DueScan: "The timers are those of the records, and all of them.",
     ActiveScan: "The scan of the active shows every active execution once.",
     LapseScan: "The list of lapsing leases shows the stored expiry of every lease not revoked.",
+    LaneState: "Each partition has the ordered state of a lane, or an older one until the order is settled.",
     LaneList: "Every lane in use is listed.",
     // The log as such.
     EventOrder: "Event ids ascend.",
@@ -63,6 +66,8 @@ rules! {
     ReclaimCount: "Reclaims are counted as they were told.",
     ReplayCount: "Replays are counted as they were told.",
     Priority: "Changes of priority lead to the priority that is stored.",
+    // Streams.
+    Stream: "A stream has the frames and the summary that its head counts, and an attempt.",
     // Flows.
     Flow: "A flow counts its members and its dependencies, and its revision both.",
     FlowMember: "A flow lists each of its members once, and each keeps the rules of its join.",

@@ -242,7 +242,9 @@ fn told(contents: &Contents, report: &mut Report) -> BTreeMap<Uuid, Told> {
     let mut all: BTreeMap<Uuid, Told> = BTreeMap::new();
     for event in contents.events.iter().map(|logged| &logged.event) {
         let id = event.execution_id;
-        let told = all.entry(id.uuid()).or_default();
+        // A trimmed log may begin within a suspension.
+        let told =
+            all.entry(id.uuid()).or_insert_with(|| Told { suspended: contents.log_start.is_some(), ..Told::default() });
         for fact in &event.facts {
             match fact {
                 Fact::Lease { what: LeaseFact::Released { reason }, .. } => told.suspended = reason == "suspend",

@@ -15,6 +15,9 @@ pub async fn describe(backend: &dyn Backend, partitions: u16) -> Vec<String> {
             KeptKind::Signal,
             KeptKind::SignalBytes,
             KeptKind::SignalDedup,
+            KeptKind::StreamHead,
+            KeptKind::StreamSummary,
+            KeptKind::StoredFrame,
         ] {
             for record in kept::scan(backend, partition, kind).await {
                 lines.push(format!("partition {partition} lists {record:?}"));

@@ -8,7 +8,7 @@ use super::transcript::Transcript;
 use crate::checker::Assumptions;
 use crate::harness::{self, Harness, Options, Target};
 use futures::FutureExt as _;
-use leasehold_contract::{EngineResult, Maintenance};
+use leasehold_contract::{EngineResult, Maintenance, SetRetention, TrimRetention};
 use leasehold_core::handle::BackendTag;
 use leasehold_programs::{Call, Chooser, Dice, Model, Reply};
 use std::panic::AssertUnwindSafe;
@@ -60,6 +60,11 @@ async fn play_into(program: &Program, target: Target, options: Options, transcri
         player.collect().await;
     }
     player.hang_up().await;
+    player.harness.settle().await;
+    if let Err(difference) = crate::checker::counts::check(&player.harness.handle, &*player.harness.backend, 1000).await
+    {
+        panic!("{difference}");
+    }
     // What an engine keeps to itself is stored when it ends.
     player.harness.restart().await;
     player.harness.settle().await;
@@ -69,6 +74,14 @@ async fn play_into(program: &Program, target: Target, options: Options, transcri
     for line in kept::describe(player.harness.backend.as_ref(), program.setup.partitions).await {
         player.transcript.note(None, &line);
     }
+    // Every store must give up the same executions, and the checker must find no remains.
+    player.harness.advance(1000);
+    player.harness.settle().await;
+    let rule = SetRetention { max_count: Some(1 + program.seed % 4), ..SetRetention::default() };
+    player.run(rule.into()).await;
+    player.run(TrimRetention::default().into()).await;
+    let left = crate::sim::kept::executions(player.harness.backend.as_ref(), program.setup.partitions).await;
+    player.transcript.note(None, &format!("retention leaves {:?}", left.keys()));
     player.harness.finish().await;
 }
 

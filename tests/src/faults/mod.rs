@@ -22,6 +22,7 @@ mod frozen;
 mod full;
 mod intruded;
 mod killed;
+mod limited;
 mod mount;
 mod moved;
 mod play;
@@ -79,6 +80,7 @@ fn nothing() -> Option<String> {
 fn cases() -> impl Iterator<Item = &'static Case> {
     let families = [
         killed::CASES,
+        limited::CASES,
         severed::CASES,
         intruded::CASES,
         full::CASES,
@@ -127,6 +129,7 @@ pub fn main(args: &[String]) -> ExitCode {
     let words: Vec<&str> = args.iter().map(String::as_str).collect();
     let outcome = match words.as_slice() {
         ["child", "node", spec] => serde_json::from_str(spec).map_err(Into::into).and_then(NodeSpec::serve),
+        ["child", "worker", url] => limited::work(url),
         ["child", "client", options] => serde_json::from_str(options).map_err(Into::into).and_then(client::run),
         _ => match parse(args) {
             Some(asked) => run(&asked),

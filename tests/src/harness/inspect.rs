@@ -76,7 +76,10 @@ impl Harness {
     /// Events of one execution, oldest first.
     pub async fn events(&self, id: ExecutionId) -> Vec<Event> {
         let log = self.log(id.partition()).await;
-        log.into_iter().map(|logged| logged.event).filter(|event| event.execution_id == id).collect()
+        log.into_iter()
+            .map(|logged| logged.event.event)
+            .filter(|event| event.execution_id == id && !event.facts.is_empty())
+            .collect()
     }
 
     /// Returns the logged facts of one execution as text.

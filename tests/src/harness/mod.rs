@@ -195,6 +195,7 @@ impl Harness {
             backend
         };
         check_store_assuming(backend.as_ref(), partitions, self.assumptions).await.assert_sound();
+        assert_eq!(crate::checker::limits::check(backend.as_ref(), self.options.engine.partitions).await, [""; 0]);
         backend.close().await;
         self.store.remove().await;
     }

@@ -29,7 +29,8 @@ impl Harness {
         loop {
             let now = self.clock.monotonic();
             let step = self.clock.next_wake().unwrap_or(end).clamp(now, end);
-            self.clock.advance(u64::try_from(step.saturating_sub(now).as_millis()).unwrap_or(u64::MAX));
+            self.clock
+                .advance(u64::try_from(step.saturating_sub(now).as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX));
             self.settle().await;
             if step == end {
                 return;

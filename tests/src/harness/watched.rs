@@ -156,11 +156,15 @@ macro_rules! delegate_backend {
                 after: Option<&RecordKey>,
                 limit: usize
             ) -> StoreResult<Vec<Record>>;
+            scan_idempotency(partition: Partition, cursor: Option<&[u8]>, limit: usize)
+                -> StoreResult<leasehold_backend::KeyPage>;
         }
         $crate::harness::watched::delegated! { $wrapper: Lists []
             list_executions(partition: Partition, after: Option<Uuid>, limit: usize)
                 -> StoreResult<Vec<Arc<Execution>>>;
             list_ended(after: Option<Ended>, limit: usize) -> StoreResult<Vec<Ended>>;
+            list_newest(ended: bool, before: Option<(TimestampMs, ExecutionId)>, limit: usize)
+                -> StoreResult<Vec<Arc<Execution>>>;
             list_expired_leases(
                 as_of: TimestampMs,
                 after: Option<&ExpiredLeaseCursor>,
@@ -173,7 +177,12 @@ macro_rules! delegate_backend {
             ) -> StoreResult<Vec<Arc<Attempt>>>;
             list_lanes(after: Option<&LaneId>, limit: usize) -> StoreResult<Vec<LaneId>>;
             read_events(partition: Partition, after: Option<EventId>, limit: usize) -> StoreResult<Vec<LoggedEvent>>;
+            last_event_before(partition: Partition, epoch: u64) -> StoreResult<Option<EventId>>;
             stored_index(execution: ExecutionId) -> StoreResult<Option<StoredIndex>>;
+        }
+        $crate::harness::watched::delegated! { $wrapper: Audits []
+            audit(from: &leasehold_backend::AuditPlace) -> StoreResult<leasehold_backend::AuditPage>;
+            mend(flaw: &leasehold_backend::Flaw) -> StoreResult<bool>;
         }
         $crate::harness::watched::delegated! { $wrapper: Inbox [watch -> Option<Hints>, announce -> ()]
             inbox(after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>>;

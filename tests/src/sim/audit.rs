@@ -60,6 +60,7 @@ impl Audit {
 fn judge(command: &Command, decision: &Decision, now: TimestampMs) -> Result<(), String> {
     let set = &decision.changes;
     check_changes(set).and_then(|()| check_wait_changes(set)).map_err(|violation| violation.to_string())?;
+    crate::checker::limits::check_decision(set)?;
     check_flow_changes(set).map_err(|violation| violation.to_string())?;
     decision.outcome.as_ref().map_or(Ok(()), |reply| said(command, reply, set, now))
 }

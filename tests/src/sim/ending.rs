@@ -5,8 +5,11 @@ use super::world::PARTITIONS;
 use leasehold_backend::Backend;
 use leasehold_contract::ApplyDependencyToChild;
 use leasehold_core::flow::{SUCCESS_ONLY, SlotState};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::Record;
 use leasehold_core::record::flow::{FlowKey, FlowRecord};
+use leasehold_core::record::{KeptKind, LaneOrder};
+use leasehold_core::state::LaneState;
 use leasehold_programs::{Call, Model, ending};
 
 /// Returns commands for executions that only a caller can advance: blocked by an operator, suspended, or behind a
@@ -14,6 +17,13 @@ use leasehold_programs::{Call, Model, ending};
 pub async fn help(backend: &dyn Backend, model: &Model) -> Vec<Call> {
     let executions = kept::executions(backend, PARTITIONS).await;
     let mut ops: Vec<_> = executions.values().filter_map(|execution| ending::release(model, execution)).collect();
+    let orders =
+        backend.scan_kept(Partition::SYSTEM, KeptKind::LaneOrder.into(), None, leasehold_backend::PAGE_MAX).await;
+    for order in orders.expect("nothing goes wrong here").iter().filter_map(Record::named::<LaneOrder>) {
+        if !order.state.hands_out() {
+            ops.push(leasehold_contract::SetLaneState::new(order.lane_id.clone(), LaneState::Active).into());
+        }
+    }
     for stored in kept::flows(backend, PARTITIONS).await {
         let flow_id = stored.flow.flow_id;
         for member in &stored.members {
@@ -62,6 +72,9 @@ pub async fn left(backend: &dyn Backend) -> Vec<String> {
     for stored in kept::flows(backend, PARTITIONS).await {
         left.extend(stored.left.iter().map(|record| format!("{record:?}")));
     }
+    let jobs = backend.scan_kept(Partition::SYSTEM, KeptKind::BulkRoll.into(), None, 1).await;
+    let roll = jobs.expect("nothing goes wrong here").iter().find_map(Record::named::<leasehold_core::bulk::BulkRoll>);
+    left.extend(roll.unwrap_or_default().open.iter().map(|id| format!("bulk job {id}")));
     left
 }
 

@@ -16,8 +16,11 @@ mod clocks;
 mod ending;
 mod judge;
 pub(crate) mod kept;
+pub mod limits;
 mod oracle;
 mod program;
+mod retention;
+mod subscriber;
 mod world;
 
 use crate::checker::{self, Assumptions};
@@ -76,19 +79,23 @@ async fn simulate(seed: u64) -> Outcome {
     let mut oracle = Oracle::default();
     let mut program = Program::new(seed);
     let mut outcome = Outcome { seed, ..Outcome::default() };
+    let mut subscriber = subscriber::Subscriber::new(seed);
     while !program.has_run(COMMANDS_MIN) || world.lives() < LIVES_MIN {
         program.step(&mut world, &mut oracle).await;
+        subscriber.step(&world);
     }
     world.calm().await;
     if let Err(stuck) = program.finish(&mut world, &mut oracle).await {
         outcome.violations.push(stuck);
     }
+    outcome.violations.extend(subscriber.judge(&mut world).await);
     outcome.violations.extend(world.audit().found());
     let backend = world.inspector();
     let assumptions = Assumptions { clock_stepped_back: world.audit().has_stepped_back(), ..Assumptions::default() };
     let report = checker::check_store_assuming(&backend, world::PARTITIONS, assumptions).await;
     outcome.violations.extend(report.violations.iter().map(ToString::to_string));
     outcome.violations.extend(oracle.judge(&backend, world.cascades_fit(), &mut outcome.judged).await);
+    outcome.violations.extend(checker::limits::check(&backend, world::PARTITION_CONFIG).await);
     outcome.executions = report.executions;
     outcome.commands = program.by_operation().clone();
     outcome.errors = program.errors().clone();
@@ -98,7 +105,14 @@ async fn simulate(seed: u64) -> Outcome {
     for (execution, state) in oracle::final_states(&backend).await {
         writeln!(outcome.trace, "end {execution} {state}").expect("writing to a string");
     }
+    if outcome.violations.is_empty() {
+        outcome.violations.extend(Box::pin(retention::play(&mut world, seed, assumptions)).await.err());
+        outcome.violations.extend(world.audit().found());
+    }
     world.end().await;
     clocks::play(&mut outcome).await;
+    if seed % 4 == 1 {
+        outcome.violations.extend(Box::pin(limits::play(seed, 40)).await);
+    }
     outcome
 }

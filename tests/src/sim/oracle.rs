@@ -2,6 +2,7 @@
 
 mod calls;
 mod flows;
+mod streams;
 mod waits;
 
 use super::judge::{self, Judged, Setting};
@@ -38,6 +39,7 @@ pub struct Oracle {
     waits: WaitsOracle,
     /// Of flows.
     flows: FlowsOracle,
+    streams: streams::StreamsOracle,
 }
 
 impl Oracle {
@@ -71,6 +73,7 @@ impl Oracle {
         let mut found = self.judge_executions(backend, &log).await;
         let executions = kept::executions(backend, PARTITIONS).await;
         found.extend(self.waits.judge(backend, &log, &executions, judged).await);
+        found.extend(self.streams.judge(backend).await);
         let flows = kept::flows(backend, PARTITIONS).await;
         found.extend(self.flows.judge(&flows));
         for flow in &flows {
@@ -99,6 +102,14 @@ impl Oracle {
             found.push(format!("{}: entry {} is still in the inbox", entry.execution, entry.number));
         }
         for id in self.created.difference(&stored) {
+            // A closed lane refuses what an outside writer has left, and logs that.
+            let mut facts =
+                log.iter().filter(|logged| logged.event.execution_id == *id).flat_map(|logged| &logged.event.facts);
+            if facts
+                .any(|fact| matches!(fact, Fact::CreateRefused { message, .. } if message.contains("no submissions")))
+            {
+                continue;
+            }
             found.push(format!("{id}: its creation was acknowledged and it does not exist"));
         }
         let mut opened = BTreeSet::new();

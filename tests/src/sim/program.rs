@@ -307,12 +307,16 @@ impl Program {
             }
             settle().await;
             self.collect(oracle).await;
-            if self.under_way.is_empty() && ending::is_over(&world.inspector()).await {
+            let counted = crate::checker::counts::check(&engine, &world.inspector(), 0).await.is_ok();
+            if counted && self.under_way.is_empty() && ending::is_over(&world.inspector()).await {
                 return self.violations.first().map_or(Ok(()), |violation| Err(violation.clone()));
             }
         }
         let waiting: Vec<_> = self.under_way.iter().map(|caller| caller.number).collect();
-        let left = ending::left(&world.inspector()).await;
+        let mut left = ending::left(&world.inspector()).await;
+        if let Some(engine) = world.engine() {
+            left.extend(crate::checker::counts::check(&engine, &world.inspector(), 0).await.err());
+        }
         Err(format!("stuck: {left:?}, commands without an answer {waiting:?}"))
     }
 }

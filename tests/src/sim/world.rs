@@ -248,6 +248,11 @@ impl World {
         }
     }
 
+    /// Lets the store fail again.
+    pub fn disturb(&self, seed: u64) {
+        self.plan.random(rates(self.step_limits), Arc::new(SeededEntropy::new(seed ^ 0xa6a1)));
+    }
+
     /// Ends all faults and brings a node back that serves every partition.
     pub async fn calm(&mut self) {
         self.plan.calm();

@@ -81,7 +81,11 @@ impl EngineHandle {
         members: Vec<Arc<Member>>,
     ) -> EngineResult<Vec<MemberRow>> {
         let keys = members.iter().map(|member| RecordKey::Execution(member.execution_id.uuid()));
-        let executions: Vec<Arc<Execution>> = self.read_named(op, partition, keys).await?;
+        let executions = self.read_named::<Execution>(op, partition, keys).await;
+        if let (Err(_), Some(member)) = (&executions, members.first()) {
+            self.still_there(op, member.flow_id).await?;
+        }
+        let executions = executions?;
         let edges = self.in_edges(op, partition, &members).await?;
         let rows = members.into_iter().zip(executions).zip(edges);
         Ok(rows.map(|((member, execution), edges)| (member, execution, edges)).collect())

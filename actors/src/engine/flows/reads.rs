@@ -1,6 +1,6 @@
 //! Reads flows directly from the store.
 
-use super::super::records::{named, typed};
+use super::super::records::{named, typed, unless_removed};
 use super::super::{EngineHandle, paging};
 use super::views::{flow_snapshot, group};
 use leasehold_backend::StoreError;
@@ -129,7 +129,9 @@ impl EngineHandle {
         let mut entries = Vec::with_capacity(flows.len());
         for (flow, (key, summary)) in flows.iter().zip(keys.iter().zip(summaries)) {
             let status = match typed::<FlowSummary>(key, summary)? {
-                Some(summary) => self.flow_state(OP, flow, &summary).await?.into(),
+                Some(summary) => {
+                    unless_removed(self.flow_state(OP, flow, &summary).await)?.map_or(FlowStatus::Unknown, Into::into)
+                }
                 None => FlowStatus::Unknown,
             };
             entries.push(FlowEntry { flow_id: flow.flow_id, created_at: flow.created_at, status });

@@ -4,11 +4,11 @@
 
 use super::super::EngineHandle;
 use super::reads::header;
+use crate::engine::records::unless_removed;
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, RecentFlow, RecentFlowPage};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::FlowId;
-use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{Flow, FlowKey, FlowSummary};
 use leasehold_core::record::{KeptKind, Record};
 use std::collections::BTreeMap;
@@ -26,14 +26,15 @@ impl EngineHandle {
         let newest = self.newest_headers(cursor, limit + 1).await?;
         let mut flows = Vec::new();
         for flow in newest.iter().take(limit) {
-            let summaries = self
-                .read_named::<FlowSummary>(OP, Partition::flow(flow.partition), [FlowKey::Summary(flow.flow_id)])
-                .await?;
+            let Some(summary) = self.read_flow::<FlowSummary>(OP, FlowKey::Summary(flow.flow_id)).await? else {
+                continue;
+            };
+            let Some(public_flow_state) = unless_removed(self.flow_state(OP, flow, &summary).await)? else { continue };
             flows.push(RecentFlow {
                 flow_id: flow.flow_id,
                 flow_kind: flow.flow_kind.clone(),
                 namespace: flow.namespace.clone(),
-                public_flow_state: self.flow_state(OP, flow, &summaries[0]).await?,
+                public_flow_state,
                 node_count: flow.node_count,
                 created_at: flow.created_at,
             });

@@ -5,9 +5,9 @@ use leasehold_backend::{PAGE_MAX, StoreError};
 use leasehold_contract::{ClaimForWorker, ClaimGrant, EngineResult, Leases};
 use leasehold_core::command::IssueClaimGrant;
 use leasehold_core::error::{ContentionKind, EngineError, Entity, ErrorClass, ValidationKind};
-use leasehold_core::ids::ExecutionId;
+use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, RecordKey};
+use leasehold_core::record::{Execution, Record, RecordKey};
 use std::sync::Arc;
 
 /// Executions of one partition a scheduling call looks at before it goes on
@@ -48,7 +48,7 @@ impl EngineHandle {
     pub(in crate::engine) async fn grant_next(&self, args: &ClaimForWorker) -> EngineResult<Option<ClaimGrant>> {
         limits::grant_ttl(args.grant_ttl_ms)?;
         limits::offered(&args.worker_capabilities)?;
-        self.requeue_stranded(&args.worker_capabilities);
+        self.asks_for_work(&args.worker_instance_id, std::slice::from_ref(&args.lane_id), &args.worker_capabilities);
         let order = self.rotation.order(&args.worker_instance_id, self.router.partition_time(), self.partition_count());
         let order: Vec<Partition> = order.map(Partition::flow).collect();
         for ahead in order.chunks(READ_AHEAD) {
@@ -86,7 +86,9 @@ impl EngineHandle {
         if head.is_empty() {
             return Ok(None);
         }
-        let mut executions = self.load_candidates(partition, &head).await?;
+        let Some(mut executions) = self.load_candidates(partition, &args.lane_id, &head).await? else {
+            return Ok(None);
+        };
         let (mut limit, mut found) = (CANDIDATES, head.len());
         loop {
             match self.grant_among(args, &executions).await? {
@@ -140,6 +142,12 @@ impl EngineHandle {
             looked_at += 1;
             match self.grant(args, execution).await {
                 Ok(grant) => return Ok(Found::Grant(grant)),
+                // A limit that cannot be read must not look like an empty queue.
+                Err(error @ (EngineError::Transport { .. } | EngineError::Validation { .. }))
+                    if execution.needs_admission() =>
+                {
+                    return Err(error);
+                }
                 Err(error) => match verdict(&error) {
                     Verdict::NextCandidate => {
                         tracing::debug!(execution_id = %execution.id, %error, "candidate passed over");
@@ -153,16 +161,20 @@ impl EngineHandle {
     }
 
     /// The records of the candidates, in order. One that cannot be read must
-    /// not keep the others from being found.
+    /// not keep the others from being found. `None` if the lane hands out nothing.
     async fn load_candidates(
         &self,
         partition: Partition,
+        lane: &LaneId,
         candidates: &[ExecutionId],
-    ) -> EngineResult<Vec<Arc<Execution>>> {
-        let keys: Vec<_> = candidates.iter().map(|id| RecordKey::Execution(id.uuid())).collect();
+    ) -> EngineResult<Option<Vec<Arc<Execution>>>> {
+        let mut keys: Vec<_> = candidates.iter().map(|id| RecordKey::Execution(id.uuid())).collect();
+        keys.push(RecordKey::Lane(lane.clone()));
         match self.env.backend.load(partition, &keys, &[]).await {
             Ok(loaded) => {
-                Ok(loaded.records.iter().flatten().filter_map(|record| record.as_execution().cloned()).collect())
+                let closed = matches!(loaded.records.last(), Some(Some(Record::Lane(lane))) if !lane.state.hands_out());
+                Ok((!closed)
+                    .then(|| loaded.records.iter().flatten().filter_map(Record::as_execution).cloned().collect()))
             }
             Err(StoreError::Corrupt(error)) => {
                 tracing::warn!(%partition, %error, "a queue holds an execution that cannot be read");
@@ -170,7 +182,7 @@ impl EngineHandle {
                 for id in candidates {
                     readable.extend(self.find("claim_for_worker", *id).await.ok().flatten());
                 }
-                Ok(readable)
+                Ok(Some(readable))
             }
             Err(error) => Err(self.store_failed("claim_for_worker")(error)),
         }

@@ -2,6 +2,7 @@
 //!
 //! No fleet uses it. `claim` and `poll_tasks` do both steps in one commit.
 
+mod admission;
 mod claim_for_worker;
 
 use super::EngineHandle;

@@ -1,10 +1,10 @@
-//! Upgrades a store from format 1 to format 2.
+//! Upgrades a store from format 1 or 2 to format 3.
 //!
 //! # Model
 //!
 //! 1. Waits until no node of an older program lives, and shuts those programs out in the same step.
-//! 2. Moves waitpoints and signals under their execution, partition by partition, in bounded turns.
-//! 3. Builds the indexes that format 1 lacks, and marks the store as upgraded.
+//! 2. Moves waitpoints and signals of format 1 under their execution, partition by partition, in bounded turns.
+//! 3. Builds the indexes that the older format lacks, and marks the store as upgraded.
 //!
 //! # Failures
 //!
@@ -21,7 +21,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// The format that this program writes.
-pub const FORMAT: u32 = 2;
+pub const FORMAT: u32 = 3;
 
 /// Records in one turn. The largest has 64 KiB.
 pub const TURN_RECORDS: usize = 128;

@@ -76,7 +76,7 @@ async fn a_part_that_cannot_be_written_keeps_its_whole_batch_out() {
     let mut misplaced = owner.part(1, written.clone());
     misplaced.changes.changes[0].key = RecordKey::Execution(Uuid::nil());
     let event = Event { execution_id: id(1, 1), at: TimestampMs(0), facts: Vec::new() };
-    let mut collides = owner.part(1, ChangeSet { events: vec![event], ..ChangeSet::default() });
+    let mut collides = owner.part(1, ChangeSet { events: vec![event.into()], ..ChangeSet::default() });
     collides.first_event = 1;
     for bad in [twice, misplaced, collides] {
         let outcome = owner.backend.commit(&owner.batch(vec![good.clone(), bad])).await;

@@ -4,18 +4,18 @@ use super::scans::bind_after;
 use super::{Column, execution, page};
 use crate::PostgresBackend;
 use crate::binds::Binds;
-use crate::log;
+
 use crate::write::number;
 use async_trait::async_trait;
 use leasehold_backend::{
-    Ended, ExpiredLease, ExpiredLeaseCursor, Lists, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex,
+    Ended, ExpiredLease, ExpiredLeaseCursor, Lists, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex, log,
 };
 use leasehold_core::event::EventId;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Attempt, Execution};
 use leasehold_core::time::TimestampMs;
-use sqlx::postgres::PgRow;
+
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -39,6 +39,19 @@ const EXPIRED: &str = "SELECT id, record, partition FROM @executions \
 const ENDED: &str = "SELECT score, partition, id FROM @executions_done \
     WHERE (score, partition, id) > (?, ?, ?) ORDER BY score, partition, id LIMIT ?";
 
+/// Ended executions, the latest first.
+const NEWEST_ENDED: &str = "SELECT id, record, partition FROM @executions_done WHERE \
+    (score, partition, id) < ($1, $2, $3) ORDER BY score DESC, partition DESC, id DESC LIMIT $4";
+
+/// Other executions, the youngest first. Only the claimed ones are sorted, and the workers' slots bound those.
+const NEWEST_UNENDED: &str = "\
+    SELECT * FROM (SELECT id, record, partition, created_at FROM @executions \
+        WHERE queue <> 'active' AND (created_at, partition, id) < ($1, $2, $3) \
+        ORDER BY created_at DESC, partition DESC, id DESC LIMIT $4) AS waiting \
+    UNION ALL SELECT id, record, partition, created_at FROM @executions \
+        WHERE queue = 'active' AND (created_at, partition, id) < ($1, $2, $3) \
+    ORDER BY 4 DESC, 3 DESC, 1 DESC LIMIT $4";
+
 /// Former attempts of an execution.
 const ATTEMPTS: &str = "SELECT idx, record FROM @attempts \
     WHERE execution = ? AND partition = ? AND idx > ? ORDER BY idx LIMIT ?";
@@ -46,9 +59,18 @@ const ATTEMPTS: &str = "SELECT idx, record FROM @attempts \
 /// Lanes of all partitions by name.
 const LANES: &str = "SELECT DISTINCT lane FROM @lanes WHERE lane > ? ORDER BY lane LIMIT ?";
 
-/// Events of a partition in commit order.
-const EVENTS: &str = "SELECT epoch, number, record FROM @events \
-    WHERE partition = ? AND (epoch, number) > (?, ?) ORDER BY epoch, number LIMIT ?";
+/// Events of a partition in commit order. A row holds up to 64, so the numbers show how many rows fill the page.
+const EVENTS: &str = "WITH f AS MATERIALIZED (SELECT epoch, number FROM @events \
+        WHERE partition = $1 AND (epoch, number) > ($2, $3) ORDER BY epoch, number LIMIT 1) \
+    SELECT epoch, number, record FROM @events WHERE partition = $1 AND (epoch, number) > ($2, $3) \
+    ORDER BY epoch, number LIMIT ( \
+        SELECT CASE WHEN max(number) >= min(number) + $4 AND count(*) < $4 THEN count(*) ELSE $4 END FROM @events \
+        WHERE partition = $1 AND epoch = (SELECT epoch FROM f) \
+        AND number BETWEEN (SELECT number FROM f) AND (SELECT number FROM f) + $4 + 63)";
+
+/// The end of a log below an epoch.
+const LAST_EVENT: &str =
+    "SELECT epoch, number FROM @events WHERE partition = ? AND epoch < ? ORDER BY epoch DESC, number DESC LIMIT 1";
 
 /// The index columns of one execution.
 const INDEX: &str = "SELECT queue, lane, score, due_at FROM @executions WHERE partition = ? AND id = ? \
@@ -94,6 +116,29 @@ impl Lists for PostgresBackend {
                 let execution_id = ExecutionId::from_parts(column.index(1, "partition")?, column.uuid(2, "id")?);
                 Ok(Ended { completed_at: TimestampMs(column.int(0, "score")?), execution_id })
             })
+            .collect()
+    }
+
+    async fn list_newest(
+        &self,
+        ended: bool,
+        before: Option<(TimestampMs, ExecutionId)>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Execution>>> {
+        let (time, id) = before.unwrap_or((TimestampMs(i64::MAX), ExecutionId::from_parts(u16::MAX, Uuid::max())));
+        let sql = if ended { NEWEST_ENDED } else { NEWEST_UNENDED };
+        let rows = self
+            .read(sql, || {
+                let mut binds = Binds::default();
+                binds.int(time.0);
+                binds.partition(id.home());
+                binds.uuid(id.uuid());
+                binds.int(page(limit));
+                binds
+            })
+            .await?;
+        rows.iter()
+            .map(|row| execution(row, Column::of(row, "executions", &"newest").partition(2, "partition")?))
             .collect()
     }
 
@@ -193,12 +238,28 @@ impl Lists for PostgresBackend {
                 binds
             })
             .await?;
-        let mut found = Vec::with_capacity(rows.len());
+        let (mut found, limit) = (Vec::new(), limit.min(PAGE_MAX));
         for row in &rows {
-            found.extend(logged(row, partition)?.into_iter().filter(|event| event.id > after));
+            let last = event_id(&Column::of(row, "events", &partition))?;
+            let place = format!("{partition}/{}/{}", last.epoch, last.number);
+            let column = Column::of(row, "events", &place);
+            let events =
+                log::numbered(last, column.bytes(2, "record")?).map_err(|error| column.corrupt("record", error))?;
+            found.extend(events.filter(|event| event.id > after).take(limit - found.len()));
         }
-        found.truncate(limit.min(PAGE_MAX));
         Ok(found)
+    }
+
+    async fn last_event_before(&self, partition: Partition, epoch: u64) -> StoreResult<Option<EventId>> {
+        let rows = self
+            .read(LAST_EVENT, || {
+                let mut binds = Binds::default();
+                binds.partition(partition);
+                binds.int(i64::try_from(epoch).unwrap_or(i64::MAX));
+                binds
+            })
+            .await?;
+        rows.first().map(|row| event_id(&Column::of(row, "events", &partition))).transpose()
     }
 
     async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
@@ -226,14 +287,6 @@ impl Lists for PostgresBackend {
     }
 }
 
-/// The events of a row, which has the number of the last.
-fn logged(row: &PgRow, partition: Partition) -> StoreResult<Vec<LoggedEvent>> {
-    let column = Column::of(row, "events", &partition);
-    let (epoch, last) = (column.count(0, "epoch")?, column.count(1, "number")?);
-    let place = format!("{partition}/{epoch}/{last}");
-    let column = Column::of(row, "events", &place);
-    let events = log::unpack(column.bytes(2, "record")?).map_err(|error| column.corrupt("record", error))?;
-    let first = (last + 1).checked_sub(events.len() as u64);
-    let first = first.ok_or_else(|| column.corrupt("number", format!("it is the last of {}", events.len())))?;
-    Ok((first..).zip(events).map(|(number, event)| LoggedEvent { id: EventId { epoch, number }, event }).collect())
+fn event_id(column: &Column<'_>) -> StoreResult<EventId> {
+    Ok(EventId { epoch: column.count(0, "epoch")?, number: column.count(1, "number")? })
 }

@@ -98,7 +98,9 @@ impl<'k> Wanted<'k> {
                 RecordKey::Idempotency(key) if key.key.contains('\0') => {}
                 RecordKey::Idempotency(key) => wanted.idempotency.push((at, key)),
                 RecordKey::Lane(lane) => wanted.lanes.push((at, lane)),
-                RecordKey::Wait(_) | RecordKey::Flow(_) => wanted.kept.push((at, kept_name(key)?.1)),
+                RecordKey::Wait(_) | RecordKey::Flow(_) | RecordKey::Named(_) => {
+                    wanted.kept.push((at, kept_name(key)?.1));
+                }
             }
         }
         Ok(wanted)
@@ -225,7 +227,7 @@ fn record(row: &PgRow, partition: Partition, key: &RecordKey) -> StoreResult<Rec
             })))
         }
         RecordKey::Lane(lane) => Ok(Record::Lane(Arc::new(stored_lane(row, partition, lane)?))),
-        RecordKey::Wait(_) | RecordKey::Flow(_) => {
+        RecordKey::Wait(_) | RecordKey::Flow(_) | RecordKey::Named(_) => {
             let (kind, name) = kept_name(key)?;
             kept_record(partition, kind, &name, Column::of(row, "kept", &partition).bytes(2, "record")?)
         }

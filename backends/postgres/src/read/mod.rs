@@ -110,7 +110,7 @@ impl<'r> Column<'r> {
 
 /// The execution in a row of (id, record), which must be the one the key
 /// names.
-fn execution(row: &PgRow, partition: Partition) -> StoreResult<Arc<Execution>> {
+pub(crate) fn execution(row: &PgRow, partition: Partition) -> StoreResult<Arc<Execution>> {
     let id = Column::of(row, "executions", &"?").uuid(0, "id")?;
     let id = ExecutionId::from_parts(partition.index, id);
     let column = Column::of(row, "executions", &id);

@@ -19,6 +19,7 @@
 //! the error is returned. A node that is dead, unknown or out of sequence has all its parts refused. The
 //! committer resolves an unknown outcome through `landed`.
 
+mod audit;
 mod form;
 mod head;
 mod landed;

@@ -1,7 +1,6 @@
 //! Encodes the changes of a batch and groups the rows by table.
 
-use crate::log;
-use leasehold_backend::{Batch, Part, StoreError, StoreResult, kept_name, kept_row};
+use leasehold_backend::{Batch, Part, StoreError, StoreResult, kept_name, kept_row, log, replaces_execution};
 use leasehold_core::codec;
 use leasehold_core::decision::Change;
 use leasehold_core::error::EngineError;
@@ -66,6 +65,8 @@ pub(super) struct Rows {
     pub(super) new_kept: Vec<In<(Vec<u8>, Vec<u8>)>>,
     pub(super) kept: Vec<In<(Vec<u8>, Vec<u8>)>>,
     pub(super) deleted_kept: Vec<In<Vec<u8>>>,
+    /// The epoch and number up to which a log is trimmed.
+    pub(super) trims: Vec<In<(i64, i64)>>,
     pub(super) events: Vec<In<LogRow>>,
     /// Entries of the inbox that are dealt with.
     pub(super) inbox: Vec<In<i64>>,
@@ -116,6 +117,10 @@ impl Rows {
             }
         }
         self.add_blobs(part, &created);
+        if let Some(last) = part.changes.trim_log {
+            self.trims
+                .push((partition, (number("ownership epoch", last.epoch)?, number("event number", last.number)?)));
+        }
         let epoch = number("ownership epoch", part.expected.epoch)?;
         let mut next = part.first_event;
         for events in part.changes.events.chunks(log::ROW_EVENTS_MAX) {
@@ -138,7 +143,9 @@ impl Rows {
     /// moves back.
     fn add_execution(&mut self, partition: Partition, id: Uuid, change: &Change) -> StoreResult<()> {
         let (from, to) = (place(change.old.as_ref()), place(change.new.as_ref()));
-        if from != to {
+        // The statement counts its deletes before it inserts, so a row may be replaced within one table.
+        let stays = from == to && !replaces_execution(change);
+        if !stays {
             match from {
                 Place::Nowhere => {}
                 Place::Hot => self.hot.deleted.push((partition, id)),
@@ -153,7 +160,7 @@ impl Rows {
             record: encode(&**execution)?,
         };
         let table = if to == Place::Done { &mut self.done } else { &mut self.hot };
-        let rows = if from == to { &mut table.updated } else { &mut table.inserted };
+        let rows = if stays { &mut table.updated } else { &mut table.inserted };
         rows.push((partition, row));
         Ok(())
     }
@@ -165,7 +172,7 @@ impl Rows {
             }
             (Some(Record::Idempotency(idempotency)), _) => self.idempotency.push((partition, Arc::clone(idempotency))),
             (Some(Record::Lane(lane)), _) => self.lanes.push((partition, Arc::clone(lane))),
-            (Some(record @ (Record::Wait(_) | Record::Flow(_))), _) => {
+            (Some(record @ (Record::Wait(_) | Record::Flow(_) | Record::Named(_))), _) => {
                 let kept = if change.old.is_none() { &mut self.new_kept } else { &mut self.kept };
                 kept.push((partition, kept_row(record)?));
             }
@@ -174,7 +181,7 @@ impl Rows {
             (None, RecordKey::Attempt(key)) => self.deleted_attempts.push((partition, *key)),
             (None, RecordKey::Idempotency(key)) => self.deleted_idempotency.push((partition, key.clone())),
             (None, RecordKey::Lane(lane)) => self.deleted_lanes.push((partition, lane.clone())),
-            (None, key @ (RecordKey::Wait(_) | RecordKey::Flow(_))) => {
+            (None, key @ (RecordKey::Wait(_) | RecordKey::Flow(_) | RecordKey::Named(_))) => {
                 self.deleted_kept.push((partition, kept_name(key)?.1));
             }
             (_, RecordKey::Execution(_)) | (Some(Record::Execution(_)), _) => {
@@ -220,6 +227,7 @@ impl Rows {
             + self.kept.len()
             + self.deleted_kept.len()
             + self.events.len()
+            + self.trims.len()
             + self.inbox.len()
     }
 
@@ -246,6 +254,7 @@ impl Rows {
         keep(&mut self.kept, refused);
         keep(&mut self.deleted_kept, refused);
         keep(&mut self.events, refused);
+        keep(&mut self.trims, refused);
         keep(&mut self.inbox, refused);
     }
 }

@@ -34,7 +34,7 @@ pub(super) struct Section {
 /// Records of suspension and of flows that one step writes of a kind, mostly.
 pub(super) const FEW: usize = 4;
 
-pub(super) static SECTIONS: [Section; 20] = [
+pub(super) static SECTIONS: [Section; 21] = [
     Section {
         name: "hot_updated",
         takes: &[KEYS, CHANGING],
@@ -313,6 +313,24 @@ pub(super) static SECTIONS: [Section; 20] = [
             binds.uuids(rows.iter().map(|(_, event)| event.execution));
             binds.ints(rows.iter().map(|(_, event)| event.at));
             binds.byte_strings(rows.iter().map(|(_, event)| &event.record[..]));
+        },
+    },
+    Section {
+        name: "events_trimmed",
+        takes: &[&[("partition", "int4"), ("epoch", "int8"), ("number", "int8")]],
+        // The offset keeps the planner from a join that reads whole logs.
+        change: "DELETE FROM @events WHERE ctid = ANY (ARRAY(SELECT o.place FROM {x}, LATERAL ( \
+            SELECT e.ctid AS place FROM @events AS e \
+            WHERE e.partition = x.partition AND e.epoch < x.epoch UNION ALL SELECT e.ctid FROM @events AS e \
+            WHERE e.partition = x.partition AND e.epoch = x.epoch AND e.number <= x.number OFFSET 0) AS o))",
+        finds: None,
+        few: 1,
+        count: |rows| rows.trims.len(),
+        bind: |rows, at, binds| {
+            let rows = &rows.trims[at];
+            binds.partitions(rows.iter().map(|(partition, _)| *partition));
+            binds.ints(rows.iter().map(|(_, (epoch, _))| *epoch));
+            binds.ints(rows.iter().map(|(_, (_, number))| *number));
         },
     },
     Section {

@@ -23,13 +23,14 @@ pub(super) struct Shape(u32);
 const SMALL: u32 = 1 << 31;
 
 /// Bit offset of the row counts, each of which is [`COUNT_BITS`] wide.
-const COUNTS: usize = 20;
+const COUNTS: usize = 21;
 const COUNT_BITS: usize = 2;
 const _: () = assert!(SECTIONS.len() <= COUNTS && FEW == 1 << COUNT_BITS, "each section has a bit below the numbers");
 
 /// The index key of a set of requirements. Only long sets use the function, because a call costs more than
 /// the rest of the column.
-const GROUP: &str = "CASE WHEN length(x.requirements) <= 500 THEN x.requirements ELSE @group_key(x.requirements) END";
+pub(super) const GROUP: &str =
+    "CASE WHEN length(x.requirements) <= 500 THEN x.requirements ELSE @group_key(x.requirements) END";
 
 /// A look at whether one table of executions holds what is new to the other.
 struct Novelty {

@@ -218,6 +218,10 @@ async fn no_call_visits_a_whole_table() {
     store.list_attempts(id, None, 10).await.unwrap();
     store.list_lanes(None, 10).await.unwrap();
     store.read_events(Partition::flow(1), None, 10).await.unwrap();
+    for ended in [false, true] {
+        store.list_newest(ended, None, 10).await.unwrap();
+    }
+    store.last_event_before(Partition::flow(1), u64::MAX).await.unwrap();
     store.stored_index(id).await.unwrap();
     store.inbox(None, 10).await.unwrap();
     store.inbox_of(id).await.unwrap();

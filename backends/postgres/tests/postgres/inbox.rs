@@ -170,7 +170,7 @@ async fn a_store_of_the_first_version_gets_its_inbox() {
     place
         .raw()
         .await
-        .execute("DROP INDEX executions_ended; ALTER TABLE nodes DROP COLUMN format; DELETE FROM nodes")
+        .execute("DROP INDEX executions_ended, executions_waiting; ALTER TABLE nodes DROP format; DELETE FROM nodes")
         .await
         .unwrap();
     place

@@ -58,7 +58,7 @@ async fn preparing_twice_gives_the_same_identity() {
     let place = Place::fresh();
     let one = prepare(&place).await.unwrap();
     assert_eq!(prepare(&place).await.unwrap(), one);
-    assert_eq!(one.schema_version, 6);
+    assert_eq!(one.schema_version, 8);
     assert_eq!(one.store_id.get_version_num(), 4);
     assert_ne!(prepare(&Place::fresh()).await.unwrap().store_id, one.store_id);
 }
@@ -97,11 +97,18 @@ async fn a_store_of_the_second_version_gets_a_place_for_kept_records() {
     let id = before.created([1]).await[0];
     let identity = before.store.prepare(&PartitionConfig::default()).await.unwrap();
     before.store.close().await;
-    by_hand(&place, "DROP INDEX executions_ended; ALTER TABLE nodes DROP COLUMN format; DELETE FROM nodes").await;
+    by_hand(
+        &place,
+        "DROP INDEX executions_ended, executions_waiting; ALTER TABLE nodes DROP format; DELETE FROM nodes",
+    )
+    .await;
     by_hand(&place, "DROP TABLE kept; DELETE FROM migrations WHERE version > 2").await;
 
     let mut after = Engine::with(&place, 2, &[9]).await;
-    assert_eq!(after.store.prepare(&PartitionConfig::default()).await.unwrap(), identity);
+    assert_eq!(
+        after.store.prepare(&PartitionConfig::default()).await.unwrap(),
+        leasehold_backend::StoreIdentity { born_format: 2, ..identity }
+    );
     assert!(after.exists(id).await);
     kept::write(&mut after, 9, vec![kept::made(kept::suspended(1, 1))]).await;
     let listed = after.store.scan_kept(Partition::flow(9), KeptKind::Suspended.into(), None, 10).await.unwrap();
@@ -212,7 +219,7 @@ async fn without_a_clock_the_server_tells_the_time() {
 async fn an_upgrade_outlasts_a_backup_and_lets_readers_pass() {
     let place = Place::fresh();
     let store = engine(&place).await.store;
-    by_hand(&place, "DROP INDEX executions_ended; ALTER TABLE nodes DROP COLUMN format").await;
+    by_hand(&place, "DROP INDEX executions_ended, executions_waiting; ALTER TABLE nodes DROP format").await;
     by_hand(&place, "DELETE FROM nodes; DELETE FROM migrations WHERE version > 4").await;
     let mut backup = place.raw().await;
     backup.execute("BEGIN; LOCK TABLE nodes IN ACCESS SHARE MODE").await.unwrap();
@@ -223,5 +230,5 @@ async fn an_upgrade_outlasts_a_backup_and_lets_readers_pass() {
         backup.execute("COMMIT").await.unwrap();
     };
     let config = PartitionConfig::default();
-    assert_eq!(tokio::join!(store.prepare(&config), others).0.unwrap().schema_version, 6);
+    assert_eq!(tokio::join!(store.prepare(&config), others).0.unwrap().schema_version, 8);
 }

@@ -15,6 +15,7 @@ pub(crate) enum Verb {
     ZAdd,
     ZRem,
     XAdd,
+    XTrim,
 }
 
 impl Verb {
@@ -25,6 +26,7 @@ impl Verb {
             Self::ZAdd => "ZADD",
             Self::ZRem => "ZREM",
             Self::XAdd => "XADD",
+            Self::XTrim => "XTRIM",
         }
     }
 }

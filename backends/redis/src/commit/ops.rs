@@ -55,6 +55,11 @@ impl Operations {
         }
         writer.blobs(part);
         writer.events(part)?;
+        if let Some(last) = part.changes.trim_log {
+            let trim = writer.groups.of(Kind::Event, Verb::XTrim);
+            trim.push(b"MINID");
+            trim.push(format!("{}-{}", last.epoch, last.number.saturating_add(1)).as_bytes());
+        }
         Ok(writer.operations)
     }
 
@@ -137,7 +142,7 @@ impl Writer<'_> {
             RecordKey::Idempotency(key) => (Kind::Idempotency, None, keys::idempotency_field(key)),
             RecordKey::Lane(lane) => (Kind::Lane, Some(Kind::Lanes), lane.as_str().as_bytes().to_vec()),
             RecordKey::Execution(id) => (Kind::Execution, Some(Kind::Ids), id.as_bytes().to_vec()),
-            RecordKey::Wait(_) | RecordKey::Flow(_) => {
+            RecordKey::Wait(_) | RecordKey::Flow(_) | RecordKey::Named(_) => {
                 let (of, name) = keys::kept(&change.key)?;
                 (Kind::Kept, of.is_listed().then_some(Kind::Listed), name)
             }
@@ -261,7 +266,7 @@ fn encode_record(record: &Record) -> StoreResult<Vec<u8>> {
         Record::Attempt(attempt) => encode(&**attempt),
         Record::Idempotency(idempotency) => encode(&**idempotency),
         Record::Lane(lane) => encode(&**lane),
-        Record::Wait(_) | Record::Flow(_) => match record.kept_bytes() {
+        Record::Wait(_) | Record::Flow(_) | Record::Named(_) => match record.kept_bytes() {
             Some(bytes) => bytes.map_err(|error| StoreError::permanent(error.to_string())),
             None => Err(StoreError::permanent(format!("{:?} has no bytes to be kept", record.key()))),
         },

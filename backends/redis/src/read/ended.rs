@@ -57,7 +57,7 @@ fn lower_bound(partition: Partition, after: Option<Ended>) -> Vec<u8> {
     bound
 }
 
-fn entry(partition: Partition, member: &[u8]) -> Option<Ended> {
+pub(super) fn entry(partition: Partition, member: &[u8]) -> Option<Ended> {
     let (time, id) = member.split_at_checked(8)?;
     let execution_id = ExecutionId::from_parts(partition.index, Uuid::from_slice(id).ok()?);
     Some(Ended { completed_at: TimestampMs(keys::number(time)?), execution_id })

@@ -41,6 +41,15 @@ impl Lists for RedisBackend {
         super::ended::list(self, after, page(limit)).await
     }
 
+    async fn list_newest(
+        &self,
+        ended: bool,
+        before: Option<(TimestampMs, ExecutionId)>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Execution>>> {
+        super::newest::list(self, ended, before, page(limit)).await
+    }
+
     /// Reads all active executions of all partitions: an index by expiry would be
     /// rewritten by every renewal, and the engine itself never asks.
     async fn list_expired_leases(
@@ -158,10 +167,19 @@ impl Lists for RedisBackend {
         Ok(found)
     }
 
+    async fn last_event_before(&self, partition: Partition, epoch: u64) -> StoreResult<Option<EventId>> {
+        let Some(highest) = epoch.checked_sub(1) else { return Ok(None) };
+        let mut command = redis::cmd("XREVRANGE");
+        command.arg(self.keys.of(partition, Kind::Event)).arg(highest).arg("-").arg("COUNT").arg(1);
+        let place = Place::new("event", &partition);
+        let Some(entry) = place.list(guarded(self, partition, command).await?)?.pop() else { return Ok(None) };
+        Ok(events(&place, entry)?.last().map(|event| event.id))
+    }
+
     /// Reads one execution's entries from the sorted sets, regardless of its record.
     ///
-    /// All ready, active and timer entries are read, so that a stale one is found. Queues that are never scanned
-    /// have no entries; their name comes from the record.
+    /// All ready, active and timer entries are read, so that a stale one is found. The other queues
+    /// share one kind of entry; their name comes from the record.
     async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
         let (partition, id) = (execution.home(), execution.uuid());
         let place = Place::new("index", &execution);
@@ -181,6 +199,7 @@ impl Lists for RedisBackend {
                     due_at = due_at.max(Some(at));
                     continue;
                 }
+                Entry::Waiting => continue,
                 Entry::Ready { group, rank, .. } => {
                     StoredIndex { queue: "ready".to_owned(), lane_id: group.lane_id, score: rank, due_at: None }
                 }

@@ -75,7 +75,7 @@ fn wanted(record_keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Vec<Wante
             RecordKey::Attempt(key) => want(Kind::Attempt, at, keys::attempt_field(key)),
             RecordKey::Idempotency(key) => want(Kind::Idempotency, at, keys::idempotency_field(key)),
             RecordKey::Lane(lane) => want(Kind::Lane, at, lane.as_str().as_bytes().to_vec()),
-            RecordKey::Wait(_) | RecordKey::Flow(_) => want(Kind::Kept, at, keys::kept(key)?.1),
+            RecordKey::Wait(_) | RecordKey::Flow(_) | RecordKey::Named(_) => want(Kind::Kept, at, keys::kept(key)?.1),
         }
     }
     for (at, key) in blobs.iter().enumerate() {
@@ -92,7 +92,7 @@ fn record(partition: Partition, key: &RecordKey, bytes: &[u8]) -> StoreResult<Re
         RecordKey::Attempt(_) => Record::Attempt(Arc::new(place.decode(bytes)?)),
         RecordKey::Idempotency(_) => Record::Idempotency(Arc::new(place.decode::<Idempotency>(bytes)?)),
         RecordKey::Lane(_) => Record::Lane(Arc::new(place.decode::<Lane>(bytes)?)),
-        RecordKey::Wait(_) | RecordKey::Flow(_) => {
+        RecordKey::Wait(_) | RecordKey::Flow(_) | RecordKey::Named(_) => {
             let (kind, name) = keys::kept(key)?;
             values::kept(partition, kind, &name, bytes)?
         }

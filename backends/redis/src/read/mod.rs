@@ -5,9 +5,11 @@
 //! kept over all partitions is read from all of them, one pipeline per
 //! primary, and merged.
 
+mod audit;
 mod ended;
 mod lists;
 mod load;
+mod newest;
 mod scans;
 
 use crate::RedisBackend;
@@ -16,6 +18,7 @@ use crate::keys::{Kind, Window, tag_of};
 use crate::library::Function;
 use crate::values::Place;
 use crate::wire::{Answer, Call, How};
+use leasehold_backend::upgrade::Turn;
 use leasehold_backend::{PAGE_MAX, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
 use redis::{Cmd, Value};
@@ -92,4 +95,27 @@ fn of_partition(partition: Partition, answer: Answer) -> StoreResult<Vec<Value>>
         StoreError::Corrupt(why) => errors::corrupt("partition", partition, "answer", why),
         other => other,
     })
+}
+
+impl RedisBackend {
+    /// Reads about so many fields of a hash, in any order.
+    pub(crate) async fn scan_hash(
+        &self,
+        partition: Partition,
+        hash: Kind,
+        pattern: &[u8],
+        cursor: Option<&[u8]>,
+        count: usize,
+    ) -> StoreResult<Turn> {
+        let mut scan = redis::cmd("HSCAN");
+        scan.arg(self.keys.of(partition, hash)).arg(cursor.unwrap_or(b"0"));
+        scan.arg("MATCH").arg(pattern).arg("COUNT").arg(count);
+        let answer = self.wire.call(&How::READ, Call::new(&tag_of(partition), vec![scan])).await;
+        let place = Place::new(hash.as_str(), &partition);
+        let mut page = place.list(answer.read()?.pop().unwrap_or(Value::Nil))?;
+        let mut fields = place.bytes_list(page.pop().unwrap_or(Value::Nil))?.into_iter();
+        let next = place.bytes(page.pop().unwrap_or(Value::Nil))?;
+        let rows = std::iter::from_fn(|| fields.next().zip(fields.next())).collect();
+        Ok(Turn { rows, next: (next != b"0").then_some(next) })
+    }
 }

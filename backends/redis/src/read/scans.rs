@@ -7,7 +7,7 @@ use crate::library::Function;
 use crate::values::{self, Place};
 use crate::wire::How;
 use async_trait::async_trait;
-use leasehold_backend::{DueEntry, PAGE_MAX, Queues, ReadyGroup, Scans, StoreResult, kept_bounds};
+use leasehold_backend::{DueEntry, KeyPage, PAGE_MAX, Queues, ReadyGroup, Scans, StoreResult, kept_bounds};
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, KeptRange, Record, RecordKey};
@@ -73,6 +73,18 @@ impl Scans for RedisBackend {
         limit: usize,
     ) -> StoreResult<Vec<Arc<Execution>>> {
         executions(self, partition, Kind::Index, &Window::active(after), limit).await
+    }
+
+    async fn scan_idempotency(
+        &self,
+        partition: Partition,
+        cursor: Option<&[u8]>,
+        limit: usize,
+    ) -> StoreResult<KeyPage> {
+        let turn = self.scan_hash(partition, Kind::Idempotency, b"*", cursor, page(limit.max(1))).await?;
+        let place = Place::new("idempotency", &partition);
+        let keys = turn.rows.iter().map(|(_, bytes)| place.decode(bytes).map(Arc::new)).collect::<StoreResult<_>>()?;
+        Ok((keys, turn.next))
     }
 
     async fn scan_kept(

@@ -67,6 +67,12 @@ async fn a_full_server_refuses_new_work_and_lets_what_runs_end(flavour: Flavour)
     let changes = vec![engine.complete(ids[0]), engine.claim(ids[1]), engine.claim(ids[2])];
     engine.commit(changes).await;
     assert_eq!(engine.store.stored_index(ids[0]).await.unwrap().unwrap().queue, "terminal");
+    let (partition, mut removal) = leasehold_backend_suite::upkeep::removal(&engine, ids[0]);
+    removal.trim_log = engine.store.last_event_before(Partition::flow(1), u64::MAX).await.unwrap();
+    engine.commit(vec![(partition, removal)]).await;
+    assert_eq!(engine.store.list_ended(None, 10).await.unwrap(), []);
+    assert_eq!(engine.store.read_events(Partition::flow(1), None, 10).await.unwrap(), []);
+    assert_eq!(engine.store.list_newest(false, None, 10).await.unwrap().len(), 2);
 
     assert!(engine.store.heartbeat_node(engine.node, TTL_MS).await.unwrap().is_some());
     assert!(engine.store.is_full());

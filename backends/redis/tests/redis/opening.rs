@@ -50,7 +50,7 @@ async fn two_prefixes_are_two_stores(server: Server) {
     let one = one.prepare(&PartitionConfig::default()).await.unwrap();
     let two = two.prepare(&PartitionConfig::default()).await.unwrap();
     assert_ne!(one.store_id, two.store_id);
-    assert_eq!((one.schema_version, one.store_id.get_version_num()), (2, 4));
+    assert_eq!((one.schema_version, one.store_id.get_version_num()), (3, 4));
 }
 
 async fn other_partition_counts_are_refused_and_change_nothing(server: Server) {
@@ -115,7 +115,7 @@ async fn functions_that_were_flushed_are_loaded_again_and_no_call_is_lost(server
     for partition in 0..8 {
         let loads = engine.store.stats().libraries_loaded;
         let mut raw = Raw::of(&engine, partition).await;
-        raw.run::<()>(redis::cmd("FUNCTION").arg("DELETE").arg("leasehold_v3")).await;
+        raw.run::<()>(redis::cmd("FUNCTION").arg("DELETE").arg("leasehold_v4")).await;
         let ids = engine.created([partition, (partition + 1) % 8]).await;
         for id in ids {
             let queue = engine.store.stored_index(id).await.unwrap().unwrap().queue;

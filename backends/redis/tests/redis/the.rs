@@ -3,7 +3,6 @@
 use crate::support::Engine;
 use leasehold_backend_suite::START;
 use leasehold_core::decision::{Change, ChangeSet};
-use leasehold_core::flow::StateCounts;
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace, SignalId, WaitpointId};
 use leasehold_core::record::flow::{Flow, FlowRecord, FlowSummary, Ordinals, PendingCancels};
 use leasehold_core::record::{
@@ -82,13 +81,7 @@ pub fn flow(number: u128, graph_revision: u64) -> Record {
 
 /// The counts of a flow.
 pub fn summary(number: u128) -> Record {
-    Record::Flow(FlowRecord::from(FlowSummary {
-        flow_id: flow_id(number),
-        counts: StateCounts::default(),
-        cancels_pending: false,
-        work_left: false,
-        last_summary_update_at: START,
-    }))
+    Record::Flow(FlowRecord::from(FlowSummary::new(flow_id(number), START)))
 }
 
 /// Builds the record of the members that a cancelled flow must still end.

@@ -5,7 +5,9 @@ use crate::SqliteBackend;
 use crate::binds::Binds;
 use crate::write::number;
 use async_trait::async_trait;
-use leasehold_backend::{Ended, ExpiredLease, ExpiredLeaseCursor, Lists, LoggedEvent, StoreResult, StoredIndex};
+use leasehold_backend::{
+    Ended, ExpiredLease, ExpiredLeaseCursor, Lists, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex, log,
+};
 use leasehold_core::event::EventId;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
@@ -29,6 +31,19 @@ pub(super) const EXPIRED: &str = "SELECT id, record, partition FROM executions \
 pub(super) const ENDED: &str = "SELECT score, partition, id FROM executions \
     WHERE queue = 'terminal' AND (score, partition, id) > (?, ?, ?) ORDER BY score, partition, id LIMIT ?";
 
+/// Ended executions, the latest first.
+pub(super) const NEWEST_ENDED: &str = "SELECT id, record, partition FROM executions WHERE queue = 'terminal' AND \
+    (score, partition, id) < (?1, ?2, ?3) ORDER BY score DESC, partition DESC, id DESC LIMIT ?4";
+
+/// Other executions, the youngest first. Only the claimed ones are sorted, and the workers' slots bound those.
+pub(super) const NEWEST_UNENDED: &str = "\
+    SELECT * FROM (SELECT id, record, partition, created_at FROM executions \
+        WHERE queue <> 'active' AND queue <> 'terminal' AND (created_at, partition, id) < (?1, ?2, ?3) \
+        ORDER BY created_at DESC, partition DESC, id DESC LIMIT ?4) AS waiting \
+    UNION ALL SELECT id, record, partition, created_at FROM executions \
+        WHERE queue = 'active' AND (created_at, partition, id) < (?1, ?2, ?3) \
+    ORDER BY 4 DESC, 3 DESC, 1 DESC LIMIT ?4";
+
 /// Former attempts of an execution.
 pub(super) const ATTEMPTS: &str = "SELECT idx, record FROM attempts \
     WHERE execution = ? AND partition = ? AND idx > ? ORDER BY idx LIMIT ?";
@@ -36,9 +51,18 @@ pub(super) const ATTEMPTS: &str = "SELECT idx, record FROM attempts \
 /// Lanes of all partitions by name.
 pub(super) const LANES: &str = "SELECT DISTINCT lane FROM lanes WHERE lane > ? ORDER BY lane LIMIT ?";
 
-/// Events of a partition in commit order.
-pub(super) const EVENTS: &str = "SELECT epoch, number, record FROM events \
-    WHERE partition = ? AND (epoch, number) > (?, ?) ORDER BY epoch, number LIMIT ?";
+/// Events of a partition in commit order. A row holds up to 64, so the numbers show how many rows fill the page.
+pub(super) const EVENTS: &str = "WITH f AS MATERIALIZED (SELECT epoch, number FROM events \
+        WHERE partition = ?1 AND (epoch, number) > (?2, ?3) ORDER BY epoch, number LIMIT 1) \
+    SELECT epoch, number, record FROM events WHERE partition = ?1 AND (epoch, number) > (?2, ?3) \
+    ORDER BY epoch, number LIMIT ( \
+        SELECT CASE WHEN max(number) >= min(number) + ?4 AND count(*) < ?4 THEN count(*) ELSE ?4 END FROM events \
+        WHERE partition = ?1 AND epoch = (SELECT epoch FROM f) \
+        AND number BETWEEN (SELECT number FROM f) AND (SELECT number FROM f) + ?4 + 63)";
+
+/// The end of a log below an epoch.
+pub(super) const LAST_EVENT: &str =
+    "SELECT epoch, number FROM events WHERE partition = ? AND epoch < ? ORDER BY epoch DESC, number DESC LIMIT 1";
 
 /// The index columns of one execution.
 pub(super) const INDEX: &str = "SELECT queue, lane, score, due_at FROM executions WHERE partition = ? AND id = ?";
@@ -71,6 +95,25 @@ impl Lists for SqliteBackend {
                 let execution_id = ExecutionId::from_parts(column.index(1, "partition")?, column.uuid(2, "id")?);
                 Ok(Ended { completed_at: TimestampMs(column.int(0, "score")?), execution_id })
             })
+            .collect()
+    }
+
+    async fn list_newest(
+        &self,
+        ended: bool,
+        before: Option<(TimestampMs, ExecutionId)>,
+        limit: usize,
+    ) -> StoreResult<Vec<Arc<Execution>>> {
+        let (time, id) = before.unwrap_or((TimestampMs(i64::MAX), ExecutionId::from_parts(u16::MAX, Uuid::max())));
+        let sql = if ended { NEWEST_ENDED } else { NEWEST_UNENDED };
+        let mut binds = Binds::default();
+        binds.int(time.0);
+        binds.partition(id.home());
+        binds.uuid(id.uuid());
+        binds.int(page(limit));
+        let rows = self.read(sql.into(), binds).await?;
+        rows.iter()
+            .map(|row| execution(row, Column::of(row, "executions", &"newest").partition(2, "partition")?))
             .collect()
     }
 
@@ -153,14 +196,24 @@ impl Lists for SqliteBackend {
         binds.int(number("event number", after.number)?);
         binds.int(page(limit));
         let rows = self.read(EVENTS.into(), binds).await?;
-        rows.iter()
-            .map(|row| {
-                let column = Column::of(row, "events", &partition);
-                let id = EventId { epoch: column.count(0, "epoch")?, number: column.count(1, "number")? };
-                let place = format!("{partition}/{}/{}", id.epoch, id.number);
-                Ok(LoggedEvent { id, event: Column::of(row, "events", &place).decode(2, "record")? })
-            })
-            .collect()
+        let (mut found, limit) = (Vec::new(), limit.min(PAGE_MAX));
+        for row in &rows {
+            let last = event_id(&Column::of(row, "events", &partition))?;
+            let place = format!("{partition}/{}/{}", last.epoch, last.number);
+            let column = Column::of(row, "events", &place);
+            let events =
+                log::numbered(last, column.bytes(2, "record")?).map_err(|error| column.corrupt("record", error))?;
+            found.extend(events.filter(|event| event.id > after).take(limit - found.len()));
+        }
+        Ok(found)
+    }
+
+    async fn last_event_before(&self, partition: Partition, epoch: u64) -> StoreResult<Option<EventId>> {
+        let mut binds = Binds::default();
+        binds.partition(partition);
+        binds.int(i64::try_from(epoch).unwrap_or(i64::MAX));
+        let rows = self.read(LAST_EVENT.into(), binds).await?;
+        rows.first().map(|row| event_id(&Column::of(row, "events", &partition))).transpose()
     }
 
     async fn stored_index(&self, execution: ExecutionId) -> StoreResult<Option<StoredIndex>> {
@@ -177,4 +230,8 @@ impl Lists for SqliteBackend {
             due_at: column.maybe_int(3, "due_at")?.map(TimestampMs),
         }))
     }
+}
+
+fn event_id(column: &Column<'_>) -> StoreResult<EventId> {
+    Ok(EventId { epoch: column.count(0, "epoch")?, number: column.count(1, "number")? })
 }

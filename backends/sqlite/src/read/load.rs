@@ -86,7 +86,7 @@ const fn kind_of(key: &RecordKey) -> Kind {
         RecordKey::Attempt(_) => Kind::Attempt,
         RecordKey::Idempotency(_) => Kind::Idempotency,
         RecordKey::Lane(_) => Kind::Lane,
-        RecordKey::Wait(_) | RecordKey::Flow(_) => Kind::Kept,
+        RecordKey::Wait(_) | RecordKey::Flow(_) | RecordKey::Named(_) => Kind::Kept,
     }
 }
 
@@ -182,7 +182,7 @@ fn bind_key(at: usize, key: &RecordKey, binds: &mut Binds) -> StoreResult<()> {
             binds.shared(&key.key);
         }
         RecordKey::Lane(lane) => binds.text(lane.as_str()),
-        RecordKey::Wait(_) | RecordKey::Flow(_) => binds.bytes(kept_name(key)?.1),
+        RecordKey::Wait(_) | RecordKey::Flow(_) | RecordKey::Named(_) => binds.bytes(kept_name(key)?.1),
     }
     Ok(())
 }
@@ -214,7 +214,7 @@ fn record(row: &SqliteRow, partition: Partition, key: &RecordKey) -> StoreResult
             })))
         }
         RecordKey::Lane(lane) => Ok(Record::Lane(Arc::new(stored_lane(row, partition, lane)?))),
-        RecordKey::Wait(_) | RecordKey::Flow(_) => {
+        RecordKey::Wait(_) | RecordKey::Flow(_) | RecordKey::Named(_) => {
             let (kind, name) = kept_name(key)?;
             kept_record(partition, kind, &name, Column::of(row, "kept", &partition).bytes(2, "record")?)
         }

@@ -97,7 +97,7 @@ impl<'r> Column<'r> {
 
 /// The execution in a row of (id, record), which must be the one the key
 /// names.
-fn execution(row: &SqliteRow, partition: Partition) -> StoreResult<Arc<Execution>> {
+pub(crate) fn execution(row: &SqliteRow, partition: Partition) -> StoreResult<Arc<Execution>> {
     let nameless = "?";
     let id = Column::of(row, "executions", &nameless).uuid(0, "id")?;
     let id = ExecutionId::from_parts(partition.index, id);

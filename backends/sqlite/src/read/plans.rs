@@ -16,6 +16,9 @@ async fn pages_are_read_in_index_order_without_visiting_other_rows() {
         (lists::EXECUTIONS, "executions_id (partition=? AND id>?)"),
         (lists::ATTEMPTS, "execution=? AND partition=? AND idx>?"),
         (lists::ENDED, "executions_ended ((score,partition,id)>(?,?,?))"),
+        (lists::NEWEST_ENDED, "executions_ended ((score,partition,id)<(?,?,?))"),
+        (scans::KEYS, "partition=? AND (namespace,key)>(?,?)"),
+        (lists::LAST_EVENT, "partition=? AND epoch<?"),
         (lists::LANES, "lane>?"),
         (lists::EVENTS, "partition=? AND (epoch,number)>(?,?)"),
         (lists::INDEX, "partition=? AND id=?"),
@@ -47,5 +50,13 @@ async fn records_and_blobs_are_loaded_by_their_keys() {
         let row = format!("({})", vec!["?"; kind.columns()].join(","));
         let plan = plan(&format!("{head}{row},{row}{tail}")).await;
         assert!(!scans_a_table(&plan), "{plan:#?}");
+    }
+}
+
+#[tokio::test]
+async fn a_search_for_unended_executions_visits_no_ended_one() {
+    let plan = plan(lists::NEWEST_UNENDED).await;
+    for index in ["executions_waiting ((created_at,partition,id)<(?,?,?))", "executions_active"] {
+        assert!(plan.iter().any(|line| line.contains(index)), "{plan:#?}");
     }
 }

@@ -4,9 +4,12 @@ use super::{Column, execution, page};
 use crate::SqliteBackend;
 use crate::binds::Binds;
 use async_trait::async_trait;
-use leasehold_backend::{DueEntry, Scans, StoreResult, kept_bounds, kept_record};
+use leasehold_backend::{
+    DueEntry, KeyPage, Scans, StoreResult, kept_bounds, kept_record, key_cursor, split_key_cursor,
+};
+use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Execution, KeptRange, Record, RecordKey};
+use leasehold_core::record::{Execution, Idempotency, IdempotencyKey, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -22,6 +25,10 @@ pub(super) const ACTIVE: &str = "SELECT id, record FROM executions \
 /// Kept records of one kind by name.
 pub(super) const KEPT: &str =
     "SELECT name, record FROM kept WHERE partition = ? AND name >= ? AND name < ? ORDER BY name LIMIT ?";
+
+/// Idempotency keys in order.
+pub(super) const KEYS: &str = "SELECT namespace, key, execution_partition, execution, expires_at FROM idempotency \
+    WHERE partition = ? AND (namespace, key) > (?, ?) ORDER BY namespace, key LIMIT ?";
 
 #[async_trait]
 impl Scans for SqliteBackend {
@@ -61,6 +68,37 @@ impl Scans for SqliteBackend {
         binds.bytes(after.map_or_else(Vec::new, |id| id.as_bytes().to_vec()));
         binds.int(page(limit));
         self.read(ACTIVE.into(), binds).await?.iter().map(|row| execution(row, partition)).collect()
+    }
+
+    async fn scan_idempotency(
+        &self,
+        partition: Partition,
+        cursor: Option<&[u8]>,
+        limit: usize,
+    ) -> StoreResult<KeyPage> {
+        let ((namespace, key), limit) = (split_key_cursor(cursor)?, page(limit.max(1)));
+        let mut binds = Binds::default();
+        binds.partition(partition);
+        binds.text(namespace);
+        binds.text(key);
+        binds.int(limit);
+        let rows = self.read(KEYS.into(), binds).await?;
+        let mut keys = Vec::with_capacity(rows.len());
+        for row in &rows {
+            let column = Column::of(row, "idempotency", &partition);
+            let namespace =
+                Namespace::try_new(column.text(0, "namespace")?).map_err(|error| column.corrupt("namespace", error))?;
+            keys.push(Arc::new(Idempotency {
+                key: IdempotencyKey { namespace, key: column.text(1, "key")?.into() },
+                execution_id: ExecutionId::from_parts(
+                    column.index(2, "execution_partition")?,
+                    column.uuid(3, "execution")?,
+                ),
+                expires_at: TimestampMs(column.int(4, "expires_at")?),
+            }));
+        }
+        let next = keys.last().filter(|_| keys.len() as i64 == limit).map(|last| key_cursor(&last.key));
+        Ok((keys, next))
     }
 
     async fn scan_kept(

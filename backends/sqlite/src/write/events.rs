@@ -1,6 +1,6 @@
-//! Appends rows to the events table.
+//! Appends to and trims the events table.
 
-use super::rows::{EncodedEvent, In};
+use super::rows::{In, LogRow};
 use crate::texts::Shape;
 use crate::writer::{Step, Writer};
 
@@ -12,7 +12,7 @@ pub(super) static APPEND: Shape = Shape {
     tail: ") WHERE column1 IS NOT NULL",
 };
 
-pub(super) fn append(writer: &mut Writer, rows: Vec<In<EncodedEvent>>) -> Vec<Step> {
+pub(super) fn append(writer: &mut Writer, rows: Vec<In<LogRow>>) -> Vec<Step> {
     writer.steps(&APPEND, rows, false, |(partition, event), binds| {
         binds.partition(partition);
         binds.int(event.epoch);
@@ -20,5 +20,22 @@ pub(super) fn append(writer: &mut Writer, rows: Vec<In<EncodedEvent>>) -> Vec<St
         binds.uuid(event.execution);
         binds.int(event.at);
         binds.bytes(event.record);
+    })
+}
+
+/// Deletes the old end of logs.
+pub(super) static TRIM: Shape = Shape {
+    name: "trim events",
+    head: "DELETE FROM events WHERE rowid IN (SELECT e.rowid FROM (VALUES ",
+    columns: 3,
+    tail: ") AS v CROSS JOIN events AS e ON e.partition = v.column1 \
+        AND (e.epoch, e.number) <= (+v.column2, +v.column3))",
+};
+
+pub(super) fn trim(writer: &mut Writer, rows: Vec<In<(i64, i64)>>) -> Vec<Step> {
+    writer.steps(&TRIM, rows, false, |(partition, (epoch, number)), binds| {
+        binds.partition(partition);
+        binds.int(epoch);
+        binds.int(number);
     })
 }

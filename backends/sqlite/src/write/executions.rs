@@ -43,17 +43,20 @@ pub(super) fn insert(writer: &mut Writer, mut rows: Vec<In<EncodedExecution>>) -
     // Rows lie in the order of their insertion, and what was made in a row is
     // mostly claimed in a row.
     rows.sort_unstable_by_key(|(_, row)| row.execution.id.uuid());
-    writer.steps(&INSERT, rows, false, |(partition, row), binds| {
-        let execution = &*row.execution;
-        binds.partition(partition);
-        binds.uuid(execution.id.uuid());
-        binds.text(execution.spec.namespace.as_str());
-        binds.shared(&execution.spec.kind);
-        binds.text(&execution.spec.requirements.to_csv());
-        binds.int(execution.spec.created_at.0);
-        bind_changing(execution, binds);
-        binds.bytes(row.record);
-    })
+    writer.steps(&INSERT, rows, false, bind_whole)
+}
+
+/// Binds all columns, in the order of the table.
+pub(super) fn bind_whole((partition, row): In<EncodedExecution>, binds: &mut Binds) {
+    let execution = &*row.execution;
+    binds.partition(partition);
+    binds.uuid(execution.id.uuid());
+    binds.text(execution.spec.namespace.as_str());
+    binds.shared(&execution.spec.kind);
+    binds.text(&execution.spec.requirements.to_csv());
+    binds.int(execution.spec.created_at.0);
+    bind_changing(execution, binds);
+    binds.bytes(row.record);
 }
 
 pub(super) fn update(writer: &mut Writer, rows: Vec<In<EncodedExecution>>) -> Vec<Step> {

@@ -31,6 +31,7 @@ macro_rules! unexpected {
     };
 }
 
+mod audit;
 mod blobs;
 mod events;
 mod executions;

@@ -13,6 +13,7 @@ async fn no_statement_of_a_batch_visits_rows_it_is_not_about() {
         &blobs::PUT,
         &blobs::DELETE,
         &events::APPEND,
+        &events::TRIM,
         &others::PUT_ATTEMPTS,
         &others::DELETE_ATTEMPTS,
         &others::PUT_IDEMPOTENCY,
@@ -27,6 +28,9 @@ async fn no_statement_of_a_batch_visits_rows_it_is_not_about() {
         for rows in [1, 2, 128] {
             let plan = plan(&Texts::default().get(shape, rows, "")).await;
             assert!(!scans_a_table(&plan), "{}\n{plan:#?}", shape.name);
+            if shape.name == "trim events" {
+                assert!(plan.iter().any(|line| line.contains("(epoch,number)<(?,?)")), "{plan:#?}");
+            }
             if shape.name == "update executions" {
                 let by_key = plan.iter().any(|line| line.contains("partition=? AND id=?"));
                 assert!(by_key, "{plan:#?}");

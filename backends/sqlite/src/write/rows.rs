@@ -2,7 +2,7 @@
 
 use super::{blobs, events, executions, inbox, kept, others};
 use crate::writer::{Step, Writer};
-use leasehold_backend::{Batch, Part, StoreError, StoreResult, kept_name, kept_row};
+use leasehold_backend::{Batch, Part, StoreError, StoreResult, kept_name, kept_row, log, replaces_execution};
 use leasehold_core::codec;
 use leasehold_core::decision::Change;
 use leasehold_core::ids::LaneId;
@@ -23,8 +23,8 @@ pub(super) struct EncodedExecution {
     pub(super) record: Vec<u8>,
 }
 
-/// An event with its place and its encoding.
-pub(super) struct EncodedEvent {
+/// The events of a part, under the place of the last.
+pub(super) struct LogRow {
     pub(super) epoch: i64,
     pub(super) number: i64,
     pub(super) execution: Uuid,
@@ -49,7 +49,9 @@ pub(super) struct Rows {
     /// Names and bytes.
     pub(super) kept: Vec<In<(Vec<u8>, Vec<u8>)>>,
     pub(super) deleted_kept: Vec<In<Vec<u8>>>,
-    pub(super) events: Vec<In<EncodedEvent>>,
+    /// The epoch and number up to which a log is trimmed.
+    pub(super) trims: Vec<In<(i64, i64)>>,
+    pub(super) events: Vec<In<LogRow>>,
     pub(super) left_inbox: Vec<In<i64>>,
 }
 
@@ -75,17 +77,23 @@ impl Rows {
         }
         self.add_blobs(part);
         self.left_inbox.extend(part.changes.inbox.iter().map(|number| (partition, *number)));
+        if let Some(last) = part.changes.trim_log {
+            self.trims
+                .push((partition, (number("ownership epoch", last.epoch)?, number("event number", last.number)?)));
+        }
         let epoch = number("ownership epoch", part.expected.epoch)?;
-        self.events.reserve(part.changes.events.len());
-        for (offset, event) in part.changes.events.iter().enumerate() {
-            let event = EncodedEvent {
+        let mut next = part.first_event;
+        for events in part.changes.events.chunks(log::ROW_EVENTS_MAX) {
+            next = next.saturating_add(events.len() as u64);
+            let Some(last) = events.last() else { continue };
+            let row = LogRow {
                 epoch,
-                number: number("event number", part.first_event + offset as u64)?,
-                execution: event.execution_id.uuid(),
-                at: event.at.0,
-                record: encode(event)?,
+                number: number("event number", next - 1)?,
+                execution: last.execution_id.uuid(),
+                at: last.at.0,
+                record: log::pack(events).map_err(|error| StoreError::permanent(error.to_string()))?,
             };
-            self.events.push((partition, event));
+            self.events.push((partition, row));
         }
         Ok(())
     }
@@ -94,7 +102,11 @@ impl Rows {
         match &change.new {
             Some(Record::Execution(execution)) => {
                 let row = EncodedExecution { execution: Arc::clone(execution), record: encode(&**execution)? };
-                let rows = if change.old.is_some() { &mut self.updated } else { &mut self.created };
+                let replaces = replaces_execution(change);
+                if replaces {
+                    self.deleted.push((partition, execution.id.uuid()));
+                }
+                let rows = if change.old.is_some() && !replaces { &mut self.updated } else { &mut self.created };
                 rows.push((partition, row));
             }
             Some(Record::Attempt(attempt)) => {
@@ -102,7 +114,9 @@ impl Rows {
             }
             Some(Record::Idempotency(idempotency)) => self.idempotency.push((partition, Arc::clone(idempotency))),
             Some(Record::Lane(lane)) => self.lanes.push((partition, Arc::clone(lane))),
-            Some(record @ (Record::Wait(_) | Record::Flow(_))) => self.kept.push((partition, kept_row(record)?)),
+            Some(record @ (Record::Wait(_) | Record::Flow(_) | Record::Named(_))) => {
+                self.kept.push((partition, kept_row(record)?));
+            }
             // Made and deleted within the batch: the store never saw it.
             None if change.old.is_none() => {}
             None => match &change.key {
@@ -110,7 +124,7 @@ impl Rows {
                 RecordKey::Attempt(key) => self.deleted_attempts.push((partition, *key)),
                 RecordKey::Idempotency(key) => self.deleted_idempotency.push((partition, key.clone())),
                 RecordKey::Lane(lane) => self.deleted_lanes.push((partition, lane.clone())),
-                key @ (RecordKey::Wait(_) | RecordKey::Flow(_)) => {
+                key @ (RecordKey::Wait(_) | RecordKey::Flow(_) | RecordKey::Named(_)) => {
                     self.deleted_kept.push((partition, kept_name(key)?.1));
                 }
             },
@@ -135,7 +149,7 @@ impl Rows {
     }
 
     /// Returns the row counts by table.
-    pub(super) fn counts(&self) -> [usize; 15] {
+    pub(super) fn counts(&self) -> [usize; 16] {
         [
             self.updated.len(),
             self.deleted.len(),
@@ -151,6 +165,7 @@ impl Rows {
             self.kept.len(),
             self.deleted_kept.len(),
             self.left_inbox.len(),
+            self.trims.len(),
             self.events.len(),
         ]
     }
@@ -174,6 +189,7 @@ impl Rows {
         keep(&mut self.kept, refused);
         keep(&mut self.deleted_kept, refused);
         keep(&mut self.events, refused);
+        keep(&mut self.trims, refused);
         keep(&mut self.left_inbox, refused);
     }
 
@@ -195,6 +211,7 @@ impl Rows {
         steps.extend(kept::put(writer, self.kept));
         steps.extend(kept::delete(writer, self.deleted_kept));
         steps.extend(inbox::leave(writer, self.left_inbox));
+        steps.extend(events::trim(writer, self.trims));
         steps.extend(events::append(writer, self.events));
         steps
     }

@@ -63,7 +63,7 @@ async fn the_number_of_statements_does_not_grow_with_the_batch() {
             claimed.round_trips - created.round_trips,
         ));
         assert_eq!(claimed.commits - before.commits, 2);
-        assert_eq!(claimed.rows_written - before.rows_written, 4 * u64::from(size));
+        assert_eq!(claimed.rows_written - before.rows_written, u64::from(3 * size + size.min(8)));
     }
     // BEGIN, head, heads compared, two tables, COMMIT.
     assert_eq!(counts, [(6, 3, 6, 3); 2]);
@@ -105,7 +105,7 @@ async fn one_trip_takes_four_parts_and_sixty_four_rows() {
     // Lanes are new only once.
     engine.created(0..8).await;
     let mut trips = Vec::new();
-    // Two rows each. Seventeen are padded to the next size.
+    // A create has two rows. Seventeen are padded to the next size.
     for partitions in [vec![1; 17], vec![1; 32], vec![1; 33], (0..4).collect(), (0..5).collect()] {
         let mut last = (0, 0);
         for _ in 0..4 {
@@ -115,12 +115,13 @@ async fn one_trip_takes_four_parts_and_sixty_four_rows() {
             let claims = ids.iter().map(|id| engine.claim(*id)).collect();
             engine.commit(claims).await;
             let claimed = engine.store.stats();
-            assert_eq!(claimed.rows_written - before.rows_written, 4 * partitions.len() as u64);
+            let parts = partitions.chunk_by(u16::eq).count();
+            assert_eq!(claimed.rows_written - before.rows_written, (3 * partitions.len() + parts) as u64);
             last = (created.round_trips - before.round_trips, claimed.round_trips - created.round_trips);
         }
         trips.push(last);
     }
-    assert_eq!(trips, [(1, 1), (1, 1), (3, 3), (1, 1), (3, 3)]);
+    assert_eq!(trips, [(1, 1), (1, 1), (3, 1), (1, 1), (3, 3)]);
 }
 
 #[tokio::test]

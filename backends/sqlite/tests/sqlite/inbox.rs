@@ -166,6 +166,7 @@ async fn a_store_of_the_first_version_gets_its_inbox() {
     before.created([1]).await;
     before.store.close().await;
     let mut connection = application(&folder).await;
+    connection.execute("DROP INDEX executions_waiting; ALTER TABLE meta DROP COLUMN born_format").await.unwrap();
     connection.execute("DROP INDEX executions_ended; ALTER TABLE nodes DROP COLUMN format").await.unwrap();
     connection.execute("DROP TABLE inbox; DROP TABLE kept; PRAGMA user_version = 1").await.unwrap();
     connection.close().await.unwrap();

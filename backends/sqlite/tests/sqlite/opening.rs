@@ -70,7 +70,7 @@ async fn preparing_twice_gives_the_same_identity() {
     let one = store.prepare(&PartitionConfig::default()).await.unwrap();
     let two = store.prepare(&PartitionConfig::default()).await.unwrap();
     assert_eq!(one, two);
-    assert_eq!(one.schema_version, 5);
+    assert_eq!(one.schema_version, 6);
     assert_eq!(one.store_id.get_version_num(), 4);
 }
 
@@ -137,12 +137,16 @@ async fn a_store_of_the_second_version_gets_a_place_for_kept_records() {
         sql.fetch_all(&mut raw).await.unwrap()
     };
     let whole = schema().await;
+    by_hand(&folder, "DROP INDEX executions_waiting; ALTER TABLE meta DROP COLUMN born_format").await;
     by_hand(&folder, "DROP INDEX executions_ended; ALTER TABLE nodes DROP COLUMN format").await;
     by_hand(&folder, "DROP TABLE kept; PRAGMA user_version = 2").await;
-    assert_eq!(schema().await.len(), whole.len() - 3, "a table and two indexes");
+    assert_eq!(schema().await.len(), whole.len() - 4, "a table and three indexes");
 
     let mut after = engine_with(options(&folder), 2, &[9]).await;
-    assert_eq!(after.store.prepare(&PartitionConfig::default()).await.unwrap(), identity);
+    assert_eq!(
+        after.store.prepare(&PartitionConfig::default()).await.unwrap(),
+        leasehold_backend::StoreIdentity { born_format: 2, ..identity }
+    );
     assert!(after.exists(id).await);
     kept::write(&mut after, 9, vec![kept::made(kept::suspended(1, 1))]).await;
     let listed = after.store.scan_kept(Partition::flow(9), KeptKind::Suspended.into(), None, 10).await.unwrap();

@@ -5,6 +5,15 @@ use crate::call::Call;
 use leasehold_contract::{self as contract, EngineResult};
 use leasehold_operations::named;
 
+macro_rules! send {
+    (feed $engine:ident, $row:expr, $args:ident) => {
+        $engine.feed($row, $args)
+    };
+    ($kind:ident $engine:ident, $row:expr, $args:ident) => {
+        $engine.call(Call::with_arguments($row, &$args))
+    };
+}
+
 macro_rules! implement {
     ($($(#[$about:meta])* $concern:ident: $trait:ident {
         $($(#[doc = $doc:literal])* $kind:ident $name:ident($args:ident) -> $outcome:ident:
@@ -13,7 +22,7 @@ macro_rules! implement {
         #[async_trait::async_trait]
         impl contract::$trait for HttpEngine {$(
             async fn $name(&self, args: contract::$args) -> EngineResult<contract::$outcome> {
-                self.call(Call::with_arguments(const { named(stringify!($name)) }, &args)).await
+                send!($kind self, const { named(stringify!($name)) }, args).await
             }
         )*}
     )*};

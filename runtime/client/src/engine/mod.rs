@@ -10,6 +10,7 @@ macro_rules! call {
 mod batch;
 mod derived;
 mod executions;
+mod feed;
 mod flows;
 mod leases;
 mod maintenance;

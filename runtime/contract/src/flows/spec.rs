@@ -130,7 +130,7 @@ impl FlowSpec {
             word(&create.input_payload);
             word(create.payload_encoding.as_deref().unwrap_or_default().as_bytes());
             word(&create.priority.to_be_bytes());
-            word(create.policy_json.as_deref().unwrap_or_default());
+            word(&leasehold_core::trace::untraced(create.policy_json.as_deref()).unwrap_or_default());
             for at in [create.delay_until, create.execution_deadline_at] {
                 word(&at.map_or(i64::MIN, |at| at.0).to_be_bytes());
             }

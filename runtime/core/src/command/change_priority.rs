@@ -38,7 +38,8 @@ impl Decide for ChangePriority {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Changed, Rejection> {
         let execution = view.execution(self.execution_id)?;
-        if !execution.vector().is_eligible() && execution.vector().public_state() != PublicState::Delayed {
+        let limited = execution.vector().is_runnable() && execution.waiter().is_some();
+        if !limited && !execution.vector().is_eligible() && execution.vector().public_state() != PublicState::Delayed {
             return Err(ContentionKind::ExecutionNotEligible.into());
         }
         let old = execution.priority;
@@ -46,6 +47,7 @@ impl Decide for ChangePriority {
         if old != new {
             let mut next = (*execution).clone();
             next.priority = new;
+            next.extras.change(|extras| extras.aged_in = None);
             next.last_mutation_at = context.now;
             view.tell(next.id, context.now, Fact::PriorityChanged { old, new });
             view.put_execution(Arc::new(next));

@@ -5,9 +5,9 @@
 //! worker or out of this worker's reach is skipped without an error, so that
 //! the next candidate is tried.
 
-use super::Decide;
 use super::grants::reclaim_execution;
 use super::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
+use super::{Decide, lanes};
 use crate::capability::CapabilitySet;
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
@@ -77,6 +77,9 @@ impl Decide for Claim {
         }
         if !execution.spec.requirements.is_subset_of(&self.capabilities) {
             return Ok(ClaimOutcome::Skipped(Skip::Mismatch));
+        }
+        if !lanes::hands_out(view, &execution.lane_id) {
+            return Ok(ClaimOutcome::Skipped(Skip::Gone));
         }
         let grantee = Grantee {
             worker_id: self.worker_id.clone(),

@@ -7,9 +7,10 @@ use crate::error::{EngineError, ValidationKind};
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::policy::ExecutionPolicy;
 use crate::record::{
-    BlobKey, BlobKind, Execution, ExecutionSpec, Idempotency, IdempotencyKey, Lane, Progress, Record, RecordKey,
+    BlobKey, BlobKind, Execution, ExecutionSpec, Extras, Idempotency, IdempotencyKey, Lane, Progress, Record, RecordKey,
 };
 use crate::state::{DelayReason, LaneState, Park, PublicState, StateVector};
+use crate::tail::Tail;
 use crate::time::TimestampMs;
 use crate::view::View;
 use bytes::Bytes;
@@ -102,7 +103,16 @@ impl CreateExecution {
     /// `invalid_policy_json`.
     pub fn check(&self) -> Result<(), EngineError> {
         self.validate()?;
-        self.policy_json.as_deref().map(ExecutionPolicy::from_json).transpose().map(drop)
+        self.policy()?;
+        self.extras().map(drop)
+    }
+
+    fn policy(&self) -> Result<Option<ExecutionPolicy>, EngineError> {
+        crate::trace::untraced(self.policy_json.as_deref()).as_deref().map(ExecutionPolicy::from_json).transpose()
+    }
+
+    fn extras(&self) -> Result<Extras, EngineError> {
+        self.policy_json.as_deref().map_or_else(|| Ok(Extras::default()), Extras::from_policy)
     }
 
     /// Refuses what no store may see: texts that are too long or carry a NUL,
@@ -150,7 +160,8 @@ impl Decide for CreateExecution {
         if view.find_execution(self.execution_id).is_some() {
             return Ok(CreateOutcome::Duplicate { execution_id: self.execution_id });
         }
-        let policy = self.policy_json.as_deref().map(ExecutionPolicy::from_json).transpose()?;
+        let policy = self.policy()?;
+        let mut extras = self.extras()?;
         let lane = view.lane(&self.lane_id);
         if lane.as_ref().is_some_and(|lane| matches!(lane.state, LaneState::Draining | LaneState::Disabled)) {
             return Err(EngineError::invalid_input(format!("lane {}: accepts no submissions", self.lane_id)).into());
@@ -164,13 +175,14 @@ impl Decide for CreateExecution {
         }
         let dedup_window_ms = policy.as_ref().and_then(|policy| policy.dedup_window_ms).unwrap_or(DEDUP_WINDOW_MS);
         if let Some(key) = key.filter(|_| dedup_window_ms > 0) {
+            extras.idempotency_key = Some(key.key.clone());
             view.put(Record::Idempotency(Arc::new(Idempotency {
                 key,
                 execution_id: self.execution_id,
                 expires_at: now.plus(dedup_window_ms),
             })));
         }
-        let execution = self.execution(policy, now);
+        let execution = self.execution(policy, extras, now);
         let public_state = execution.vector().public_state();
         view.put_execution(Arc::new(execution));
         view.put_blob(
@@ -182,7 +194,7 @@ impl Decide for CreateExecution {
 }
 
 impl CreateExecution {
-    fn execution(&self, policy: Option<ExecutionPolicy>, now: TimestampMs) -> Execution {
+    fn execution(&self, policy: Option<ExecutionPolicy>, extras: Extras, now: TimestampMs) -> Execution {
         let delay_until = self
             .delay_until
             .or_else(|| policy.as_ref().and_then(|policy| policy.delay_until))
@@ -246,6 +258,7 @@ impl CreateExecution {
             result: None,
             result_encoding: None,
             waits: None,
+            extras: Tail::new(extras),
         }
     }
 }

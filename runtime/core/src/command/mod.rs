@@ -6,7 +6,10 @@
 //! or draws a number.
 
 mod admit;
+mod age;
+mod append_frame;
 mod block_execution;
+mod bulk;
 mod cancel_execution;
 mod change_priority;
 mod claim;
@@ -14,6 +17,7 @@ mod close_waitpoint;
 mod complete_execution;
 mod create_execution;
 mod create_waitpoint;
+mod declare;
 mod delay;
 mod deliver_approval_signal;
 mod deliver_signal;
@@ -25,8 +29,11 @@ pub mod flow;
 mod grants;
 mod hold_execution;
 mod keyring;
+mod lanes;
 mod leasing;
+pub mod limits;
 mod mark_lease_expired_if_due;
+mod notices;
 mod progress;
 mod promote_delayed;
 mod rebase;
@@ -35,18 +42,25 @@ mod renew_lease;
 mod replay_execution;
 mod reschedule_execution;
 mod resume_execution;
+mod retention;
 mod revoke_lease;
 mod rule;
 mod set_execution_tag;
 mod settle;
+mod step;
 mod store_renewal;
 mod suspend;
 pub(crate) mod text;
+mod trim_log;
 mod wait_children;
 mod waiting;
+mod workers;
 
 pub use admit::{Admit, AdmitOutcome};
+pub use age::Age;
+pub use append_frame::{AppendFrame, AppendFrameOutcome};
 pub use block_execution::{AdmissionBlock, BlockExecution, BlockOutcome, UnblockExecution, Unblocked};
+pub use bulk::{ActInBulk, BulkTurn, KeepBulk};
 pub use cancel_execution::{CancelExecution, Cancelled};
 pub use change_priority::{ChangePriority, Changed};
 pub use claim::{Claim, ClaimOutcome, Skip};
@@ -72,6 +86,7 @@ pub use grants::issue_reclaim_grant::{IssueReclaimGrant, IssueReclaimOutcome};
 pub use grants::reclaim_execution::{MAX_RECLAIMS_EXCEEDED, ReclaimExecution, ReclaimOutcome};
 pub use hold_execution::{HoldExecution, HoldOutcome};
 pub use keyring::{KeyringCommand, KeyringReply, RotateWaitpointHmacSecret, SeedWaitpointHmacSecret};
+pub use lanes::{ApplyLaneOrder, LaneOrdered, SetLaneState, SettleLaneOrder};
 pub use leasing::ClaimedExecution;
 pub use mark_lease_expired_if_due::{MarkExpiredOutcome, MarkLeaseExpired};
 pub use progress::{ProgressUpdated, UpdateProgress};
@@ -82,24 +97,41 @@ pub use renew_lease::{RenewLease, Renewed};
 pub use replay_execution::{ReplayExecution, Replayed};
 pub use reschedule_execution::{RescheduleExecution, Rescheduled};
 pub use resume_execution::{ResumeExecution, Resumed};
+pub use retention::{
+    ChangeRetention, DismissReminders, FlowChecked, FlowSwept, KeepFlow, PurgeExecution, RemoveExecutions, RemoveFlow,
+    RuleChange, SaveSweep, Swept,
+};
 pub use revoke_lease::{RevokeLease, RevokeOutcome};
 pub use set_execution_tag::{SetExecutionTag, TagSet};
 pub use settle::{Settle, SettleOutcome};
 pub use store_renewal::{RenewalStored, StoreRenewal};
 pub use suspend::Suspend;
 pub use text::{DOCUMENT_BYTES_MAX, KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
+pub use trim_log::TrimLog;
 pub use wait_children::WaitChildren;
 pub use waiting::{BUFFERED_SIGNALS_MAX, OPEN_WAITPOINTS_MAX};
+pub use workers::{
+    EnlistWorker, HeartbeatOutcome, HeartbeatWorker, MarkDeadOutcome, MarkWorkerDead, RegisterOutcome, RegisterWorker,
+    SweepWorkers, WORKER_KINDS_MAX, WORKER_TTL_MS,
+};
 
 use crate::decision::{ChangeSet, Context};
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, FlowId};
 use crate::partition::{Partition, PartitionConfig};
+use crate::record::limits::{Budget, Effect, Quota};
 use crate::record::{RecordKey, SuspendOutcome, WaitKey};
 use crate::view::{Need, Source};
+use declare::commands;
 use flow::{FlowCommand, FlowReply, FlowView, Halt, Limits, On, member_step};
 use leasehold_operations::{Class, Operation as Row, named};
+use limits::{
+    AdjustBudget, AdjustQuota, Admitted, ApplyEffects, AuditSlots, CheckBudget, DefineBudget, DefineQuota, DeleteLimit,
+    ExpireRecords, HoldBack, RecountLimit, ResetUsage, SpendBudget, StopLease, TakeGuard, TakeSlots, TendLimit,
+    WakeWaiters,
+};
 use rule::{Decide, Yields};
+use step::Step;
 
 /// An operation's arguments, with the answer it gives.
 pub trait Operation: Sized + Send + 'static {
@@ -140,144 +172,87 @@ impl<O: Operation> Operation for Minted<O> {
     }
 }
 
-macro_rules! commands {
-    ($($name:ident => $outcome:ty, $wire:literal;)+) => {
-        /// Every operation, with its arguments.
-        #[derive(Clone, Debug)]
-        pub enum Command {
-            $(#[doc = concat!("`", $wire, "`.")] $name(Box<$name>),)+
-            /// On a flow.
-            Flow(FlowCommand),
-            /// On the key ring of a partition.
-            Keyring(KeyringCommand),
-        }
-
-        /// The answers, one kind per operation.
-        #[derive(Clone, Debug, PartialEq)]
-        pub enum Reply {
-            $(#[doc = concat!("Of `", $wire, "`.")] $name($outcome),)+
-            /// Of an operation on a flow.
-            Flow(FlowReply),
-            /// Of an operation on a key ring.
-            Keyring(KeyringReply),
-        }
-
-        impl Command {
-            /// The names of all operations on executions.
-            pub const NAMES: &'static [&'static str] = &[$($wire),+];
-
-            /// Returns its row in the table of operations.
-            pub const fn row(&self) -> &'static Row {
-                match self {
-                    $(Self::$name(_) => const { named($wire) },)+
-                    Self::Flow(command) => command.row(),
-                    Self::Keyring(command) => named(command.name()),
-                }
-            }
-
-            /// Returns the subject of the operation.
-            pub fn subject(&self) -> Subject {
-                match self {
-                    $(Self::$name(args) => Subject::Execution(args.execution_id()),)+
-                    Self::Flow(command) => Subject::Flow(command.flow_id()),
-                    Self::Keyring(command) => Subject::Partition(Partition::flow(command.partition())),
-                }
-            }
-
-            /// The records it names. While it is decided it may turn out to
-            /// need more.
-            pub fn keys(&self) -> Vec<RecordKey> {
-                let (execution_id, further, waits) = match self {
-                    $(Self::$name(args) => (args.execution_id(), args.further_keys(), args.wait_keys()),)+
-                    Self::Flow(command) => return command.keys(),
-                    Self::Keyring(_) => return vec![WaitKey::Keyring.into()],
-                };
-                let mut keys = further;
-                keys.push(RecordKey::Execution(execution_id.uuid()));
-                keys.extend(waits.into_iter().map(RecordKey::Wait));
-                keys
-            }
-
-            /// The records it makes under ids of its own. Where these were
-            /// minted for it, none of them can exist.
-            pub fn minted(&self) -> Vec<RecordKey> {
-                match self {
-                    $(Self::$name(args) => args.minted(),)+
-                    Self::Flow(command) => command.minted(),
-                    Self::Keyring(_) => Vec::new(),
-                }
-            }
-
-            fn rule(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Reply, Halt> {
-                match self {
-                    $(Self::$name(args) => member_step::decide(&**args, view, on).map(Reply::$name),)+
-                    Self::Flow(command) => command.rule(view, on).map(Reply::Flow),
-                    Self::Keyring(command) => Ok(Reply::Keyring(command.decide(&mut view.view, on.context)?)),
-                }
-            }
-        }
-
-        $(impl Yields for $name {
-            type Outcome = $outcome;
-        }
-
-        impl Operation for $name {
-            type Outcome = $outcome;
-            const NAME: &'static str = $wire;
-
-            fn into_command(self) -> Command {
-                Command::$name(Box::new(self))
-            }
-
-            fn outcome(reply: Reply) -> Result<Self::Outcome, Reply> {
-                match reply {
-                    Reply::$name(outcome) => Ok(outcome),
-                    other => Err(other),
-                }
-            }
-        })+
-    };
-}
-
 commands! {
-    CreateExecution => CreateOutcome, "create_execution";
-    IssueClaimGrant => GrantIssued, "issue_claim_grant";
-    ClaimExecution => ClaimedExecution, "claim_execution";
-    ClaimResumedExecution => ClaimedExecution, "claim_resumed_execution";
-    Claim => ClaimOutcome, "claim";
-    IssueGrantAndClaim => ClaimedExecution, "issue_grant_and_claim";
-    RenewLease => Renewed, "renew_lease";
-    UpdateProgress => ProgressUpdated, "progress";
-    CompleteExecution => Completed, "complete_execution";
-    FailExecution => FailOutcome, "fail_execution";
-    CancelExecution => Cancelled, "cancel_execution";
-    Delay => Delayed, "delay";
-    WaitChildren => Delayed, "wait_children";
-    RevokeLease => RevokeOutcome, "revoke_lease";
-    MarkLeaseExpired => MarkExpiredOutcome, "mark_lease_expired_if_due";
-    IssueReclaimGrant => IssueReclaimOutcome, "issue_reclaim_grant";
-    ReclaimExecution => ReclaimOutcome, "reclaim_execution";
-    BlockExecution => BlockOutcome, "block_execution_for_admission";
-    UnblockExecution => Unblocked, "unblock_execution";
-    HoldExecution => HoldOutcome, "hold_execution";
-    ReleaseHold => ReleaseOutcome, "release_hold";
-    ExpireExecution => ExpireOutcome, "expire_execution";
-    PromoteDelayed => PromoteOutcome, "promote_delayed";
-    RescheduleExecution => Rescheduled, "reschedule_execution";
-    ChangePriority => Changed, "change_priority";
-    ReplayExecution => Replayed, "replay_execution";
-    SetExecutionTag => TagSet, "set_execution_tag";
-    Settle => SettleOutcome, "settle";
-    StoreRenewal => RenewalStored, "store_renewal";
-    Rebase => Rebased, "rebase";
-    Admit => AdmitOutcome, "admit";
-    CreateWaitpoint => PendingWaitpoint, "create_waitpoint";
-    Suspend => Box<SuspendOutcome>, "suspend";
-    DeliverSignal => SignalOutcome, "deliver_signal";
-    DeliverApprovalSignal => SignalOutcome, "deliver_approval_signal";
-    ResumeExecution => Resumed, "resume_execution";
-    CloseWaitpoint => CloseWaitpointOutcome, "close_waitpoint";
-    ExpireSuspension => ExpireSuspensionOutcome, "expire_suspension";
+    executions {
+        CreateExecution => CreateOutcome, "create_execution";
+        IssueClaimGrant => GrantIssued, "issue_claim_grant";
+        ClaimExecution => ClaimedExecution, "claim_execution";
+        ClaimResumedExecution => ClaimedExecution, "claim_resumed_execution";
+        Claim => ClaimOutcome, "claim";
+        IssueGrantAndClaim => ClaimedExecution, "issue_grant_and_claim";
+        RenewLease => Renewed, "renew_lease";
+        UpdateProgress => ProgressUpdated, "progress";
+        AppendFrame => AppendFrameOutcome, "append_frame";
+        CompleteExecution => Completed, "complete_execution";
+        FailExecution => FailOutcome, "fail_execution";
+        CancelExecution => Cancelled, "cancel_execution";
+        Delay => Delayed, "delay";
+        WaitChildren => Delayed, "wait_children";
+        RevokeLease => RevokeOutcome, "revoke_lease";
+        MarkLeaseExpired => MarkExpiredOutcome, "mark_lease_expired_if_due";
+        IssueReclaimGrant => IssueReclaimOutcome, "issue_reclaim_grant";
+        ReclaimExecution => ReclaimOutcome, "reclaim_execution";
+        BlockExecution => BlockOutcome, "block_execution_for_admission";
+        UnblockExecution => Unblocked, "unblock_execution";
+        HoldExecution => HoldOutcome, "hold_execution";
+        ReleaseHold => ReleaseOutcome, "release_hold";
+        ExpireExecution => ExpireOutcome, "expire_execution";
+        PromoteDelayed => PromoteOutcome, "promote_delayed";
+        RescheduleExecution => Rescheduled, "reschedule_execution";
+        ChangePriority => Changed, "change_priority";
+        ReplayExecution => Replayed, "replay_execution";
+        SetExecutionTag => TagSet, "set_execution_tag";
+        Settle => SettleOutcome, "settle";
+        StoreRenewal => RenewalStored, "store_renewal";
+        Rebase => Rebased, "rebase";
+        Admit => AdmitOutcome, "admit";
+        CreateWaitpoint => PendingWaitpoint, "create_waitpoint";
+        Suspend => Box<SuspendOutcome>, "suspend";
+        DeliverSignal => SignalOutcome, "deliver_signal";
+        DeliverApprovalSignal => SignalOutcome, "deliver_approval_signal";
+        ResumeExecution => Resumed, "resume_execution";
+        CloseWaitpoint => CloseWaitpointOutcome, "close_waitpoint";
+        ExpireSuspension => ExpireSuspensionOutcome, "expire_suspension";
+    }
+    steps {
+        DefineBudget => limits::LimitOutcome, "create_budget";
+        AdjustBudget => Box<Budget>, "update_budget";
+        ResetUsage => Box<Budget>, "reset_budget";
+        DefineQuota => limits::LimitOutcome, "create_quota_policy";
+        AdjustQuota => Box<Quota>, "update_quota_policy";
+        DeleteLimit => limits::LimitOutcome, "delete_budget";
+        SpendBudget => limits::Spent, "report_usage";
+        CheckBudget => Option<limits::Refusal>, "ask_limit";
+        TakeSlots => Vec<limits::Ruling>, "ask_limit";
+        TakeGuard => limits::AdmissionOutcome, "check_admission";
+        Admitted => Box<Reply>, "claim_admitted";
+        HoldBack => (), "ask_limit";
+        ApplyEffects => (), "apply_effects";
+        StopLease => (), "apply_effects";
+        WakeWaiters => u64, "tend_limit";
+        AuditSlots => Vec<Effect>, "tend_limit";
+        ExpireRecords => (), "tend_limit";
+        TendLimit => (), "tend_limit";
+        RecountLimit => Option<bool>, "tend_limit";
+        ActInBulk => bool, "act_in_bulk";
+        KeepBulk => Vec<std::sync::Arc<crate::bulk::BulkJob>>, "keep_bulk";
+        Age => bool, "age";
+        SetLaneState => LaneOrdered, "set_lane_state";
+        ApplyLaneOrder => bool, "apply_lane_order";
+        SettleLaneOrder => bool, "settle_lane_order";
+        EnlistWorker => RegisterOutcome, "register_worker";
+        HeartbeatWorker => HeartbeatOutcome, "heartbeat_worker";
+        MarkWorkerDead => MarkDeadOutcome, "mark_worker_dead";
+        SweepWorkers => usize, "sweep_workers";
+        ChangeRetention => std::sync::Arc<crate::retention::RetentionRules>, "set_retention";
+        KeepFlow => std::sync::Arc<crate::record::flow::FlowSummary>, "set_flow_retention";
+        RemoveExecutions => Swept, "remove_executions";
+        PurgeExecution => (), "purge_execution";
+        RemoveFlow => FlowSwept, "remove_flow";
+        DismissReminders => (), "dismiss_reminders";
+        SaveSweep => (), "save_sweep";
+        TrimLog => bool, "trim_log";
+    }
 }
 
 /// The subject of an operation, which determines where it is decided.
@@ -380,6 +355,9 @@ pub fn decide_within(command: &Command, source: &dyn Source, context: &Context, 
         Err(Halt::Missing) => false,
     };
     let followed = if kept { follow(&mut view, context) } else { Ok(()) };
+    if kept {
+        notices::follow(&mut view.view, command, result.as_ref().ok(), context.now);
+    }
     let (changes, touched) = match view.view.finish() {
         Ok(staged) => staged,
         Err(needs) => return Verdict::Needs(needs),
@@ -397,5 +375,8 @@ pub fn decide_within(command: &Command, source: &dyn Source, context: &Context, 
 fn follow(view: &mut FlowView<'_>, context: &Context) -> Result<(), Halt> {
     waiting::close_what_ended(&mut view.view, context.now);
     view.view.follow_waits();
-    member_step::count(view, context)
+    limits::follow(&mut view.view)?;
+    member_step::count(view, context)?;
+    retention::follow(&mut view.view);
+    Ok(())
 }

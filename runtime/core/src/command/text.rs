@@ -26,6 +26,14 @@ pub(crate) fn label(field: &str, value: &str) -> Result<(), EngineError> {
     within(field, value, 0..=KIND_BYTES_MAX)
 }
 
+/// Refuses a label that is too long or carries a control character.
+pub(crate) fn line(field: &str, value: &str) -> Result<(), EngineError> {
+    if value.contains(char::is_control) {
+        return Err(EngineError::invalid_input(format!("{field}: control character")));
+    }
+    label(field, value)
+}
+
 /// Refuses a text for people that is too long or carries a NUL.
 pub(crate) fn reason(field: &str, value: &str) -> Result<(), EngineError> {
     within(field, value, 0..=REASON_BYTES_MAX)

@@ -8,13 +8,13 @@ mod execution_id;
 mod name;
 mod random;
 mod runs;
-mod text;
+pub(crate) mod text;
 
 pub use execution_id::{ExecutionId, ExecutionIdError};
 pub use name::{LANE_BYTES_MAX, LaneId, LaneIdError, NAME_BYTES_MAX, NameError, Namespace, WorkerId, WorkerInstanceId};
 pub use random::{
-    AttemptId, BudgetId, EdgeId, FlowId, IdError, LeaseId, NodeId, QuotaPolicyId, RequestId, SignalId, SuspensionId,
-    WaitpointId,
+    AttemptId, BudgetId, BulkId, EdgeId, FlowId, IdError, LeaseId, NodeId, QuotaPolicyId, RequestId, SignalId,
+    SuspensionId, WaitpointId,
 };
 pub use runs::Runs;
 

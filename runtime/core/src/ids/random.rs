@@ -121,6 +121,10 @@ uuid_id!(
     SuspensionId, "suspension id"
 );
 uuid_id!(
+    /// A job that changes many executions.
+    BulkId, "bulk id"
+);
+uuid_id!(
     /// A budget.
     BudgetId, "budget id"
 );

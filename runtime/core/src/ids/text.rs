@@ -12,7 +12,7 @@ use uuid::Uuid;
 const SHOWN_CHARS: usize = 80;
 
 /// The beginning of a text from outside, for an error message.
-pub(super) fn shown(text: &str) -> String {
+pub(crate) fn shown(text: &str) -> String {
     text.chars().take(SHOWN_CHARS).collect()
 }
 
@@ -46,7 +46,7 @@ where
 }
 
 /// Decodes a string through the type's own parser, without an intermediate copy.
-pub(super) fn deserialize<'de, T, D>(deserializer: D, expecting: &'static str) -> Result<T, D::Error>
+pub(crate) fn deserialize<'de, T, D>(deserializer: D, expecting: &'static str) -> Result<T, D::Error>
 where
     D: Deserializer<'de>,
     T: FromStr,
@@ -74,4 +74,4 @@ macro_rules! serde_as_text {
     };
 }
 
-pub(super) use serde_as_text;
+pub(crate) use serde_as_text;

@@ -18,6 +18,9 @@ use std::sync::Arc;
 /// The first rule that does not hold.
 pub fn check_changes(set: &ChangeSet) -> Result<(), Violation> {
     for change in &set.changes {
+        if let (Some(Record::Execution(old)), None) = (&change.old, &change.new) {
+            ensure(old, old.vector().is_terminal(), "only an ended execution is removed")?;
+        }
         let Some(Record::Execution(new)) = &change.new else { continue };
         check_execution(new)?;
         let mut events = set.events.iter().filter(|event| event.execution_id == new.id);

@@ -105,6 +105,7 @@ pub fn check_flow_changes(set: &ChangeSet) -> Result<(), FlowViolation> {
                     member(old, new)?;
                 }
             }
+            (Some(_), None) if removes(set, key.flow_id()) => {}
             (Some(FlowRecord::Edge(_)), _) => rule(false, "a dependency never changes")?,
             (old, Some(FlowRecord::MemberPage(new))) => {
                 let before = match old {
@@ -196,4 +197,13 @@ fn member(old: &Member, new: &Member) -> Result<(), FlowViolation> {
         was == GroupState::Pending || was == is || opened && new.inbound.lost() == 0,
         "a join fires once, until a replay",
     )
+}
+
+/// Returns true if the changes are a step in the removal of an ended flow.
+fn removes(set: &ChangeSet, flow_id: FlowId) -> bool {
+    set.changes.iter().rev().any(|change| match (of_flow(change.old.as_ref()), of_flow(change.new.as_ref())) {
+        (_, Some(FlowRecord::Summary(new))) if new.removal().is_none() => false,
+        (Some(FlowRecord::Summary(old)), _) => old.flow_id == flow_id && old.ended_at().is_some(),
+        _ => false,
+    })
 }

@@ -1,6 +1,7 @@
 //! The execution: the durable unit of work with one state vector.
 
 use super::attempt::Attempt;
+use super::extras::Extras;
 use super::grant::Grant;
 use super::lease::Lease;
 use super::suspension::WaitsMark;
@@ -8,6 +9,7 @@ use crate::capability::CapabilitySet;
 use crate::ids::{AttemptId, AttemptIndex, ExecutionId, FlowId, LaneId, LeaseEpoch, Namespace};
 use crate::policy::ExecutionPolicy;
 use crate::state::{AttemptState, StateVector};
+use crate::tail::Tail;
 use crate::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -161,6 +163,8 @@ pub struct Execution {
     pub result_encoding: Option<String>,
     /// A summary of its waits, for readers of this record alone; `None` until it has waits.
     pub waits: Option<WaitsMark>,
+    /// The fields that most executions lack. It stays the last field.
+    pub extras: Tail<Extras>,
 }
 
 impl Execution {
@@ -200,9 +204,15 @@ impl Execution {
     /// The place in the eligible order: higher priority first, then older.
     ///
     /// One step of priority outweighs any age; the clamp of the priority
-    /// keeps the number exact.
+    /// keeps the number exact. An aged execution ranks before every priority.
     pub fn rank(&self) -> i64 {
-        self.spec.created_at.0 - i64::from(self.priority) * RANK_PER_PRIORITY
+        let priority = if self.is_aged() { AGED_PRIORITY } else { self.priority };
+        self.spec.created_at.0 - i64::from(priority) * RANK_PER_PRIORITY
+    }
+
+    /// Returns true from its ageing until its next lease.
+    pub fn is_aged(&self) -> bool {
+        self.extras.get().is_some_and(|extras| extras.aged_in == Some(self.lease_epoch))
     }
 
     /// Returns true if an ordinary claim may lease the execution at `now`: it is eligible and not granted to another
@@ -242,3 +252,6 @@ impl Execution {
 
 /// The distance between adjacent priorities in the eligible order.
 pub const RANK_PER_PRIORITY: i64 = 1_000_000_000_000;
+
+/// One above the highest priority.
+const AGED_PRIORITY: i32 = 9001;

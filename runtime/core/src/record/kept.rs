@@ -5,7 +5,7 @@
 //! needs one table for all kinds, and a kind is listed by walking the names.
 
 use super::flow::{FlowKey, FlowRecord};
-use super::{Record, RecordKey, SignalDedupKey, SuspendDedupKey, WaitKey, WaitRecord};
+use super::{KeptKind, NamedRecord, Record, RecordKey, SignalDedupKey, SuspendDedupKey, WaitKey, WaitRecord};
 use crate::codec::{decode, encode};
 use crate::error::EngineError;
 use crate::ids::WaitpointId;
@@ -13,72 +13,7 @@ use crate::time::TimestampMs;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// The kinds of kept records. The number opens every name and never changes.
-///
-/// Format 1 used 2 to 5 for waitpoints and signals, named without their execution. Those numbers stay reserved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[repr(u8)]
-pub enum KeptKind {
-    /// The waits of an execution.
-    Waits = 1,
-    /// The record of a suspend's idempotency key.
-    SuspendDedup = 6,
-    /// A suspended execution, in the list of them.
-    Suspended = 7,
-    /// The key ring.
-    Keyring = 8,
-    /// A waitpoint.
-    Waitpoint = 9,
-    /// A signal.
-    Signal = 10,
-    /// The bytes of a signal's payload.
-    SignalBytes = 11,
-    /// The record of a signal's idempotency key.
-    SignalDedup = 12,
-    /// The execution of a waitpoint.
-    WaitpointOwner = 13,
-    /// The header of a flow.
-    Flow = 32,
-    /// The counts of a flow.
-    Summary = 33,
-    /// A page of members.
-    MemberPage = 34,
-    /// A member.
-    Member = 35,
-    /// A dependency.
-    Edge = 36,
-    /// A page of the dependencies that leave a member.
-    OutPage = 37,
-    /// A page of the dependencies that enter a member.
-    InPage = 38,
-    /// The deferred work of a flow.
-    Continuation = 39,
-    /// The upstreams that a fired join cancels.
-    SiblingCancels = 40,
-    /// The members that a cancelled flow still has to end.
-    PendingCancels = 41,
-    /// The progress of building a flow from a declaration.
-    Build = 42,
-}
-
 impl KeptKind {
-    /// Returns true if stores can scan this kind. On Redis that costs an index entry for each record.
-    pub const fn is_listed(self) -> bool {
-        matches!(
-            self,
-            Self::SuspendDedup
-                | Self::Suspended
-                | Self::Waitpoint
-                | Self::Signal
-                | Self::SignalBytes
-                | Self::SignalDedup
-                | Self::Flow
-                | Self::Continuation
-                | Self::PendingCancels
-                | Self::Build
-        )
-    }
-
     /// Returns the records of this kind whose names begin with the id of an execution or a flow.
     pub const fn under(self, id: Uuid) -> KeptRange {
         KeptRange { kind: self, under: Some(id) }
@@ -112,7 +47,7 @@ impl KeptRange {
 }
 
 /// Signed numbers as bytes that sort alike.
-fn ordered(number: i64) -> [u8; 8] {
+pub fn ordered(number: i64) -> [u8; 8] {
     (number ^ i64::MIN).to_be_bytes()
 }
 
@@ -185,6 +120,7 @@ impl RecordKey {
         match self {
             Self::Wait(key) => Some(key.kept()),
             Self::Flow(key) => Some(key.kept()),
+            Self::Named(key) => Some((key.kind, name(key.kind, &[&key.name]))),
             Self::Execution(_) | Self::Attempt(_) | Self::Idempotency(_) | Self::Lane(_) => None,
         }
     }
@@ -195,6 +131,7 @@ macro_rules! codecs {
         fn bytes_of(record: &Record) -> Option<Result<Vec<u8>, EngineError>> {
             match record {
                 $($(Record::$wrap($records::$kind(kept)) => Some(encode(&**kept)),)+)+
+                Record::Named(named) => Some(named.encode()),
                 Record::Execution(_) | Record::Attempt(_) | Record::Idempotency(_) | Record::Lane(_) => None,
             }
         }
@@ -202,6 +139,7 @@ macro_rules! codecs {
         fn record_of(kind: KeptKind, bytes: &[u8]) -> Result<Record, EngineError> {
             match kind {
                 $($(KeptKind::$kind => Ok(Record::$wrap($records::$kind(Arc::new(decode(bytes)?)))),)+)+
+                _ => NamedRecord::decode(kind, bytes).map(Record::Named),
             }
         }
     };

@@ -6,25 +6,35 @@
 
 mod attempt;
 mod execution;
+mod extras;
 pub mod flow;
 mod grant;
 mod idempotency;
 mod kept;
+mod kinds;
 mod lane;
+mod lane_order;
 mod lease;
+pub mod limits;
+mod named;
 mod signal;
 mod suspend_dedup;
 mod suspension;
 mod wait;
 mod waitpoint;
+mod worker;
 
 pub use attempt::{Attempt, AttemptKey, Lineage};
-pub use execution::{AttemptTimeout, Execution, ExecutionSpec, Pending, Progress, ResultRef};
+pub use execution::{AttemptTimeout, Execution, ExecutionSpec, Pending, Progress, RANK_PER_PRIORITY, ResultRef};
+pub use extras::Extras;
 pub use grant::{Grant, GrantPurpose};
 pub use idempotency::{Idempotency, IdempotencyKey};
-pub use kept::{KeptKind, KeptRange};
+pub use kept::{KeptRange, ordered};
+pub use kinds::{KeptKind, NamedRecord};
 pub use lane::Lane;
+pub use lane_order::{LaneOrder, LaneVersion};
 pub use lease::{Holder, Lease, renewal_advice_ms};
+pub use named::{Kinded, Named, NamedKey};
 pub use signal::{
     INLINE_PAYLOAD_BYTES_MAX, Signal, SignalBytes, SignalDedup, SignalDedupKey, SignalKey, SignalPayload,
 };
@@ -35,6 +45,7 @@ pub use suspension::{
 };
 pub use wait::{WaitKey, WaitRecord};
 pub use waitpoint::{Waitpoint, WaitpointOwner, WaitpointState};
+pub use worker::Registration;
 
 use crate::ids::LaneId;
 use flow::{FlowKey, FlowRecord};
@@ -62,6 +73,8 @@ pub enum RecordKey {
     Wait(WaitKey),
     /// A record of a flow.
     Flow(FlowKey),
+    /// A record of any other kind.
+    Named(NamedKey),
 }
 
 impl From<WaitKey> for RecordKey {
@@ -86,6 +99,7 @@ impl RecordKey {
             Self::Lane(_) => "lane",
             Self::Wait(key) => key.kind(),
             Self::Flow(key) => key.kind(),
+            Self::Named(_) => "named",
         }
     }
 }
@@ -105,6 +119,8 @@ pub enum Record {
     Wait(WaitRecord),
     /// A record of a flow.
     Flow(FlowRecord),
+    /// A record of any other kind.
+    Named(NamedRecord),
 }
 
 impl Record {
@@ -117,6 +133,7 @@ impl Record {
             Self::Lane(lane) => RecordKey::Lane(lane.lane_id.clone()),
             Self::Wait(record) => RecordKey::Wait(record.key()),
             Self::Flow(record) => RecordKey::Flow(record.key()),
+            Self::Named(record) => record.key(),
         }
     }
 

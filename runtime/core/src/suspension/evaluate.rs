@@ -165,6 +165,23 @@ impl Progress {
         holds(condition, &mut self.seen.iter())
     }
 
+    /// Returns the number of signals that the condition lacks, and the keys at which one would count.
+    pub fn lacking<'a>(&self, condition: &'a ResumeCondition) -> (u32, BTreeSet<&'a str>) {
+        let (mut count, mut keys) = (0_u32, BTreeSet::new());
+        for (node, seen) in listening(condition).zip(&self.seen) {
+            let (lacks, counted) = match (node, seen) {
+                (ResumeCondition::Composite(CompositeBody::Count { n, count_kind, .. }), Seen::Count(ids)) => {
+                    (n.saturating_sub(ids.len() as u32), (*count_kind == CountKind::DistinctWaitpoints).then_some(ids))
+                }
+                _ => (u32::from(*seen == Seen::Single(false)), None),
+            };
+            count = count.saturating_add(lacks);
+            let is_open = |key: &&str| lacks > 0 && counted.is_none_or(|ids| !ids.contains(&digest(["", key])));
+            keys.extend(node.own_keys().iter().map(String::as_str).filter(is_open));
+        }
+        (count, keys)
+    }
+
     /// Takes a signal in and tells what it did.
     pub fn hear(&mut self, condition: &ResumeCondition, signal: &Heard<'_>) -> SignalEffect {
         let (mut named, mut matched, mut further) = (false, false, false);
@@ -228,16 +245,6 @@ fn holds(condition: &ResumeCondition, seen: &mut std::slice::Iter<'_, Seen>) -> 
 /// Returns the sixteen-byte id under which a counting node counts a signal. A sender's id is a digest of its type and
 /// identity. The type's length comes first, so that no two pairs give the same input.
 fn counted_as(node: &ResumeCondition, signal: &Heard<'_>) -> [u8; 16] {
-    let digest = |parts: [&str; 2]| {
-        let mut hash = Sha1::new();
-        hash.update((parts[0].len() as u64).to_le_bytes());
-        hash.update(parts[0]);
-        hash.update(parts[1]);
-        let full = hash.finalize();
-        let mut short = [0_u8; 16];
-        short.copy_from_slice(&full[..16]);
-        short
-    };
     match node {
         ResumeCondition::Composite(CompositeBody::Count { count_kind: CountKind::DistinctSources, .. }) => {
             digest([signal.source_type, signal.source_identity])
@@ -247,6 +254,16 @@ fn counted_as(node: &ResumeCondition, signal: &Heard<'_>) -> [u8; 16] {
         }
         _ => signal.signal_id.as_uuid().into_bytes(),
     }
+}
+
+fn digest(parts: [&str; 2]) -> [u8; 16] {
+    let mut hash = Sha1::new();
+    hash.update((parts[0].len() as u64).to_le_bytes());
+    hash.update(parts[0]);
+    hash.update(parts[1]);
+    let mut short = [0_u8; 16];
+    short.copy_from_slice(&hash.finalize()[..16]);
+    short
 }
 
 #[cfg(test)]

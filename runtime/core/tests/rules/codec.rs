@@ -7,8 +7,8 @@ use bytes::Bytes;
 use leasehold_core::codec::{RECORD_BYTES_MAX, RECORD_VERSION, Stored, decode, encode};
 use leasehold_core::command::{IssueGrantAndClaim, PromoteDelayed, REASON_BYTES_MAX, SetExecutionTag, UpdateProgress};
 use leasehold_core::error::EngineError;
-use leasehold_core::event::Event;
 use leasehold_core::ids::{AttemptId, LeaseId, Namespace, WorkerId};
+use leasehold_core::log::LogEntry;
 use leasehold_core::policy::POLICY_BYTES_MAX;
 use leasehold_core::record::{Attempt, AttemptTimeout, Execution, Idempotency, IdempotencyKey, Lane, Record};
 use leasehold_core::tags::{MAX_TAG_KEY_BYTES, MAX_TAG_VALUE_BYTES, MAX_TAGS};
@@ -93,7 +93,9 @@ fn every_kind_of_record_reads_back() {
                 Record::Attempt(attempt) => reads_back(&**attempt),
                 Record::Idempotency(idempotency) => reads_back(&**idempotency),
                 Record::Lane(lane) => reads_back(&**lane),
-                Record::Wait(_) | Record::Flow(_) => panic!("{record:?} in a world without waits and flows"),
+                Record::Wait(_) | Record::Flow(_) | Record::Named(_) => {
+                    panic!("{record:?} in a world without waits and flows")
+                }
             }
         }
         world.last.events.iter().for_each(reads_back);
@@ -173,7 +175,7 @@ fn noise_is_refused() {
         let mut bytes: Vec<u8> = (0..length % 300).map(|_| noise()).collect();
         bytes.insert(0, RECORD_VERSION);
         assert!(decode::<Execution>(&bytes).is_err());
-        drop(decode::<Event>(&bytes));
+        drop(decode::<LogEntry>(&bytes));
         drop(decode::<Attempt>(&bytes));
         drop(decode::<Lane>(&bytes));
         drop(decode::<Idempotency>(&bytes));

@@ -218,6 +218,6 @@ fn a_creation_is_silent_and_a_change_speaks_once() {
 }
 
 fn with_event(mut set: ChangeSet, execution_id: ExecutionId, fact: Fact) -> ChangeSet {
-    set.events.push(Event { execution_id, at: TimestampMs(0), facts: vec![fact] });
+    set.events.push(Event { execution_id, at: TimestampMs(0), facts: vec![fact] }.into());
     set
 }

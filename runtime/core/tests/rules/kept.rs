@@ -53,7 +53,7 @@ fn others() -> (World, Vec<Event>) {
     w.run(complete_args(id, fence)).unwrap();
     note(&w);
     w.create_with(|args| args.idempotency_key = Some("once".into()));
-    (w, events)
+    (w, events.into_iter().map(|entry| entry.event).collect())
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn the_names_and_bytes_of_every_record_are_these() {
     for event in &events {
         let bytes = encode(event).unwrap();
         line("event", "-", &bytes);
-        assert_eq!(decode::<Event>(&bytes).unwrap(), *event);
+        assert_eq!(decode::<leasehold_core::log::LogEntry>(&bytes).unwrap().event, *event);
     }
     assert_eq!(found, include_str!("golden/records-v1.txt"), "what stores hold has changed");
 }

@@ -223,7 +223,8 @@ impl Walk {
     /// A repeat at once leaves the state of one application. Renewals and
     /// progress only write the same once more.
     fn assert_repeatable(&self, command: &Command, first: &Decision) {
-        if first.changes.is_empty() {
+        // Only a numbered append may be repeated.
+        if first.changes.is_empty() || matches!(command, Command::AppendFrame(args) if args.sequence.is_none()) {
             return;
         }
         let repeat = self.world.decide(command);
@@ -323,6 +324,6 @@ fn assert_derived(decision: &Decision) {
     }
     for event in &decision.changes.events {
         let bytes = leasehold_core::codec::encode(event).unwrap();
-        assert_eq!(leasehold_core::codec::decode::<leasehold_core::event::Event>(&bytes).unwrap(), *event);
+        assert_eq!(leasehold_core::codec::decode::<leasehold_core::log::LogEntry>(&bytes).unwrap(), *event);
     }
 }

@@ -55,8 +55,8 @@ async fn a_listed_origin_may_call_with_three_methods() {
     let answer = preflight(&api, "https://b.org").await;
     assert_eq!(answer.status, StatusCode::NO_CONTENT);
     assert_eq!(answer.header("access-control-allow-origin"), Some("https://b.org"));
-    assert_eq!(answer.header("access-control-allow-methods"), Some("GET,POST,PUT"));
-    assert_eq!(answer.header("access-control-allow-headers"), Some("content-type"));
+    assert_eq!(answer.header("access-control-allow-methods"), Some("GET,POST,PUT,DELETE"));
+    assert_eq!(answer.header("access-control-allow-headers"), Some("content-type,last-event-id"));
     assert_eq!(answer.header("vary"), Some("origin"));
     let answer = api.send_with(Method::GET, "/v1/time", &[("origin", "https://b.org")], None).await;
     assert_eq!(answer.header("access-control-allow-origin"), Some("https://b.org"));
@@ -91,7 +91,7 @@ async fn a_preflight_needs_no_token_and_allows_to_send_one() {
     .await;
     let answer = preflight(&api, "https://a.org").await;
     assert_eq!(answer.status, StatusCode::NO_CONTENT);
-    assert_eq!(answer.header("access-control-allow-headers"), Some("content-type,authorization"));
+    assert_eq!(answer.header("access-control-allow-headers"), Some("content-type,authorization,last-event-id"));
     let answer = api.send_with(Method::GET, "/v1/time", &[("origin", "https://a.org")], None).await;
     assert_eq!(answer.status, StatusCode::UNAUTHORIZED);
     assert_eq!(answer.header("access-control-allow-origin"), Some("https://a.org"), "the page sees why");

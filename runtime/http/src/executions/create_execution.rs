@@ -15,6 +15,7 @@ use crate::error::Refusal;
 use crate::ids;
 use crate::ids::Placement;
 use crate::options::BodyLimits;
+use crate::trace::Traced;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -45,13 +46,11 @@ impl Repeatable {
             return Ok(CreateExecutionAnswer::Created { execution, public_state });
         }
         let differs = match &self.command {
-            Some(command) => api
-                .engine
-                .compare_execution(outcome.execution_id(), command)
-                .await?
-                .into_iter()
-                .map(str::to_owned)
-                .collect(),
+            Some(command) => match api.engine.compare_execution(outcome.execution_id(), command).await {
+                // A key may outlive its execution.
+                Err(leasehold_contract::EngineError::NotFound { .. }) => Vec::new(),
+                differs => differs?.into_iter().map(str::to_owned).collect(),
+            },
             None => Vec::new(),
         };
         if self.refuse_different && !differs.is_empty() {
@@ -104,9 +103,11 @@ pub(crate) fn policy_json(policy: &RawValue) -> Result<Bytes, Refusal> {
 
 pub(crate) async fn handle(
     State(api): State<Api>,
+    trace: Traced,
     Body(request): Body<CreateExecutionRequest>,
 ) -> Result<(StatusCode, Json<CreateExecutionAnswer>), Refusal> {
-    let (command, repeatable) = command(request, &api).await?;
+    let (mut command, repeatable) = command(request, &api).await?;
+    trace.attach(&mut command);
     let outcome = api.engine.create_execution(command).await?;
     let status = match outcome {
         CreateOutcome::Created { .. } => StatusCode::CREATED,

@@ -10,6 +10,7 @@ use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
 use crate::options::BodyLimits;
+use crate::trace::Traced;
 use axum::Json;
 use axum::extract::State;
 use futures::StreamExt;
@@ -28,6 +29,7 @@ impl Requested for CreateExecutionsRequest {
 
 pub(crate) async fn handle(
     State(api): State<Api>,
+    trace: Traced,
     Body(request): Body<CreateExecutionsRequest>,
 ) -> Result<Json<CreateExecutionsAnswer>, Refusal> {
     if request.executions.len() > BULK_MAX {
@@ -37,7 +39,8 @@ pub(crate) async fn handle(
     let mut commands = Vec::with_capacity(request.executions.len());
     let mut items = Vec::with_capacity(request.executions.len());
     for item in request.executions {
-        items.push(create_execution::command(item, &api).await.map(|(command, repeatable)| {
+        items.push(create_execution::command(item, &api).await.map(|(mut command, repeatable)| {
+            trace.attach(&mut command);
             commands.push(command);
             repeatable
         }));

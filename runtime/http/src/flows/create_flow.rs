@@ -9,6 +9,7 @@ use crate::body::{Body, Requested};
 use crate::error::Refusal;
 use crate::ids;
 use crate::options::BodyLimits;
+use crate::trace::Traced;
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -23,6 +24,7 @@ impl Requested for CreateFlowRequest {
 
 pub(crate) async fn handle(
     State(api): State<Api>,
+    trace: Traced,
     Body(request): Body<CreateFlowRequest>,
 ) -> Result<(StatusCode, Json<CreateFlowAnswer>), Refusal> {
     let given = ids::parse_optional("flow_id", request.flow_id.as_deref())?;
@@ -33,7 +35,7 @@ pub(crate) async fn handle(
     let namespace = ids::or_default("namespace", request.namespace.as_deref())?;
     if request.members.is_some() || request.edges.is_some() {
         let (members, edges) = (request.members.unwrap_or_default(), request.edges.unwrap_or_default());
-        let done = submit_flow::submit(&api, flow_id, request.flow_kind, namespace, members, edges).await?;
+        let done = submit_flow::submit(&api, &trace, flow_id, request.flow_kind, namespace, members, edges).await?;
         let ids = done.members.iter().map(|(name, id)| (name.clone(), id.plain())).collect();
         let told = |node_count, edge_count| CreatedFlow {
             flow_id,

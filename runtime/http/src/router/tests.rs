@@ -62,12 +62,12 @@ pub(crate) fn all_routes() -> impl Iterator<Item = (Method, String)> {
 async fn every_route_refuses_unknown_parameters_and_fields_but_not_now() {
     let api = Harness::new().await;
     for (method, path) in all_routes() {
-        let answer = api.send(method.clone(), &format!("{path}?now=1&state=failed"), None).await;
-        assert!(answer.error().contains("unknown parameter `state`"), "{method} {path}: {}", answer.body);
+        let answer = api.send(method.clone(), &format!("{path}?now=1&colour=red"), None).await;
+        assert!(answer.error().contains("unknown parameter `colour`"), "{method} {path}: {}", answer.body);
         assert_eq!(answer.header("cache-control"), Some("no-store"));
         if method != Method::GET {
-            let answer = api.send(method, &path, Some(json!({"now": 1, "state": 1}))).await;
-            assert!(answer.error().contains("unknown field `state`"), "{path}: {}", answer.body);
+            let answer = api.send(method, &path, Some(json!({"now": 1, "colour": 1}))).await;
+            assert!(answer.error().contains("unknown field `colour`"), "{path}: {}", answer.body);
         }
     }
 }

@@ -43,6 +43,10 @@ async fn displaced(shared: &Shared, exchange: &Exchange) {
 }
 
 async fn converse(stream: TcpStream, shared: &Shared, exchange: &Arc<Exchange>, is_spare: bool) {
+    // An item of a feed must not wait for the acknowledgement of the one before.
+    if let Err(error) = stream.set_nodelay(true) {
+        tracing::debug!(%error, "a connection keeps delaying small writes");
+    }
     let mut socket = Socket::new(stream, shared.idle_timeout);
     let ended = {
         let service = service_fn(|request| respond(request, shared, exchange, is_spare));
@@ -79,9 +83,9 @@ async fn respond(
 ) -> Result<Response, Infallible> {
     let awaits_consent = request.headers().contains_key(EXPECT);
     let mut request = request.map(|body| exchange.begin(body));
-    request.extensions_mut().insert(shared.closing.clone());
+    request.extensions_mut().insert(Closing(shared.closing.0.clone(), shared.closing.1.clone().filter(|_| !is_spare)));
     request.extensions_mut().insert(shared.listening);
-    let mut response = if is_spare && may_wait(request.uri().path()) {
+    let mut response = if is_spare && (may_wait(request.uri().path()) || super::blocks(request.uri())) {
         drop(request);
         Refusal::overloaded(&shared.limit_reached()).into_response()
     } else {

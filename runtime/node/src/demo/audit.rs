@@ -210,7 +210,7 @@ async fn stories(
         after = Some(last.id);
         for logged in &events {
             let Some(story) = stories.get_mut(&logged.event.execution_id) else {
-                strangers.insert(logged.event.execution_id);
+                strangers.extend(logged.event.execution());
                 continue;
             };
             for fact in &logged.event.facts {

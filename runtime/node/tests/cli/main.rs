@@ -9,9 +9,12 @@ mod flow_files;
 mod flows;
 mod front;
 mod inputs;
+mod looking;
 mod outcomes;
 mod restarts;
 mod schedule;
+mod streams;
+mod tail;
 mod tls;
 mod waits;
 

@@ -1,6 +1,7 @@
 //! `leasehold serve` as a process: what it refuses, what it says, how it ends.
 
 mod file;
+mod metrics;
 #[path = "../embed/older_sqlite.rs"]
 mod older_sqlite;
 mod process;

@@ -59,7 +59,7 @@ impl Site {
         format!("{FOLDER}/{fixture}/{store}.{ending}").into()
     }
 
-    fn address(&self) -> String {
+    pub fn address(&self) -> String {
         match self {
             Self::Sqlite(folder) => folder.path().join("work.db").to_str().unwrap().to_owned(),
             Self::Postgres(server) => server.url(),
@@ -117,13 +117,18 @@ impl Site {
         }
     }
 
-    /// Serves the store, compares its answers with the fixture's, and runs its waiting work to the end.
-    pub async fn check(&self, fixture: &str) {
+    /// Starts a server, and returns it with its URL.
+    pub async fn serve(&self) -> (tokio::process::Child, String) {
         let mut server = self.configured().command(&["serve"]).stderr(Stdio::inherit()).spawn().unwrap();
         let line = BufReader::new(server.stdout.take().unwrap()).lines().next_line().await.unwrap().unwrap();
+        (server, line.strip_prefix("listening on ").unwrap().to_owned())
+    }
+
+    /// Compares a server's answers with the fixture's, runs its waiting work to the end, and stops it.
+    pub async fn check(&self, fixture: &str, (mut server, url): (tokio::process::Child, String)) {
         let mut python = Command::new("python3");
         python.envs(Kind::Python.programs().unwrap().variables()).arg(format!("{FOLDER}/fixture.py"));
-        python.args(["check", line.strip_prefix("listening on ").unwrap()]).arg(self.file(fixture, "json"));
+        python.args(["check", &url]).arg(self.file(fixture, "json"));
         assert!(python.status().unwrap().success(), "{fixture}");
         terminate(&mut server).await;
     }

@@ -60,7 +60,7 @@ async fn a_second_node_waits_until_the_first_is_gone(store: &Configured) {
     let new = tokio::time::timeout(Duration::from_secs(60), taken).await.unwrap();
     assert_eq!(second.state(&new).await, "waiting");
     let all = store.diagnosis("partitions", &[]).await;
-    crate::assert_found(&all, "ok", "all 4 are held by live nodes");
+    crate::assert_found(&all, "ok", "all 69 are held by live nodes");
     crate::assert_found(&store.diagnosis("nodes", &[]).await, "ok", "1 live, 0 lapsed, 1 dead");
 }
 

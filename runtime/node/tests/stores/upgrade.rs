@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStderr};
 
 const SIGNALS: &str = "format-1-signals";
-const ALL: &[&str] = &["format-1", SIGNALS, "format-2"];
+const ALL: &[&str] = &["format-1", SIGNALS, "format-2", "format-3"];
 
 /// The upgrade of [`SIGNALS`] logs more turns than this.
 const TURNS: usize = 50;
@@ -57,7 +57,7 @@ async fn contents(site: &Site) -> (Vec<Record>, Vec<Ended>) {
     use KeptKind::{Signal, SignalBytes, SignalDedup, SuspendDedup, Waitpoint};
     assert_eq!(remaining(site).await, Value::Null);
     let (store, config, mut records) = (site.open().await, PartitionConfig::default(), Vec::new());
-    store.prepare(&config).await.unwrap();
+    assert_eq!(store.prepare(&config).await.unwrap().born_format, 2);
     for partition in config.flows() {
         for execution in store.list_executions(partition, None, PAGE_MAX).await.unwrap() {
             assert!(store.old_records(partition, 2..=5, None).await.unwrap().rows.is_empty());
@@ -73,6 +73,7 @@ async fn contents(site: &Site) -> (Vec<Record>, Vec<Ended>) {
         let found = store.load(waitpoint.execution_id.home(), &[key], &[]).await.unwrap().records;
         assert_eq!(found, [Some(Record::Wait(WaitRecord::WaitpointOwner(waitpoint.owner().into())))]);
     }
+    assert_eq!(store.list_newest(false, None, PAGE_MAX).await.unwrap().len(), 32);
     let ended = store.list_ended(None, PAGE_MAX).await.unwrap();
     store.close().await;
     assert_eq!((records.len(), ended.len()), (51 * 2 + 150 * 3, 5), "51 suspensions, 150 signals, 5 ends");
@@ -129,7 +130,7 @@ macro_rules! on_each {
                 let site = Site::$site();
                 for fixture in $fixtures {
                     site.restore(fixture);
-                    site.check(fixture).await;
+                    site.check(fixture, site.serve().await).await;
                 }
             }
 
@@ -149,12 +150,12 @@ on_each! {
     cluster: [SIGNALS];
 }
 
-/// `register` and `bury` send what the programs of format 1 send.
+/// `register` and `bury` send what an older program sends.
 async fn older_nodes(site: &Site, register: impl Fn(&str) -> bool, bury: impl Fn()) {
     assert!(register(OLD_NODE));
     let before = remaining(site).await;
-    assert_eq!((&before["to_format"], &before["waits_for"]), (&json!(2), &json!([OLD_NODE])));
-    assert!(before["partitions"].as_u64().unwrap() >= 25);
+    assert_eq!((&before["to_format"], &before["waits_for"]), (&json!(3), &json!([OLD_NODE])));
+
     assert!(site.configured().done(&["migrate", "--dry-run"]).await.contains(OLD_NODE));
 
     let mut waiting = ["serve", "migrate", "migrate"].map(|command| Logged::start(site, command));
@@ -175,30 +176,35 @@ async fn older_nodes(site: &Site, register: impl Fn(&str) -> bool, bury: impl Fn
 async fn postgres_waits_for_an_older_node_and_admits_none_afterwards() {
     let site = Site::postgres();
     let Site::Postgres(server) = &site else { unreachable!() };
-    site.restore(SIGNALS);
-    let register = |node: &str| {
-        let columns = "leasehold.nodes (node, expires_at, dead, commit_seq, fence, time)";
-        let expiry = "extract(epoch FROM now()) * 1000 + 200000";
-        server.sql(&format!("INSERT INTO {columns} VALUES ('{node}', {expiry}, false, 0, 0, 0)")).is_ok()
-    };
-    older_nodes(&site, register, || drop(server.sql("UPDATE leasehold.nodes SET dead = true").unwrap())).await;
+    for (fixture, column, value) in [(SIGNALS, "", ""), ("format-2", ", format", ", 2")] {
+        site.restore(fixture);
+        assert_eq!(remaining(&site).await["partitions"].as_u64().unwrap() >= 25, fixture == SIGNALS);
+        let register = |node: &str| {
+            let columns = format!("leasehold.nodes (node, expires_at, dead, commit_seq, fence, time{column})");
+            let expiry = "extract(epoch FROM now()) * 1000 + 200000";
+            server.sql(&format!("INSERT INTO {columns} VALUES ('{node}', {expiry}, false, 0, 0, 0{value})")).is_ok()
+        };
+        older_nodes(&site, register, || drop(server.sql("UPDATE leasehold.nodes SET dead = true").unwrap())).await;
+    }
 }
 
 #[tokio::test]
 async fn valkey_waits_for_an_older_node_and_admits_none_afterwards() {
     let site = Site::valkey();
     let Site::Redis(server) = &site else { unreachable!() };
-    site.restore(SIGNALS);
-    // The fixture holds the functions of its program. Two spaces enclose an empty argument.
     let send = |line: &str| server.command(&line.split(' ').collect::<Vec<_>>());
-    let commit = || send("FCALL leasehold_v2_commit 2 leasehold:{p0}:head leasehold:{p0}:execution 7 7 0 0 1   0 0");
-    send("HSET leasehold:{p0}:head epoch 7 nonce 7 seq 0").unwrap();
-    assert_eq!(commit().unwrap(), Reply::Integer(1));
-
-    let register = |node: &str| send(&format!("FCALL leasehold_v2_register 1 leasehold:{{s}}:nodes {node}  200000 1"));
-    let bury = || drop(send(&format!("FCALL leasehold_v2_bury 1 leasehold:{{s}}:nodes {OLD_NODE}  1")).unwrap());
-    older_nodes(&site, |node| register(node).is_ok(), bury).await;
-    assert_eq!(commit().unwrap(), Reply::Integer(0), "a node that thaws writes nothing");
+    for (fixture, version, nodes) in [(SIGNALS, 2, "leasehold:{s}:nodes"), ("format-2", 3, "leasehold:{s}:roster")] {
+        site.restore(fixture);
+        assert_eq!(remaining(&site).await["partitions"], 256);
+        // The fixture holds the functions of its program. Two spaces enclose an empty argument.
+        let call = |line: &str| send(&format!("FCALL leasehold_v{version}_{line}"));
+        let commit = || call("commit 2 leasehold:{p0}:head leasehold:{p0}:execution 7 7 0 0 1   0 0");
+        send("HSET leasehold:{p0}:head epoch 7 nonce 7 seq 0").unwrap();
+        assert_eq!(commit().unwrap(), Reply::Integer(1));
+        let register = |node: &str| call(&format!("register 1 {nodes} {node}  200000 1")).is_ok();
+        older_nodes(&site, register, || drop(call(&format!("bury 1 {nodes} {OLD_NODE}  1")).unwrap())).await;
+        assert_eq!(commit().unwrap(), Reply::Integer(0), "a node that thaws writes nothing");
+    }
 }
 
 #[tokio::test]
@@ -212,7 +218,7 @@ async fn a_partition_whose_upgrade_was_lost_is_not_taken_before_it_is_converted_
     server.command(&["HDEL", "leasehold:{p0}:head", "format"]).unwrap();
     let take = async || store.take_partitions(node, 1, &[Partition::flow(0)], 0).await;
     assert!(take().await.unwrap_err().to_string().contains("leasehold migrate"));
-    assert_eq!(remaining(&site).await, json!({"to_format": 2, "partitions": 1, "waits_for": []}));
+    assert_eq!(remaining(&site).await, json!({"to_format": 3, "partitions": 1, "waits_for": []}));
     Logged::start(&site, "migrate").finishes().await;
     assert_eq!(take().await.unwrap().len(), 1);
 }

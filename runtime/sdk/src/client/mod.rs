@@ -2,6 +2,9 @@
 
 mod events;
 mod flow;
+mod follow;
+mod lanes;
+mod looking;
 mod operate;
 mod signal;
 mod submission;

@@ -5,9 +5,10 @@ use futures::future::{BoxFuture, FutureExt};
 use leasehold_actors::EngineHandle;
 use leasehold_contract::{CreateExecution, CreateOutcome, EngineResult, Executions, Operator};
 use leasehold_core::error::EngineError;
-use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
+use leasehold_core::ids::{BudgetId, ExecutionId, LaneId, Namespace, QuotaPolicyId};
 use leasehold_core::policy::ExecutionPolicy;
 use leasehold_core::time::TimestampMs;
+use leasehold_core::trace::TraceContext;
 use leasehold_input::{InputError, instant_ms};
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,15 +32,31 @@ pub struct Submission {
     args: CreateExecution,
     given_id: Option<ExecutionId>,
     names_namespace: bool,
+    budgets: Vec<BudgetId>,
+    quota: Option<QuotaPolicyId>,
+    retention_ms: Option<u64>,
     delay: Option<Duration>,
     deadline: Option<Duration>,
+    trace: Option<TraceContext>,
     /// The first refused argument.
     refused: Option<EngineError>,
 }
 
 impl Submission {
     pub(super) fn new(client: Client, args: CreateExecution) -> Self {
-        Self { client, args, given_id: None, names_namespace: false, delay: None, deadline: None, refused: None }
+        Self {
+            client,
+            args,
+            given_id: None,
+            names_namespace: false,
+            budgets: Vec::new(),
+            quota: None,
+            retention_ms: None,
+            delay: None,
+            deadline: None,
+            trace: None,
+            refused: None,
+        }
     }
 
     pub(super) fn refuse(mut self, error: EngineError) -> Self {
@@ -119,6 +136,27 @@ impl Submission {
         }
     }
 
+    /// Attaches a budget. The execution does not start while that is spent.
+    pub fn budget(mut self, id: BudgetId) -> Self {
+        self.budgets.push(id);
+        self
+    }
+
+    /// Attaches a quota policy. Each lease of the execution takes one of its slots.
+    pub fn quota(mut self, id: QuotaPolicyId) -> Self {
+        self.quota = Some(id);
+        self
+    }
+
+    /// Keeps it for this time after its end, in place of the rule of its lane. Less than a second is refused.
+    pub fn keep_for(mut self, time: Duration) -> Self {
+        self.retention_ms = Some(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
+        match leasehold_core::retention::check_age("keep_for", self.retention_ms) {
+            Ok(()) => self,
+            Err(error) => self.refuse(error),
+        }
+    }
+
     /// Not before this time has passed.
     pub fn delay(mut self, delay: Duration) -> Self {
         self.delay = Some(delay);
@@ -153,6 +191,12 @@ impl Submission {
     /// Names the encoding of the payload, for its readers.
     pub fn payload_encoding(mut self, encoding: impl Into<Arc<str>>) -> Self {
         self.args.payload_encoding = Some(encoding.into());
+        self
+    }
+
+    /// Names the span that submits. The handler extracts it as [`Trace`](crate::Trace).
+    pub fn trace(mut self, trace: impl Into<Option<TraceContext>>) -> Self {
+        self.trace = trace.into();
         self
     }
 
@@ -196,7 +240,11 @@ impl Submission {
         if !submitted.duplicate {
             return Ok((submitted, Vec::new()));
         }
-        Ok((submitted, client.engine().compare_execution(submitted.execution_id, &request).await?))
+        match client.engine().compare_execution(submitted.execution_id, &request).await {
+            // A key may outlive its execution.
+            Err(EngineError::NotFound { .. }) => Ok((submitted, Vec::new())),
+            differs => Ok((submitted, differs?)),
+        }
     }
 
     /// The arguments it would be sent with, under an id of its own, for a
@@ -234,6 +282,16 @@ impl Submission {
         }
         let env = self.client.inner.engine.env();
         let mut args = self.args;
+        if !self.budgets.is_empty() || self.quota.is_some() || self.retention_ms.is_some() {
+            let given = args.policy_json.as_deref().filter(|json| !json.is_empty()).unwrap_or(b"{}");
+            let mut policy = serde_json::from_slice(given)
+                .map_err(|error| EngineError::invalid_input(format!("policy: {error}")))?;
+            leasehold_input::attach_limits(&mut policy, &self.budgets, self.quota);
+            if let (Some(members), Some(ms)) = (policy.as_object_mut(), self.retention_ms) {
+                members.insert("retention_ms".to_owned(), ms.into());
+            }
+            args.policy_json = Some(policy.to_string().into());
+        }
         let now = env.time.now();
         let after = |time: Duration| now.plus(u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
         if let Some(delay) = self.delay {
@@ -246,6 +304,9 @@ impl Submission {
             let uuid = env.entropy.ordered_uuid(now.0);
             env.new_executions.execution_id(&args.namespace, args.idempotency_key.as_deref(), uuid)
         });
+        if let Some(trace) = &self.trace {
+            trace.attach(&mut args.policy_json);
+        }
         Ok((args, self.given_id.is_none()))
     }
 }

@@ -50,6 +50,7 @@ pub struct RemoteWorker {
     lease_ttl: Duration,
     cancel_grace: Duration,
     handlers: Handlers,
+    version: Option<String>,
 }
 
 impl RemoteWorker {
@@ -65,6 +66,7 @@ impl RemoteWorker {
             client: Client::new(url, token).map_err(|error| RemoteError::unanswered(&error))?,
             worker_id: "worker".to_owned(),
             instance_id: None,
+            version: None,
             lanes: vec![crate::DEFAULT_LANE.to_owned()],
             capabilities: Vec::new(),
             slots: 64,
@@ -103,6 +105,13 @@ impl RemoteWorker {
     #[must_use]
     pub fn lanes<L: Into<String>>(mut self, lanes: impl IntoIterator<Item = L>) -> Self {
         self.lanes = lanes.into_iter().map(Into::into).collect();
+        self
+    }
+
+    /// Sets the version of the program, which the list of workers shows.
+    #[must_use]
+    pub fn version(mut self, version: impl Into<String>) -> Self {
+        self.version = Some(version.into());
         self
     }
 
@@ -183,9 +192,10 @@ impl RemoteWorker {
             panics_window: Duration::ZERO,
             cancel_grace: self.cancel_grace,
         };
+        let profile = leasehold_fleet::FleetProfile::new(self.handlers.by_kind.keys(), self.version.as_deref());
         let handler =
             move |task, context: HandlerContext<Server>| self.handlers.run(task, Origin::Remote(context.erased()));
-        FleetHandle::start(server, options, Arc::new(handler)).await
+        FleetHandle::start_as(server, options, profile, Arc::new(handler)).await
     }
 }
 

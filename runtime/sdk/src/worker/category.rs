@@ -36,3 +36,6 @@ pub const WAIT_LEASE_LOST: &str = "wait_lease_lost";
 
 /// The engine refuses the suspension that the handler returned.
 pub const HANDLER_SUSPEND: &str = leasehold_fleet::CATEGORY_SUSPEND;
+
+/// A hard limit of a budget was breached.
+pub const BUDGET_EXCEEDED: &str = "budget_exceeded";

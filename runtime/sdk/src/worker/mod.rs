@@ -6,19 +6,25 @@
 mod actor_handler;
 pub mod category;
 mod extract;
+mod frames;
 mod handler;
 mod outcome;
 #[cfg(feature = "engine")]
 mod runtime;
+mod spend;
+mod trace;
 mod upstreams;
 
 #[cfg(feature = "engine")]
 pub use actor_handler::{ActorHandler, ActorTask};
 pub use extract::{Call, Cancel, Data, FenceOf, FromCall, Payload, PayloadBytes, Rejection, TaskInfo};
+pub use frames::Frames;
 pub use handler::{IntoHandler, KindHandler};
 pub use outcome::{HandlerError, IntoOutcome, Json};
 #[cfg(feature = "engine")]
 pub use runtime::{Context, Worker, WorkerBuilder, WorkerRuntime};
+pub use spend::{Reserved, Spend, SpendError};
+pub use trace::Trace;
 pub use upstreams::Upstreams;
 #[cfg(feature = "remote")]
 pub(crate) use {extract::Origin, handler::Handlers};

@@ -26,7 +26,7 @@ impl WorkerRuntime {
         let instance_id =
             WorkerInstanceId::try_new(format!("worker-{instance}")).unwrap_or_else(|_| WorkerInstanceId::new("worker"));
         let options = FleetOptions::new(worker_id, instance_id, vec![LaneId::new(crate::client::DEFAULT_LANE)]);
-        WorkerBuilder { engine, options, handlers: Handlers::default(), refused: None }
+        WorkerBuilder { engine, options, handlers: Handlers::default(), version: None, refused: None }
     }
 }
 
@@ -35,6 +35,7 @@ pub struct WorkerBuilder {
     engine: EngineHandle,
     options: FleetOptions,
     handlers: Handlers,
+    version: Option<String>,
     /// The first refused argument; told by [`Self::start`].
     refused: Option<EngineError>,
 }
@@ -69,6 +70,13 @@ impl WorkerBuilder {
     pub fn lanes<L: AsRef<str>>(self, lanes: impl IntoIterator<Item = L>) -> Self {
         let lanes: Result<Vec<_>, _> = lanes.into_iter().map(LaneId::try_new).collect();
         self.set(lanes, |options, lanes| options.lanes = lanes)
+    }
+
+    /// Sets the version of the program, which the list of workers shows.
+    #[must_use]
+    pub fn version(mut self, version: impl Into<String>) -> Self {
+        self.version = Some(version.into());
+        self
     }
 
     /// Sets the capabilities that the worker offers.
@@ -133,8 +141,9 @@ impl WorkerBuilder {
         if let Some(error) = self.refused {
             return Err(error);
         }
+        let profile = leasehold_fleet::FleetProfile::new(self.handlers.by_kind.keys(), self.version.as_deref());
         let handler = move |task, context| self.handlers.run(task, Origin::Local(context));
-        let fleet = FleetHandle::start(self.engine, self.options, Arc::new(handler)).await?;
+        let fleet = FleetHandle::start_as(self.engine, self.options, profile, Arc::new(handler)).await?;
         Ok(Worker { fleet })
     }
 }

@@ -14,6 +14,7 @@ async fn a_mistaken_argument_is_refused_alone_in_a_flow_and_for_the_inbox() {
     for (submission, cause) in [
         (new().priority(-10), "9000"),
         (new().priority(9001), "9000"),
+        (new().keep_for(std::time::Duration::ZERO), "below 1 s"),
         (new().delay_until(SECONDS), "as seconds"),
         (new().deadline_at(SECONDS), "as seconds"),
         (new().policy_json(r#"{"retry_policy": {"retries": 5}}"#), "did you mean `max_retries`"),
@@ -24,6 +25,8 @@ async fn a_mistaken_argument_is_refused_alone_in_a_flow_and_for_the_inbox() {
         assert_eq!(submission.clone().into_create().unwrap_err().to_string(), error.to_string());
         assert_eq!(rig.client.flow("f").node("a", submission).await.unwrap_err().to_string(), error.to_string());
     }
+    let kept = new().keep_for(std::time::Duration::from_secs(2)).policy_json("{}").into_create().unwrap();
+    assert_eq!(kept.policy_json.unwrap(), r#"{"retention_ms":2000}"#);
     let stored = |json| new().policy_json(json).into_create().unwrap().policy_json.unwrap();
     assert_eq!(stored(r#"{"max_retries": 2}"#), r#"{"retry_policy":{"max_retries":2}}"#);
     assert_eq!(stored(r#"{ "retry_policy": {} }"#), r#"{ "retry_policy": {} }"#);

@@ -5,6 +5,7 @@ mod flows;
 mod handlers;
 mod inputs;
 mod leases;
+mod limits;
 mod mistakes;
 mod rig;
 mod spans;

@@ -1,6 +1,7 @@
 //! Remote workers against a server on a real socket.
 
 mod proxy;
+mod traces;
 
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{SystemClock, SystemEntropy};

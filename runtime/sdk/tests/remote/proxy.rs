@@ -13,6 +13,9 @@ use tokio_util::sync::CancellationToken;
 /// Stands for the answer of a proxy that only counts.
 const PASS: &str = "pass";
 
+/// Stands for a proxy that forwards the request and hangs up at its answer.
+const LOSE: &str = "lose";
+
 /// Answers the first request for `route` itself, and counts all of them.
 async fn proxy(rig: &Rig, route: &'static str, answer: &'static str) -> (RemoteWorker, watch::Receiver<u32>) {
     let (url, counted) = listen(rig, route, answer).await;
@@ -39,18 +42,20 @@ async fn relay(
     answer: &str,
     count: watch::Sender<u32>,
 ) -> std::io::Result<()> {
+    let mut losing = false;
     loop {
         let (mut up, mut down) = (Vec::with_capacity(8192), Vec::with_capacity(8192));
         let read = tokio::select! {
             read = client.read_buf(&mut up) => read?,
             read = server.read_buf(&mut down) => read?,
         };
-        if read == 0 {
+        if read == 0 || losing && !down.is_empty() {
             return Ok(());
         }
         if String::from_utf8_lossy(&up).contains(route) {
             count.send_modify(|count| *count += 1);
-            if *count.borrow() == 1 && answer != PASS {
+            losing = *count.borrow() == 1 && answer == LOSE;
+            if *count.borrow() == 1 && answer != PASS && !losing {
                 client.write_all(answer.as_bytes()).await?;
                 return client.read_to_end(&mut up).await.map(drop);
             }
@@ -187,4 +192,48 @@ async fn renewals_that_are_pending_together_share_a_request_and_keep_their_own_a
     let answers = futures::future::join_all([60_000, 0, 60_000].map(renew)).await;
     let codes: Vec<_> = answers.into_iter().map(|answer| answer.err().map(|error| error.code())).collect();
     assert_eq!((codes, *requests.borrow()), (vec![None, Some("invalid_input"), None], 1));
+}
+
+#[tokio::test]
+async fn a_worker_lists_itself_and_works_where_the_server_has_no_registry() {
+    use leasehold_contract::{ListWorkers, Workers};
+    let rig = Rig::start().await;
+    let older = "HTTP/1.1 404 Not Found\r\nconnection: close\r\ncontent-length: 20\r\n\r\n{\"error\":\"no route\"}";
+    let (worker, mut registrations) = proxy(&rig, "/v1/workers HTTP", older).await;
+    tokio::spawn(worker.on("work", || async {}).run(CancellationToken::new()));
+    registrations.changed().await.unwrap();
+    let id = rig.client.submit("work", "").await.unwrap().execution_id;
+    assert!(rig.client.wait(id, PATIENCE).await.unwrap().is_success());
+
+    tokio::spawn(rig.worker().lanes(["mail"]).version("1.4").on("send", || async {}).run(CancellationToken::new()));
+    let listed = async {
+        loop {
+            let args = ListWorkers { lane_id: "mail".parse().ok(), ..ListWorkers::default() };
+            match rig.engine.list_workers(args).await.unwrap().items.pop() {
+                Some(entry) => return entry,
+                None => tokio::task::yield_now().await,
+            }
+        }
+    };
+    let entry = tokio::time::timeout(PATIENCE, listed).await.unwrap();
+    assert_eq!((entry.version.as_deref(), entry.kinds.concat().as_str()), (Some("1.4"), "send"));
+}
+
+#[tokio::test]
+async fn a_frame_whose_answer_is_lost_is_appended_once() {
+    use leasehold_sdk::{FollowItem, Frames};
+    let rig = Rig::start().await;
+    let (worker, appends) = proxy(&rig, "/frames HTTP", LOSE).await;
+    let handler = |frames: Frames| async move {
+        tokio::try_join!(frames.send("a"), frames.send(vec![0; 65_536]))?;
+        Ok::<_, HandlerError>("done")
+    };
+    tokio::spawn(worker.on("work", handler).run(CancellationToken::new()));
+    let id = rig.client.submit("work", "").await.unwrap().execution_id;
+    let items: Vec<_> = futures::TryStreamExt::try_collect(rig.client.follow(id).await.unwrap()).await.unwrap();
+    let [FollowItem::Frame(a), FollowItem::Frame(b), _, FollowItem::Ended(end)] = &items[..] else {
+        panic!("{}", items.len())
+    };
+    assert_eq!((a.payload.len(), b.payload.len(), end.result.as_deref()), (1, 65_536, Some("done")));
+    assert_eq!(*appends.borrow(), 3);
 }

@@ -11,7 +11,33 @@ use leasehold_core::ids::ExecutionId;
 /// |draw, execution_id| leasehold_contract::Example { execution_id, reason: draw.text() }.into(),
 /// ```
 const DRAWS: &[fn(&Chooser<'_>, ExecutionId) -> Call] = &[
+    // These times outlast a program. Its runner ends with an act that removes.
+    |draw, id| match (draw.dice.below(5), Some(draw.dice.pick(&[30, 1 << 32, u64::MAX]))) {
+        (0, _) => leasehold_contract::GetRetention { lane_id: Some(draw.lane_of(id)) }.into(),
+        (1, max_age_ms) => leasehold_contract::SetRetention { max_age_ms, ..Default::default() }.into(),
+        (2, max_age_ms) => leasehold_contract::SetFlowRetention::new(draw.flow_id(), max_age_ms).into(),
+        (3, _) => leasehold_contract::TrimRetention::default().into(),
+        _ => leasehold_contract::ReadRemovalHorizon { execution_id: Some(id), flow_id: None }.into(),
+    },
+    |_, _| leasehold_contract::ReadStats { wait_ms: Some(1000), ..Default::default() }.into(),
+    |draw, id| leasehold_contract::ReadLaneDemand::new(draw.lane_of(id)).into(),
     |draw, execution_id| leasehold_contract::HoldExecution { execution_id, reason: draw.maybe_text() }.into(),
+    |draw, id| {
+        use leasehold_contract::{EventCursor, Subscribe};
+        let args = Subscribe { execution_id: Some(id), ..Subscribe::after(EventCursor::START) };
+        match draw.dice.below(5) {
+            0 => Call::SubscribeLeaseHistory(args.into()),
+            1 => Call::SubscribeCompletion(args.into()),
+            2 => Call::SubscribeSignalDelivery(args.into()),
+            3 => Call::SubscribeInstanceTags(args.into()),
+            _ => args.into(),
+        }
+    },
+    |draw, _| draw.lane_state(),
+    |draw, _| draw.registry(),
+    |draw, _| draw.registry(),
+    |draw, id| draw.looking(id),
+    |draw, id| draw.bulk(id),
     |_, execution_id| leasehold_contract::ReleaseHold { execution_id }.into(),
     |draw, id| leasehold_contract::DescribeLane { lane_id: draw.lane_of(id), limit: None }.into(),
 ];

@@ -8,9 +8,13 @@ mod creates;
 mod derived;
 mod flows;
 mod holders;
+mod limits;
+mod looking;
 mod operator;
 mod outside;
+mod streams;
 mod waits;
+mod workers;
 
 use crate::arguments::{self, LANES, WORKERS};
 use crate::call::Call;
@@ -81,8 +85,16 @@ impl Chooser<'_> {
         if self.model.known.is_empty() {
             return vec![self.create()];
         }
+        if self.dice.one_in(45) {
+            return self.limiting();
+        }
         if let Some(call) = self.derived() {
             return vec![call];
+        }
+        if self.dice.one_in(25)
+            && let Some(calls) = self.streaming()
+        {
+            return calls;
         }
         let Profile { waits, flows, reads, population, .. } = self.profile;
         match self.dice.below(100) {

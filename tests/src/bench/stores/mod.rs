@@ -95,6 +95,9 @@ pub(super) trait Store: Send + Sync {
     /// filled over weeks.
     async fn rest(&self) -> BenchResult<()>;
 
+    /// Returns the size of the tables with their indexes, of the file after a checkpoint, or of the memory in use.
+    async fn live_bytes(&self) -> BenchResult<f64>;
+
     /// Someone who writes to the inbox; none where there is no inbox.
     async fn outsider(&self) -> BenchResult<Option<Box<dyn Outsider>>>;
 

@@ -41,6 +41,18 @@ fn priority(execution_id: ExecutionId, new_priority: i32) -> ChangePriority {
 }
 
 broken_by! {
+    a_payload_that_outlives_its_execution_is_found: Remains, async |bench: &mut Workbench| {
+        use leasehold_core::retention::{Cuts, Place};
+        let (id, at) = (bench.completed().await, TimestampMs(i64::MAX));
+        let cuts = Arc::new(Cuts { at, rules: Arc::default(), places: vec![Some(Place::behind(at))] });
+        let removal = leasehold_core::command::RemoveExecutions { partition: id.home(), ids: vec![id], cuts };
+        bench.run_but(removal, |set| set.blobs.clear()).await;
+    };
+    a_lost_frame_is_found: Stream, async |bench: &mut Workbench| {
+        let held = bench.running().await;
+        let append = leasehold_contract::AppendFrame::new(held.execution_id, held.fence(), ["a".into(), "b".into()]);
+        bench.run_but(append, |set| drop(set.changes.remove(1))).await;
+    };
     a_store_that_does_not_answer_is_found: Readable, async |bench: &mut Workbench| {
         bench.backend.faults().next_read(CallFault::Busy);
     };
@@ -124,6 +136,14 @@ broken_by! {
     a_lapse_entry_left_behind_is_found: LapseScan, async |bench: &mut Workbench| {
         let claimed = bench.running().await;
         bench.run_but(renewal(&claimed), forget_old).await;
+    };
+    a_lane_state_that_nobody_ordered_is_found: LaneState, async |bench: &mut Workbench| {
+        let creation = bench.creation();
+        bench.run_but(creation, |set| for change in &mut set.changes {
+            if let Some(Record::Lane(lane)) = &mut change.new {
+                Arc::make_mut(lane).state = leasehold_core::state::LaneState::Paused;
+            }
+        }).await;
     };
     a_lane_that_is_not_listed_is_found: LaneList, async |bench: &mut Workbench| {
         let creation = bench.creation();

@@ -181,7 +181,7 @@ broken_by! {
         let other = signal(bench, id, &to, "other");
         bench.run_but(other, |set| {
             for event in &mut set.events {
-                event.facts.extend(event.facts.clone());
+                event.facts.extend_from_within(..);
             }
         }).await;
     };

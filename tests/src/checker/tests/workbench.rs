@@ -272,7 +272,7 @@ pub fn keep_facts(set: &mut ChangeSet, keep: impl Fn(&Fact) -> bool) {
 /// Tells every fact twice.
 pub fn tell_twice(set: &mut ChangeSet) {
     for event in &mut set.events {
-        event.facts.extend(event.facts.clone());
+        event.facts.extend_from_within(..);
     }
 }
 

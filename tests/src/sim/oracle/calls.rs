@@ -41,6 +41,7 @@ impl Oracle {
             Ok(reply) => {
                 self.of_executions(call, reply);
                 self.of_waits(call, reply);
+                self.streams.answered(call, reply)?;
                 self.of_flows(call, reply);
                 Ok(())
             }

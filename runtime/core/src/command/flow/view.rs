@@ -180,7 +180,9 @@ impl<'a> FlowView<'a> {
     ///
     /// `execution_not_found`.
     pub(super) fn execution(&mut self, id: ExecutionId) -> Result<Arc<Execution>, Halt> {
-        self.find_execution(id)?.ok_or_else(|| EngineError::execution_not_found().into())
+        let found = self.view.execution(id);
+        self.go_on()?;
+        Ok(found?)
     }
 
     /// Bytes beside an execution, as this step leaves them.

@@ -1,12 +1,12 @@
 //! `claim_execution`: use a grant and start a new attempt.
 
 use crate::command::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
-use crate::command::{Decide, grants, text};
+use crate::command::{Decide, grants, lanes, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, ContentionKind};
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, AttemptIndex, ExecutionId, LaneId, LeaseId, WorkerId, WorkerInstanceId};
-use crate::record::{Execution, Holder};
+use crate::record::{Execution, Holder, RecordKey};
 use crate::state::{AttemptState, OwnershipState};
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -62,6 +62,10 @@ impl Decide for ClaimExecution {
         self.execution_id
     }
 
+    fn further_keys(&self) -> Vec<RecordKey> {
+        vec![RecordKey::Lane(self.lane_id.clone())]
+    }
+
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<ClaimedExecution, Rejection> {
         leasing::check_ttl(self.lease_ttl_ms)?;
         text::optional(text::document, "attempt_policy_json", self.attempt_policy_json.as_deref())?;
@@ -72,6 +76,7 @@ impl Decide for ClaimExecution {
             return Err(ContentionKind::ExecutionNotLeaseable.into());
         }
         grants::require(view, &execution, &self.worker_id, &self.worker_instance_id, now)?;
+        lanes::require_open(view, &execution)?;
         let grantee = Grantee {
             worker_id: self.worker_id.clone(),
             worker_instance_id: self.worker_instance_id.clone(),

@@ -2,11 +2,11 @@
 //! attempt.
 
 use crate::command::leasing::{self, ClaimedExecution, Grantee};
-use crate::command::{Decide, grants};
+use crate::command::{Decide, grants, lanes};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, EngineError};
 use crate::ids::{AttemptIndex, ExecutionId, LaneId, LeaseId, WorkerId, WorkerInstanceId};
-use crate::record::Holder;
+use crate::record::{Holder, RecordKey};
 use crate::state::AttemptState;
 use crate::view::View;
 
@@ -43,6 +43,10 @@ impl Decide for ClaimResumedExecution {
         self.execution_id
     }
 
+    fn further_keys(&self) -> Vec<RecordKey> {
+        vec![RecordKey::Lane(self.lane_id.clone())]
+    }
+
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<ClaimedExecution, Rejection> {
         leasing::check_ttl(self.lease_ttl_ms)?;
         let now = context.now;
@@ -59,6 +63,7 @@ impl Decide for ClaimResumedExecution {
             return Err(ContentionKind::ExecutionNotLeaseable.into());
         }
         grants::require(view, &execution, &self.worker_id, &self.worker_instance_id, now)?;
+        lanes::require_open(view, &execution)?;
         let grantee = Grantee {
             worker_id: self.worker_id.clone(),
             worker_instance_id: self.worker_instance_id.clone(),

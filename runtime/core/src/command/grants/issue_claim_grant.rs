@@ -5,11 +5,11 @@
 //! heals by its expiry. One kind of grant serves fresh and resumed claims.
 
 use crate::capability::CapabilitySet;
-use crate::command::{Decide, grants};
+use crate::command::{Decide, grants, lanes};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::ids::{ExecutionId, LaneId, WorkerId, WorkerInstanceId};
-use crate::record::GrantPurpose;
+use crate::record::{GrantPurpose, RecordKey};
 use crate::time::TimestampMs;
 use crate::view::View;
 
@@ -56,6 +56,10 @@ impl Decide for IssueClaimGrant {
         self.execution_id
     }
 
+    fn further_keys(&self) -> Vec<RecordKey> {
+        vec![RecordKey::Lane(self.lane_id.clone())]
+    }
+
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<GrantIssued, Rejection> {
         let now = context.now;
         let terms = grants::Terms {
@@ -79,6 +83,7 @@ impl Decide for IssueClaimGrant {
             return Err(ContentionKind::ExecutionNotInEligibleSet.into());
         }
         grants::require_capabilities(view, &execution, &self.capabilities, now)?;
+        lanes::require_open(view, &execution)?;
         let expires_at = grants::issue(view, &execution, &terms, now);
         Ok(GrantIssued { execution_id: self.execution_id, expires_at })
     }

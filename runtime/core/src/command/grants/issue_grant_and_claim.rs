@@ -1,13 +1,13 @@
 //! `issue_grant_and_claim`: an operator takes one execution, without regard
 //! to capabilities.
 
-use crate::command::Decide;
 use crate::command::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
+use crate::command::{Decide, lanes};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, EngineError, StateKind};
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, ExecutionId, LaneId, LeaseId, WorkerId, WorkerInstanceId};
-use crate::record::Holder;
+use crate::record::{Holder, RecordKey};
 use crate::state::AttemptState;
 use crate::view::View;
 
@@ -41,6 +41,10 @@ impl Decide for IssueGrantAndClaim {
         self.execution_id
     }
 
+    fn further_keys(&self) -> Vec<RecordKey> {
+        vec![RecordKey::Lane(self.lane_id.clone())]
+    }
+
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<ClaimedExecution, Rejection> {
         leasing::check_ttl(self.lease_duration_ms)?;
         let now = context.now;
@@ -63,6 +67,7 @@ impl Decide for IssueGrantAndClaim {
         if execution.lane_id != self.lane_id {
             return Err(ContentionKind::ExecutionNotInEligibleSet.into());
         }
+        lanes::require_open(view, &execution)?;
         let grantee = Grantee {
             worker_id: WorkerId::new(OPERATOR_IDENTITY),
             worker_instance_id: WorkerInstanceId::new(OPERATOR_IDENTITY),

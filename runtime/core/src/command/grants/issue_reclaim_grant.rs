@@ -3,7 +3,7 @@
 
 use super::reclaim_execution;
 use crate::capability::CapabilitySet;
-use crate::command::{Decide, grants};
+use crate::command::{Decide, grants, lanes};
 use crate::decision::{Context, Rejection};
 use crate::error::StateKind;
 use crate::ids::{ExecutionId, LaneId, WorkerId, WorkerInstanceId};
@@ -98,6 +98,7 @@ impl Decide for IssueReclaimGrant {
             let detail = format!("capability_mismatch: {missing}");
             return Ok(IssueReclaimOutcome::NotReclaimable { execution_id, detail });
         }
+        lanes::require_open(view, &execution)?;
         let expires_at = grants::issue(view, &execution, &terms, now);
         Ok(IssueReclaimOutcome::Granted { execution_id, lane_id: execution.lane_id.clone(), expires_at })
     }

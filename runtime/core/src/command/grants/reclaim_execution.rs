@@ -6,7 +6,7 @@
 
 use crate::command::grants::{self, Standing};
 use crate::command::leasing::{self, ClaimedExecution, FreshAttempt, Grantee};
-use crate::command::{Decide, text};
+use crate::command::{Decide, lanes, text};
 use crate::decision::{Context, Rejection};
 use crate::handle::HandleKind;
 use crate::ids::{AttemptId, ExecutionId, LeaseId, WorkerId, WorkerInstanceId};
@@ -98,6 +98,7 @@ impl Decide for ReclaimExecution {
         if let Some(reclaim_count) = end_if_capped(view, &execution, self.max_reclaim_count, now) {
             return Ok(ReclaimOutcome::ReclaimCapExceeded { execution_id, reclaim_count });
         }
+        lanes::require_open(view, &execution)?;
         let grantee = Grantee {
             worker_id: self.worker_id.clone(),
             worker_instance_id: self.worker_instance_id.clone(),

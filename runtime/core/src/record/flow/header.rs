@@ -3,6 +3,8 @@
 use crate::error::EngineError;
 use crate::flow::{PublicFlowState, StateCounts};
 use crate::ids::{FlowId, Namespace};
+use crate::retention::FlowRetention;
+use crate::tail::Tail;
 use crate::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -129,6 +131,8 @@ pub struct FlowSummary {
     pub work_left: bool,
     /// When it last changed.
     pub last_summary_update_at: TimestampMs,
+    /// Its own time and its removal. It stays the last field.
+    pub retention: Tail<FlowRetention>,
 }
 
 impl FlowSummary {
@@ -140,6 +144,7 @@ impl FlowSummary {
             cancels_pending: false,
             work_left: false,
             last_summary_update_at: now,
+            retention: Tail::default(),
         }
     }
 }

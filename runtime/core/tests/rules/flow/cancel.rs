@@ -145,7 +145,7 @@ fn a_thousand_running_members_end_in_bounded_steps_each_told_once() {
         told += world.last.events.len();
         turns += 1;
     }
-    assert_eq!(told, 1000, "one event per member");
+    assert_eq!(told, 1001, "one event per member, and one for the flow");
     assert!(turns <= 1 + 2000 / Limits::DEFAULT.rows, "{turns} turns");
     assert!(world.largest <= Limits::DEFAULT.rows + 4, "{} rows", world.largest);
     assert!(members.iter().all(|id| world.state(*id) == P::Cancelled));

@@ -9,6 +9,7 @@
 use crate::api::Api;
 use crate::error::Refusal;
 use crate::ids;
+use crate::trace::Traced;
 use leasehold_contract::{CreateExecution, FlowEdgeSpec, FlowNodeSpec, FlowSpec, SubmitFlowOutcome};
 use leasehold_core::flow::{EdgeGroupPolicy, PolicySpec};
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
@@ -24,6 +25,7 @@ pub(super) struct Submitted {
 /// Builds the flow.
 pub(super) async fn submit(
     api: &Api,
+    trace: &Traced,
     flow_id: FlowId,
     flow_kind: String,
     namespace: Namespace,
@@ -59,6 +61,9 @@ pub(super) async fn submit(
     });
     let edges = edges.collect::<Result<_, Refusal>>()?;
     let members = nodes.iter().map(|node| (node.name.clone(), node.execution.execution_id)).collect();
+    for node in &mut nodes {
+        trace.attach(&mut node.execution);
+    }
     let spec = FlowSpec { flow_id, flow_kind, namespace, nodes, edges };
     Ok(Submitted { outcome: api.engine.submit_flow(spec).await?, members })
 }

@@ -224,6 +224,18 @@ impl Store for Database {
         Ok(connection.close().await?)
     }
 
+    async fn live_bytes(&self) -> BenchResult<f64> {
+        let mut connection = PgConnection::connect(&self.url()).await?;
+        // From the first measurement on, the vacuum keeps pace with a run of seconds.
+        for sql in ["ALTER SYSTEM SET autovacuum_naptime = 1", "SELECT pg_reload_conf()"] {
+            connection.execute(sql).await?;
+        }
+        let size = "SELECT coalesce(sum(pg_total_relation_size(relid)), 0)::float8 FROM pg_stat_user_tables";
+        let bytes: f64 = sqlx::query_scalar(size).fetch_one(&mut connection).await?;
+        connection.close().await?;
+        Ok(bytes)
+    }
+
     async fn outsider(&self) -> BenchResult<Option<Box<dyn Outsider>>> {
         Ok(Some(Box::new(Application { connection: PgConnection::connect(&self.url()).await? })))
     }

@@ -187,6 +187,10 @@ impl Store for Keyspace {
         Ok(())
     }
 
+    async fn live_bytes(&self) -> BenchResult<f64> {
+        self.info().await?.number("used_memory")
+    }
+
     async fn outsider(&self) -> BenchResult<Option<Box<dyn Outsider>>> {
         Ok(None)
     }

@@ -193,6 +193,15 @@ impl Store for File {
         replay::checkpoint(&self.path()).await
     }
 
+    async fn live_bytes(&self) -> BenchResult<f64> {
+        // A checkpoint gives the file exactly this size.
+        let mut connection = raw::connect(&self.path()).await?;
+        let size = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size";
+        let bytes: i64 = sqlx::query_scalar(size).fetch_one(&mut connection).await?;
+        connection.close().await?;
+        Ok(bytes as f64)
+    }
+
     async fn outsider(&self) -> BenchResult<Option<Box<dyn Outsider>>> {
         Ok(Some(Box::new(Application { connection: raw::connect(&self.path()).await? })))
     }

@@ -30,7 +30,7 @@ const BEGIN: &str = "BEGIN IMMEDIATE";
 /// The suffix that commits a transaction on its last trip.
 const AND_COMMIT: &str = "; COMMIT";
 
-/// Prefix of the statement that appends events, and its values per row. A row without a first value is padding.
+/// Prefix of the statement that appends events, and its values per row. A row without a record is padding.
 const APPEND: &str = "INSERT OR ROLLBACK INTO events ";
 const APPEND_COLUMNS: usize = 6;
 
@@ -124,7 +124,7 @@ fn regroup(recorded: Vec<RecordedTransaction>) -> BenchResult<Vec<Trip>> {
         if body.is_empty() || body == "COMMIT" {
             continue;
         }
-        events += appended(body, &values);
+        events += appended(body, &values)?;
         let (first, last) = (!open, events >= EVENTS_PER_TRANSACTION);
         let mut text = String::with_capacity(body.len() + BEGIN.len() + AND_COMMIT.len() + 2);
         if first {
@@ -146,11 +146,14 @@ fn regroup(recorded: Vec<RecordedTransaction>) -> BenchResult<Vec<Trip>> {
 }
 
 /// Returns the number of events that a trip appends.
-fn appended(sql: &str, values: &[RecordedValue]) -> usize {
-    if !sql.starts_with(APPEND) {
-        return 0;
+fn appended(sql: &str, values: &[RecordedValue]) -> BenchResult<usize> {
+    let mut count = 0;
+    for row in values.chunks(APPEND_COLUMNS).filter(|_| sql.starts_with(APPEND)) {
+        if let Some(RecordedValue::Blob(bytes)) = row.last() {
+            count += leasehold_backend::log::unpack(bytes)?.len();
+        }
     }
-    values.iter().step_by(APPEND_COLUMNS).filter(|first| **first != RecordedValue::Null).count()
+    Ok(count)
 }
 
 fn arguments(values: Vec<RecordedValue>) -> BenchResult<SqliteArguments> {
@@ -172,8 +175,12 @@ mod tests {
     use super::*;
 
     fn transaction(events: usize) -> RecordedTransaction {
-        let row = |first| [first].into_iter().chain((1..APPEND_COLUMNS).map(|_| RecordedValue::Null));
-        let mut values: Vec<_> = (0..events).flat_map(|_| row(RecordedValue::Int(1))).collect();
+        let execution_id = leasehold_core::ids::ExecutionId::from_parts(0, uuid::Uuid::nil());
+        let event =
+            leasehold_core::event::Event { execution_id, at: leasehold_core::time::TimestampMs(0), facts: Vec::new() };
+        let packed = leasehold_backend::log::pack(&vec![leasehold_core::log::LogEntry::from(event); events]).unwrap();
+        let row = |last| (1..APPEND_COLUMNS).map(|_| RecordedValue::Null).chain([last]);
+        let mut values: Vec<_> = row(RecordedValue::Blob(packed)).collect();
         values.extend(row(RecordedValue::Null));
         let statements =
             vec![("BEGIN IMMEDIATE; UPDATE nodes".to_owned(), Vec::new()), (format!("{APPEND}...; COMMIT"), values)];

@@ -1,4 +1,4 @@
-//! The rows of a partition's log.
+//! Packs the rows of a partition's log, for the SQL stores.
 //!
 //! The events of a commit go into one row, since a row costs the server more
 //! than its bytes do. The row is named by the number of its last event: so the
@@ -6,12 +6,14 @@
 //! its row as it is encoded. Several stand behind a zero, which opens no
 //! encoding, each behind its length.
 
+use crate::scan::LoggedEvent;
 use leasehold_core::codec;
 use leasehold_core::error::EngineError;
-use leasehold_core::event::Event;
+use leasehold_core::event::EventId;
+use leasehold_core::log::LogEntry;
 
 /// The most events of a row.
-pub(crate) const ROW_EVENTS_MAX: usize = 64;
+pub const ROW_EVENTS_MAX: usize = 64;
 
 const SEVERAL: u8 = 0;
 
@@ -20,7 +22,7 @@ const SEVERAL: u8 = 0;
 /// # Errors
 ///
 /// An event over the size limit of records.
-pub(crate) fn pack(events: &[Event]) -> Result<Vec<u8>, EngineError> {
+pub fn pack(events: &[LogEntry]) -> Result<Vec<u8>, EngineError> {
     if let [event] = events {
         return codec::encode(event);
     }
@@ -41,7 +43,7 @@ pub(crate) fn pack(events: &[Event]) -> Result<Vec<u8>, EngineError> {
 /// # Errors
 ///
 /// `corruption` for bytes that [`pack`] does not make.
-pub(crate) fn unpack(bytes: &[u8]) -> Result<Vec<Event>, EngineError> {
+pub fn unpack(bytes: &[u8]) -> Result<Vec<LogEntry>, EngineError> {
     let Some(mut rest) = bytes.strip_prefix(&[SEVERAL]) else {
         return codec::decode(bytes).map(|event| vec![event]);
     };
@@ -56,20 +58,29 @@ pub(crate) fn unpack(bytes: &[u8]) -> Result<Vec<Event>, EngineError> {
     Ok(events)
 }
 
+/// Returns the events of the row that stands under `last`, with their places.
+pub fn numbered(last: EventId, bytes: &[u8]) -> Result<impl Iterator<Item = LoggedEvent> + use<>, EngineError> {
+    let events = unpack(bytes)?;
+    let first = (last.number + 1).checked_sub(events.len() as u64);
+    let first = first.ok_or_else(|| EngineError::corruption("event", "number", "lower than the count of its row"))?;
+    Ok((first..).zip(events).map(move |(number, event)| LoggedEvent { id: EventId { number, ..last }, event }))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+    use leasehold_core::event::Event;
     use leasehold_core::ids::ExecutionId;
     use leasehold_core::time::TimestampMs;
     use uuid::Uuid;
 
-    fn events(count: u128) -> Vec<Event> {
+    fn events(count: u128) -> Vec<LogEntry> {
         let event = |number| Event {
             execution_id: ExecutionId::from_parts(3, Uuid::from_u128(number)),
             at: TimestampMs(number as i64),
             facts: Vec::new(),
         };
-        (0..count).map(event).collect()
+        (0..count).map(event).map(LogEntry::from).collect()
     }
 
     #[test]

@@ -1,19 +1,55 @@
-//! Counts the ready executions of a lane in the store's index.
+//! Sets the state of a lane, and counts its ready executions in the store's index.
 
 use super::EngineHandle;
 use futures::{StreamExt, TryStreamExt, stream};
 use leasehold_backend::{Backend, PAGE_MAX, ReadyGroup, StoreResult};
-use leasehold_contract::{DescribeLane, EngineError, EngineResult, LANE_COUNT_MAX, LaneDescription, LaneGroup};
+use leasehold_contract::{
+    DescribeLane, EngineError, EngineResult, LANE_COUNT_MAX, LaneChange, LaneDescription, LaneGroup, SetLaneState,
+};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
+use leasehold_core::state::LaneState;
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use std::collections::BTreeMap;
 
 /// The number of partitions that are read at once.
 const READERS: usize = 4;
 
-pub(super) async fn read(engine: &EngineHandle, args: DescribeLane) -> EngineResult<LaneDescription> {
+pub(super) async fn set_lane_state(engine: &EngineHandle, args: SetLaneState) -> EngineResult<LaneChange> {
+    let (lane_id, state) = (args.lane_id.clone(), args.state);
+    let (order, previous_state) = engine.router.submit(args).await?;
+    // The order is stored and will be completed, so no later error may read as a refusal.
+    engine.spread_order(order).await.map_err(|error| {
+        tracing::warn!(lane = %lane_id, %error, "the state of a lane is ordered and not yet confirmed");
+        EngineError::OutcomeUnknown { op: "set_lane_state" }
+    })?;
+    let mut change = LaneChange::default();
+    (change.state, change.previous_state) = (state, previous_state);
+    let lane = match describe_lane(engine, DescribeLane { lane_id, limit: None }).await {
+        Ok(lane) => lane,
+        Err(error) => {
+            change.has_more = !state.hands_out();
+            change.effect = format!("The state is set. The ready executions could not be counted: {}.", error.code());
+            return Ok(change);
+        }
+    };
+    change.state = lane.state;
+    let submissions = match lane.state {
+        LaneState::Active | LaneState::Paused => "accepted",
+        LaneState::Draining | LaneState::Disabled => "refused",
+    };
+    let ready = format!("{}{} ready", if lane.has_more { "over " } else { "" }, lane.ready);
+    change.effect = if lane.state.hands_out() {
+        format!("Submissions are {submissions}. Workers take what is there ({ready}).")
+    } else {
+        (change.stranded, change.has_more) = (lane.ready, lane.has_more);
+        format!("Submissions are {submissions}. Nothing starts ({ready}); running attempts and deadlines go on.")
+    };
+    Ok(change)
+}
+
+pub(super) async fn describe_lane(engine: &EngineHandle, args: DescribeLane) -> EngineResult<LaneDescription> {
     let lane: LaneId =
         args.lane_id.as_str().parse().map_err(|error| EngineError::invalid_input(format!("lane_id: {error}")))?;
     let limit = args.limit.unwrap_or(LANE_COUNT_MAX);
@@ -21,6 +57,7 @@ pub(super) async fn read(engine: &EngineHandle, args: DescribeLane) -> EngineRes
         return Err(EngineError::invalid_input(format!("limit: {limit} is not within 1 to {LANE_COUNT_MAX}")));
     }
     let limit = limit as usize;
+    let order = engine.lane_order("describe_lane", &lane).await?;
     let partitions = stream::iter(0..engine.partition_count());
     let mut parts = partitions
         .map(|index| ready_in(&*engine.env.backend, Partition::flow(index), &lane, limit + 1))
@@ -32,6 +69,11 @@ pub(super) async fn read(engine: &EngineHandle, args: DescribeLane) -> EngineRes
         ready.extend(part);
     }
     let mut description = LaneDescription::default();
+    if let Some(order) = order {
+        (description.state, description.is_changing) = (order.state, !order.settled);
+        description.reason.clone_from(&order.reason);
+        description.state_set_at = Some(Rfc3339(order.set_at));
+    }
     description.has_more = ready.len() > limit;
     ready.truncate(limit);
     description.ready = ready.len() as u32;

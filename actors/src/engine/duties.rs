@@ -1,0 +1,44 @@
+//! Runs the background loops of a node. A loop that panics starts again, and all end with the node.
+//!
+//! A duty reads the store and sends commands like any caller. Only partition actors write.
+
+use super::EngineHandle;
+use futures::FutureExt;
+use futures::future::BoxFuture;
+use std::panic::AssertUnwindSafe;
+use std::time::Duration;
+
+/// The pause after a panic.
+const RESTART_PAUSE: Duration = Duration::from_secs(5);
+
+/// A loop. One that acts on timers returns at once unless the engine is `automatic`.
+type Duty = fn(EngineHandle) -> BoxFuture<'static, ()>;
+
+const DUTIES: &[(&str, Duty)] = &[
+    ("census", super::census::duty),
+    ("bulk", super::bulk::duty),
+    ("ageing", |engine| super::ageing::run(engine).boxed()),
+    ("lane_orders", |engine| super::lane_orders::complete(engine).boxed()),
+    ("worker_sweep", |engine| super::registry::sweep(engine).boxed()),
+    ("retention", super::retention::run),
+];
+
+/// Starts every duty.
+pub(super) fn start(engine: &EngineHandle) {
+    for &(name, duty) in DUTIES {
+        let engine = engine.clone();
+        tokio::spawn(async move {
+            let supervised = async {
+                while AssertUnwindSafe(duty(engine.clone())).catch_unwind().await.is_err() {
+                    tracing::error!(duty = name, "a duty panicked; it starts again");
+                    engine.env.clock.sleep(RESTART_PAUSE).await;
+                }
+            };
+            tokio::select! {
+                biased;
+                () = engine.node.stopped.cancelled() => {}
+                () = supervised => {}
+            }
+        });
+    }
+}

@@ -1,0 +1,33 @@
+//! Reads named records from the store, without asking their partition's actor.
+
+use super::EngineHandle;
+use leasehold_contract::EngineResult;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{KeptRange, Named, Record, RecordKey};
+use std::sync::Arc;
+
+impl EngineHandle {
+    /// Loads one record.
+    pub(crate) async fn load_named<T: Named>(
+        &self,
+        op: &'static str,
+        partition: Partition,
+        key: RecordKey,
+    ) -> EngineResult<Option<Arc<T>>> {
+        let loaded = self.env.backend.load(partition, &[key], &[]).await.map_err(self.store_failed(op))?;
+        Ok(loaded.records.iter().flatten().find_map(Record::named))
+    }
+
+    /// Loads a page of a range, in the order of the names.
+    pub(crate) async fn scan_named<T: Named>(
+        &self,
+        op: &'static str,
+        partition: Partition,
+        range: KeptRange,
+        after: Option<&RecordKey>,
+        limit: usize,
+    ) -> EngineResult<Vec<Arc<T>>> {
+        let page = self.env.backend.scan_kept(partition, range, after, limit).await.map_err(self.store_failed(op))?;
+        Ok(page.iter().filter_map(Record::named).collect())
+    }
+}

@@ -1,0 +1,117 @@
+//! Derives `Command`, `Reply` and their dispatch from the list of commands.
+
+macro_rules! commands {
+    (
+        executions { $($name:ident => $outcome:ty, $wire:literal;)+ }
+        steps { $($step:ident => $result:ty, $row:literal;)* }
+    ) => {
+        /// Every operation, with its arguments.
+        #[derive(Clone, Debug)]
+        pub enum Command {
+            $(#[doc = concat!("`", $wire, "`.")] $name(Box<$name>),)+
+            $(#[doc = concat!("`", $row, "`.")] $step(Box<$step>),)*
+            /// On a flow.
+            Flow(FlowCommand),
+            /// On the key ring of a partition.
+            Keyring(KeyringCommand),
+        }
+
+        /// The answers, one kind per operation.
+        #[derive(Clone, Debug, PartialEq)]
+        pub enum Reply {
+            $(#[doc = concat!("Of `", $wire, "`.")] $name($outcome),)+
+            $(#[doc = concat!("Of `", $row, "`.")] $step($result),)*
+            /// Of an operation on a flow.
+            Flow(FlowReply),
+            /// Of an operation on a key ring.
+            Keyring(KeyringReply),
+        }
+
+        impl Command {
+            /// The names of all operations on executions.
+            pub const NAMES: &'static [&'static str] = &[$($wire),+];
+
+            /// Returns its row in the table of operations.
+            pub const fn row(&self) -> &'static Row {
+                match self {
+                    $(Self::$name(_) => const { named($wire) },)+
+                    $(Self::$step(_) => const { named($row) },)*
+                    Self::Flow(command) => command.row(),
+                    Self::Keyring(command) => named(command.name()),
+                }
+            }
+
+            /// Returns the subject of the operation.
+            pub fn subject(&self) -> Subject {
+                match self {
+                    $(Self::$name(args) => Subject::Execution(args.execution_id()),)+
+                    $(Self::$step(args) => Step::subject(&**args),)*
+                    Self::Flow(command) => Subject::Flow(command.flow_id()),
+                    Self::Keyring(command) => Subject::Partition(Partition::flow(command.partition())),
+                }
+            }
+
+            /// The records it names. While it is decided it may turn out to
+            /// need more.
+            pub fn keys(&self) -> Vec<RecordKey> {
+                let (execution_id, further, waits) = match self {
+                    $(Self::$name(args) => (args.execution_id(), args.further_keys(), args.wait_keys()),)+
+                    $(Self::$step(args) => return Step::keys(&**args),)*
+                    Self::Flow(command) => return command.keys(),
+                    Self::Keyring(_) => return vec![WaitKey::Keyring.into()],
+                };
+                let mut keys = further;
+                keys.push(RecordKey::Execution(execution_id.uuid()));
+                keys.extend(waits.into_iter().map(RecordKey::Wait));
+                keys
+            }
+
+            /// The records it makes under ids of its own. Where these were
+            /// minted for it, none of them can exist.
+            pub fn minted(&self) -> Vec<RecordKey> {
+                match self {
+                    $(Self::$name(args) => args.minted(),)+
+                    Self::Flow(command) => command.minted(),
+                    $(Self::$step(_) |)* Self::Keyring(_) => Vec::new(),
+                }
+            }
+
+            fn rule(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Reply, Halt> {
+                match self {
+                    $(Self::$name(args) => member_step::decide(&**args, view, on).map(Reply::$name),)+
+                    $(Self::$step(args) => Step::decide(&**args, view, on).map(Reply::$step),)*
+                    Self::Flow(command) => {
+                        retention::refuse_removed(&mut view.view, command)?;
+                        command.rule(view, on).map(Reply::Flow)
+                    }
+                    Self::Keyring(command) => Ok(Reply::Keyring(command.decide(&mut view.view, on.context)?)),
+                }
+            }
+        }
+
+        commands!(@typed $($name => $outcome, $wire;)+ $($step => $result, $row;)*);
+    };
+    (@typed $($name:ident => $outcome:ty, $wire:literal;)+) => {
+        $(impl Yields for $name {
+            type Outcome = $outcome;
+        }
+
+        impl Operation for $name {
+            type Outcome = $outcome;
+            const NAME: &'static str = $wire;
+
+            fn into_command(self) -> Command {
+                Command::$name(Box::new(self))
+            }
+
+            fn outcome(reply: Reply) -> Result<Self::Outcome, Reply> {
+                match reply {
+                    Reply::$name(outcome) => Ok(outcome),
+                    other => Err(other),
+                }
+            }
+        })+
+    };
+}
+
+pub(super) use commands;

@@ -1,0 +1,59 @@
+//! Holds the fields that most executions lack. They take no stored byte while all are unset.
+
+use crate::error::{EngineError, ValidationKind};
+use crate::ids::QuotaPolicyId;
+use crate::trace::TraceContext;
+use serde::Deserialize;
+
+/// The optional end of an execution's record.
+#[derive(Clone, Debug, Default, PartialEq, bincode::Encode, bincode::Decode)]
+#[non_exhaustive]
+pub struct Extras {
+    /// The quota policy that admits it.
+    pub quota_policy_id: Option<QuotaPolicyId>,
+    /// Its standing with its budgets and its quota policy.
+    pub gate: super::limits::Gate,
+    /// The time for which it is kept after its end.
+    pub retention_ms: Option<u64>,
+    /// The span that submitted it.
+    pub trace_context: Option<TraceContext>,
+    /// The last bulk job that changed it.
+    pub bulk_id: Option<crate::ids::BulkId>,
+    /// The lease epoch in which it was aged. The next lease ends the effect.
+    pub aged_in: Option<crate::ids::LeaseEpoch>,
+    /// The key of its create, which is removed with it.
+    pub idempotency_key: Option<std::sync::Arc<str>>,
+    /// True once its removal has begun.
+    pub being_removed: bool,
+    /// True once an attempt has appended a frame.
+    pub has_stream: bool,
+}
+
+/// The members of a policy's JSON that `ExecutionPolicy` has no field for.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Members {
+    trace_context: Option<TraceContext>,
+    quota_policy_id: Option<QuotaPolicyId>,
+    retention_ms: Option<u64>,
+}
+
+impl Extras {
+    /// The names of the members that [`Self::from_policy`] reads.
+    pub const POLICY_MEMBERS: &[&str] = &["quota_policy_id", "retention_ms", "trace_context"];
+
+    /// Reads the fields that a policy's JSON sets.
+    pub fn from_policy(json: &[u8]) -> Result<Self, EngineError> {
+        let members: Members = serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_slice(json))
+            .map_err(|error| EngineError::validation(ValidationKind::InvalidPolicyJson, error.to_string()))?;
+        // As for a deadline, 0 stands for none.
+        let retention_ms = members.retention_ms.filter(|ms| *ms > 0);
+        crate::retention::check_age("policy.retention_ms", retention_ms)?;
+        Ok(Self {
+            quota_policy_id: members.quota_policy_id,
+            trace_context: members.trace_context,
+            retention_ms,
+            ..Self::default()
+        })
+    }
+}

@@ -1,0 +1,52 @@
+//! Defines records whose key is their stored name. A new kind needs no code in any store.
+
+use super::{KeptKind, Record, RecordKey};
+use std::sync::Arc;
+
+/// Ties a type to its kind. The list of kinds implements it.
+pub trait Kinded: Sized {
+    /// Its kind.
+    const KEPT: KeptKind;
+
+    /// Wraps it as a record of any kind.
+    fn into_record(self: Arc<Self>) -> Record;
+
+    /// Returns the record if it is of this kind.
+    fn within(record: &Record) -> Option<&Arc<Self>>;
+}
+
+/// A record that makes its key from its own fields.
+pub trait Named: Kinded {
+    /// Returns its key, made by [`KeptKind::key`].
+    fn key(&self) -> RecordKey;
+
+    /// Returns about the bytes that it takes in memory. A kind that can be large overrides this.
+    fn weight(&self) -> usize {
+        300
+    }
+}
+
+/// The key of a [`Named`] record.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct NamedKey {
+    /// The kind.
+    pub kind: KeptKind,
+    /// The name after the byte of the kind.
+    pub name: Arc<[u8]>,
+}
+
+impl KeptKind {
+    /// Joins parts to the key of a [`Named`] record. Keys sort by these bytes, so numbers are big-endian.
+    ///
+    /// A name that opens with a uuid is in the range [`under`](Self::under) it.
+    pub fn key(self, parts: &[&[u8]]) -> RecordKey {
+        RecordKey::Named(NamedKey { kind: self, name: parts.concat().into() })
+    }
+}
+
+impl Record {
+    /// Returns the record if it is a `T`.
+    pub fn named<T: Named>(&self) -> Option<Arc<T>> {
+        T::within(self).cloned()
+    }
+}

@@ -1,0 +1,19 @@
+//! Defines what retention stores in the summary of a flow.
+
+/// The optional end of a flow's summary.
+#[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct FlowRetention {
+    /// The time for which the flow stays after its end.
+    pub retention_ms: Option<u64>,
+    /// Set once the header is gone. The summary then reserves the id until the last member has gone too.
+    pub removal: Option<FlowRemoval>,
+}
+
+/// The progress of removing a flow.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct FlowRemoval {
+    /// The ordinal of the next member.
+    pub member: u32,
+    /// The next page of its inbound dependencies.
+    pub page: u32,
+}
