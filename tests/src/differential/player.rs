@@ -8,7 +8,7 @@ use super::transcript::Transcript;
 use crate::checker::Assumptions;
 use crate::harness::{self, Harness, Options, Target};
 use futures::FutureExt as _;
-use leasehold_contract::{EngineResult, Maintenance, SetRetention, TrimRetention};
+use leasehold_contract::{CancelBulk, DescribeBulk, EngineResult, Maintenance, SetRetention, TrimRetention};
 use leasehold_core::handle::BackendTag;
 use leasehold_programs::{Call, Chooser, Dice, Model, Reply};
 use std::panic::AssertUnwindSafe;
@@ -110,7 +110,13 @@ impl Player<'_> {
         match step {
             Step::Commands(seed) => {
                 for call in self.chooser(&Dice::new(seed)).choose() {
+                    let job = if let Call::StartBulk(args) = &call { args.bulk_id } else { None };
                     self.run(call).await;
+                    // A drawn id rarely names a job.
+                    if let Some(job) = job {
+                        self.run(DescribeBulk::new(job).into()).await;
+                        self.run(CancelBulk::new(job).into()).await;
+                    }
                 }
                 // Each call has come to rest.
                 return;
