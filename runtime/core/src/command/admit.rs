@@ -5,7 +5,10 @@
 //! become an execution (bytes that do not parse, a rule that refuses it) is
 //! told as an event with the code of its error, so that it neither disappears
 //! without a word nor comes up again for ever.
+//!
+//! The state of a lane refuses no entry, because its writer has committed.
 
+use super::create_execution::Writer;
 use super::{CreateExecution, CreateOutcome, Decide};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
@@ -70,7 +73,7 @@ impl Decide for Admit {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<AdmitOutcome, Rejection> {
         let created = match &self.create {
-            Ok(create) => create.decide(view, context).map_err(|rejection| rejection.error),
+            Ok(create) => create.create(view, context, Writer::Committed).map_err(|rejection| rejection.error),
             Err(error) => Err(error.clone()),
         };
         let outcome = match created {

@@ -148,6 +148,26 @@ impl Decide for CreateExecution {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<CreateOutcome, Rejection> {
+        self.create(view, context, Writer::Waits)
+    }
+}
+
+/// The state of whoever asked for a create.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Writer {
+    /// It waits for the answer, so a lane may refuse it.
+    Waits,
+    /// Its own transaction has committed. A refusal would lose acknowledged work.
+    Committed,
+}
+
+impl CreateExecution {
+    pub(super) fn create(
+        &self,
+        view: &mut View<'_>,
+        context: &Context,
+        writer: Writer,
+    ) -> Result<CreateOutcome, Rejection> {
         self.validate()?;
         let now = context.now;
         let key = self.key();
@@ -163,7 +183,9 @@ impl Decide for CreateExecution {
         let policy = self.policy()?;
         let mut extras = self.extras()?;
         let lane = view.lane(&self.lane_id);
-        if lane.as_ref().is_some_and(|lane| matches!(lane.state, LaneState::Draining | LaneState::Disabled)) {
+        let is_closed =
+            lane.as_ref().is_some_and(|lane| matches!(lane.state, LaneState::Draining | LaneState::Disabled));
+        if is_closed && writer == Writer::Waits {
             return Err(EngineError::invalid_input(format!("lane {}: accepts no submissions", self.lane_id)).into());
         }
         if lane.is_none() {
@@ -191,9 +213,7 @@ impl Decide for CreateExecution {
         );
         Ok(CreateOutcome::Created { execution_id: self.execution_id, public_state })
     }
-}
 
-impl CreateExecution {
     fn execution(&self, policy: Option<ExecutionPolicy>, extras: Extras, now: TimestampMs) -> Execution {
         let delay_until = self
             .delay_until

@@ -79,14 +79,17 @@ fn an_entry_about_another_execution_is_refused() {
 }
 
 #[test]
-fn an_entry_that_a_rule_refuses_leaves_with_an_event() {
-    let mut world = World::new();
-    let draining = Lane { lane_id: lane(), state: LaneState::Draining, registered_at: world.now };
-    world.records.insert(RecordKey::Lane(lane()), Record::Lane(Arc::new(draining)));
-    let args = world.create_args();
-    assert_eq!(refusal(&mut world, entry(1, &args)), "invalid_input");
-    assert_eq!(world.told(), ["create_refused: invalid_input"]);
-    assert!(world.last.changes.is_empty() && world.last.inbox == [1]);
+fn a_lane_that_takes_no_submissions_keeps_what_a_transaction_has_committed() {
+    for state in [LaneState::Draining, LaneState::Disabled] {
+        let mut world = World::new();
+        let closed = Lane { lane_id: lane(), state, registered_at: world.now };
+        world.records.insert(RecordKey::Lane(lane()), Record::Lane(Arc::new(closed)));
+        let args = world.create_args();
+        assert_eq!(world.run(args.clone()).unwrap_err().code(), "invalid_input");
+        let outcome = world.run(entry(1, &args));
+        assert!(matches!(outcome, Ok(AdmitOutcome::Admitted(CreateOutcome::Created { .. }))), "{outcome:?}");
+        assert!(world.records.contains_key(&RecordKey::Execution(args.execution_id.uuid())));
+    }
 }
 
 #[test]
