@@ -23,19 +23,32 @@ const SEVERAL: u8 = 0;
 ///
 /// An event over the size limit of records.
 pub fn pack(events: &[LogEntry]) -> Result<Vec<u8>, EngineError> {
+    pack_within(events, usize::MAX).map(|(_, bytes)| bytes)
+}
+
+/// Packs the leading events that fit into `bytes_max`, and at least one. Returns their number and the row.
+///
+/// # Errors
+///
+/// An event over the size limit of records.
+pub fn pack_within(events: &[LogEntry], bytes_max: usize) -> Result<(usize, Vec<u8>), EngineError> {
     if let [event] = events {
-        return codec::encode(event);
+        return Ok((1, codec::encode(event)?));
     }
-    let mut bytes = Vec::with_capacity(1 + events.len() * 160);
+    let mut bytes = Vec::with_capacity(1 + bytes_max.saturating_add(256).min(events.len() * 160));
     bytes.push(SEVERAL);
-    for event in events {
+    for (packed, event) in events.iter().enumerate() {
         let place = bytes.len();
         bytes.extend_from_slice(&[0; 4]);
         codec::encode_into(event, &mut bytes)?;
+        if bytes.len() > bytes_max && packed > 0 {
+            bytes.truncate(place);
+            return Ok((packed, bytes));
+        }
         let length = u32::try_from(bytes.len() - place - 4).unwrap_or(u32::MAX);
         bytes[place..place + 4].copy_from_slice(&length.to_le_bytes());
     }
-    Ok(bytes)
+    Ok((events.len(), bytes))
 }
 
 /// The events of a row.
@@ -88,6 +101,15 @@ mod tests {
         for count in [1, 2, 64] {
             assert_eq!(unpack(&pack(&events(count)).unwrap()).unwrap(), events(count));
         }
+    }
+
+    #[test]
+    fn a_bounded_row_ends_before_the_event_that_does_not_fit() {
+        let (all, three) = (events(9), pack(&events(3)).unwrap());
+        assert_eq!(pack_within(&all, three.len()).unwrap(), (3, three.clone()));
+        assert_eq!(pack_within(&all, three.len() - 1).unwrap().0, 2);
+        let (packed, oversized) = pack_within(&all, 1).unwrap();
+        assert_eq!((packed, unpack(&oversized).unwrap()), (1, events(1)));
     }
 
     #[test]

@@ -14,6 +14,10 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use uuid::Uuid;
 
+/// The most bytes of several events in a row. The server compresses a row above 2,032 bytes, which costs more than
+/// another row.
+const LOG_ROW_BYTES: usize = 1950;
+
 /// A row with the partition it belongs to.
 pub(super) type In<T> = (Partition, T);
 
@@ -123,7 +127,12 @@ impl Rows {
         }
         let epoch = number("ownership epoch", part.expected.epoch)?;
         let mut next = part.first_event;
-        for events in part.changes.events.chunks(log::ROW_EVENTS_MAX) {
+        let mut left = &part.changes.events[..];
+        while !left.is_empty() {
+            let most = &left[..left.len().min(log::ROW_EVENTS_MAX)];
+            let (packed, record) = log::pack_within(most, LOG_ROW_BYTES).map_err(too_large)?;
+            let events;
+            (events, left) = left.split_at(packed);
             next = next.saturating_add(events.len() as u64);
             let Some(last) = events.last() else { continue };
             let row = LogRow {
@@ -131,7 +140,7 @@ impl Rows {
                 number: number("event number", next.saturating_sub(1))?,
                 execution: last.execution_id.uuid(),
                 at: last.at.0,
-                record: log::pack(events).map_err(too_large)?,
+                record,
             };
             self.events.push((partition, row));
         }
