@@ -3,7 +3,7 @@
 use rand::{Rng, SeedableRng, rngs::StdRng};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
-use uuid::{ContextV7, Timestamp, Uuid};
+use uuid::{ClockSequence, ContextV7, Uuid};
 
 /// A source of random numbers and new identifiers.
 pub trait Entropy: Send + Sync + 'static {
@@ -63,7 +63,13 @@ impl Entropy for SystemEntropy {
     fn ordered_uuid(&self, unix_ms: i64) -> Uuid {
         let since = Duration::from_millis(unix_ms.unsigned_abs());
         let order = self.order.lock().unwrap_or_else(PoisonError::into_inner);
-        Uuid::new_v7(Timestamp::from_unix(&*order, since.as_secs(), since.subsec_nanos()))
+        let (counter, seconds, nanos) = order.generate_timestamp_sequence(since.as_secs(), since.subsec_nanos());
+        drop(order);
+        // `Uuid::new_v7` would make a system call for its random bits. The counter's 42 bits stand around the variant.
+        let (high, low) = (u128::from(counter >> 30), u128::from(counter & ((1 << 30) - 1)));
+        let mut bytes = [0; 10];
+        bytes.copy_from_slice(&(high << 64 | low << 32 | u128::from(self.next_u64() as u32)).to_be_bytes()[6..]);
+        uuid::Builder::from_unix_timestamp_millis(seconds * 1000 + u64::from(nanos / 1_000_000), &bytes).into_uuid()
     }
 }
 

@@ -15,6 +15,13 @@ pub(crate) struct Binds {
 }
 
 impl Binds {
+    /// Starts with room for the values of a small commit.
+    pub(crate) fn for_commit() -> Self {
+        let mut binds = Self::default();
+        binds.args.reserve(64, 3072);
+        binds
+    }
+
     fn add<'t, T: Encode<'t, Postgres> + Type<Postgres>>(&mut self, value: T, bytes: usize) {
         self.bytes += bytes as u64;
         self.failed |= self.args.add(value).is_err();

@@ -54,7 +54,8 @@ impl Pool {
         let was_idle = idle.is_some();
         let wire = match idle {
             Some(wire) => wire,
-            None => self.dialer.reconnect().await?,
+            // Unboxed, the state of a handshake would be part of every call's future, which is copied.
+            None => Box::pin(self.dialer.reconnect()).await?,
         };
         Ok(Held { wire, was_idle, _permit: permit })
     }

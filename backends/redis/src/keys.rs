@@ -102,7 +102,11 @@ impl Keys {
 
     /// A key of a partition.
     pub(crate) fn of(&self, partition: Partition, kind: Kind) -> Vec<u8> {
-        format!("{}:{{{}{}}}:{}", self.prefix, letter(partition), partition.index, kind.as_str()).into_bytes()
+        // A commit names up to nine keys, and `format!` took a tenth of a small one's time.
+        let mut index = itoa::Buffer::new();
+        [&self.prefix, ":{", letter(partition), index.format(partition.index), "}:", kind.as_str()]
+            .concat()
+            .into_bytes()
     }
 
     /// Returns the key of the store's description.
@@ -123,7 +127,7 @@ impl Keys {
 
 /// The text a Cluster places a partition's keys by.
 pub(crate) fn tag_of(partition: Partition) -> String {
-    format!("{}{}", letter(partition), partition.index)
+    [letter(partition), itoa::Buffer::new().format(partition.index)].concat()
 }
 
 const fn letter(partition: Partition) -> &'static str {

@@ -83,7 +83,7 @@ impl Function {
 
     /// Begins a call; the keys and the arguments follow.
     pub(crate) fn begin(self, command: &mut redis::Cmd, keys: usize) {
-        command.arg("FCALL").arg(format!("{}_{}", name(), self.name())).arg(keys);
+        command.arg("FCALL").arg([name(), "_", self.name()].concat()).arg(keys);
     }
 }
 

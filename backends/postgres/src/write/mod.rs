@@ -98,7 +98,7 @@ impl Commits for PostgresBackend {
 async fn send(store: &PostgresBackend, advance: &Advance<'_>, rows: &Rows) -> StoreResult<()> {
     let shape = Shape::of(rows);
     let text = store.texts().made_of("commit", shape.number(), || shape.template());
-    let mut binds = Binds::default();
+    let mut binds = Binds::for_commit();
     shape.bind(advance, rows, &mut binds)?;
     let copy = store.recorder().copy(&text, &binds, advance.events());
     store.write_batch(text, binds).await?;

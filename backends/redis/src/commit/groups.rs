@@ -32,10 +32,17 @@ impl Verb {
 }
 
 /// Arguments of one command.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Arguments {
     bytes: Vec<u8>,
     ends: Vec<usize>,
+}
+
+impl Default for Arguments {
+    /// Starts with room for a record. The encoder appends a few bytes at a time.
+    fn default() -> Self {
+        Self { bytes: Vec::with_capacity(1024), ends: Vec::with_capacity(32) }
+    }
 }
 
 impl Arguments {
@@ -43,6 +50,14 @@ impl Arguments {
     pub(crate) fn push(&mut self, argument: &[u8]) {
         self.bytes.extend_from_slice(argument);
         self.ends.push(self.bytes.len());
+    }
+
+    /// Adds the id of a stream's entry.
+    pub(crate) fn push_entry_id(&mut self, epoch: u64, number: u64) {
+        let mut digits = itoa::Buffer::new();
+        self.bytes.extend_from_slice(digits.format(epoch).as_bytes());
+        self.bytes.push(b'-');
+        self.push(digits.format(number).as_bytes());
     }
 
     /// Adds what `write` appends as one argument.

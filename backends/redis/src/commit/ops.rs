@@ -58,7 +58,7 @@ impl Operations {
         if let Some(last) = part.changes.trim_log {
             let trim = writer.groups.of(Kind::Event, Verb::XTrim);
             trim.push(b"MINID");
-            trim.push(format!("{}-{}", last.epoch, last.number.saturating_add(1)).as_bytes());
+            trim.push_entry_id(last.epoch, last.number.saturating_add(1));
         }
         Ok(writer.operations)
     }
@@ -66,7 +66,8 @@ impl Operations {
     /// The call that applies the part.
     pub(super) fn call(&self, part: &Part, keys: &Keys, groups: &Groups) -> Cmd {
         let expected = &part.expected;
-        let mut kinds = vec![Kind::Head, Kind::Execution];
+        let mut kinds = Vec::with_capacity(Kind::ALL.len());
+        kinds.extend([Kind::Head, Kind::Execution]);
         kinds.extend(groups.kinds().filter(|kind| !matches!(kind, Kind::Head | Kind::Execution)));
         let function = if self.grows { Function::Commit } else { Function::CommitFinishing };
         let ids = self.created.len() + self.known.len();
@@ -246,7 +247,7 @@ impl Writer<'_> {
             last = last.saturating_add(events.len() as u64);
             self.operations.rows += 1;
             let group = self.groups.turn(Kind::Event, Verb::XAdd, turn);
-            group.push(format!("{}-{last}", part.expected.epoch).as_bytes());
+            group.push_entry_id(part.expected.epoch, last);
             for event in events {
                 group.push(b"e");
                 group.push_with(|bytes| encode_into(event, bytes))?;

@@ -97,7 +97,8 @@ impl Link {
             return Ok((connection.clone(), state.made));
         }
         state.connection = None;
-        let connected = self.connect().await;
+        // Unboxed, the state of a handshake would be part of every call's future, which is copied.
+        let connected = Box::pin(self.connect()).await;
         if self.role != Role::Sentinel {
             self.note_login(connected.as_ref().err());
         }

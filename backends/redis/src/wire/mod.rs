@@ -221,7 +221,7 @@ impl Wire {
                     self.runs().retire_connections();
                 }
                 if again.load
-                    && let Err(text) = self.mend_library(&group.primary).await
+                    && let Err(text) = Box::pin(self.mend_library(&group.primary)).await
                 {
                     tracing::warn!(text, server = group.primary.address, "the function library cannot be loaded");
                 }
@@ -231,7 +231,7 @@ impl Wire {
                 open.extend(again.calls);
             }
             if refresh {
-                self.follow().await;
+                Box::pin(self.follow()).await;
             }
             if open.is_empty() || left == 0 {
                 break;

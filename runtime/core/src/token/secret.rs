@@ -3,7 +3,6 @@
 use hmac::{Hmac, KeyInit, Mac};
 use sha1::{Digest, Sha1};
 use std::fmt;
-use std::fmt::Write;
 use subtle::ConstantTimeEq;
 
 /// The most a secret may take, in bytes.
@@ -53,11 +52,11 @@ impl Secret {
         }
         let mut mac = <Hmac<Sha1> as KeyInit>::new(&block.into());
         mac.update(message.as_bytes());
-        mac.finalize().into_bytes().iter().fold(String::with_capacity(40), |mut text, byte| {
-            // Writing to a string cannot fail.
-            let _ = write!(text, "{byte:02x}");
-            text
-        })
+        let mut text = String::with_capacity(40);
+        for byte in mac.finalize().into_bytes() {
+            text.extend([byte >> 4, byte & 0xf].map(|half| char::from(b"0123456789abcdef"[usize::from(half)])));
+        }
+        text
     }
 }
 
