@@ -41,6 +41,7 @@ pub(super) async fn take(
     env.time.measured(sent, now);
     let rows = env.backend.nodes().await?;
     let silent = silence.dead(&rows, now, sent, env.options.node_lease);
+    let last_lease = rows.iter().filter(|row| row.node != node).map(|row| row.expires_at).max();
     for row in rows {
         let gone = env.backend.exclusive() || silent.contains(&row.node);
         if row.node != node && !row.dead && (gone || row.expires_at <= now) {
@@ -49,6 +50,9 @@ pub(super) async fn take(
     }
     let floor = u64::try_from(env.time.now().0).unwrap_or(0);
     let taken = env.backend.take_partitions(node, nonce, partitions, floor).await?;
+    // A store forgets dead nodes, but not the time of a partition's last commit.
+    let last_use = taken.iter().map(|taken| taken.time).filter(|time| time.0 > 0).chain(last_lease).max();
+    env.retention.unused_ms.get_or_init(|| last_use.map_or(0, |at| now.since(at)));
     if let Some(reached) = taken.iter().map(|taken| taken.time).max() {
         env.time.not_before(reached);
     }

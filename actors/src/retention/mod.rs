@@ -26,6 +26,8 @@ pub(crate) struct Reports {
 pub(crate) struct Retention {
     /// The format in which the store was made.
     pub born_format: OnceLock<u32>,
+    /// The time between the store's last use and the start of this node, by the store's clock.
+    pub unused_ms: OnceLock<u64>,
     /// Held for a turn of the sweep and for a change of the rules, so that nothing goes by a replaced rule.
     pub plan: tokio::sync::Mutex<Plan>,
     pub wake: Notify,
@@ -38,8 +40,8 @@ pub(crate) struct Retention {
 
 impl Default for Retention {
     fn default() -> Self {
-        let (born_format, plan, wake, committed, reports) = Default::default();
-        Self { born_format, plan, wake, committed, reports, ended: AtomicI64::new(i64::MAX) }
+        let (born_format, unused_ms, plan, wake, committed, reports) = Default::default();
+        Self { born_format, unused_ms, plan, wake, committed, reports, ended: AtomicI64::new(i64::MAX) }
     }
 }
 

@@ -36,6 +36,10 @@ fn stored(fixture: &Fixture) -> usize {
     fixture.store.keys(HOME).0.iter().filter(|key| matches!(key, RecordKey::Execution(_))).count()
 }
 
+async fn trouble(fixture: &Fixture) -> Option<String> {
+    fixture.engine.get_retention(GetRetention::default()).await.unwrap().trouble
+}
+
 /// Starts a node whose lease survives leaps of the clock.
 async fn lasting(store: MemoryStore) -> Fixture {
     Fixture::over(store, |options| options.node_lease = Duration::from_millis(9000 * DAY_MS)).await
@@ -119,11 +123,55 @@ async fn a_clock_that_leaps_ahead_removes_nothing_for_an_hour() {
     end(&fixture, 1).await;
     fixture.clock.step_wall(400 * DAY_MS as i64);
     fixture.pass(130).await;
-    let trouble = fixture.engine.get_retention(GetRetention::default()).await.unwrap().trouble;
-    assert_eq!((stored(&fixture), trouble.unwrap().contains("clock leapt")), (1, true));
+    assert_eq!((stored(&fixture), trouble(&fixture).await.unwrap().contains("clock leapt")), (1, true));
     fixture.clock.advance(3_600_000);
     fixture.pass(2).await;
     assert_eq!(stored(&fixture), 0);
+}
+
+#[tokio::test]
+async fn a_start_under_a_clock_far_ahead_removes_nothing_for_an_hour_or_until_a_rule_is_set() {
+    for sets_a_rule in [false, true] {
+        let mut fixture = Fixture::new().await;
+        end(&fixture, 1).await;
+        fixture.engine.shutdown().await;
+        fixture.clock.step_wall(400 * DAY_MS as i64);
+        fixture.crash().await;
+        fixture.pass(130).await;
+        assert_eq!((stored(&fixture), trouble(&fixture).await.unwrap().contains("9600 hours ahead")), (1, true));
+        if sets_a_rule {
+            keep(&fixture, Some(DAY_MS), None).await;
+        }
+        fixture.pass(if sets_a_rule { 2 } else { 3500 }).await;
+        assert_eq!((stored(&fixture), trouble(&fixture).await), (0, None));
+    }
+}
+
+#[tokio::test]
+async fn a_corrupt_log_neither_stops_nor_empties_the_others() {
+    let fixture = Fixture::with(|options| options.partitions.num_flow_partitions = 2).await;
+    let other = Partition::flow(1);
+    let log = async |count: usize| {
+        for partition in [HOME, other].into_iter().cycle().take(2 * count) {
+            let id = ExecutionId::from_parts(partition.index, fixture.entropy.uuid());
+            fixture.engine.create_execution(fixture.create_args(id)).await.unwrap();
+            fixture.engine.cancel_execution(cancel(id)).await.unwrap();
+            fixture.clock.advance(1);
+        }
+        fixture.pass(3).await;
+    };
+    let length = async |partition| fixture.store_view().read_events(partition, None, 1000).await.unwrap().len();
+    let rule = SetRetention { events: true, max_count: Some(10), ..SetRetention::default() };
+    fixture.engine.set_retention(rule).await.unwrap();
+    fixture.plan.corrupt_log(Some(HOME));
+    log(20).await;
+    log(20).await;
+    assert_eq!((length(HOME).await, length(other).await), (40, 10));
+    assert!(trouble(&fixture).await.unwrap().contains("corrupt entry"));
+
+    fixture.plan.corrupt_log(None);
+    fixture.pass(70).await;
+    assert_eq!((length(HOME).await + length(other).await, trouble(&fixture).await), (10, None));
 }
 
 #[tokio::test]

@@ -134,6 +134,9 @@ impl Lists for MemoryBackend {
         after: Option<EventId>,
         limit: usize,
     ) -> StoreResult<Vec<LoggedEvent>> {
+        if self.faults.has_corrupt_log(partition) {
+            return Err(EngineError::corruption("event", "record", "an injected fault").into());
+        }
         self.read_partition(partition, |partition| {
             let start = after.map_or(Bound::Unbounded, Bound::Excluded);
             let events = partition.events.range((start, Bound::Unbounded)).take(page(limit));

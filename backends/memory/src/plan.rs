@@ -32,6 +32,7 @@ struct State {
     reads: VecDeque<CallFault>,
     ownership: VecDeque<CallFault>,
     poisoned: BTreeSet<ExecutionId>,
+    corrupt_log: Option<Partition>,
     chance: Option<(Rates, Arc<dyn Entropy>)>,
     crashes: VecDeque<Crash>,
     full: bool,
@@ -85,6 +86,15 @@ impl FaultPlan {
     /// Lets a poisoned execution be written again.
     pub fn cure(&self, execution: ExecutionId) {
         self.with(|state| state.poisoned.remove(&execution));
+    }
+
+    /// Makes the log of one partition unreadable, or of none any more.
+    pub fn corrupt_log(&self, partition: Option<Partition>) {
+        self.with(|state| state.corrupt_log = partition);
+    }
+
+    pub(crate) fn has_corrupt_log(&self, partition: Partition) -> bool {
+        self.with(|state| state.corrupt_log == Some(partition))
     }
 
     /// Lets the store claim to be full, or to have caught up.

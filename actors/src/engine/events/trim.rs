@@ -4,7 +4,8 @@
 //! with the time of each log's oldest entry, so a turn that has nothing to remove does not call the store.
 
 use crate::engine::EngineHandle;
-use leasehold_backend::LoggedEvent;
+use futures::StreamExt;
+use leasehold_backend::{LoggedEvent, PAGE_MAX};
 use leasehold_contract::EngineResult;
 use leasehold_core::command::TrimLog;
 use leasehold_core::event::EventId;
@@ -12,6 +13,7 @@ use leasehold_core::log::LogStart;
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 const OP: &str = "trim_log";
 
@@ -19,7 +21,13 @@ const OP: &str = "trim_log";
 const TURN_MAX: u64 = 4000;
 
 /// The pages that one turn reads of one log. Most logs have little to remove.
-const PAGES: [u64; 3] = [32, 200, 768];
+const PAGES: [u64; 3] = [64, 200, 736];
+
+/// The logs whose first page is read at once. Under load each read waits behind a commit.
+const READ_AHEAD: usize = 32;
+
+/// The time after which a corrupt log is read again.
+const DAMAGE_PAUSE: Duration = Duration::from_secs(60);
 
 /// The outcome of one turn of trimming.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,6 +37,8 @@ pub struct LogTrimmed {
     pub removed: u64,
     /// True if a limit may still be exceeded.
     pub more: bool,
+    /// A partition whose log has a corrupt entry. Such a log is neither trimmed nor counted.
+    pub damaged: Option<Partition>,
 }
 
 /// The stored part of one log.
@@ -48,18 +58,48 @@ pub(in crate::engine) struct Trimmer {
     extents: BTreeMap<Partition, Option<Extent>>,
     /// The turns in a row that found too few entries before their cutoff.
     misses: u32,
+    /// The corrupt logs, each with the start of its unreadable page and the monotonic time of the next try.
+    damaged: BTreeMap<Partition, (Option<EventId>, Duration)>,
+}
+
+impl Trimmer {
+    /// Returns `None` for a read that met a corrupt entry, and sets that log aside.
+    fn unless_corrupt<T>(
+        &mut self,
+        partition: Partition,
+        after: Option<EventId>,
+        now: Duration,
+        read: EngineResult<T>,
+    ) -> EngineResult<Option<T>> {
+        match read {
+            Err(error) if error.code() == "corruption" => {
+                if self.damaged.insert(partition, (after, now + DAMAGE_PAUSE)).is_none() {
+                    tracing::warn!(%partition, %error, "a log with a corrupt entry is not trimmed");
+                }
+                Ok(None)
+            }
+            read => read.map(Some),
+        }
+    }
 }
 
 impl EngineHandle {
     /// Removes up to 4,000 log entries that exceed an age or, over all partitions, a count.
     pub async fn trim_log(&self, max_age_ms: Option<u64>, max_entries: Option<u64>) -> EngineResult<LogTrimmed> {
         if max_age_ms.or(max_entries).is_none() {
-            return Ok(LogTrimmed { removed: 0, more: false });
+            return Ok(LogTrimmed { removed: 0, more: false, damaged: None });
         }
         let mut trimmer = self.log_trimmer.lock().await;
         let (now, mut logs) = (self.env.time.now(), Vec::new());
+        let began = self.env.clock.monotonic();
+        for (partition, (after, _)) in trimmer.damaged.clone().into_iter().filter(|(_, (_, at))| *at <= began) {
+            let page = self.log_page(partition, after, PAGE_MAX as u64).await;
+            if trimmer.unless_corrupt(partition, after, began, page)?.is_some() {
+                trimmer.damaged.remove(&partition);
+            }
+        }
         for (partition, tip) in self.env.log.tips() {
-            if tip.owners > 0 {
+            if tip.owners > 0 && !trimmer.damaged.contains_key(&partition) {
                 let empty = tip.born.map(|(epoch, oldest_at)| Extent {
                     removed_through: None,
                     head: EventId { epoch, number: 0 },
@@ -67,7 +107,8 @@ impl EngineHandle {
                     oldest_at,
                 });
                 let known = trimmer.extents.get(&partition).copied().unwrap_or(empty);
-                let extent = self.log_extent(partition, tip.head, known).await?;
+                let extent = self.log_extent(partition, tip.head, known).await;
+                let Some(extent) = trimmer.unless_corrupt(partition, None, began, extent)? else { continue };
                 trimmer.extents.insert(partition, Some(extent));
                 logs.extend((extent.count > 0).then_some((partition, extent)));
             }
@@ -81,13 +122,29 @@ impl EngineHandle {
         let goes = move |at: TimestampMs, removed: u64| Some(at) <= aged || (removed < excess && at <= crowded);
 
         let (mut removed, mut more, mut cuts) = (0, false, Vec::new());
-        for (partition, mut extent) in logs {
+        // The pages that are read ahead hold about as many entries as the turn may remove.
+        let mut asked = 0;
+        let logs = futures::stream::iter(logs)
+            .map(move |(partition, extent)| {
+                let is_reached = asked < TURN_MAX && goes(extent.oldest_at, asked);
+                asked += extent.count.min(PAGES[0]) * u64::from(is_reached);
+                let page = self.log_page(partition, extent.removed_through, PAGES[0].min(extent.count));
+                async move { (partition, extent, if is_reached { Some(page.await) } else { None }) }
+            })
+            .buffered(READ_AHEAD)
+            .collect::<Vec<_>>()
+            .await;
+        for (partition, mut extent, mut ahead) in logs {
             let mut start = None::<LogStart>;
             for size in PAGES {
                 if extent.count == 0 || removed == TURN_MAX || !goes(extent.oldest_at, removed) {
                     break;
                 }
-                let page = self.log_page(partition, extent.removed_through, size.min(extent.count)).await?;
+                let page = match ahead.take() {
+                    Some(page) => page,
+                    None => self.log_page(partition, extent.removed_through, size.min(extent.count)).await,
+                };
+                let Some(page) = trimmer.unless_corrupt(partition, extent.removed_through, began, page)? else { break };
                 if page.is_empty() {
                     extent.count = 0;
                 }
@@ -111,7 +168,7 @@ impl EngineHandle {
         }
         trimmer.extents.extend(futures::future::try_join_all(cuts).await?);
         trimmer.misses = if removed < excess { trimmer.misses + u32::from(!more) } else { 0 };
-        Ok(LogTrimmed { removed, more: more || removed < excess })
+        Ok(LogTrimmed { removed, more: more || removed < excess, damaged: trimmer.damaged.keys().next().copied() })
     }
 
     async fn log_page(

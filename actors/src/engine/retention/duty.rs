@@ -2,12 +2,13 @@
 
 use super::removal::Work;
 use super::sweep::{self, PAGE};
-use crate::engine::EngineHandle;
+use crate::engine::{EngineHandle, LogTrimmed};
 use crate::env::Env;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, OptionFuture, join};
 use leasehold_contract::EngineResult;
 use leasehold_core::error::EngineError;
-use std::sync::atomic::Ordering;
+use leasehold_core::retention::Keep;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -15,6 +16,12 @@ const MINUTE: Duration = Duration::from_secs(60);
 
 /// A step of the clock beyond this stops removal for as long, so that a wrong clock can be mended first.
 const LEAP: Duration = Duration::from_secs(3600);
+
+/// A start after a longer time without a node stops removal like a step of the clock.
+const UNUSED_MAX_MS: u64 = 86_400_000;
+
+/// A trim that removes so many entries is repeated soon.
+const BUSY_LOG: u64 = 1000;
 
 /// The pause after a turn on a backlog while executions end, in lengths of that turn.
 const BACKLOG_PAUSE: u32 = 9;
@@ -47,6 +54,7 @@ pub(in crate::engine) fn run(engine: EngineHandle) -> BoxFuture<'static, ()> {
             log_trouble: None,
             busy_at: now,
         };
+        distrust_gap(&env).await;
         loop {
             // A restart first serves its work.
             let settling = (now + MINUTE).saturating_sub(env.clock.monotonic());
@@ -91,6 +99,31 @@ fn lead_ms(engine: &EngineHandle) -> i64 {
     engine.env.time.now().0 - engine.env.clock.monotonic().as_millis() as i64
 }
 
+/// Trims the log for one turn, and for more while the sweep is at work. An execution logs several entries.
+async fn trim(engine: &EngineHandle, keep: Keep, sweeping: &AtomicBool) -> EngineResult<LogTrimmed> {
+    let mut removed = 0;
+    loop {
+        let mut trimmed = engine.trim_log(keep.max_age_ms, keep.max_count).await?;
+        removed += trimmed.removed;
+        // A turn that removes nothing may not have waited for anything.
+        if !(trimmed.more && trimmed.removed > 0 && sweeping.load(Ordering::Acquire)) {
+            trimmed.removed = removed;
+            return Ok(trimmed);
+        }
+    }
+}
+
+/// Holds removal back if the store's clock is far ahead of its last use. Only a person can tell a wrong clock from a
+/// long stop.
+async fn distrust_gap(env: &Env) {
+    let Some(gap_ms) = env.retention.unused_ms.get().filter(|ms| **ms > UNUSED_MAX_MS) else { return };
+    let cause =
+        format!("the store's clock is {} hours ahead of its last use; removal waits an hour", gap_ms / 3_600_000);
+    tracing::warn!("{cause}");
+    env.retention.reports().trouble = Some(cause);
+    wait(env, Wait::Pause(LEAP)).await;
+}
+
 impl Duty {
     /// Does what is due.
     async fn round(&mut self) -> Wait {
@@ -125,26 +158,35 @@ impl Duty {
         if env.retention.committed.fetch_and(began < self.log_at, Ordering::AcqRel) {
             (self.busy_at, self.log_at) = (began, self.log_at.min(began + every));
         }
-        let mut log_has_more = false;
-        if self.log_at <= began {
-            // A log that cannot be trimmed must not stop the sweep.
-            let trimmed = engine.trim_log(log.max_age_ms, log.max_count).await;
-            log_has_more = trimmed.as_ref().is_ok_and(|trimmed| trimmed.more);
-            self.log_trouble = trimmed.err().map(|error| format!("the log is not trimmed: {error}"));
-        }
-        if self.log_at <= began && !log_has_more {
-            // An idle node wakes ever more rarely.
-            self.log_at = env.clock.monotonic() + every.max(began.saturating_sub(self.busy_at) / 8);
-        }
-        let mut more = log_has_more;
-        if plan.due_at(&rules, ended).is_some_and(|at| at <= env.time.now()) {
-            more |= sweep::turn(engine, &mut plan, &rules, &mut self.work).await?;
-            if !more {
-                let Work { entries, executions, flows } = std::mem::take(&mut self.work);
-                tracing::debug!(entries, executions, flows, "retention has caught up");
-                // The pause gathers a batch.
-                pause = if entries < PAGE { SECOND } else { SECOND / 10 };
+        let (trims, sweeps) = (self.log_at <= began, plan.due_at(&rules, ended).is_some_and(|at| at <= env.time.now()));
+        let sweeping = AtomicBool::new(sweeps);
+        let sweep = async {
+            let more = if sweeps { sweep::turn(engine, &mut plan, &rules, &mut self.work).await } else { Ok(false) };
+            sweeping.store(false, Ordering::Release);
+            more
+        };
+        let (sweep_has_more, trimmed) =
+            join(sweep, OptionFuture::from(trims.then(|| trim(engine, log, &sweeping)))).await;
+        let log_has_more = trimmed.as_ref().is_some_and(|trimmed| trimmed.as_ref().is_ok_and(|trimmed| trimmed.more));
+        if let Some(trimmed) = trimmed {
+            if !log_has_more {
+                let is_busy = trimmed.as_ref().is_ok_and(|trimmed| trimmed.removed >= BUSY_LOG);
+                // An idle node wakes ever more rarely.
+                let idle = every.max(began.saturating_sub(self.busy_at) / 8);
+                self.log_at = env.clock.monotonic() + if is_busy { SECOND / 10 } else { idle };
             }
+            // A log that cannot be trimmed must not stop the sweep.
+            self.log_trouble = match trimmed {
+                Ok(trimmed) => trimmed.damaged.map(|partition| format!("the log of {partition} has a corrupt entry")),
+                Err(error) => Some(format!("the log is not trimmed: {error}")),
+            };
+        }
+        let more = sweep_has_more? || log_has_more;
+        if sweeps && !more {
+            let Work { entries, executions, flows } = std::mem::take(&mut self.work);
+            tracing::debug!(entries, executions, flows, "retention has caught up");
+            // The pause gathers a batch.
+            pause = if entries < PAGE { SECOND } else { SECOND / 10 };
         }
         let took = env.clock.monotonic().saturating_sub(began);
         if more && plan.backlog && ended.is_some() {

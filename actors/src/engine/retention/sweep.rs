@@ -17,6 +17,9 @@ use std::sync::Arc;
 /// The entries of a turn that must keep pace with new ends.
 const TURN: usize = PAGE + 3 * PAGE_MAX;
 
+/// The entries of a turn while the tally is behind. A turn takes a fixed number of commits, whatever its size.
+const LONG_TURN: usize = 3 * TURN;
+
 /// The entries of a turn on a backlog.
 pub(super) const PAGE: usize = 512;
 
@@ -64,7 +67,7 @@ pub(super) async fn turn(
     if plan.reminders.values().any(|at| *at <= cuts.at) {
         remind(engine, plan, &cuts, work).await?;
     } else if let Some(class) = plan.hindmost() {
-        let enough = if plan.backlog { PAGE } else { TURN };
+        let enough = if plan.backlog { PAGE } else { pace(plan) + PAGE };
         let (page, last) = page(engine, plan.progress.judged[class], cuts.places[class], enough).await?;
         let ids: Vec<_> = page.iter().filter(|place| plan.wants(&cuts, **place)).map(|place| place.1).collect();
         let (wanted, before) = (ids.len(), work.executions);
@@ -79,6 +82,10 @@ pub(super) async fn turn(
     }
     save(engine, plan, now).await;
     Ok(plan.pass.is_some() || plan.counting)
+}
+
+fn pace(plan: &Plan) -> usize {
+    if plan.counting && !plan.backlog { LONG_TURN } else { TURN }
 }
 
 async fn save(engine: &EngineHandle, plan: &mut Plan, now: TimestampMs) {
@@ -101,7 +108,7 @@ async fn count(
 ) -> EngineResult<()> {
     let until = Some(Place::behind(now.minus(COUNT_LAG_MS)));
     let (page, last) =
-        if rules.counts() { page(engine, plan.progress.counted, until, TURN).await? } else { (Vec::new(), true) };
+        if rules.counts() { page(engine, plan.progress.counted, until, pace(plan)).await? } else { (Vec::new(), true) };
     let (settled, young) = page.split_at(page.partition_point(|place| place.0 <= now.minus(COUNT_LAG_MS)));
     let mut keys = BTreeMap::<_, Vec<_>>::new();
     for Place(_, id) in settled {
