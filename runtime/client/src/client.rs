@@ -21,6 +21,9 @@ const CONNECT_MAX: Duration = Duration::from_secs(5);
 /// Stays below the server's limit for idle connections, so that no request meets one that is closing.
 const IDLE_MAX: Duration = Duration::from_secs(20);
 
+/// The largest read buffer of a connection, and so the largest head of an answer. A feed keeps its buffer while it waits.
+const BUFFER_BYTES_MAX: usize = 64 << 10;
+
 /// Firewalls in front of servers often refuse requests without this header.
 const AGENT: &str = concat!("leasehold/", env!("CARGO_PKG_VERSION"));
 
@@ -88,6 +91,7 @@ fn pool(authority: &Authority) -> Result<Arc<Pool>, Error> {
     tcp.set_nodelay(true);
     let connector = HttpsConnector::from((tcp, authority.config()?));
     let mut builder = legacy::Client::builder(TokioExecutor::new());
+    builder.http1_max_buf_size(BUFFER_BYTES_MAX);
     Ok(Arc::new(builder.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_MAX).build(connector)))
 }
 
