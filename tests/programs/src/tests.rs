@@ -9,10 +9,8 @@ use leasehold_core::token::WaitpointToken;
 use std::collections::BTreeSet;
 
 /// Operations that are never drawn, each with its reason.
-const EXEMPT: &[(&str, &str)] = &[
-    ("reconcile_execution_index", "its counts and cursors depend on the layout of the store"),
-    ("shutdown_prepare", "it ends the engine's service; the differential calls it before a restart"),
-];
+const EXEMPT: &[(&str, &str)] =
+    &[("shutdown_prepare", "it ends the engine's service; the differential calls it before a restart")];
 
 /// Returns a model with a lease, an interrupted attempt, a lost lease and a waitpoint.
 fn model(dice: &Dice) -> Model {

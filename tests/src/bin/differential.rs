@@ -21,9 +21,6 @@ use std::time::{Duration, Instant};
 const PROGRAMS_FOR_ALL: u64 = 50;
 const EXTRA_MAX: u64 = 150;
 
-/// No program calls it, because its counts and cursors depend on the layout of the store.
-const UNDRAWN: &str = "reconcile_execution_index";
-
 /// Transcripts a target may be ahead of the slowest.
 const AHEAD: usize = 2;
 
@@ -167,7 +164,7 @@ struct Totals {
 impl Totals {
     /// Returns the operations that never succeeded. One that is only ever refused proves little.
     fn missing(&self) -> Vec<&'static str> {
-        self.offered.iter().copied().filter(|name| *name != UNDRAWN && !self.granted.contains_key(name)).collect()
+        self.offered.iter().copied().filter(|name| !self.granted.contains_key(name)).collect()
     }
 
     fn add(&mut self, transcript: &Transcript) {

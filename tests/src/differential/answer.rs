@@ -23,6 +23,8 @@ pub fn describe(result: &EngineResult<Reply>, tag: BackendTag) -> String {
             format!("{} {:?} {:?}", all.identity.family == tag.as_str(), all.identity.version, all.supports)
         }
         Ok(Reply::BackendLabel(label)) => (*label == tag.as_str()).to_string(),
+        // Its count and its cursor depend on the layout of the store.
+        Ok(Reply::ReconcileIndex(checked)) => format!("flaws {:?}", checked.flaws),
         Ok(Reply::PollTasks(tasks)) => format!("{tasks:?}"),
         Ok(reply) => match &reply.leases(tag)[..] {
             [] => format!("{reply:?}"),
