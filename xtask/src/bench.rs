@@ -6,9 +6,10 @@ use crate::failure::{During, Failure, Outcome};
 use crate::workspace::Workspace;
 
 /// Every benchmark, in the order in which `bench all` runs them.
-const NAMES: [&str; 13] = [
+const NAMES: [&str; 18] = [
     "throughput",
     "latency",
+    "remote",
     "idle",
     "timers",
     "history",
@@ -17,6 +18,10 @@ const NAMES: [&str; 13] = [
     "cancel",
     "streams",
     "admission",
+    "retention",
+    "subscribe",
+    "search",
+    "lanes",
     "suspend",
     "suspended",
     "waiting",

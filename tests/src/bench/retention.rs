@@ -35,7 +35,7 @@ pub(super) struct Args {
     #[arg(long, default_value_t = 100_000)]
     ended: usize,
     /// Executions per drain of the removal run.
-    #[arg(long, default_value = "10000")]
+    #[arg(long, default_value = "40000")]
     drain: NonZeroUsize,
     /// Pairs of such drains.
     #[arg(long, default_value = "5")]
