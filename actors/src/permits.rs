@@ -53,6 +53,16 @@ impl Pool {
         if let Ok(permit) = self.left.clone().try_acquire_many_owned(count) {
             return Ok(permit);
         }
+        // Unboxed, the state of the wait would be part of every command's future.
+        Box::pin(self.wait_for(count, wait, clock)).await
+    }
+
+    async fn wait_for(
+        &self,
+        count: u32,
+        wait: Duration,
+        clock: &dyn Clock,
+    ) -> Result<OwnedSemaphorePermit, EngineError> {
         let exhausted = || EngineError::ResourceExhausted {
             pool: self.name,
             max: self.max as u64,

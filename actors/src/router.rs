@@ -6,7 +6,7 @@
 
 use crate::env::Env;
 use crate::messages::{PartitionHandle, PartitionMsg, Submit};
-use crate::permits::{self, NamespacePermits};
+use crate::permits::{self, NamespacePermits, Permit};
 use crate::reading::LaneReads;
 use crate::routes::Routes;
 use crate::store_error::full;
@@ -124,11 +124,13 @@ impl Router {
 
     /// As [`Router::submit`], untyped. `minted` is [`Operation::MINTED`].
     pub async fn submit_command(&self, command: Command, minted: bool) -> EngineResult<Reply> {
-        let mut replies = self.send(vec![(command, minted)]).await?;
-        match replies.pop() {
-            Some(reply) => receive(reply).await,
-            None => Err(EngineError::OutcomeUnknown { op: "submit" }),
+        let (_under_way, op, (port, reply)) = (self.enter(), command.name(), oneshot::channel());
+        {
+            let (handle, permit) = self.clear(&command, std::iter::once(&command)).await?;
+            let submit = Submit { command, minted, deadline: self.deadline(), port, permit };
+            handle.send(PartitionMsg::Commands(vec![submit]))?;
         }
+        receive(op, reply).await
     }
 
     /// Refuses claims while the node is being drained.
@@ -153,10 +155,12 @@ impl Router {
         self.send(vec![(command, false)]).await.map(drop)
     }
 
-    /// Sends commands of one partition together.
-    async fn send(&self, commands: Vec<(Command, bool)>) -> EngineResult<Vec<Waiting<'_>>> {
-        let under_way: Vec<_> = commands.iter().map(|_| self.enter()).collect();
-        let Some((first, _)) = commands.first() else { return Ok(Vec::new()) };
+    /// Admits commands of one partition, which begin with `first`. Returns their actor and their permits.
+    async fn clear<'c>(
+        &self,
+        first: &Command,
+        commands: impl ExactSizeIterator<Item = &'c Command>,
+    ) -> EngineResult<(PartitionHandle, Option<Permit>)> {
         let class = self.admit(first)?;
         let (partition, count) = (self.partition_of(first), self.flow_count());
         if partition.index >= count && matches!(first, Command::CreateExecution(_)) {
@@ -172,13 +176,26 @@ impl Router {
         let clock = env.clock.as_ref();
         // The namespace's first: while a tenant waits for its own bound it
         // holds nothing that others wait for.
-        let share = self.inner.namespaces.acquire(commands.iter().map(|(command, _)| command), clock).await?;
-        let own = handle.permits().acquire(class, commands.len(), clock).await?;
-        let mut permit = match (own, share) {
+        let count = commands.len();
+        let share = self.inner.namespaces.acquire(commands, clock).await?;
+        let permit = match (handle.permits().acquire(class, count, clock).await?, share) {
             (Some(own), Some(share)) => Some(own.and(share)),
             (own, share) => own.or(share),
         };
-        let deadline = env.clock.monotonic() + env.options.command_deadline;
+        Ok((handle, permit))
+    }
+
+    fn deadline(&self) -> Duration {
+        self.inner.env.clock.monotonic() + self.inner.env.options.command_deadline
+    }
+
+    /// Sends commands of one partition together.
+    async fn send(&self, commands: Vec<(Command, bool)>) -> EngineResult<Vec<Waiting<'_>>> {
+        let under_way: Vec<_> = commands.iter().map(|_| self.enter()).collect();
+        let Some((first, _)) = commands.first() else { return Ok(Vec::new()) };
+        let all: Vec<_> = commands.iter().map(|(command, _)| command).collect();
+        let (handle, mut permit) = self.clear(first, all.into_iter()).await?;
+        let deadline = self.deadline();
         let mut submits = Vec::with_capacity(commands.len());
         let mut waiting = Vec::with_capacity(commands.len());
         for ((command, minted), under_way) in commands.into_iter().zip(under_way) {
@@ -186,7 +203,7 @@ impl Router {
             let op = command.name();
             // The first command carries the permits of all of them.
             submits.push(Submit { command, minted, deadline, port, permit: permit.take() });
-            waiting.push(Waiting { op, reply, _under_way: under_way });
+            waiting.push(Waiting { op, reply, under_way });
         }
         handle.send(PartitionMsg::Commands(submits))?;
         Ok(waiting)
@@ -213,8 +230,9 @@ impl Router {
                 }
             }
         }
-        for (index, reply) in waiting {
-            answers[index] = Some(receive(reply).await);
+        for (index, Waiting { op, reply, under_way }) in waiting {
+            answers[index] = Some(receive(op, reply).await);
+            drop(under_way);
         }
         answers.into_iter().map(|answer| answer.unwrap_or(Err(EngineError::OutcomeUnknown { op: "submit" }))).collect()
     }
@@ -305,10 +323,10 @@ impl Router {
 struct Waiting<'a> {
     op: &'static str,
     reply: oneshot::Receiver<EngineResult<Reply>>,
-    _under_way: UnderWay<'a>,
+    under_way: UnderWay<'a>,
 }
 
-async fn receive(waiting: Waiting<'_>) -> EngineResult<Reply> {
+async fn receive(op: &'static str, reply: oneshot::Receiver<EngineResult<Reply>>) -> EngineResult<Reply> {
     // An actor that died with the command in hand leaves its outcome open.
-    waiting.reply.await.map_err(|_| EngineError::OutcomeUnknown { op: waiting.op })?
+    reply.await.map_err(|_| EngineError::OutcomeUnknown { op })?
 }

@@ -43,7 +43,7 @@ impl EngineHandle {
     pub(super) async fn watch(&self, id: ExecutionId) -> EngineResult<Arc<Execution>> {
         match self.router.watch(id).await {
             Err(EngineError::NotFound { entity: Entity::Execution }) if self.env.outside_writers => {
-                self.take_in("wait_terminal", id).await?;
+                Box::pin(self.take_in("wait_terminal", id)).await?;
                 self.router.watch(id).await
             }
             other => other,

@@ -53,9 +53,10 @@ mod fixture;
 use crate::env::Env;
 use crate::router::Router;
 pub use events::LogTrimmed;
+use futures::FutureExt;
 use leasehold_backend::{Loaded, StoreError};
 use leasehold_contract::{EngineResult, Handle};
-use leasehold_core::command::Operation;
+use leasehold_core::command::{Command, Operation, Reply};
 use leasehold_core::error::{BugKind, EngineError, Entity};
 use leasehold_core::handle::{BackendTag, HandlePayload};
 use leasehold_core::ids::ExecutionId;
@@ -106,21 +107,31 @@ impl EngineHandle {
 
     /// Sends a write to the owner of its execution and waits until the answer
     /// is durable.
-    pub(crate) async fn submit<O: Operation>(&self, execution_id: ExecutionId, op: O) -> EngineResult<O::Outcome> {
+    ///
+    /// It is no `async fn`, whose future would keep room for the arguments. Every caller copies that future.
+    pub(crate) fn submit<O: Operation>(
+        &self,
+        execution_id: ExecutionId,
+        op: O,
+    ) -> impl Future<Output = EngineResult<O::Outcome>> {
         let span = tracing::debug_span!("engine", op = O::NAME, %execution_id);
-        let command = op.into_command();
+        let reply = self.submit_command(execution_id, op.into_command(), O::MINTED).instrument(span);
+        reply.map(|reply| {
+            O::outcome(reply?).map_err(|_| EngineError::bug(BugKind::Panic, "a reply of another operation"))
+        })
+    }
+
+    async fn submit_command(&self, id: ExecutionId, command: Command, minted: bool) -> EngineResult<Reply> {
         let again = self.may_find_it_in_the_inbox(&command).then(|| command.clone());
-        let reply = async {
-            match (self.router.submit_command(command, O::MINTED).await, again) {
-                (Err(EngineError::NotFound { entity: Entity::Execution }), Some(command)) => {
-                    self.take_in(O::NAME, execution_id).await?;
-                    self.router.submit_command(command, false).await
-                }
-                (reply, _) => reply,
-            }
+        let command = match (self.router.submit_command(command, minted).await, again) {
+            (Err(EngineError::NotFound { entity: Entity::Execution }), Some(command)) => command,
+            (reply, _) => return reply,
         };
-        let reply = reply.instrument(span).await?;
-        O::outcome(reply).map_err(|_| EngineError::bug(BugKind::Panic, "a reply of another operation"))
+        Box::pin(async {
+            self.take_in(command.name(), id).await?;
+            self.router.submit_command(command, false).await
+        })
+        .await
     }
 
     /// Decodes a worker's handle, if this engine's store issued it.

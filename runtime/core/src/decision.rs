@@ -89,11 +89,16 @@ impl ChangeSet {
 pub struct Merged {
     set: ChangeSet,
     position: HashMap<RecordKey, usize, foldhash::fast::RandomState>,
+    /// The changes and the events of the last set, up to a bound. The next one starts with room for as many.
+    room: [usize; 2],
 }
 
 impl Merged {
     /// Adds a later change set.
     pub fn absorb(&mut self, later: ChangeSet) {
+        let [changes, events] = std::mem::take(&mut self.room);
+        self.set.changes.reserve(changes);
+        self.set.events.reserve(events);
         for change in later.changes {
             if let Some(&at) = self.position.get(&change.key) {
                 self.set.changes[at].new = change.new;
@@ -121,6 +126,7 @@ impl Merged {
     /// Takes everything out, leaving nothing.
     pub fn take(&mut self) -> ChangeSet {
         self.position.clear();
+        self.room = [self.set.changes.len(), self.set.events.len()].map(|count| count.min(64));
         std::mem::take(&mut self.set)
     }
 }
