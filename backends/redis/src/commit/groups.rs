@@ -7,6 +7,12 @@ use leasehold_backend::StoreResult;
 use redis::Cmd;
 use std::collections::BTreeMap;
 
+/// The new members of one call from which a sorted set is worth a skip list.
+const BUSY_MEMBERS: usize = 8;
+
+/// Exceeds the default of `zset-max-listpack-value`. No member of the store consists of these bytes.
+const LONG_MEMBER: [u8; 65] = [0xff; 65];
+
 /// A command of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Verb {
@@ -96,6 +102,22 @@ impl Groups {
     /// The arguments of the nth of several commands.
     pub(crate) fn turn(&mut self, kind: Kind, verb: Verb, turn: usize) -> &mut Arguments {
         self.0.entry((kind, verb, turn)).or_default()
+    }
+
+    /// Makes the server keep each sorted set that gains many members as a skip list.
+    ///
+    /// It keeps a set of up to 128 short members as one list, which it scans twice for each new member. A long member
+    /// ends that for as long as the set exists. The same call removes that member again.
+    pub(crate) fn unpack_busy_sets(&mut self) {
+        let is_busy =
+            |verb: Verb, arguments: &Arguments| verb == Verb::ZAdd && arguments.ends.len() >= 2 * BUSY_MEMBERS;
+        let busy = self.filled().filter(|(_, verb, arguments)| is_busy(*verb, arguments)).map(|(kind, ..)| kind);
+        for kind in busy.collect::<Vec<_>>() {
+            let added = self.of(kind, Verb::ZAdd);
+            added.push(b"0");
+            added.push(&LONG_MEMBER);
+            self.of(kind, Verb::ZRem).push(&LONG_MEMBER);
+        }
     }
 
     /// Forgets the arguments and keeps their memory for the next part.

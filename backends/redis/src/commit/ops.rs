@@ -60,6 +60,7 @@ impl Operations {
             trim.push(b"MINID");
             trim.push_entry_id(last.epoch, last.number.saturating_add(1));
         }
+        writer.groups.unpack_busy_sets();
         Ok(writer.operations)
     }
 
