@@ -4,14 +4,16 @@ use crate::fixture::{Fixture, settle};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Batch, Expected, Part};
 use leasehold_contract::{
-    CancelExecution, CommandSource, Executions, FenceTriple, GetRetention, Retention, SetRetention, TrimRetention,
+    CancelExecution, CommandSource, Executions, FenceTriple, GetRetention, Leases, ReplayExecution, Retention,
+    SetRetention, TrimRetention,
 };
 use leasehold_core::decision::{Change, ChangeSet};
+use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace, NodeId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Idempotency, IdempotencyKey, Record, RecordKey};
 use leasehold_core::retention::DAY_MS;
-use leasehold_memory::{CommitFault, MemoryStore};
+use leasehold_memory::{CommitFault, Damage, MemoryStore};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -130,21 +132,42 @@ async fn a_clock_that_leaps_ahead_removes_nothing_for_an_hour() {
 }
 
 #[tokio::test]
-async fn a_start_under_a_clock_far_ahead_removes_nothing_for_an_hour_or_until_a_rule_is_set() {
-    for sets_a_rule in [false, true] {
-        let mut fixture = Fixture::new().await;
-        end(&fixture, 1).await;
-        fixture.engine.shutdown().await;
-        fixture.clock.step_wall(400 * DAY_MS as i64);
-        fixture.crash().await;
-        fixture.pass(130).await;
-        assert_eq!((stored(&fixture), trouble(&fixture).await.unwrap().contains("9600 hours ahead")), (1, true));
-        if sets_a_rule {
-            keep(&fixture, Some(DAY_MS), None).await;
-        }
-        fixture.pass(if sets_a_rule { 2 } else { 3500 }).await;
-        assert_eq!((stored(&fixture), trouble(&fixture).await), (0, None));
+async fn a_start_under_a_clock_far_ahead_removes_nothing_for_an_hour_whatever_rule_is_set() {
+    let mut fixture = Fixture::with(|options| options.node_lease = Duration::from_secs(4000)).await;
+    end(&fixture, 1).await;
+    fixture.engine.shutdown().await;
+    fixture.clock.step_wall(400 * DAY_MS as i64);
+    fixture.crash().await;
+    keep(&fixture, Some(DAY_MS), None).await;
+    fixture.pass(130).await;
+    assert_eq!((stored(&fixture), trouble(&fixture).await.unwrap().contains("9598 hours ahead")), (1, true));
+    fixture.clock.advance(3_600_000);
+    fixture.pass(2).await;
+    assert_eq!((stored(&fixture), trouble(&fixture).await), (0, None));
+}
+
+#[tokio::test]
+async fn a_corrupt_attempt_keeps_its_execution_and_no_other() {
+    let fixture = Fixture::new().await;
+    let damaged = fixture.create().await;
+    // More attempts than go with their execution in one step.
+    for _ in 0..9 {
+        let handle = fixture.claim().await.claimed.handle(BackendTag::Memory);
+        fixture.engine.complete(&handle, None).await.unwrap();
+        let (reason, requested_by) = (None, None);
+        fixture.engine.replay_execution(ReplayExecution { execution_id: damaged, reason, requested_by }).await.unwrap();
     }
+    fixture.engine.cancel_execution(cancel(damaged)).await.unwrap();
+    fixture.plan.corrupt(Some(Damage::Attempts(damaged)));
+    keep(&fixture, Some(1000), None).await;
+    for _ in 0..2 {
+        end(&fixture, 3).await;
+        fixture.pass(4).await;
+        assert_eq!(stored(&fixture), 1);
+    }
+    fixture.plan.corrupt(None);
+    fixture.pass(61).await;
+    assert_eq!(stored(&fixture), 0);
 }
 
 #[tokio::test]
@@ -163,13 +186,20 @@ async fn a_corrupt_log_neither_stops_nor_empties_the_others() {
     let length = async |partition| fixture.store_view().read_events(partition, None, 1000).await.unwrap().len();
     let rule = SetRetention { events: true, max_count: Some(10), ..SetRetention::default() };
     fixture.engine.set_retention(rule).await.unwrap();
-    fixture.plan.corrupt_log(Some(HOME));
+    fixture.plan.corrupt(Some(Damage::Log(HOME)));
     log(20).await;
     log(20).await;
     assert_eq!((length(HOME).await, length(other).await), (40, 10));
     assert!(trouble(&fixture).await.unwrap().contains("corrupt entry"));
 
-    fixture.plan.corrupt_log(None);
+    // A new node finds the damage again, and must not make the other log pay for it.
+    let mut fixture = fixture;
+    fixture.crash().await;
+    fixture.pass(70).await;
+    let length = async |partition| fixture.store_view().read_events(partition, None, 1000).await.unwrap().len();
+    assert_eq!(length(other).await, 10);
+
+    fixture.plan.corrupt(None);
     fixture.pass(70).await;
     assert_eq!((length(HOME).await + length(other).await, trouble(&fixture).await), (10, None));
 }

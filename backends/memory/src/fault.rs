@@ -129,6 +129,15 @@ impl HeartbeatFault {
     }
 }
 
+/// Records that cannot be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Damage {
+    /// The log of a partition.
+    Log(leasehold_core::partition::Partition),
+    /// The former attempts of an execution.
+    Attempts(leasehold_core::ids::ExecutionId),
+}
+
 /// A fault injected into a load, a scan or an ownership call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallFault {

@@ -1,6 +1,7 @@
 //! Reads lists for callers and for the checker.
 
 use crate::backend::{MemoryBackend, dangling, page};
+use crate::fault::Damage;
 use crate::partition::PartitionData;
 use async_trait::async_trait;
 use leasehold_backend::{Ended, ExpiredLease, ExpiredLeaseCursor, Lists, LoggedEvent, StoreResult, StoredIndex};
@@ -99,6 +100,7 @@ impl Lists for MemoryBackend {
         after: Option<AttemptIndex>,
         limit: usize,
     ) -> StoreResult<Vec<Arc<Attempt>>> {
+        self.faults.check(Damage::Attempts(execution))?;
         let key = |index| RecordKey::Attempt(AttemptKey { execution: execution.uuid(), index });
         self.read_partition(execution.home(), |partition| {
             let start =
@@ -134,9 +136,7 @@ impl Lists for MemoryBackend {
         after: Option<EventId>,
         limit: usize,
     ) -> StoreResult<Vec<LoggedEvent>> {
-        if self.faults.has_corrupt_log(partition) {
-            return Err(EngineError::corruption("event", "record", "an injected fault").into());
-        }
+        self.faults.check(Damage::Log(partition))?;
         self.read_partition(partition, |partition| {
             let start = after.map_or(Bound::Unbounded, Bound::Excluded);
             let events = partition.events.range((start, Bound::Unbounded)).take(page(limit));

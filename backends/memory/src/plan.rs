@@ -1,7 +1,8 @@
 //! Schedules the faults to inject.
 
-use crate::fault::{CallFault, CommitFault, Crash, CrashPoint, HeartbeatFault, LateAfter, Rates};
+use crate::fault::{CallFault, CommitFault, Crash, CrashPoint, Damage, HeartbeatFault, LateAfter, Rates};
 use leasehold_backend::{Batch, Entropy, Part};
+use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::RecordKey;
@@ -32,7 +33,7 @@ struct State {
     reads: VecDeque<CallFault>,
     ownership: VecDeque<CallFault>,
     poisoned: BTreeSet<ExecutionId>,
-    corrupt_log: Option<Partition>,
+    damage: Option<Damage>,
     chance: Option<(Rates, Arc<dyn Entropy>)>,
     crashes: VecDeque<Crash>,
     full: bool,
@@ -88,13 +89,17 @@ impl FaultPlan {
         self.with(|state| state.poisoned.remove(&execution));
     }
 
-    /// Makes the log of one partition unreadable, or of none any more.
-    pub fn corrupt_log(&self, partition: Option<Partition>) {
-        self.with(|state| state.corrupt_log = partition);
+    /// Makes some records unreadable, or none any more.
+    pub fn corrupt(&self, damage: Option<Damage>) {
+        self.with(|state| state.damage = damage);
     }
 
-    pub(crate) fn has_corrupt_log(&self, partition: Partition) -> bool {
-        self.with(|state| state.corrupt_log == Some(partition))
+    /// Fails if these records are unreadable.
+    pub(crate) fn check(&self, read: Damage) -> Result<(), EngineError> {
+        if self.with(|state| state.damage == Some(read)) {
+            return Err(EngineError::corruption("memory", "record", "an injected fault"));
+        }
+        Ok(())
     }
 
     /// Lets the store claim to be full, or to have caught up.

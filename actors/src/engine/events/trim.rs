@@ -134,7 +134,12 @@ impl EngineHandle {
             .buffered(READ_AHEAD)
             .collect::<Vec<_>>()
             .await;
+        let mut is_miscounted = false;
         for (partition, mut extent, mut ahead) in logs {
+            if is_miscounted {
+                more = true;
+                break;
+            }
             let mut start = None::<LogStart>;
             for size in PAGES {
                 if extent.count == 0 || removed == TURN_MAX || !goes(extent.oldest_at, removed) {
@@ -144,7 +149,11 @@ impl EngineHandle {
                     Some(page) => page,
                     None => self.log_page(partition, extent.removed_through, size.min(extent.count)).await,
                 };
-                let Some(page) = trimmer.unless_corrupt(partition, extent.removed_through, began, page)? else { break };
+                let Some(page) = trimmer.unless_corrupt(partition, extent.removed_through, began, page)? else {
+                    // The excess counted this log. The next turn leaves it out.
+                    is_miscounted = true;
+                    break;
+                };
                 if page.is_empty() {
                     extent.count = 0;
                 }

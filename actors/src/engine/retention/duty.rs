@@ -121,7 +121,7 @@ async fn distrust_gap(env: &Env) {
         format!("the store's clock is {} hours ahead of its last use; removal waits an hour", gap_ms / 3_600_000);
     tracing::warn!("{cause}");
     env.retention.reports().trouble = Some(cause);
-    wait(env, Wait::Pause(LEAP)).await;
+    wait(env, Wait::Stop(LEAP)).await;
 }
 
 impl Duty {
@@ -183,7 +183,7 @@ impl Duty {
         }
         let more = sweep_has_more? || log_has_more;
         if sweeps && !more {
-            let Work { entries, executions, flows } = std::mem::take(&mut self.work);
+            let Work { entries, executions, flows, .. } = std::mem::take(&mut self.work);
             tracing::debug!(entries, executions, flows, "retention has caught up");
             // The pause gathers a batch.
             pause = if entries < PAGE { SECOND } else { SECOND / 10 };

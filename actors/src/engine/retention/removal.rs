@@ -5,6 +5,7 @@ use futures::future::{join_all, try_join_all};
 use leasehold_contract::EngineResult;
 use leasehold_core::command::{DismissReminders, PurgeExecution, RemoveExecutions, RemoveFlow};
 use leasehold_core::ids::{ExecutionId, FlowId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, NamedRecord, Record, RecordKey};
 use leasehold_core::retention::{Cuts, Reminded, Reminder};
 use std::collections::BTreeSet;
@@ -25,6 +26,8 @@ pub(super) struct Work {
     pub entries: usize,
     pub executions: u64,
     pub flows: u64,
+    /// The partitions with a due reminder whose subject is corrupt. Such a reminder may stay.
+    pub stuck: BTreeSet<Partition>,
 }
 
 /// Passes over a corrupt record and those read with it, so that it cannot stop all removal.
@@ -65,8 +68,10 @@ pub(super) async fn judge(
         let sent = steps.split_off(steps.len().saturating_sub(AT_ONCE));
         let outcomes = join_all(sent.iter().map(|step| engine.router.submit(step.clone()))).await;
         for (step, swept) in sent.into_iter().zip(outcomes) {
-            // A reminder may stay, and would then come back without a pause.
-            let swept = if reminded.contains(&step.flow_id) { swept } else { unless_corrupt(swept) }?;
+            let Some(swept) = unless_corrupt(swept.map(Some))? else {
+                work.stuck.extend(reminded.contains(&step.flow_id).then(|| engine.flow_home(step.flow_id)));
+                continue;
+            };
             work.entries += 1 + swept.executions as usize;
             work.executions += swept.executions;
             work.flows += u64::from(swept.begun);
@@ -95,8 +100,12 @@ pub(super) async fn attend(
     judge(engine, cuts, ids, flows, work).await?;
     // The others keep their reminders for the next turn.
     hidden.truncate(AT_ONCE);
-    let purged = try_join_all(hidden.into_iter().map(|id| purge(engine, id))).await?;
-    work.entries += purged.into_iter().sum::<usize>();
+    for (id, purged) in hidden.iter().zip(join_all(hidden.iter().map(|id| purge(engine, *id))).await) {
+        match unless_corrupt(purged.map(Some))? {
+            Some(read) => work.entries += read,
+            None => _ = work.stuck.insert(id.home()),
+        }
+    }
     try_join_all(due.into_iter().map(|step| engine.router.submit(step))).await.map(drop)
 }
 

@@ -23,6 +23,9 @@ const LONG_TURN: usize = 3 * TURN;
 /// The entries of a turn on a backlog.
 pub(super) const PAGE: usize = 512;
 
+/// The wait of a partition's reminders after one of them met a corrupt record.
+const STUCK_PAUSE_MS: u64 = 60_000;
+
 /// The most entries that a restart reads again.
 const UNSAVED_MAX: usize = 2 * PAGE;
 
@@ -151,7 +154,11 @@ async fn remind(engine: &EngineHandle, plan: &mut Plan, cuts: &Arc<Cuts>, work: 
             due.push(DismissReminders { partition, reminders });
         }
     }
-    removal::attend(engine, cuts, due, work).await
+    removal::attend(engine, cuts, due, work).await?;
+    // Reminders go before all else, so one that stays due would stop the sweep.
+    let later = engine.env.time.now().max(cuts.at).plus(STUCK_PAUSE_MS);
+    plan.reminders.extend(std::mem::take(&mut work.stuck).into_iter().map(|partition| (partition, later)));
+    Ok(())
 }
 
 /// Frees a page of idempotency keys. Executions from before format 3 do not know theirs.
