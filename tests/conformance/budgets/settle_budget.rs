@@ -14,6 +14,8 @@ pub async fn a_settlement_counts_once_and_never_above_the_limit(case: &mut Case)
         ("a", 25, UsageOutcome::AlreadyApplied, [25, 40]),
         ("unreserved", 5, UsageOutcome::Ok, [30, 40]),
         ("b", 90, hard(30, 100), [100, 0]),
+        ("b", 90, hard(100, 100), [100, 0]),
+        ("a", 25, UsageOutcome::AlreadyApplied, [100, 0]),
     ] {
         assert_eq!(case.engine.settle_budget(keyed(amount, key)).await, Ok(outcome));
         assert_eq!(tokens(case).await, after);

@@ -9,6 +9,7 @@ use crate::log::Notice;
 use crate::partition::Partition;
 use crate::record::limits::{About, Amounts, Breach, Budget, Ledger, LimitId, Receipt, Reservation, Stop, StopWork};
 use crate::time::TimestampMs;
+use std::sync::Arc;
 
 const DAY_MS: u64 = 86_400_000;
 const RESERVATION_MS: u64 = 600_000;
@@ -89,6 +90,10 @@ fn room(budget: &Budget, dimension: &str) -> u64 {
     budget.terms.hard_limits.get(dimension).map_or(u64::MAX, |limit| limit.saturating_sub(budget.taken(dimension)))
 }
 
+fn hard(budget: &Budget, dimension: String, hard_limit: u64) -> UsageOutcome {
+    UsageOutcome::HardBreach { current_usage: budget.taken(&dimension), dimension, hard_limit }
+}
+
 impl SpendBudget {
     pub(super) fn rule(&self, books: &mut Books<'_, '_>) -> Result<Spent, EngineError> {
         let (budget_id, limit, now) = (self.id, LimitId::Budget(self.id), books.now);
@@ -104,8 +109,20 @@ impl SpendBudget {
         let reservation = About::Reservation(self.key.clone()).key(limit);
         let held = if reserves { books.view.named::<Reservation>(&reservation) } else { None };
         let held = held.filter(|held| held.generation == generation);
-        if counted.is_some_and(|counted| counted.generation == generation && counted.expires_at > now)
-            || (held.as_ref().is_some_and(|held| held.expires_at > now) && self.spending != Spending::Settle)
+        let stands = |receipt: Arc<Receipt>| receipt.generation == generation && receipt.expires_at > now;
+        let is_counted = counted.is_some_and(stands);
+        let breach_name = format!("b{}", self.key);
+        let breach_receipt = About::Receipt(breach_name.clone()).key(limit);
+        if is_counted
+            && self.spending == Spending::Settle
+            && books.view.named::<Receipt>(&breach_receipt).is_some_and(stands)
+            && let Some(breach) = self.judge(books.budget(budget_id), now)
+        {
+            // The first answer may have been lost. Without an epoch the order could hit a later lease.
+            let stop = breach.stop.filter(|_| self.lease_epoch.is_some());
+            return Ok(Box::new((hard(books.budget(budget_id), breach.dimension, breach.limit), stop)));
+        }
+        if is_counted || (held.as_ref().is_some_and(|held| held.expires_at > now) && self.spending != Spending::Settle)
         {
             return Ok(Box::new((UsageOutcome::AlreadyApplied, None)));
         }
@@ -137,6 +154,10 @@ impl SpendBudget {
         if let Some(key) = receipt {
             replace(books.view, key, Some(Receipt { budget_id, name, generation, expires_at: now.plus(DAY_MS) }));
         }
+        if breach.is_some() {
+            let receipt = Receipt { budget_id, name: breach_name, generation, expires_at: now.plus(DAY_MS) };
+            replace(books.view, breach_receipt, Some(receipt));
+        }
         if let (Spending::Record, Some(name)) = (self.spending, self.execution_id) {
             let key = About::Ledger(name).key(limit);
             let ledger = books.view.named::<Ledger>(&key).filter(|ledger| ledger.generation == generation);
@@ -149,9 +170,9 @@ impl SpendBudget {
         Ok(breach.unwrap_or_else(|| Box::new((outcome, None))))
     }
 
-    /// Records a hard breach, if the amounts cause one.
-    fn breach(&self, books: &mut Books<'_, '_>) -> Option<Spent> {
-        let (at, budget_id, budget) = (books.now, self.id, books.budget(self.id));
+    /// Returns the hard breach that the amounts would cause.
+    fn judge(&self, budget: &Budget, at: TimestampMs) -> Option<Breach> {
+        let budget_id = self.id;
         let (dimension, amount, usage, limit) = self.amounts.iter().find_map(|(dimension, amount)| {
             let (usage, limit) = (budget.taken(dimension), *budget.terms.hard_limits.get(dimension)?);
             usage.checked_add(*amount).is_none_or(|sum| sum > limit).then(|| (dimension.clone(), amount, usage, limit))
@@ -165,18 +186,25 @@ impl SpendBudget {
             fails: budget.terms.stop_work == StopWork::Fail || *amount > limit,
             detail: format!("budget {budget_id} has no room for {amount} {dimension}: {usage} of {limit} are taken"),
         });
+        Some(Breach { at, dimension, limit, stop })
+    }
+
+    /// Records a hard breach, if the amounts cause one.
+    fn breach(&self, books: &mut Books<'_, '_>) -> Option<Spent> {
+        let (at, budget_id, budget) = (books.now, self.id, books.budget(self.id));
+        let breach = self.judge(budget, at)?;
+        let Breach { dimension, limit, stop, .. } = breach.clone();
+        let (usage, outcome) = (budget.taken(&dimension), hard(budget, dimension.clone(), limit));
         if stop.as_ref().is_some_and(|stop| !stop.fails) {
             // Otherwise the rest below the limit would wake the execution at once.
             budget.closed = Some(dimension.clone());
         }
         budget.breach_count += 1;
-        let earlier =
-            budget.last_breach.replace(Breach { at, dimension: dimension.clone(), limit, stop: stop.clone() });
+        let earlier = budget.last_breach.replace(breach);
         if earlier.is_none_or(|earlier| earlier.dimension != dimension || earlier.limit != limit) {
-            let dimension = dimension.clone();
             books.view.notify(at, Notice::BudgetBreached { budget_id, dimension, hard: true, usage, limit });
         }
-        Some(Box::new((UsageOutcome::HardBreach { dimension, current_usage: usage, hard_limit: limit }, stop)))
+        Some(Box::new((outcome, stop)))
     }
 
     /// Adds the amounts to the usage, and records a soft breach.
