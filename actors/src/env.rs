@@ -169,6 +169,8 @@ pub struct Env {
     pub(crate) retention: crate::retention::Retention,
     /// Recent pollers, and the signals of the duties for workers and lanes.
     pub(crate) staffing: crate::staffing::Staffing,
+    /// The turns that quota policies owe to waiters of a low priority.
+    pub(crate) shares: crate::admission::ageing::Shares,
     /// Paces searches and wakes bulk jobs.
     pub(crate) looking: crate::looking::Looking,
     /// Has a receiver for each partition with an errand to another under way.
@@ -203,6 +205,7 @@ impl Env {
         Self {
             retention: crate::retention::Retention::default(),
             staffing: crate::staffing::Staffing::default(),
+            shares: crate::admission::ageing::Shares::default(),
             log: crate::log::Logs::new(&options.partitions, options.event_buffer),
             reading: Reading::new(&clock),
             looking: crate::looking::Looking::default(),

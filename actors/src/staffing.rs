@@ -2,6 +2,8 @@
 
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, WorkerInstanceId};
+use leasehold_core::record::RANK_PER_PRIORITY;
+use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -15,6 +17,11 @@ const POLLER_KEPT: Duration = Duration::from_mins(2);
 
 /// Urgent work has this many turns for each one of less urgent work that must not starve.
 pub(crate) const URGENT_TURNS: u32 = 8;
+
+/// Returns a rank between those of a priority and those of the next lower one.
+pub(crate) fn rank_below(now: TimestampMs, priority: i32) -> i64 {
+    now.0 - i64::from(priority) * RANK_PER_PRIORITY + RANK_PER_PRIORITY / 2
+}
 
 /// The claims of a lane that had a priority above the lowest.
 #[derive(Clone, Copy, Debug, Default)]

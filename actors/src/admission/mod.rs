@@ -2,6 +2,7 @@
 //!
 //! These functions run in tasks beside an actor's mailbox. They decide nothing, and any of them may be cut off.
 
+pub(crate) mod ageing;
 pub(crate) mod ask;
 pub(crate) mod deliver;
 pub(crate) mod upkeep;

@@ -88,14 +88,26 @@ impl Upkeep<'_> {
             TendLimit { home: self.home, limit, effects: Vec::new(), woken: 0, absent, emptied: None, audited: None };
         let mut reached = Ok(());
         if calls > 0 {
-            let waiters = self.scan::<Waiter>(KeptKind::LimitWaiter.under(limit.uuid()), None, calls as usize).await?;
+            let range = KeptKind::LimitWaiter.under(limit.uuid());
+            let mut waiters = self.scan::<Waiter>(range, None, calls as usize).await?;
             step.emptied = (waiters.len() < calls as usize).then_some(head.version);
+            let mut aged = None;
+            // A budget wakes all its waiters in the end, and a short page leaves nobody behind.
+            if let Some(last) = waiters.last_mut().filter(|_| quota.is_some() && step.emptied.is_none())
+                && let Some(place) = self.env.shares.earn(last, calls as usize, now)
+                && let Some(old) = self.scan::<Waiter>(range, Some(place.key()), 1).await?.pop()
+                && self.env.shares.serve(&old, now)
+            {
+                (aged, *last) = (Some(old.execution_id), old);
+            }
             let mut homes = BTreeMap::<Partition, Vec<Waiter>>::new();
             for waiter in waiters {
                 homes.entry(waiter.execution_id.home()).or_default().push(*waiter);
             }
-            let wakes =
-                homes.clone().into_iter().map(|(home, waiters)| self.router.submit(WakeWaiters { home, waiters }));
+            let wakes = homes
+                .clone()
+                .into_iter()
+                .map(|(home, waiters)| self.router.submit(WakeWaiters { home, waiters, aged }));
             let answers = join_all(wakes).await;
             for (waiters, answer) in homes.into_values().zip(answers) {
                 match answer {

@@ -4,13 +4,12 @@
 //! visits each priority of each queue in turn and ages its first executions.
 
 use super::EngineHandle;
-use crate::staffing::{Overtaking, URGENT_TURNS};
+use crate::staffing::{Overtaking, URGENT_TURNS, rank_below};
 use leasehold_backend::ReadyGroup;
 use leasehold_contract::EngineResult;
 use leasehold_core::command::{Age, Operation, PRIORITY_MAX};
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::RANK_PER_PRIORITY;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,7 +47,7 @@ pub(super) async fn run(engine: EngineHandle) {
 async fn walk(engine: &EngineHandle, lane: &LaneId, overtaking: Overtaking, from: Option<Place>) -> Option<Place> {
     engine.router.read_lanes(std::slice::from_ref(lane)).ended(&*engine.env.clock).await;
     // A queue whose aged work is still there has no worker for it.
-    let queues = engine.node.dispatcher.get().queues(lane, rank_below(engine, PRIORITY_MAX + 1));
+    let queues = engine.node.dispatcher.get().queues(lane, rank_below(engine.env.time.now(), PRIORITY_MAX + 1));
     let mut places: Vec<Place> = queues.into_iter().map(|queue| (queue, overtaking.priority)).collect();
     if let Some((queue, below)) = from {
         let passed = places.partition_point(|place| place.0 <= queue);
@@ -71,15 +70,10 @@ async fn walk(engine: &EngineHandle, lane: &LaneId, overtaking: Overtaking, from
     None
 }
 
-/// Returns a rank between those of a priority and those of the next lower one.
-fn rank_below(engine: &EngineHandle, priority: i32) -> i64 {
-    engine.env.time.now().0 - i64::from(priority) * RANK_PER_PRIORITY + RANK_PER_PRIORITY / 2
-}
-
 /// Ages what is due in one page. Returns the lowest priority that has had its turn.
 async fn age(engine: &EngineHandle, place: &Place, share: &mut usize) -> EngineResult<i32> {
     let ((group, partition), below) = place;
-    let after = Some((rank_below(engine, *below), Uuid::nil()));
+    let after = Some((rank_below(engine.env.time.now(), *below), Uuid::nil()));
     let page = engine.env.backend.scan_ready(*partition, group, after, PAGE).await;
     let mut page = page.map_err(engine.store_failed("age"))?;
     let page_end = page.get(PAGE - 1).map_or(0, |last| last.priority);

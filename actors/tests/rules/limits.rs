@@ -1,16 +1,19 @@
 //! Admission when a node dies or a limit cannot be reached.
 
-use crate::fixture::{Fixture, settle};
+use crate::fixture::{Fixture, settle, spawn};
 use leasehold_contract::{
-    CreateExecution, CreateQuotaPolicy, Executions, Leases, QuotaStatus, Quotas, ReadQuotaPolicyLimits, Work,
+    Budgets, CancelExecution, ClaimForWorker, CommandSource, CreateBudget, CreateExecution, CreateQuotaPolicy,
+    Executions, FenceTriple, Leases, QuotaStatus, Quotas, ReadQuotaPolicyLimits, Reads, ReportUsageAdmin, Work,
 };
 use leasehold_core::command::limits::{Admitted, ApplyEffects, NEEDS_ADMISSION, TakeSlots};
 use leasehold_core::command::{IssueGrantAndClaim, Operation};
 use leasehold_core::handle::BackendTag;
-use leasehold_core::ids::{ExecutionId, LaneId, QuotaPolicyId};
+use leasehold_core::ids::{BudgetId, ExecutionId, LaneId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::{Effect, Gate, LimitId};
 use leasehold_core::record::{KeptKind, RecordKey};
+use leasehold_core::state::PublicState;
+use leasehold_memory::CommitFault;
 
 const QUOTA: QuotaPolicyId = QuotaPolicyId::from_uuid(uuid::Uuid::nil());
 
@@ -95,4 +98,89 @@ async fn a_limit_that_does_not_answer_admits_nothing_and_holds_up_no_other_work(
     routes.set(home, route);
     node.pass(1).await;
     assert_eq!(node.claim().await.claimed.execution_id, ids[0]);
+}
+
+#[tokio::test]
+async fn a_claim_that_fails_after_its_admission_gives_slot_and_window_back() {
+    let (node, _, ids) = limited(1).await;
+    assert_eq!(load(&node).await, [0, 0]);
+    // The cancellation overtakes the answer of the quota policy.
+    node.plan.next_commit(CommitFault::DelayAfter(1000));
+    let (engine, args) = (node.engine.clone(), seize(&node, ids[0]));
+    let claimed = spawn(async move { engine.issue_grant_and_claim(args).await });
+    settle().await;
+    let read = node.engine.read_quota_policy_limits(ReadQuotaPolicyLimits { quota_policy_id: QUOTA }).await;
+    assert_eq!(read.unwrap().policy.unwrap().active, 1);
+    let (engine, source) = (node.engine.clone(), CommandSource::OperatorOverride);
+    let args = CancelExecution { execution_id: ids[0], reason: "over".to_owned(), source, fence: FenceTriple::NONE };
+    let cancelled = spawn(async move { engine.cancel_execution(args).await });
+    settle().await;
+    node.pass(1).await;
+    cancelled.await.unwrap().unwrap();
+    assert!(claimed.await.unwrap().is_err());
+    assert_eq!(load(&node).await, [0, 0]);
+}
+
+#[tokio::test]
+async fn a_budget_that_does_not_answer_admits_nothing_and_frees_no_waiter() {
+    let (node, budget) = (Fixture::new().await, BudgetId::from_uuid(uuid::Uuid::nil()));
+    let tokens = std::collections::BTreeMap::from([("tokens".to_owned(), 1)]);
+    node.engine.create_budget(CreateBudget { hard_limits: tokens.clone(), ..CreateBudget::new(budget) }).await.unwrap();
+    node.engine.report_usage_admin(ReportUsageAdmin::new(budget, tokens)).await.unwrap();
+    let [waiter, newcomer] = [node.id(), node.id()];
+    for id in [waiter, newcomer] {
+        let policy_json = Some(format!(r#"{{"budget_ids":["{budget}"]}}"#).into());
+        node.engine.create_execution(CreateExecution { policy_json, ..node.create_args(id) }).await.unwrap();
+    }
+    let refusal = async |id| node.engine.issue_grant_and_claim(seize(&node, id)).await.unwrap_err().code();
+    assert_eq!(refusal(waiter).await, "execution_not_eligible");
+    settle().await;
+    node.engine.router().routes().set(LimitId::Budget(budget).home(&node.engine.env().options.partitions), None);
+    assert_eq!(refusal(newcomer).await, "partition_unavailable");
+    let poll = node.poll(1, 0);
+    let args = ClaimForWorker {
+        lane_id: LaneId::new("lane"),
+        worker_id: poll.worker_id,
+        worker_instance_id: poll.worker_instance_id,
+        worker_capabilities: poll.capabilities,
+        grant_ttl_ms: 5000,
+    };
+    assert_eq!(node.engine.claim_for_worker(args.clone()).await.unwrap_err().code(), "partition_unavailable");
+    node.clock.advance(1);
+    let unlimited = node.create().await;
+    assert_eq!(node.engine.claim_for_worker(args).await.unwrap().unwrap().execution_id, unlimited);
+    node.pass(10).await;
+    assert_eq!(node.engine.read_execution_state(waiter).await, Ok(Some(PublicState::RateLimited)));
+}
+
+#[tokio::test]
+async fn a_quota_that_stays_full_of_urgent_work_wakes_each_lower_priority_once_it_is_old() {
+    let node = Fixture::with(|options| options.node_lease = std::time::Duration::from_secs(3600)).await;
+    let policy = CreateQuotaPolicy { max_concurrent: 1, ..CreateQuotaPolicy::new(QUOTA) };
+    node.engine.create_quota_policy(policy).await.unwrap();
+    for priority in [0, 3].into_iter().chain([5; 60]) {
+        let policy_json = Some(format!(r#"{{"quota_policy_id":"{QUOTA}"}}"#).into());
+        let args = CreateExecution { policy_json, priority, ..node.create_args(node.id()) };
+        node.engine.create_execution(args).await.unwrap();
+    }
+    let waiting = async || {
+        load(&node).await;
+        let read = node.engine.read_quota_policy_limits(ReadQuotaPolicyLimits { quota_policy_id: QUOTA }).await;
+        read.unwrap().policy.unwrap().waiting
+    };
+    let mut served = Vec::new();
+    for number in 0..38 {
+        if number == 20 {
+            node.clock.advance(300_000);
+        }
+        let task = node.claim().await;
+        // A second worker finds the quota full, so that all others wait.
+        while waiting().await < 61 - number {
+            assert_eq!(node.engine.poll_tasks(node.poll(64, 0)).await.unwrap().len(), 0);
+        }
+        node.engine.complete(&task.claimed.handle(BackendTag::Memory), None).await.unwrap();
+        waiting().await;
+        served.extend((task.priority < 5).then_some((number, task.priority)));
+    }
+    assert_eq!(served, [(25, 3), (34, 0)]);
 }

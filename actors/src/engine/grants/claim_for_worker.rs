@@ -45,24 +45,28 @@ impl EngineHandle {
     /// worker and moves with time, so that waiting work is found by one call
     /// however many partitions there are. A candidate that asks for more than
     /// the worker offers stays in its queue.
+    ///
+    /// A limit that cannot be read hides no other work. Its error is returned if nothing is granted, so that it does
+    /// not look like an empty queue.
     pub(in crate::engine) async fn grant_next(&self, args: &ClaimForWorker) -> EngineResult<Option<ClaimGrant>> {
         limits::grant_ttl(args.grant_ttl_ms)?;
         limits::offered(&args.worker_capabilities)?;
         self.asks_for_work(&args.worker_instance_id, std::slice::from_ref(&args.lane_id), &args.worker_capabilities);
         let order = self.rotation.order(&args.worker_instance_id, self.router.partition_time(), self.partition_count());
         let order: Vec<Partition> = order.map(Partition::flow).collect();
+        let mut unread_limit = None;
         for ahead in order.chunks(READ_AHEAD) {
             // Read to the end before a queue is looked at: a read that waits
             // half done may hold the connection that looking needs.
             let scans = ahead.iter().map(|partition| self.candidates(args, *partition, CANDIDATES));
             let scanned = futures::future::join_all(scans).await;
             for (partition, candidates) in ahead.iter().zip(scanned) {
-                if let Some(grant) = self.grant_in(args, *partition, candidates?).await? {
+                if let Some(grant) = self.grant_in(args, *partition, candidates?, &mut unread_limit).await? {
                     return Ok(Some(grant));
                 }
             }
         }
-        Ok(None)
+        unread_limit.map_or(Ok(None), Err)
     }
 
     async fn candidates(
@@ -82,6 +86,7 @@ impl EngineHandle {
         args: &ClaimForWorker,
         partition: Partition,
         head: Vec<ExecutionId>,
+        unread_limit: &mut Option<EngineError>,
     ) -> EngineResult<Option<ClaimGrant>> {
         if head.is_empty() {
             return Ok(None);
@@ -91,7 +96,7 @@ impl EngineHandle {
         };
         let (mut limit, mut found) = (CANDIDATES, head.len());
         loop {
-            match self.grant_among(args, &executions).await? {
+            match self.grant_among(args, &executions, unread_limit).await? {
                 Found::Grant(grant) => return Ok(Some(grant)),
                 Found::AllForOthers if found >= limit && limit < PAGE_MAX => {
                     limit = (limit * 10).min(PAGE_MAX);
@@ -129,7 +134,12 @@ impl EngineHandle {
         }
     }
 
-    async fn grant_among(&self, args: &ClaimForWorker, executions: &[Arc<Execution>]) -> EngineResult<Found> {
+    async fn grant_among(
+        &self,
+        args: &ClaimForWorker,
+        executions: &[Arc<Execution>],
+        unread_limit: &mut Option<EngineError>,
+    ) -> EngineResult<Found> {
         let now = self.router.partition_time();
         let mut looked_at = 0;
         for execution in executions {
@@ -142,12 +152,7 @@ impl EngineHandle {
             looked_at += 1;
             match self.grant(args, execution).await {
                 Ok(grant) => return Ok(Found::Grant(grant)),
-                // A limit that cannot be read must not look like an empty queue.
-                Err(error @ (EngineError::Transport { .. } | EngineError::Validation { .. }))
-                    if execution.needs_admission() =>
-                {
-                    return Err(error);
-                }
+                Err(error) if execution.needs_admission() && is_unanswered(&error) => *unread_limit = Some(error),
                 Err(error) => match verdict(&error) {
                     Verdict::NextCandidate => {
                         tracing::debug!(execution_id = %execution.id, %error, "candidate passed over");
@@ -209,6 +214,19 @@ impl EngineHandle {
             expires_at_ms: issued.expires_at,
         })
     }
+}
+
+/// Returns true for an error that stands in place of a limit's ruling.
+const fn is_unanswered(error: &EngineError) -> bool {
+    matches!(
+        error,
+        EngineError::Transport { .. }
+            | EngineError::Validation { .. }
+            | EngineError::PartitionUnavailable { .. }
+            | EngineError::OutcomeUnknown { .. }
+            | EngineError::Timeout { .. }
+            | EngineError::Contention { kind: ContentionKind::RetryExhausted }
+    )
 }
 
 fn verdict(error: &EngineError) -> Verdict {

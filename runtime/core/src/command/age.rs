@@ -5,19 +5,27 @@ use super::{Step, Subject};
 use crate::ids::ExecutionId;
 use crate::record::{Execution, RecordKey};
 use crate::time::TimestampMs;
+use crate::view::View;
 use std::sync::Arc;
-
-/// The time for which a ready execution keeps strictly to its priority.
-const YOUNG_MS: u64 = 5 * 60_000;
 
 /// Ages an execution. The outcome is false if it is young, aged already or not ready.
 #[derive(Clone, Debug)]
 pub struct Age(pub ExecutionId);
 
 impl Age {
+    /// The time for which an execution keeps strictly to its priority.
+    pub const YOUNG_MS: u64 = 5 * 60_000;
+
     /// Returns true if the execution may be aged.
     pub fn is_due(execution: &Execution, now: TimestampMs) -> bool {
-        execution.is_claimable(now) && !execution.is_aged() && now.since(execution.last_transition_at) >= YOUNG_MS
+        execution.is_claimable(now) && !execution.is_aged() && now.since(execution.last_transition_at) >= Self::YOUNG_MS
+    }
+
+    pub(super) fn apply(view: &mut View<'_>, old: &Execution, now: TimestampMs) {
+        let mut next = old.clone();
+        next.extras.change(|extras| extras.aged_in = Some(old.lease_epoch));
+        next.last_mutation_at = now;
+        view.put_execution(Arc::new(next));
     }
 }
 
@@ -33,10 +41,7 @@ impl Step for Age {
     fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<bool, Halt> {
         let now = on.context.now;
         let Some(old) = view.view.find_execution(self.0).filter(|old| Self::is_due(old, now)) else { return Ok(false) };
-        let mut next = (*old).clone();
-        next.extras.change(|extras| extras.aged_in = Some(old.lease_epoch));
-        next.last_mutation_at = now;
-        view.view.put_execution(Arc::new(next));
+        Self::apply(&mut view.view, &old, now);
         Ok(true)
     }
 }

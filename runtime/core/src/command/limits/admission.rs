@@ -2,7 +2,7 @@
 
 use super::slots::Refusal;
 use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{AdmissionBlock, BlockExecution, Command, Decide, Reply, Step, Subject, UnblockExecution};
+use crate::command::{AdmissionBlock, Age, BlockExecution, Command, Decide, Reply, Step, Subject, UnblockExecution};
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, QuotaPolicyId};
 use crate::partition::Partition;
@@ -124,6 +124,8 @@ pub struct WakeWaiters {
     pub home: Partition,
     /// The waiters.
     pub waiters: Vec<Waiter>,
+    /// The one that is also aged, so that no more urgent work takes its room.
+    pub aged: Option<ExecutionId>,
 }
 
 impl Step for WakeWaiters {
@@ -146,6 +148,10 @@ impl Step for WakeWaiters {
             set_gate(view, &found, Gate { turn: waiter.turn, called, ..Gate::default() });
             if found.vector().is_runnable() {
                 UnblockExecution { execution_id, expected_reason: None }.decide(view, on.context)?;
+            }
+            if self.aged == Some(execution_id) {
+                let woke = view.execution(execution_id)?;
+                Age::apply(view, &woke, on.context.now);
             }
             woken += 1;
         }
