@@ -47,6 +47,7 @@ pub async fn a_spent_budget_closes_every_way_to_a_lease_until_it_gains_room(case
     budget(case, 10, 0).await;
     report(case, 10, "").await;
     let mut ids = vec![attached(case, 1, 0).await];
+    let place = case.entry(ids[0]).await;
     assert_eq!(case.engine.claim_for_worker(case.for_worker()).await, Ok(None));
     assert_eq!(case.vector(ids[0]).await[2..4], ["blocked_by_budget", "waiting_for_budget"]);
     ids.extend([attached(case, 2, 0).await, attached(case, 3, 0).await, attached(case, 1, 9).await]);
@@ -61,6 +62,7 @@ pub async fn a_spent_budget_closes_every_way_to_a_lease_until_it_gains_room(case
     case.kill().await;
     assert_eq!((claim(case).await, status(case).await.waiting), (None, 5));
     case.engine.reset_budget(plain()).await.unwrap();
+    assert_eq!((state(case, ids[0]).await, case.entry(ids[0]).await), (Waiting, place));
     for _ in 0..5 {
         claim(case).await.unwrap();
     }

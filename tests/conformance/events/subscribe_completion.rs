@@ -33,7 +33,15 @@ pub async fn every_later_end_reaches_every_subscriber(case: &mut Case) {
         case.advance(5);
         case.engine.expire_suspension(waiting.id).await.unwrap();
         assert_eq!(fields(&[next(&mut one).await], "outcome"), outcome);
+
+        let member = graph::member(case, graph::flow(case).await).await;
+        case.suspend(case.lease(member).await, case.suspension().with_timeout(case.now().plus(5), behavior)).await;
+        case.advance(5);
+        case.engine.expire_suspension(member).await.unwrap();
+        assert_eq!(fields(&[next(&mut one).await], "outcome"), outcome);
     }
+    graph::expire(case, graph::mortal(case, graph::flow(case).await).await).await;
+    assert_eq!(fields(&[next(&mut one).await], "outcome"), "expired");
 
     let chain = graph::chain::<5>(case, graph::flow(case).await).await;
     graph::fail(case, chain[0]).await;
@@ -64,6 +72,7 @@ pub async fn all_filters_must_hold(case: &mut Case) {
         (tagged("app.instance=i=1 &ü"), &ids[1..2]),
         (tagged("app.instance=2"), &ids[2..3]),
         (Subscribe { namespace: Some(other.clone()), ..all() }, &ids[2..3]),
+        (Subscribe { namespace: Some(other.clone()), ..tagged("app.instance=2") }, &ids[2..3]),
         (Subscribe { kind: Some("rare".into()), ..all() }, &ids[3..]),
         (Subscribe { namespace: Some(other), ..tagged("app.other=2") }, &ids[..0]),
     ] {

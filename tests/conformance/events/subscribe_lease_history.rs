@@ -30,6 +30,7 @@ pub async fn each_step_of_a_tagged_execution_follows_its_cursor(case: &mut Case)
     let Notice::LeaseReclaimed(lease) = &events[4].notice else { panic!("{events:?}") };
     assert_eq!((lease.lease_id, &lease.worker_instance_id), (last.lease_id, &case.reclaim(id).worker_instance_id));
     assert_eq!(fields(&events[5..], "reason"), "completed");
+    assert_eq!(events[4].occurred_at.0, case.now());
 }
 
 crate::suite::cases! {

@@ -1,8 +1,9 @@
 //! `subscribe_signal_delivery`: signals that reach a suspension.
 
-use super::subscribe_events::{next, past, stream, tagged};
+use super::subscribe_events::{fields, next, past, stream, tagged};
 use crate::case::Case;
 use leasehold_contract::{Notice, SignalImpact, Subscribe};
+use leasehold_core::suspension::ResumeCondition;
 
 pub async fn a_delivery_is_one_event_with_its_sender_and_effect(case: &mut Case) {
     let mut live = stream(case.engine.subscribe_signal_delivery(Subscribe::default().into()).await).await;
@@ -24,6 +25,13 @@ pub async fn a_delivery_is_one_event_with_its_sender_and_effect(case: &mut Case)
     for args in [Subscribe::after(live.cursor().clone()), tagged("app.instance=42")] {
         let events = past(case.engine.subscribe_signal_delivery(args.into()).await).await;
         assert_eq!(events.iter().map(|event| event.execution_id).collect::<Vec<_>>(), [Some(id)]);
+    }
+
+    let both = case.suspended_on(&["a", "b"], ResumeCondition::all_of_waitpoints(["a", "b"])).await;
+    next(&mut live).await;
+    for (at, effect) in [(0, "buffered"), (0, "deduped"), (1, "satisfied")] {
+        case.deliver(case.signal_to(both.id, both.waitpoints()[at])).await;
+        assert_eq!(fields(&[next(&mut live).await], "effect"), effect);
     }
 }
 

@@ -44,6 +44,7 @@ pub async fn pages_follow_each_other_byte_by_byte(case: &mut Case) {
             assert!(page.lanes.len() <= limit);
             seen.extend(page.lanes.iter().map(|lane| lane.as_str().to_owned()));
             cursor = page.next_cursor;
+            assert_eq!(cursor.as_ref(), page.lanes.last().filter(|_| seen.len() < names.len()), "pages of {limit}");
             if cursor.is_none() {
                 break;
             }

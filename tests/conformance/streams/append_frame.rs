@@ -28,9 +28,9 @@ pub async fn frames_keep_their_bytes_and_a_numbered_append_happens_once(case: &m
     assert_eq!(read(case, &held).await.closed_at, None);
     case.engine.resume_execution(leasehold_tests::harness::resumption(waiting.id)).await.unwrap();
     let again = case.take_again(waiting.id).await;
-    let mut args = appending(&again, [""]);
-    args.sequence = Some(7);
-    assert_eq!(case.engine.append_frame(args).await.unwrap().frame_count, 4);
+    let mut args = appending(&again, ["", ""]);
+    (args.sequence, args.frames[0].kind, args.frames[1].kind) = (Some(7), FrameKind::Stderr, FrameKind::Event);
+    assert_eq!(case.engine.append_frame(args).await.unwrap().frame_count, 5);
     case.engine.complete_execution(act::completion(&again.execution)).await.unwrap();
 
     let frames = read(case, &held).await.frames;
@@ -38,10 +38,10 @@ pub async fn frames_keep_their_bytes_and_a_numbered_append_happens_once(case: &m
         "id": first.stream_id, "attempt_index": 0, "ts": case.now(), "frame_type": "log", "mode": "durable",
         "fenced": false, "correlation_id": "a&b", "encoding": "utf8", "payload": "hello world",
     });
-    assert_eq!((json!(frames[0]), frames.len()), (expected, 4));
+    assert_eq!((json!(frames[0]), frames.len()), (expected, 5));
     assert_eq!((frames[1].encoding, frames[1].bytes()), (FrameEncoding::Base64, Ok(vec![0xff, 0])));
     assert_eq!(frames[2].bytes(), Ok(vec![0; 65_536]));
-    assert_eq!([&frames[1].frame_type, &frames[2].frame_type], ["blob", "stdout"]);
+    assert_eq!([1, 2, 3, 4].map(|at| frames[at].frame_type.as_str()), ["blob", "stdout", "stderr", "event"]);
 }
 
 pub async fn size_is_refused_before_state_and_state_before_the_fence(case: &mut Case) {
