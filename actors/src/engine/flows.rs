@@ -5,6 +5,7 @@ mod eligibility;
 mod members;
 mod reads;
 mod recent;
+pub(super) mod recount;
 mod submit;
 mod views;
 

@@ -12,6 +12,21 @@ use uuid::Uuid;
 const LIMIT_DEFAULT: u32 = 100;
 const LIMIT_MAX: u32 = 1000;
 
+/// Checks the length of a page.
+pub(super) fn page_limit(limit: Option<u32>) -> EngineResult<u32> {
+    let limit = limit.unwrap_or(LIMIT_DEFAULT);
+    if !(1..=LIMIT_MAX).contains(&limit) {
+        return Err(EngineError::invalid_input(format!("limit: {limit}, must be from 1 to {LIMIT_MAX}")));
+    }
+    Ok(limit)
+}
+
+/// Reads the cursor of a recount.
+pub(super) fn page_cursor(cursor: Option<&str>) -> EngineResult<Option<Uuid>> {
+    let cursor = cursor.map(Uuid::parse_str).transpose();
+    cursor.map_err(|_| EngineError::invalid_input("cursor: not the `next` of an earlier page"))
+}
+
 /// Describes one kind of limit.
 pub(super) struct Family<T> {
     pub limit: fn(Uuid) -> LimitId,
@@ -26,10 +41,7 @@ impl<T: Named> Family<T> {
         cursor: Option<Uuid>,
         limit: Option<u32>,
     ) -> EngineResult<(Vec<Arc<T>>, Option<Uuid>)> {
-        let limit = limit.unwrap_or(LIMIT_DEFAULT);
-        if !(1..=LIMIT_MAX).contains(&limit) {
-            return Err(EngineError::invalid_input(format!("limit: {limit}, must be from 1 to {LIMIT_MAX}")));
-        }
+        let limit = page_limit(limit)?;
         let (config, last) = (&engine.env.options.partitions, (self.limit)(cursor.unwrap_or_default()));
         let Partition { family, index } = last.home(config);
         let (mut items, mut after) = (Vec::new(), cursor.map(|_| last.key()));
@@ -52,9 +64,7 @@ impl<T: Named> Family<T> {
         limit: Option<u32>,
         dry_run: bool,
     ) -> EngineResult<CountersReconciled> {
-        let cursor = cursor.as_deref().map(Uuid::parse_str).transpose();
-        let cursor = cursor.map_err(|_| EngineError::invalid_input("cursor: not the `next` of an earlier page"))?;
-        let (records, next) = self.page(engine, cursor, limit).await?;
+        let (records, next) = self.page(engine, page_cursor(cursor.as_deref())?, limit).await?;
         let mut counts = CountersReconciled::default();
         counts.next = next.map(|id| id.to_string());
         for record in records {

@@ -3,6 +3,8 @@
 //! A repair is no command, because a damaged index can keep the partition's actor from loading. The store applies
 //! it only while the record is unchanged. The actor then reloads.
 
+pub(super) use super::flows::recount::reconcile_flow_counters;
+
 use super::EngineHandle;
 use crate::messages::PartitionMsg;
 use crate::router::Router;

@@ -323,7 +323,7 @@ impl SettleBudget {
     }
 }
 
-/// The result of recounting one page of budgets or quota policies.
+/// The result of recounting one page of budgets, quota policies or flows.
 #[derive(Clone, Debug, PartialEq, Eq, Default, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct CountersReconciled {

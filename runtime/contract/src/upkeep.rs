@@ -1,4 +1,4 @@
-//! Defines the types of `reconcile_execution_index`.
+//! Defines the types of `reconcile_execution_index` and `reconcile_flow_counters`.
 
 use leasehold_core::ids::ExecutionId;
 use serde::{Deserialize, Serialize};
@@ -12,6 +12,18 @@ pub struct ReconcileIndex {
     /// The approximate number of entries to check, from 1 to 10,000; by default 2,000.
     pub limit: Option<u32>,
     /// Report flaws without mending them.
+    #[serde(default)]
+    pub dry_run: bool,
+}
+
+/// Arguments of `reconcile_flow_counters`. Refused with `invalid_input` for a malformed cursor or limit.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+pub struct ReconcileFlowCounters {
+    /// The `next` of the previous call.
+    pub cursor: Option<String>,
+    /// The most flows to count, from 1 to 1,000; by default 100. A page also ends after 10,000 members.
+    pub limit: Option<u32>,
+    /// Counts wrong flows without changing anything.
     #[serde(default)]
     pub dry_run: bool,
 }

@@ -47,6 +47,7 @@ const INTERNAL: &[Operation] = &[
     Operation::internal("remove_executions"),
     Operation::internal("purge_execution"),
     Operation::internal("remove_flow").touches_flow(),
+    Operation::internal("recount_flow").touches_flow(),
     Operation::internal("dismiss_reminders"),
     Operation::internal("save_sweep"),
     Operation::internal("trim_log"),

@@ -239,6 +239,9 @@ macro_rules! derived_operations {
                 /// Repeat with `next` until it is absent.
                 call reconcile_execution_index(ReconcileIndex) -> IndexReconciled:
                     POST "/v1/admin/reconcile-execution-index" [repeatable];
+                /// Count the members of a page of flows by state again, and mend their counts.
+                call reconcile_flow_counters(ReconcileFlowCounters) -> CountersReconciled:
+                    POST "/v1/admin/reconcile-flows" [repeatable];
             }
             /// Finds executions and explains why they wait.
             looking: Looking {

@@ -23,9 +23,9 @@ async fn walk(case: &Case, dry_run: bool) -> Vec<IndexFlaw> {
 }
 
 /// Commits changes that no rule makes, between two lives of the engine.
-async fn damage(case: &mut Case, changes: ChangeSet) {
+pub async fn damage(case: &mut Case, partition: Partition, changes: ChangeSet) {
     case.handle.shutdown().await;
-    let (node, partition) = (NodeId::from_uuid(case.id().uuid()), Partition::flow(0));
+    let node = NodeId::from_uuid(case.id().uuid());
     case.backend.register_node(node, 1000).await.unwrap();
     let epoch = case.backend.take_partitions(node, 1, &[partition], 0).await.unwrap()[0].epoch;
     let part =
@@ -49,6 +49,7 @@ pub async fn flaws_are_reported_then_mended_and_no_caller_fails(case: &mut Case)
     let key = BlobKey { execution: orphan.uuid(), kind: BlobKind::Payload };
     damage(
         case,
+        ready.home(),
         ChangeSet { changes, blobs: vec![BlobWrite { key, bytes: Some("left".into()) }], ..ChangeSet::default() },
     )
     .await;

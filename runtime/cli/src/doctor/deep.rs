@@ -11,8 +11,9 @@ const SHOWN_MAX: usize = 20;
 /// Progress is shown after so many entries.
 const NOTE_EVERY: u64 = 200_000;
 
-const CHECKS: [(&str, &str); 3] = [
+const CHECKS: [(&str, &str); 4] = [
     ("indexes", "reconcile_execution_index"),
+    ("flows", "reconcile_flow_counters"),
     ("budgets", "reconcile_budget_counters"),
     ("quotas", "reconcile_quota_counters"),
 ];

@@ -78,6 +78,7 @@ pub use expire_execution::{ExpireExecution, ExpireOutcome, ExpirePhase};
 pub use expire_suspension::{ExpireSuspension, ExpireSuspensionOutcome};
 pub use fail_execution::{FailExecution, FailOutcome};
 pub use fencing::{FenceTriple, Source as CommandSource};
+pub use flow::RecountFlow;
 pub use grants::claim_execution::ClaimExecution;
 pub use grants::claim_resumed_execution::ClaimResumedExecution;
 pub use grants::issue_claim_grant::{GrantIssued, IssueClaimGrant};
@@ -234,6 +235,7 @@ commands! {
         ExpireRecords => (), "tend_limit";
         TendLimit => (), "tend_limit";
         RecountLimit => Option<bool>, "tend_limit";
+        RecountFlow => bool, "recount_flow";
         ActInBulk => bool, "act_in_bulk";
         KeepBulk => Vec<std::sync::Arc<crate::bulk::BulkJob>>, "keep_bulk";
         Age => bool, "age";

@@ -41,6 +41,7 @@ const DRAWS: &[fn(&Chooser<'_>, ExecutionId) -> Call] = &[
     |_, execution_id| leasehold_contract::ReleaseHold { execution_id }.into(),
     |draw, id| leasehold_contract::DescribeLane { lane_id: draw.lane_of(id), limit: None }.into(),
     |draw, _| leasehold_contract::ReconcileIndex { dry_run: draw.dice.one_in(2), ..Default::default() }.into(),
+    |draw, _| leasehold_contract::ReconcileFlowCounters { dry_run: draw.dice.one_in(2), ..Default::default() }.into(),
 ];
 
 impl Chooser<'_> {

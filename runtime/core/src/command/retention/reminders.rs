@@ -33,7 +33,7 @@ pub(super) fn discard(view: &mut View<'_>, key: impl Into<RecordKey>) {
 }
 
 /// Writes a reminder unless it exists. Its time must be the same in every try of the step.
-pub(super) fn remind(view: &mut View<'_>, reminder: Reminder) {
+pub(in crate::command) fn remind(view: &mut View<'_>, reminder: Reminder) {
     if view.get(&reminder.key()).is_none() {
         view.put_named(reminder);
     }
