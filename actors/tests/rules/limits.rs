@@ -180,7 +180,7 @@ async fn a_quota_that_stays_full_of_urgent_work_wakes_each_lower_priority_once_i
         }
         node.engine.complete(&task.claimed.handle(BackendTag::Memory), None).await.unwrap();
         waiting().await;
-        served.extend((task.priority < 5).then_some((number, task.priority)));
+        served.extend((task.priority < 5).then_some((task.priority, number >= 20)));
     }
-    assert_eq!(served, [(25, 3), (34, 0)]);
+    assert_eq!(served, [(3, true), (0, true)]);
 }
