@@ -46,7 +46,6 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     if let Some(server) = server {
         Services::install(&[server]).during("services")?;
     }
-    workspace.build_release()?;
     if name != "all" {
         return workspace.run_release("bench", args);
     }

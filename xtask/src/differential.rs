@@ -9,7 +9,6 @@ use crate::workspace::Workspace;
 /// (`--programs N [--from S] [--targets a,b]`).
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     services::install()?;
-    workspace.build_release()?;
     workspace.services().start()?;
     workspace.run_release("differential", args)
 }

@@ -8,11 +8,5 @@ use crate::workspace::Workspace;
 /// (`--rounds N [--only NAME] [--seed S] [--json]`). They start servers of their own.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     services::install()?;
-    workspace.build_release()?;
-    run_built(workspace, args)
-}
-
-/// Runs the fault tests that are already built.
-pub fn run_built(workspace: &Workspace, args: &[String]) -> Outcome {
     workspace.run_release("faults", args)
 }

@@ -16,13 +16,10 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     }
     let steps = vec![
         Step::new("install services", services::install),
-        Step::new("build release", || workspace.build_release()),
-        Step::new("sim", || sim::run_built(workspace, &["--seeds".into(), SIM_SEEDS.into()])),
-        Step::new("sim of limits", || {
-            sim::run_built(workspace, &["--seeds", "200", "--limited", "5000"].map(Into::into))
-        }),
-        Step::new("kills", || kills::run_built(workspace, &["--rounds".into(), KILL_ROUNDS.into()])),
-        Step::new("faults", || faults::run_built(workspace, &["--rounds".into(), FAULT_ROUNDS.into()])),
+        Step::new("sim", || sim::run(workspace, &["--seeds".into(), SIM_SEEDS.into()])),
+        Step::new("sim of limits", || sim::run(workspace, &["--seeds", "200", "--limited", "5000"].map(Into::into))),
+        Step::new("kills", || kills::run(workspace, &["--rounds".into(), KILL_ROUNDS.into()])),
+        Step::new("faults", || faults::run(workspace, &["--rounds".into(), FAULT_ROUNDS.into()])),
         Step::new("conformance over TLS", || conformance_over_tls(workspace)),
         Step::new("bench sqlite", || bench_all(workspace, "sqlite")),
         Step::new("bench postgres", || bench_all(workspace, "postgres")),

@@ -11,12 +11,12 @@ use serde_json::Value;
 use crate::failure::{During, Failure, Outcome};
 use crate::services::Lent;
 
-/// The packages whose release binaries the simulation, the kills and the benchmarks need.
+/// Returns the arguments of cargo that build one release binary of the tests crate.
 ///
-/// They are built by one command with one set of features, so that no wrapper rebuilds what
-/// another has built.
-pub const RELEASE_BUILD: [&str; 7] =
-    ["build", "--release", "--package", "leasehold", "--package", "leasehold-tests", "--bins"];
+/// Each binary takes minutes to link. Naming both packages gives all binaries one set of features.
+pub const fn release_build(name: &str) -> [&str; 8] {
+    ["build", "--release", "--package", "leasehold", "--package", "leasehold-tests", "--bin", name]
+}
 
 /// The cargo workspace this tool was started in.
 pub struct Workspace {
@@ -76,15 +76,9 @@ impl Workspace {
         command
     }
 
-    /// Builds the release binaries of [`RELEASE_BUILD`].
-    pub fn build_release(&self) -> Outcome {
-        execute(&mut self.cargo(&RELEASE_BUILD))
-    }
-
-    /// Runs a release binary of the tests crate, which [`Workspace::build_release`] has built.
-    ///
-    /// `LEASEHOLD_BIN` names the node's binary of the same build, for tests that start nodes.
+    /// Builds a release binary of the tests crate, and runs it.
     pub fn run_release(&self, name: &str, args: &[String]) -> Outcome {
+        execute(&mut self.cargo(&release_build(name)))?;
         self.run_binary("release", name, args)
     }
 
@@ -94,8 +88,7 @@ impl Workspace {
     }
 
     fn run_binary(&self, profile: &str, name: &str, args: &[impl AsRef<OsStr>]) -> Outcome {
-        let folder = self.target.join(profile);
-        let program = folder.join(name);
+        let program = self.target.join(profile).join(name);
         if !program.is_file() {
             return Err(Failure::new(format!(
                 "package leasehold-tests has no binary `{name}` ({} is missing)",
@@ -104,7 +97,6 @@ impl Workspace {
         }
         let mut command = Command::new(program);
         command.args(args);
-        command.env("LEASEHOLD_BIN", folder.join("leasehold"));
         self.settle(&mut command);
         execute(&mut command)
     }
