@@ -180,7 +180,8 @@ async fn a_quota_that_stays_full_of_urgent_work_wakes_each_lower_priority_once_i
         }
         node.engine.complete(&task.claimed.handle(BackendTag::Memory), None).await.unwrap();
         waiting().await;
-        served.extend((task.priority < 5).then_some((task.priority, number >= 20)));
+        served.extend((task.priority < 5).then_some((number, task.priority)));
     }
-    assert_eq!(served, [(3, true), (0, true)]);
+    // A turn comes with every ninth waking, and a freed slot wakes more than one waiter.
+    assert_eq!(served, [(22, 3), (27, 0)]);
 }
