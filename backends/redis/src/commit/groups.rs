@@ -183,4 +183,19 @@ mod tests {
         expected.arg("ZREM").arg(Kind::Index as usize).arg(3).arg("one").arg("").arg("three");
         assert_eq!(call.get_packed_command(), expected.get_packed_command());
     }
+
+    #[test]
+    fn only_a_busy_set_gains_the_long_member_and_loses_it_again() {
+        for (members, long) in [(BUSY_MEMBERS - 1, 0), (BUSY_MEMBERS, 1)] {
+            let (mut groups, kind) = (Groups::default(), Kind::Execution);
+            for _ in 0..2 * members {
+                groups.of(kind, Verb::ZAdd).push(b"1");
+            }
+            groups.unpack_busy_sets();
+            assert_eq!(groups.of(kind, Verb::ZAdd).ends.len(), 2 * (members + long));
+            assert_eq!(groups.of(kind, Verb::ZRem).bytes, LONG_MEMBER.repeat(long));
+            let verbs: Vec<_> = groups.filled().map(|(_, verb, _)| verb).collect();
+            assert_eq!(verbs, [Verb::ZAdd, Verb::ZRem][..=long]);
+        }
+    }
 }
