@@ -22,6 +22,7 @@ mod inbox;
 mod inspect;
 mod kept;
 pub mod log;
+mod membership;
 mod scan;
 mod silence;
 pub mod upgrade;
@@ -34,6 +35,7 @@ pub use error::{StoreError, StoreResult};
 pub use inbox::{Hinter, Hints, INBOX_PAGE_BYTES, InboxEntry};
 pub use inspect::{ClockReading, Holdings, Obstacle};
 pub use kept::{kept_bounds, kept_name, kept_record, kept_row};
+pub use membership::{Member, Membership, Owner, Roster, Setting};
 pub use scan::{
     DueEntry, Ended, ExpiredLease, ExpiredLeaseCursor, KeyPage, Loaded, LoggedEvent, NodeRow, ReadyGroup,
     StoreIdentity, Taken, key_cursor, newest_place, split_key_cursor,
@@ -138,6 +140,11 @@ pub trait Ownership {
         partitions: &[Partition],
         epoch_floor: u64,
     ) -> StoreResult<Vec<Taken>>;
+
+    /// Returns the calls of a cluster, or `None` for a store that serves one node at a time.
+    fn membership(&self) -> Option<&dyn Membership> {
+        None
+    }
 }
 
 /// Applies batches of changes.

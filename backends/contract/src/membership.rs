@@ -1,0 +1,90 @@
+//! Defines the calls that a store adds for a cluster.
+
+use crate::{NodeRow, StoreResult, Taken};
+use async_trait::async_trait;
+use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
+use leasehold_core::time::TimestampMs;
+
+/// A node that is not buried. Its lease may have lapsed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Member {
+    /// Its identity and lease.
+    pub row: NodeRow,
+    /// Its description, which the store does not read. A node outside the cluster has none.
+    pub card: Option<Vec<u8>>,
+}
+
+/// The nodes of a store at one moment.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Roster {
+    /// The store's time.
+    pub now: TimestampMs,
+    /// All unburied nodes, in the order of their ids.
+    pub members: Vec<Member>,
+    /// The value of [`Setting::Wishes`].
+    pub wishes: Option<Vec<u8>>,
+}
+
+/// The owner of a partition. The node may be dead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Owner {
+    /// The partition.
+    pub partition: Partition,
+    /// The node that took it last.
+    pub node: NodeId,
+    /// The epoch of that takeover.
+    pub epoch: u64,
+}
+
+/// A value that all nodes share. The store does not read it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Setting {
+    /// The secret that nodes prove to each other.
+    Secret,
+    /// The operators' holds, drains and pins.
+    Wishes,
+}
+
+impl Setting {
+    /// Returns the name under which it is stored.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Secret => "secret",
+            Self::Wishes => "wishes",
+        }
+    }
+}
+
+/// Lets the nodes of one store find each other and hand partitions over.
+#[async_trait]
+pub trait Membership: Send + Sync {
+    /// Stores or replaces the card of a registered node. Does nothing for an unknown or buried one.
+    async fn publish_card(&self, node: NodeId, card: &[u8]) -> StoreResult<()>;
+
+    /// Acts as [`heartbeat_node`](crate::Ownership::heartbeat_node), and reads the roster in the same round trip.
+    async fn heartbeat_member(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<Roster>>;
+
+    /// Reads the roster in one round trip.
+    async fn roster(&self) -> StoreResult<Roster>;
+
+    /// Returns the owners of all partitions that were ever taken, in the order of the partitions.
+    async fn owners(&self) -> StoreResult<Vec<Owner>>;
+
+    /// Takes partitions with the consent of their owner, who may be alive.
+    ///
+    /// A partition is taken only if the owner and the epoch in `given` are the stored ones. In all else this acts as
+    /// [`take_partitions`](crate::Ownership::take_partitions).
+    async fn take_given(&self, node: NodeId, nonce: u64, given: &[Owner], epoch_floor: u64) -> StoreResult<Vec<Taken>>;
+
+    /// Stores `new` if the setting has the value `expected`, atomically and durably. Returns the value afterwards.
+    async fn swap_setting(
+        &self,
+        setting: Setting,
+        expected: Option<&[u8]>,
+        new: &[u8],
+    ) -> StoreResult<Option<Vec<u8>>>;
+
+    /// Reads a setting.
+    async fn read_setting(&self, setting: Setting) -> StoreResult<Option<Vec<u8>>>;
+}
