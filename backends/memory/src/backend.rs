@@ -6,9 +6,9 @@ use crate::partition::PartitionData;
 use crate::plan::FaultPlan;
 use async_trait::async_trait;
 use leasehold_backend::{
-    Batch, Clock, Commits, DueEntry, Hints, Inbox, InboxEntry, KeyPage, Lifecycle, Loaded, Loads, NodeRow, Ownership,
-    PAGE_MAX, Part, PartOutcome, Queues, ReadyGroup, Scans, StoreError, StoreIdentity, StoreResult, Taken, kept_bounds,
-    key_cursor, split_key_cursor,
+    Batch, Clock, Commits, DueEntry, Hints, Inbox, InboxEntry, KeyPage, Lifecycle, Loaded, Loads, Membership, NodeRow,
+    Ownership, PAGE_MAX, Part, PartOutcome, Queues, ReadyGroup, Scans, StoreError, StoreIdentity, StoreResult, Taken,
+    kept_bounds, key_cursor, split_key_cursor,
 };
 use leasehold_core::error::EngineError;
 use leasehold_core::handle::BackendTag;
@@ -19,6 +19,7 @@ use leasehold_core::time::TimestampMs;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use tokio::sync::watch;
 use uuid::Uuid;
 
 /// One node's connection to a [`MemoryStore`].
@@ -29,6 +30,8 @@ pub struct MemoryBackend {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) faults: FaultPlan,
     pub(crate) crashed: AtomicBool,
+    pub(crate) frozen: watch::Sender<bool>,
+    pub(crate) requests: AtomicU64,
     pub(crate) reads: AtomicU64,
     pub(crate) entries_read: AtomicU64,
     exclusive: bool,
@@ -47,6 +50,8 @@ impl MemoryBackend {
             clock,
             faults,
             crashed: AtomicBool::new(false),
+            frozen: watch::Sender::new(false),
+            requests: AtomicU64::new(0),
             reads: AtomicU64::new(0),
             entries_read: AtomicU64::new(0),
             exclusive: false,
@@ -57,6 +62,21 @@ impl MemoryBackend {
     /// more.
     pub fn crash(&self) {
         self.crashed.store(true, Ordering::SeqCst);
+    }
+
+    /// Holds back all calls and answers on this connection until [`Self::thaw`].
+    pub fn freeze(&self) {
+        self.frozen.send_replace(true);
+    }
+
+    /// Releases the calls and answers that [`Self::freeze`] held back.
+    pub fn thaw(&self) {
+        self.frozen.send_replace(false);
+    }
+
+    /// Counts the calls on this connection that reached the store.
+    pub fn requests(&self) -> u64 {
+        self.requests.load(Ordering::Relaxed)
     }
 
     /// Stands for a store on one machine, where opening it proves that the
@@ -120,7 +140,15 @@ pub(crate) fn dangling(id: Uuid) -> StoreError {
     EngineError::corruption("execution", "index", &format!("{id} has an entry and no record")).into()
 }
 
-fn take(data: &mut Data, node: NodeId, nonce: u64, partitions: &[Partition], floor: u64) -> StoreResult<Vec<Taken>> {
+/// Takes those of `partitions` that `may_take` allows, given the store as it is then.
+pub(crate) fn take(
+    data: &mut Data,
+    node: NodeId,
+    nonce: u64,
+    partitions: &[Partition],
+    floor: u64,
+    may_take: impl Fn(&Data, Partition, Option<NodeId>) -> bool,
+) -> StoreResult<Vec<Taken>> {
     let config = data.config()?;
     let mut taken = Vec::new();
     if !data.nodes.is_alive(node) {
@@ -129,7 +157,7 @@ fn take(data: &mut Data, node: NodeId, nonce: u64, partitions: &[Partition], flo
     }
     for &index in partitions.iter().filter(|index| config.contains(**index)) {
         let previous_owner = data.partitions.get(&index).and_then(|partition| partition.owner);
-        if data.may_take(node, previous_owner) {
+        if may_take(data, index, previous_owner) {
             let partition = data.partitions.entry(index).or_default();
             partition.take(node, nonce, floor);
             taken.push(Taken { partition: index, epoch: partition.head.epoch, time: partition.time, previous_owner });
@@ -174,7 +202,7 @@ impl Ownership for MemoryBackend {
     }
 
     async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
-        self.heartbeat(node, ttl_ms).await
+        self.heartbeat(node, ttl_ms, |_, now| now).await
     }
 
     async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
@@ -192,7 +220,12 @@ impl Ownership for MemoryBackend {
         partitions: &[Partition],
         epoch_floor: u64,
     ) -> StoreResult<Vec<Taken>> {
-        self.ownership(|data| take(data, node, nonce, partitions, epoch_floor)).await
+        let is_free = |data: &Data, _, owner| data.may_take(node, owner);
+        self.ownership(|data| take(data, node, nonce, partitions, epoch_floor, is_free)).await
+    }
+
+    fn membership(&self) -> Option<&dyn Membership> {
+        Some(self)
     }
 }
 

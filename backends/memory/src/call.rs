@@ -10,8 +10,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 impl MemoryBackend {
-    /// Never returns once the node has crashed: a dead process hears nothing.
+    /// Waits while the connection is frozen. Never returns once the node has crashed.
     async fn unless_crashed(&self) {
+        if *self.frozen.borrow() {
+            // The sender lives in `self`, so the wait cannot fail.
+            drop(self.frozen.subscribe().wait_for(|frozen| !frozen).await);
+        }
         if self.crashed.load(Ordering::SeqCst) {
             std::future::pending::<()>().await;
         }
@@ -20,6 +24,7 @@ impl MemoryBackend {
     /// One visit to the store, before which late commits arrive.
     async fn visit<T>(&self, f: impl FnOnce(&mut Data) -> T + Send) -> T {
         self.unless_crashed().await;
+        self.requests.fetch_add(1, Ordering::Relaxed);
         self.store.with(|data| {
             data.arrive(self.clock.as_ref());
             f(data)
@@ -60,7 +65,13 @@ impl MemoryBackend {
         self.call(self.faults.on_ownership(), f).await
     }
 
-    pub(crate) async fn heartbeat(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
+    /// Renews a lease. If that succeeds, returns what `read` makes of the store and its time.
+    pub(crate) async fn heartbeat<T>(
+        &self,
+        node: NodeId,
+        ttl_ms: u64,
+        read: impl FnOnce(&Data, TimestampMs) -> T + Send,
+    ) -> StoreResult<Option<T>> {
         self.unless_crashed().await;
         match self.faults.on_heartbeat() {
             Some(HeartbeatFault::Busy) => return Err(StoreError::busy("injected")),
@@ -76,7 +87,7 @@ impl MemoryBackend {
         Ok(self
             .visit(|data| {
                 let now = self.clock.now();
-                data.nodes.heartbeat(node, now, ttl_ms).then_some(now)
+                data.nodes.heartbeat(node, now, ttl_ms).then(|| read(data, now))
             })
             .await)
     }

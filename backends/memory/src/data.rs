@@ -4,7 +4,7 @@ use crate::fault::LateAfter;
 use crate::inbox::InboxRows;
 use crate::nodes::Nodes;
 use crate::partition::PartitionData;
-use leasehold_backend::{Batch, Clock, PartOutcome, StoreError, StoreIdentity, StoreResult};
+use leasehold_backend::{Batch, Clock, PartOutcome, Setting, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::{BlobKey, RecordKey};
@@ -51,6 +51,7 @@ pub(crate) struct Data {
     born_format: u32,
     config: Option<PartitionConfig>,
     pub nodes: Nodes,
+    pub settings: BTreeMap<Setting, Vec<u8>>,
     pub partitions: BTreeMap<Partition, PartitionData>,
     /// None where there are no outside writers.
     pub inbox: Option<InboxRows>,
@@ -71,6 +72,7 @@ impl MemoryStore {
             born_format: leasehold_backend::upgrade::FORMAT,
             config: None,
             nodes: Nodes::default(),
+            settings: BTreeMap::new(),
             partitions: BTreeMap::new(),
             inbox: None,
             late: Vec::new(),

@@ -30,6 +30,7 @@ mod entries;
 mod fault;
 pub mod inbox;
 mod lists;
+mod membership;
 mod nodes;
 mod partition;
 mod plan;

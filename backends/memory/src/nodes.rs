@@ -1,24 +1,27 @@
 //! The table of nodes.
 
-use leasehold_backend::NodeRow;
+use leasehold_backend::{Member, NodeRow};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 
-/// Nodes and their leases.
+/// Nodes, their leases and their cards.
 #[derive(Debug, Default)]
-pub struct Nodes(BTreeMap<NodeId, NodeRow>);
+pub struct Nodes {
+    rows: BTreeMap<NodeId, NodeRow>,
+    cards: BTreeMap<NodeId, Vec<u8>>,
+}
 
 impl Nodes {
     /// Adds a live node. An identity that was used before stays as it is, so
     /// that nobody comes back from the dead.
     pub fn register(&mut self, node: NodeId, expires_at: TimestampMs) {
-        self.0.entry(node).or_insert(NodeRow { node, expires_at, dead: false });
+        self.rows.entry(node).or_insert(NodeRow { node, expires_at, dead: false });
     }
 
     /// Renews a lease that still holds.
     pub fn heartbeat(&mut self, node: NodeId, now: TimestampMs, ttl_ms: u64) -> bool {
-        match self.0.get_mut(&node) {
+        match self.rows.get_mut(&node) {
             Some(row) if !row.dead && now < row.expires_at => {
                 row.expires_at = now.plus(ttl_ms);
                 true
@@ -30,20 +33,34 @@ impl Nodes {
     /// Marks a node as dead if its lease lapsed, or anyway with a proof. A
     /// node nobody knows is as dead as can be.
     pub fn bury(&mut self, node: NodeId, now: TimestampMs, proven_gone: bool) -> bool {
-        let Some(row) = self.0.get_mut(&node) else { return true };
+        let Some(row) = self.rows.get_mut(&node) else { return true };
         if proven_gone || row.expires_at <= now {
             row.dead = true;
+            self.cards.remove(&node);
         }
         row.dead
     }
 
     /// Returns true if the node is known and not buried, even if its lease has expired.
     pub fn is_alive(&self, node: NodeId) -> bool {
-        self.0.get(&node).is_some_and(|row| !row.dead)
+        self.rows.get(&node).is_some_and(|row| !row.dead)
+    }
+
+    /// Stores the card of a node that is known and not buried.
+    pub fn publish(&mut self, node: NodeId, card: &[u8]) {
+        if self.is_alive(node) {
+            self.cards.insert(node, card.to_vec());
+        }
+    }
+
+    /// Returns the nodes that are not buried.
+    pub fn members(&self) -> Vec<Member> {
+        let member = |row: &NodeRow| Member { row: row.clone(), card: self.cards.get(&row.node).cloned() };
+        self.rows.values().filter(|row| !row.dead).map(member).collect()
     }
 
     /// All of them.
     pub fn rows(&self) -> Vec<NodeRow> {
-        self.0.values().cloned().collect()
+        self.rows.values().cloned().collect()
     }
 }
