@@ -1,7 +1,7 @@
 -- Marks a node as dead whose lease has lapsed, or that is known to be gone.
 --
 -- Keys:
---   1    the nodes
+--   1    the nodes, 2 the cards
 -- Arguments:
 --   1    node, 2 now or empty for the server's clock
 --   3    1 when the caller knows that the node is gone, else 0
@@ -19,6 +19,7 @@ local function bury(keys, args)
     return 0
   end
   put_node(keys[1], args[1], expires_at, true)
+  redis.call('HDEL', keys[2], args[1])
   return 1
 end
 

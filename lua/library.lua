@@ -73,6 +73,11 @@ local function node_entry(key, node)
   return tonumber(expires_at), dead == '1'
 end
 
+local function is_unburied(key, node)
+  local expires_at, dead = node_entry(key, node)
+  return expires_at ~= nil and not dead
+end
+
 local function put_node(key, node, expires_at, dead)
   redis.call('HSET', key, node, decimal(expires_at) .. (dead and ' 1' or ' 0'))
 end

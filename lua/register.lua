@@ -2,7 +2,7 @@
 -- before stays as it is, so that nobody comes back from the dead.
 --
 -- Keys:
---   1    the nodes
+--   1    the nodes, 2 the cards
 -- Arguments:
 --   1    node, 2 now or empty for the server's clock, 3 ttl in ms
 --   4    after how many ms a dead node is forgotten
@@ -18,6 +18,12 @@ local function register(keys, args)
     local expires_at, dead = node_entry(keys[1], node)
     if dead and expires_at < now - tonumber(args[4]) then
       redis.call('HDEL', keys[1], node)
+    end
+  end
+  -- Older programs bury a node without removing its card.
+  for _, node in ipairs(redis.call('HKEYS', keys[2])) do
+    if not is_unburied(keys[1], node) then
+      redis.call('HDEL', keys[2], node)
     end
   end
   return 1

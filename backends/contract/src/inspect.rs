@@ -27,12 +27,12 @@ impl Obstacle {
         Self { what: what.into(), mend: mend.into() }
     }
 
-    /// A newer version of the program has worked on the store.
+    /// A newer version of the program has worked on the store, which does not admit this one.
     pub fn newer_schema(place: impl fmt::Display, version: u32, known: u32) -> Self {
         Self::new(
             format!(
                 "{place} has schema version {version} and this program knows versions up to {known}: a newer version \
-                 has worked on it"
+                 has worked on it, and the store does not admit this one"
             ),
             "Run that one, or go back to a backup from before",
         )

@@ -78,12 +78,8 @@ pub trait Membership: Send + Sync {
     async fn take_given(&self, node: NodeId, nonce: u64, given: &[Owner], epoch_floor: u64) -> StoreResult<Vec<Taken>>;
 
     /// Stores `new` if the setting has the value `expected`, atomically and durably. Returns the value afterwards.
-    async fn swap_setting(
-        &self,
-        setting: Setting,
-        expected: Option<&[u8]>,
-        new: &[u8],
-    ) -> StoreResult<Option<Vec<u8>>>;
+    async fn swap_setting(&self, setting: Setting, expected: Option<&[u8]>, new: &[u8])
+    -> StoreResult<Option<Vec<u8>>>;
 
     /// Reads a setting.
     async fn read_setting(&self, setting: Setting) -> StoreResult<Option<Vec<u8>>>;

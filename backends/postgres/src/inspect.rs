@@ -36,6 +36,9 @@ const KIND: &str = "SELECT current_setting('server_version_num')::int4, current_
 /// The schema's version.
 const VERSION: &str = "SELECT coalesce(max(version), 0) FROM @migrations";
 
+/// The oldest schema version that a program must know. A migration without a note admits no older program.
+const OLDEST_PROGRAM: &str = "SELECT max(coalesce(oldest_program, version)) FROM @migrations";
+
 /// Reads the store's id and partition counts.
 const META: &str = "SELECT store_id, flow_partitions, budget_partitions, quota_partitions FROM @meta";
 
@@ -112,7 +115,7 @@ pub enum Contents {
     Empty,
     /// Something else is in it.
     Foreign,
-    /// A store that a newer version has worked on.
+    /// A store of a newer version that does not admit this program.
     Newer(u32),
     /// A store.
     Store {
@@ -196,7 +199,9 @@ async fn report(store: &PostgresBackend, url: String) -> StoreResult<Report> {
     transaction.run_plain("SET TRANSACTION READ ONLY").await?;
     let contents = look_inside(store, &mut transaction, found).await?;
     let holdings = match &contents {
-        Contents::Store { partitions, .. } => Some(holdings(store, &mut transaction, *partitions).await?),
+        Contents::Store { version, partitions, .. } => {
+            Some(holdings(store, &mut transaction, *version, *partitions).await?)
+        }
         _ => None,
     };
     let upgrade = match contents {
@@ -276,7 +281,7 @@ async fn look_inside(
     }
     let schema = store.texts().schema();
     let version = version(store, transaction).await?;
-    if version as usize > MIGRATIONS.len() {
+    if version as usize > MIGRATIONS.len() && !admits_this_program(store, transaction).await? {
         return Ok(Contents::Newer(version));
     }
     let rows = transaction.run(store.texts().get(META), Binds::default()).await?;
@@ -291,6 +296,13 @@ async fn look_inside(
             num_quota_partitions: column.index(3, "quota_partitions")?,
         },
     })
+}
+
+/// Returns true if the notes of a newer schema let this program run.
+async fn admits_this_program(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<bool> {
+    let rows = transaction.run(store.texts().get(OLDEST_PROGRAM), Binds::default()).await?;
+    let Some(row) = rows.first() else { return Ok(false) };
+    Ok(Column::of(row, "migrations", &"newest").small_int(0, "oldest_program")? <= MIGRATIONS.len() as i32)
 }
 
 /// Reads the schema's version.
@@ -308,7 +320,7 @@ async fn remaining(
     version: u32,
     now: TimestampMs,
 ) -> StoreResult<Remaining> {
-    let mut remaining = Remaining { nodes: ownership::nodes_in(store, transaction).await?, partitions: 0 };
+    let mut remaining = Remaining { nodes: ownership::nodes_in(store, transaction, version).await?, partitions: 0 };
     remaining.nodes.retain(|row| row.lives_at(now));
     if version >= WITH_KEPT {
         remaining.partitions = transaction.run(store.texts().get(UNCONVERTED), Binds::default()).await?.len();
@@ -319,9 +331,10 @@ async fn remaining(
 async fn holdings(
     store: &PostgresBackend,
     transaction: &mut Transaction<'_>,
+    version: u32,
     config: PartitionConfig,
 ) -> StoreResult<Holdings> {
-    let nodes = ownership::nodes_in(store, transaction).await?;
+    let nodes = ownership::nodes_in(store, transaction, version).await?;
     let rows = transaction.run(store.texts().get(HELD), Binds::default()).await?;
     let mut held = BTreeMap::new();
     for row in &rows {
@@ -371,7 +384,7 @@ mod tests {
         let other = PartitionConfig { num_quota_partitions: 1, ..config };
         for (contents, asked, told) in [
             (Contents::Foreign, config, "another program"),
-            (Contents::Newer(9), config, "schema version 9"),
+            (Contents::Newer(99), config, "schema version 99"),
             (store(1), other, "32/1"),
         ] {
             let told_of = contents.obstacle("s", &asked).unwrap();

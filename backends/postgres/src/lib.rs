@@ -12,8 +12,9 @@
 //! | call | round trips |
 //! |---|---|
 //! | `commit` | 1; one more after each takeover, and two more where that comes at the same moment |
-//! | `register_node`, `heartbeat_node`, `bury_node`, `now`, `ping` | 1 |
-//! | `take_partitions` | 4 |
+//! | heartbeats, `bury_node`, `now`, `ping`, cards, settings, `roster`, `owners` | 1 |
+//! | `register_node` | 2 |
+//! | `take_partitions`, `take_given` | 4 |
 //! | every load, scan and list | 1 |
 //! | `landed` | 1, and 1 more where a commit was refused altogether |
 //! | `prepare` | 6 when the schema is up to date |
@@ -34,16 +35,18 @@
 //! An error that the server answers with has rolled everything back. What was
 //! sent and not answered is reported as unknown when it writes and tried once
 //! more on a fresh connection when it reads. Every wait has a bound, on the
-//! server and here ([`Timeouts`]); one connection is kept for commits and one
-//! for ownership, so that neither waits for reads. Another listens for word
-//! from outside writers; `watch` says what its loss means.
+//! server and here ([`Timeouts`]); commits, ownership and heartbeats each have
+//! a connection, so that none waits for reads. Another listens for word from
+//! outside writers; `watch` says what its loss means.
 
 mod address;
 mod binds;
 mod dialer;
 mod errors;
+mod heartbeat;
 pub mod inbox;
 pub mod inspect;
+mod membership;
 mod open;
 mod options;
 mod ownership;
@@ -74,14 +77,18 @@ use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
 use open::Pools;
 use place::Place;
-use pool::Transaction;
+use pool::{Pool, Transaction};
 use sqlx::postgres::PgRow;
 use stats::{Counters, Recorder};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
 use texts::Texts;
 use wire::Purpose;
 use write::Standings;
+
+/// Bounds the wait for the heartbeats' connection to close.
+const GOODBYE: Duration = Duration::from_millis(100);
 
 /// A store on a PostgreSQL server.
 pub struct PostgresBackend {
@@ -189,7 +196,16 @@ impl PostgresBackend {
 
     /// Runs a statement about ownership that does the same a second time.
     async fn own_again(&self, template: &'static str, binds: impl Fn() -> Binds) -> StoreResult<Vec<PgRow>> {
-        let rows = self.pools.ownership.repeatable(&self.texts.get(template), binds).await;
+        self.write_again(&self.pools.ownership, template, binds).await
+    }
+
+    async fn write_again(
+        &self,
+        pool: &Pool,
+        template: &'static str,
+        binds: impl Fn() -> Binds,
+    ) -> StoreResult<Vec<PgRow>> {
+        let rows = pool.repeatable(&self.texts.get(template), binds).await;
         self.note_room(&rows);
         rows
     }
@@ -245,5 +261,7 @@ impl Lifecycle for PostgresBackend {
         self.pools.readers.close().await;
         self.pools.commits.close().await;
         self.pools.ownership.close().await;
+        // Another runtime drives this connection, and may have stopped. The connection is dropped either way.
+        _ = tokio::time::timeout(GOODBYE, self.pools.heartbeats.close()).await;
     }
 }

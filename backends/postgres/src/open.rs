@@ -14,6 +14,7 @@ pub(crate) struct Pools {
     pub(crate) dialer: Arc<Dialer>,
     pub(crate) commits: Pool,
     pub(crate) ownership: Pool,
+    pub(crate) heartbeats: Arc<Pool>,
     pub(crate) readers: Pool,
     pub(crate) watch: Watch,
 }
@@ -40,6 +41,7 @@ pub(crate) async fn open(options: &PostgresOptions, purpose: Purpose, counters: 
     Ok(Pools {
         commits,
         ownership: pool("ownership", 1),
+        heartbeats: Arc::new(pool("heartbeats", 1)),
         readers: pool("reads", options.readers),
         watch: Watch::new(ear),
         dialer,

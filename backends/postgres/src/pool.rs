@@ -60,6 +60,21 @@ impl Pool {
         Ok(Held { wire, was_idle, _permit: permit })
     }
 
+    /// Connects if no connection is idle. The attempt goes on when the caller gives up, so a slow login still ends.
+    pub(crate) async fn connect_in_task(self: &Arc<Self>) -> StoreResult<()> {
+        let generation = self.dialer.generation();
+        if self.idle.lock().unwrap_or_else(PoisonError::into_inner).iter().any(|wire| wire.generation == generation) {
+            return Ok(());
+        }
+        let pool = Arc::clone(self);
+        let task = tokio::spawn(async move {
+            let held = pool.held().await?;
+            pool.put_back(held.wire);
+            Ok(())
+        });
+        task.await.unwrap_or_else(|error| Err(StoreError::busy(error.to_string())))
+    }
+
     /// Runs a statement that changes something, as a transaction of its own.
     pub(crate) async fn write(&self, text: Arc<str>, binds: Binds) -> StoreResult<Vec<PgRow>> {
         let mut held = self.held().await?;

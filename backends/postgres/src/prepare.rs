@@ -60,7 +60,8 @@ pub(crate) async fn prepare(store: &PostgresBackend, config: &PartitionConfig) -
     if version < MIGRATIONS.len() {
         upgrade::run(store, config, &SystemClock::default()).await?;
     }
-    Ok(StoreIdentity { store_id, schema_version: MIGRATIONS.len() as u32, born_format: if upgraded { 2 } else { 3 } })
+    let schema_version = version.max(MIGRATIONS.len()) as u32;
+    Ok(StoreIdentity { store_id, schema_version, born_format: if upgraded { 2 } else { 3 } })
 }
 
 async fn create(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<()> {

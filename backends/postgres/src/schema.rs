@@ -10,6 +10,7 @@ pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/0006_ended.sql"),
     include_str!("../migrations/0007_node_format.sql"),
     include_str!("../migrations/0008_format_3.sql"),
+    include_str!("../migrations/0009_cluster.sql"),
 ];
 
 /// Returns the version that shuts out the programs of a store, or `None` if no older program serves this version.
@@ -17,12 +18,16 @@ pub(crate) const fn shutting_out(version: u32) -> Option<usize> {
     match version {
         0..=4 => Some(5),
         6 => Some(7),
+        8 => Some(9),
         _ => None,
     }
 }
 
 /// The first version with the table of kept records.
 pub(crate) const WITH_KEPT: u32 = 3;
+
+/// The first version with the table of leases.
+pub(crate) const WITH_LEASES: u32 = 9;
 
 /// Lists the partitions that hold waitpoints or signals of format 1.
 pub(crate) const UNCONVERTED: &str = "SELECT p.partition FROM @partitions AS p WHERE (SELECT 1 FROM @kept AS k \

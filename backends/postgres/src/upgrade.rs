@@ -3,7 +3,7 @@
 use crate::binds::Binds;
 use crate::pool::Transaction;
 use crate::read::Column;
-use crate::schema::{MIGRATIONS, UNCONVERTED, shutting_out};
+use crate::schema::{MIGRATIONS, UNCONVERTED, WITH_LEASES, shutting_out};
 use crate::{PostgresBackend, inspect, ownership, prepare};
 use async_trait::async_trait;
 use leasehold_backend::upgrade::{Move, TURN_RECORDS, Turn, Upgrade};
@@ -111,7 +111,7 @@ impl PostgresBackend {
         gone: &[NodeRow],
     ) -> StoreResult<Option<Vec<NodeRow>>> {
         // The version is read last: if it is still old, so are the nodes.
-        let mut unburied = ownership::nodes_in(self, transaction).await?;
+        let mut unburied = ownership::nodes_in(self, transaction, WITH_LEASES - 1).await?;
         if shutting_out(inspect::version(self, transaction).await?).is_none() {
             return Ok(Some(Vec::new()));
         }

@@ -25,6 +25,9 @@ pub const SCHEMA_VERSION: u32 = 3;
 /// The fields of the store's description.
 pub(crate) const FIELDS: [&str; 5] = ["schema", "store_id", "flow_partitions", "budget_partitions", "quota_partitions"];
 
+/// The field with the oldest version that a program must know. Without it, that is the store's version.
+const OLDEST_PROGRAM: &str = "oldest_program";
+
 /// The state of this program's function library on a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Own {
@@ -73,7 +76,7 @@ pub enum Contents {
     Empty,
     /// Something of another program, and why it is taken for that.
     Foreign(String),
-    /// A store that a newer version has worked on.
+    /// A store of a newer version that does not admit this program.
     Newer(u32),
     /// A store.
     Store {
@@ -261,7 +264,7 @@ pub(crate) async fn contents(store: &RedisBackend, config: &PartitionConfig) -> 
 /// Reads the store's description.
 async fn description(store: &RedisBackend) -> StoreResult<Contents> {
     let key = store.keys.meta();
-    let get = redis::cmd("HMGET").arg(&key).arg(&FIELDS).clone();
+    let get = redis::cmd("HMGET").arg(&key).arg(&FIELDS).arg(OLDEST_PROGRAM).clone();
     let exists = redis::cmd("EXISTS").arg(&key).clone();
     let values = match store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![get, exists])).await.read() {
         Ok(values) => values,
@@ -271,7 +274,7 @@ async fn description(store: &RedisBackend) -> StoreResult<Contents> {
     let place = Place::new("meta", &store.options.prefix);
     let [values, exists] =
         <[Value; 2]>::try_from(values).map_err(|values| place.corrupt("meta", format!("{} answers", values.len())))?;
-    let [schema, store_id, flow, budget, quota] = <[Value; 5]>::try_from(place.list(values)?)
+    let [schema, store_id, flow, budget, quota, oldest] = <[Value; 6]>::try_from(place.list(values)?)
         .map_err(|values| place.corrupt("meta", format!("{} fields", values.len())))?;
     let Some(version) = place.maybe_number::<u32>("schema", &schema)? else {
         return Ok(match place.int(&exists)? {
@@ -279,7 +282,7 @@ async fn description(store: &RedisBackend) -> StoreResult<Contents> {
             _ => Contents::Foreign(format!("{} is no description of a store", String::from_utf8_lossy(&key))),
         });
     };
-    if version > SCHEMA_VERSION {
+    if version > SCHEMA_VERSION && place.maybe_number(OLDEST_PROGRAM, &oldest)?.unwrap_or(version) > SCHEMA_VERSION {
         return Ok(Contents::Newer(version));
     }
     let count =
@@ -299,7 +302,13 @@ async fn description(store: &RedisBackend) -> StoreResult<Contents> {
 
 /// A key that a store would use, where there is no store.
 async fn stray(store: &RedisBackend, config: &PartitionConfig) -> StoreResult<Option<String>> {
-    let nodes = (SYSTEM_TAG.to_owned(), std::iter::once(store.keys.nodes()).chain(store.keys.older_nodes()).collect());
+    let nodes = (
+        SYSTEM_TAG.to_owned(),
+        [store.keys.nodes(), store.keys.cards(), store.keys.settings()]
+            .into_iter()
+            .chain(store.keys.older_nodes())
+            .collect(),
+    );
     let partitions = config.all().map(|partition| {
         let names = Kind::ALL.iter().map(|kind| store.keys.of(partition, *kind)).collect();
         (tag_of(partition), names)

@@ -119,6 +119,16 @@ impl Keys {
         format!("{}:{{s}}:members", self.prefix).into_bytes()
     }
 
+    /// Returns the key of the nodes' cards.
+    pub(crate) fn cards(&self) -> Vec<u8> {
+        format!("{}:{{s}}:cards", self.prefix).into_bytes()
+    }
+
+    /// Returns the key of the values that all nodes share.
+    pub(crate) fn settings(&self) -> Vec<u8> {
+        format!("{}:{{s}}:settings", self.prefix).into_bytes()
+    }
+
     /// The nodes of formats 1 and 2.
     pub(crate) fn older_nodes(&self) -> [Vec<u8>; 2] {
         ["nodes", "roster"].map(|name| format!("{}:{{s}}:{name}", self.prefix).into_bytes())

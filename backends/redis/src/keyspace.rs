@@ -31,12 +31,14 @@ const SAMPLES: usize = 64;
 enum Name {
     Meta,
     Nodes,
+    Cards,
+    Settings,
     Of(Kind),
 }
 
 /// The kinds of key in the order they are shown in.
 fn names() -> impl Iterator<Item = Name> {
-    [Name::Meta, Name::Nodes].into_iter().chain(Kind::ALL.map(Name::Of))
+    [Name::Meta, Name::Nodes, Name::Cards, Name::Settings].into_iter().chain(Kind::ALL.map(Name::Of))
 }
 
 impl Name {
@@ -45,6 +47,8 @@ impl Name {
         match self {
             Self::Meta => "{s}:meta".to_owned(),
             Self::Nodes => "{s}:members".to_owned(),
+            Self::Cards => "{s}:cards".to_owned(),
+            Self::Settings => "{s}:settings".to_owned(),
             Self::Of(kind) => format!("{{pN}}:{}", kind.as_str()),
         }
     }
@@ -54,6 +58,8 @@ impl Name {
         match self {
             Self::Meta
             | Self::Nodes
+            | Self::Cards
+            | Self::Settings
             | Self::Of(
                 Kind::Head | Kind::Execution | Kind::Blob | Kind::Attempt | Kind::Idempotency | Kind::Lane | Kind::Kept,
             ) => ("hash", "HLEN"),
@@ -69,6 +75,8 @@ impl Name {
         match self {
             Self::Meta => "schema, identity and partition counts",
             Self::Nodes => "node to the end of its lease",
+            Self::Cards => "node to its address and versions",
+            Self::Settings => "name to value that all nodes share",
             Self::Of(Kind::Head) => "owner, epoch, nonce, seq and time of a partition",
             Self::Of(Kind::Execution) => "uuid to execution",
             Self::Of(Kind::Ids) => "uuids of all executions",
@@ -274,6 +282,8 @@ mod tests {
         let rest = |key: Vec<u8>| key["some:thing:".len()..].to_vec();
         assert_eq!(Name::read(&rest(keys.meta())), Some(Name::Meta));
         assert_eq!(Name::read(&rest(keys.nodes())), Some(Name::Nodes));
+        assert_eq!(Name::read(&rest(keys.cards())), Some(Name::Cards));
+        assert_eq!(Name::read(&rest(keys.settings())), Some(Name::Settings));
         for kind in Kind::ALL {
             assert_eq!(Name::read(&rest(keys.of(Partition::flow(255), kind))), Some(Name::Of(kind)));
         }

@@ -15,8 +15,9 @@
 //! One per commit and per page, to all primaries concerned at the same time;
 //! `take_partitions` four (nodes, heads, takeover, nodes), `stored_index` two,
 //! `list_expired_leases` one per thousand active executions of the fullest
-//! partition. A heartbeat is one command, one more per primary of a Cluster,
-//! two more with Sentinels, and one more per primary while memory is full.
+//! partition. `take_given` takes three. A heartbeat is one command. The checks
+//! that follow it send one per primary of a Cluster, two with Sentinels, and
+//! one per primary while memory is full.
 //!
 //! # Durability
 //!
@@ -48,10 +49,12 @@
 mod address;
 mod commit;
 mod errors;
+mod heartbeat;
 pub mod inspect;
 mod keys;
 mod keyspace;
 mod library;
+mod membership;
 mod memory;
 mod nodes;
 mod options;
@@ -85,8 +88,10 @@ use wire::{Call, How, Role, Runs, Surveyor, Timeouts, Wait, Wire, WireTimeouts};
 pub struct RedisBackend {
     options: RedisOptions,
     keys: Keys,
-    wire: Wire,
-    memory: Memory,
+    wire: Arc<Wire>,
+    memory: Arc<Memory>,
+    /// Held while the checks of a heartbeat run.
+    checks: Arc<tokio::sync::Mutex<()>>,
     prepared: RwLock<Option<Prepared>>,
 }
 
@@ -133,13 +138,14 @@ impl RedisBackend {
             counters: Arc::<Counters>::default(),
             runs: Arc::<Runs>::default(),
         };
-        let wire = Wire::new(surveyor);
+        let wire = Arc::new(Wire::new(surveyor));
         wire.discover().await.map_err(|cut| server::of_cut(&cut))?;
         Ok(Self {
             keys: Keys::new(&options.prefix),
             options,
             wire,
-            memory: Memory::default(),
+            memory: Arc::default(),
+            checks: Arc::default(),
             prepared: RwLock::default(),
         })
     }

@@ -9,7 +9,7 @@
 use std::sync::LazyLock;
 
 /// The library's version.
-pub(crate) const VERSION: u32 = 4;
+pub(crate) const VERSION: u32 = 5;
 
 /// A function of the library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +26,14 @@ pub(crate) enum Function {
     Heartbeat,
     /// Marks a node as dead.
     Bury,
+    /// Reads the unburied nodes.
+    Roster,
+    /// Renews a lease and reads the roster.
+    HeartbeatMember,
+    /// Stores a node's card.
+    PublishCard,
+    /// Replaces a setting.
+    SwapSetting,
     /// Reads records and blobs.
     Load,
     /// Reads a window with its records.
@@ -58,6 +66,10 @@ impl Function {
             Self::Register => "register",
             Self::Heartbeat => "heartbeat",
             Self::Bury => "bury",
+            Self::Roster => "roster",
+            Self::HeartbeatMember => "heartbeat_member",
+            Self::PublishCard => "publish_card",
+            Self::SwapSetting => "swap_setting",
             Self::Load => "load",
             Self::Scan => "scan",
             Self::Events => "events",
@@ -97,7 +109,7 @@ pub(crate) fn name() -> &'static str {
 }
 
 /// The files, in the order in which they build on each other.
-const FILES: [&str; 17] = [
+const FILES: [&str; 21] = [
     include_str!("../lua/library.lua"),
     include_str!("../lua/commit.lua"),
     include_str!("../lua/commit_finishing.lua"),
@@ -105,6 +117,10 @@ const FILES: [&str; 17] = [
     include_str!("../lua/register.lua"),
     include_str!("../lua/heartbeat.lua"),
     include_str!("../lua/bury.lua"),
+    include_str!("../lua/roster.lua"),
+    include_str!("../lua/heartbeat_member.lua"),
+    include_str!("../lua/publish_card.lua"),
+    include_str!("../lua/swap_setting.lua"),
     include_str!("../lua/load.lua"),
     include_str!("../lua/scan.lua"),
     include_str!("../lua/events.lua"),
@@ -136,7 +152,7 @@ mod tests {
     #[test]
     fn a_library_that_changes_takes_the_next_number() {
         let sum = fnv1a64(FILES.join("\n").as_bytes());
-        assert_eq!((VERSION, format!("{sum:016x}").as_str()), (4, "9ff8abc694ea1291"));
+        assert_eq!((VERSION, format!("{sum:016x}").as_str()), (5, "21d23636bfbba5d8"));
     }
 
     #[test]
@@ -148,6 +164,10 @@ mod tests {
             Function::Register,
             Function::Heartbeat,
             Function::Bury,
+            Function::Roster,
+            Function::HeartbeatMember,
+            Function::PublishCard,
+            Function::SwapSetting,
             Function::Load,
             Function::Scan,
             Function::Events,

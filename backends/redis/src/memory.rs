@@ -1,8 +1,7 @@
 //! Tracks whether the servers have enough memory for creates.
 
-use crate::RedisBackend;
 use crate::values::field;
-use crate::wire::Lane;
+use crate::wire::{Lane, Wire};
 use redis::Value;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -36,12 +35,12 @@ impl Memory {
 /// Looks whether there is room again, where there was none. A server that
 /// does not answer is asked again with the next heartbeat, which must not fail
 /// for it.
-pub(crate) async fn look_again(store: &RedisBackend) {
-    if !store.memory.is_full() {
+pub(crate) async fn look_again(wire: &Wire, memory: &Memory) {
+    if !memory.is_full() {
         return;
     }
     let info = redis::cmd("INFO").arg("memory").clone();
-    for primary in &store.wire.topology().primaries {
+    for primary in &wire.topology().primaries {
         match primary.send(Lane::Ownership, [&info]).await {
             Ok(values) if tells_of_room(values.first()) => {}
             Ok(_) => return,
@@ -51,7 +50,7 @@ pub(crate) async fn look_again(store: &RedisBackend) {
             }
         }
     }
-    store.memory.set_room();
+    memory.set_room();
 }
 
 fn tells_of_room(info: Option<&Value>) -> bool {

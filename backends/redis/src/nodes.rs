@@ -8,14 +8,13 @@
 //! again afterwards: one that was buried meanwhile gets nothing, and what it
 //! took belongs to a dead node, from which anybody may take it.
 
-use crate::RedisBackend;
 use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::library::Function;
-use crate::memory;
 use crate::values::Place;
 use crate::wire::{Call, How, Lane};
+use crate::{RedisBackend, heartbeat};
 use async_trait::async_trait;
-use leasehold_backend::{Holdings, NodeRow, Ownership, StoreError, StoreResult, Taken};
+use leasehold_backend::{Holdings, Membership, NodeRow, Ownership, StoreError, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::time::TimestampMs;
@@ -29,10 +28,13 @@ use uuid::Uuid;
 const FORGET_AFTER_MS: u64 = 7 * 86_400_000;
 
 /// The longest time to live: what stays exact in the server's arithmetic.
-const TTL_MS_MAX: u64 = 1 << 52;
+pub(crate) const TTL_MS_MAX: u64 = 1 << 52;
 
 /// Maximum tries of a takeover that races with another node.
 const TRIES: usize = 3;
+
+/// Reads on the connection that takes, so the answer is not older than its earlier writes.
+const AFTER_WRITES: How = How { lane: Lane::Writes, repeatable: true, wait: None };
 
 pub(crate) async fn system(store: &RedisBackend, durable: bool, command: Cmd) -> StoreResult<Value> {
     let wait = if durable { store.wait() } else { None };
@@ -42,8 +44,15 @@ pub(crate) async fn system(store: &RedisBackend, durable: bool, command: Cmd) ->
 }
 
 fn node_call(store: &RedisBackend, function: Function, node: NodeId) -> Cmd {
-    let mut call = function.call(&[&store.keys.nodes()]);
+    let mut call = function.call(&[&store.keys.nodes(), &store.keys.cards()]);
     call.arg(node.to_string()).arg(store.given_time());
+    call
+}
+
+/// Returns the call that buries a node.
+pub(crate) fn burial(store: &RedisBackend, node: NodeId, proven_gone: bool) -> Cmd {
+    let mut call = node_call(store, Function::Bury, node);
+    call.arg(u8::from(proven_gone));
     call
 }
 
@@ -67,30 +76,19 @@ impl Ownership for RedisBackend {
         // What is read from here on is of the servers that run now, or of later
         // ones, which will show.
         self.wire.runs().begin();
+        self.wire.set_home();
         let mut call = node_call(self, Function::Register, node);
         call.arg(ttl_ms.min(TTL_MS_MAX)).arg(FORGET_AFTER_MS);
         system(self, true, call).await.map(drop)
     }
 
     async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
-        let mut call = node_call(self, Function::Heartbeat, node);
-        call.arg(ttl_ms.min(TTL_MS_MAX));
-        let value = system(self, false, call).await?;
-        let now = Place::new("nodes", &node).maybe_number("now", &value)?.map(TimestampMs);
-        self.wire.meet_all().await;
-        if now.is_some() && self.wire.runs().have_changed() {
-            tracing::warn!(%node, "the store may have less than it had; the node begins anew");
-            self.bury_node(node, true).await?;
-            return Ok(None);
-        }
-        memory::look_again(self).await;
-        Ok(now)
+        let answer = heartbeat::send(self, Function::Heartbeat.call(&[&self.keys.nodes()]), node, ttl_ms).await?;
+        Ok(Place::new("nodes", &node).maybe_number("now", &answer.unwrap_or(Value::Nil))?.map(TimestampMs))
     }
 
     async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
-        let mut call = node_call(self, Function::Bury, node);
-        call.arg(u8::from(proven_gone));
-        let value = system(self, true, call).await?;
+        let value = system(self, true, burial(self, node, proven_gone)).await?;
         Place::new("nodes", &node).int(&value).map(|dead| dead == 1)
     }
 
@@ -119,7 +117,7 @@ impl Ownership for RedisBackend {
             if wanted.is_empty() {
                 break;
             }
-            let mut free = owners(self, &wanted).await?;
+            let mut free = owners(self, &AFTER_WRITES, &wanted).await?;
             free.retain(|head| head.owner.is_none_or(|owner| owner == node || !living.contains(&owner)));
             wanted = free.iter().map(|head| head.partition).collect();
             for one in take_free(self, node, nonce, &free, epoch_floor).await? {
@@ -130,6 +128,10 @@ impl Ownership for RedisBackend {
             return Ok(Vec::new());
         }
         Ok(taken.into_values().collect())
+    }
+
+    fn membership(&self) -> Option<&dyn Membership> {
+        Some(self)
     }
 }
 
@@ -146,7 +148,8 @@ pub(crate) fn node_rows(value: Value) -> StoreResult<Vec<NodeRow>> {
     Ok(rows)
 }
 
-fn node_row(pair: &[Vec<u8>]) -> StoreResult<NodeRow> {
+/// Decodes a node and its entry.
+pub(crate) fn node_row(pair: &[Vec<u8>]) -> StoreResult<NodeRow> {
     let text = |at: usize| String::from_utf8_lossy(pair.get(at).map(Vec::as_slice).unwrap_or_default()).into_owned();
     let (name, entry) = (text(0), text(1));
     let place = Place::new("nodes", &name);
@@ -172,7 +175,7 @@ pub(crate) async fn holdings(store: &RedisBackend, version: u32, partitions: Par
         _ => store.keys.nodes(),
     };
     let mut holdings = Holdings { nodes: read(store, key).await?, ..Holdings::default() };
-    for seen in owners(store, &partitions.all().collect()).await? {
+    for seen in owners(store, &AFTER_WRITES, &partitions.all().collect()).await? {
         match seen.owner {
             Some(owner) => *holdings.held.entry(owner).or_default() += 1,
             None => holdings.free += 1,
@@ -181,18 +184,24 @@ pub(crate) async fn holdings(store: &RedisBackend, version: u32, partitions: Par
     Ok(holdings)
 }
 
-async fn living(store: &RedisBackend) -> StoreResult<BTreeSet<NodeId>> {
+/// Returns the nodes that are not buried.
+pub(crate) async fn living(store: &RedisBackend) -> StoreResult<BTreeSet<NodeId>> {
     Ok(store.nodes().await?.into_iter().filter(|row| !row.dead).map(|row| row.node).collect())
 }
 
 /// A partition's owner as it was seen.
-struct Seen {
-    partition: Partition,
-    owner: Option<NodeId>,
-    epoch: Option<u64>,
+pub(crate) struct Seen {
+    pub(crate) partition: Partition,
+    pub(crate) owner: Option<NodeId>,
+    pub(crate) epoch: Option<u64>,
 }
 
-async fn owners(store: &RedisBackend, partitions: &BTreeSet<Partition>) -> StoreResult<Vec<Seen>> {
+/// Reads the heads of partitions.
+pub(crate) async fn owners(
+    store: &RedisBackend,
+    how: &How,
+    partitions: &BTreeSet<Partition>,
+) -> StoreResult<Vec<Seen>> {
     let calls = partitions
         .iter()
         .map(|partition| {
@@ -200,10 +209,7 @@ async fn owners(store: &RedisBackend, partitions: &BTreeSet<Partition>) -> Store
             Call::new(&tag_of(*partition), vec![get])
         })
         .collect();
-    // On the connection that takes: what it reads is not older than what it
-    // wrote before.
-    let how = How { lane: Lane::Writes, repeatable: true, wait: None };
-    let answers = store.wire.calls(&how, calls).await;
+    let answers = store.wire.calls(how, calls).await;
     partitions
         .iter()
         .zip(answers)
@@ -217,7 +223,8 @@ async fn owners(store: &RedisBackend, partitions: &BTreeSet<Partition>) -> Store
         .collect()
 }
 
-async fn take_free(
+/// Takes each partition whose head is still as it was seen.
+pub(crate) async fn take_free(
     store: &RedisBackend,
     node: NodeId,
     nonce: u64,

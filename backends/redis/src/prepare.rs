@@ -38,7 +38,9 @@ pub(crate) async fn prepare(store: &RedisBackend, config: &PartitionConfig) -> S
     }
     let known = described(store, config).await?;
     for primary in without_library {
-        if let Some(error) = store.wire.load_library(primary).await.map_err(|cut| server::of_cut(&cut))? {
+        if let Some(error) =
+            store.wire.load_library(primary, Lane::Ownership).await.map_err(|cut| server::of_cut(&cut))?
+        {
             return Err(server::refusal(&primary.address, &error));
         }
     }
@@ -55,7 +57,7 @@ pub(crate) async fn prepare(store: &RedisBackend, config: &PartitionConfig) -> S
     let born =
         store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![get])).await.read()?.pop().unwrap_or(redis::Value::Nil);
     let born_format = Place::new("meta", &store.options.prefix).maybe_number(BORN, &born)?.unwrap_or(2);
-    Ok(StoreIdentity { store_id, schema_version: SCHEMA_VERSION, born_format })
+    Ok(StoreIdentity { store_id, schema_version: version.max(SCHEMA_VERSION), born_format })
 }
 
 fn refuse(obstacle: Option<Obstacle>) -> StoreResult<()> {

@@ -2,7 +2,8 @@
 //!
 //! A backend's crate says in a [`Place`] how its tests come to a fresh store,
 //! and calls [`every_store!`], and [`whole_batches!`] where a batch goes
-//! through whole or not at all. What only one store can do stays in its own
+//! through whole or not at all, and [`with_membership!`] where it serves a
+//! cluster. What only one store can do stays in its own
 //! crate and drives the same [`Engine`].
 
 #[doc(hidden)]
@@ -10,6 +11,8 @@ pub mod commits;
 mod engine;
 #[doc(hidden)]
 pub mod kept;
+#[doc(hidden)]
+pub mod membership;
 #[doc(hidden)]
 pub mod ownership;
 #[doc(hidden)]
@@ -140,6 +143,26 @@ macro_rules! whole_batches {
     };
 }
 
+/// Generates the tests for stores that serve a cluster, for the given place.
+#[macro_export]
+macro_rules! with_membership {
+    ($place:ty) => {
+        $crate::tests_at!($place, membership:
+            consent_with_another_epoch_owner_or_partition_is_refused,
+            a_giver_is_refused_for_what_it_gave_and_keeps_the_rest,
+            a_buried_or_unknown_taker_gets_nothing,
+            of_two_takers_with_the_same_consent_one_wins,
+            partition_time_is_passed_on_with_consent,
+            owners_come_in_the_order_of_partitions_dead_or_alive,
+            the_roster_holds_unburied_nodes_with_their_latest_cards,
+            a_lapsed_buried_or_unknown_member_is_not_renewed,
+            a_tool_without_a_node_reads_the_roster_and_swaps_settings,
+            racing_swaps_all_see_the_one_winner,
+            heartbeats_may_come_from_runtimes_that_end_or_stall,
+        );
+    };
+}
+
 #[cfg(test)]
 mod tests {
     #[test]
@@ -153,6 +176,7 @@ mod tests {
             include_str!("commits.rs"),
             include_str!("upkeep.rs"),
             include_str!("whole.rs"),
+            include_str!("membership.rs"),
         ];
         for module in modules {
             let cases: Vec<&str> = module

@@ -198,7 +198,9 @@ fn of_postgres(report: &postgres::Report) -> Step {
         postgres::Contents::Store { version, .. } => Some(version),
         _ => None,
     };
-    Step { what: format!("schema {} of {}", report.schema, report.url), from, to: report.known_version }
+    // A newer schema that admits this program stays as it is.
+    let to = report.known_version.max(from.unwrap_or_default());
+    Step { what: format!("schema {} of {}", report.schema, report.url), from, to }
 }
 
 fn of_redis(report: &redis::Report) -> Vec<Step> {
@@ -207,7 +209,7 @@ fn of_redis(report: &redis::Report) -> Vec<Step> {
         _ => None,
     };
     let what = format!("keys under `{}:` at {}", report.prefix, report.addresses.join(", "));
-    let keys = Step { what, from, to: redis::SCHEMA_VERSION };
+    let keys = Step { what, from, to: redis::SCHEMA_VERSION.max(from.unwrap_or_default()) };
     let libraries = report.functions.iter().map(|found| Step {
         what: format!("function library of {}", found.address),
         from: match found.own {

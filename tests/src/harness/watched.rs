@@ -120,7 +120,7 @@ macro_rules! delegate_backend {
             now() -> StoreResult<TimestampMs>;
             close() -> ();
         }
-        $crate::harness::watched::delegated! { $wrapper: Ownership []
+        $crate::harness::watched::delegated! { $wrapper: Ownership [membership -> Option<&dyn leasehold_backend::Membership>]
             register_node(node: NodeId, ttl_ms: u64) -> StoreResult<()>;
             heartbeat_node(node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>>;
             bury_node(node: NodeId, proven_gone: bool) -> StoreResult<bool>;

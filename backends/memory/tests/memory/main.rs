@@ -3,5 +3,6 @@
 mod faults;
 mod inbox;
 mod indexes;
+mod membership;
 mod store;
 mod support;

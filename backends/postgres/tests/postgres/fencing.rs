@@ -12,7 +12,7 @@ use sqlx::{AssertSqlSafe, Executor};
 use std::sync::Arc;
 
 /// Waits until so many sessions of the store wait for somebody's row.
-async fn stuck(place: &Place, sessions: i64) {
+pub async fn stuck(place: &Place, sessions: i64) {
     let mut raw = place.raw().await;
     loop {
         let waiting: i64 = sqlx::query_scalar(
@@ -176,6 +176,7 @@ async fn idle_connections_that_were_cut_cost_no_read_and_no_heartbeat() {
     let place = Place::fresh();
     let engine = engine(&place).await;
     engine.store.ping().await.unwrap();
+    engine.store.heartbeat_node(engine.node, 10_000).await.unwrap();
     let mut operator = place.raw().await;
     run(
         &mut operator,
@@ -186,7 +187,7 @@ async fn idle_connections_that_were_cut_cost_no_read_and_no_heartbeat() {
         ),
     )
     .await;
-    assert!(engine.store.heartbeat_node(engine.node, 1000).await.unwrap().is_some());
+    assert!(engine.store.heartbeat_node(engine.node, 10_000).await.unwrap().is_some());
     engine.store.list_executions(Partition::flow(1), None, 1).await.unwrap();
     assert_eq!(engine.store.take_partitions(engine.node, 5, &[Partition::flow(1)], 0).await.unwrap().len(), 1);
 }

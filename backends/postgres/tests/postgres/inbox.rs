@@ -167,6 +167,7 @@ async fn a_store_of_the_first_version_gets_its_inbox() {
     let mut before = engine(&place).await;
     before.created([1]).await;
     before.store.close().await;
+    place.raw().await.execute(crate::support::BACK_TO_8).await.unwrap();
     place
         .raw()
         .await

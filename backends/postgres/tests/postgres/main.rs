@@ -2,6 +2,7 @@
 
 mod commits;
 mod fencing;
+mod heartbeats;
 mod inbox;
 mod opening;
 mod pooler;

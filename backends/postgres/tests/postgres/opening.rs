@@ -3,14 +3,16 @@
 mod hosted;
 
 use crate::support;
-use crate::support::{Engine, Place, engine};
+use crate::support::{BACK_TO_8, Engine, Place, engine};
 use leasehold_backend::prelude::*;
+use leasehold_backend::upgrade::Upgrade as _;
 use leasehold_backend::{ManualClock, StoreError};
 use leasehold_backend_suite::START;
 use leasehold_backend_suite::kept;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::{KeptKind, RecordKey};
+use leasehold_postgres::inspect::{Contents, inspect};
 use leasehold_postgres::{PostgresBackend, PostgresOptions};
 use sqlx::{AssertSqlSafe, Executor};
 use std::sync::Arc;
@@ -58,7 +60,7 @@ async fn preparing_twice_gives_the_same_identity() {
     let place = Place::fresh();
     let one = prepare(&place).await.unwrap();
     assert_eq!(prepare(&place).await.unwrap(), one);
-    assert_eq!(one.schema_version, 8);
+    assert_eq!(one.schema_version, 9);
     assert_eq!(one.store_id.get_version_num(), 4);
     assert_ne!(prepare(&Place::fresh()).await.unwrap().store_id, one.store_id);
 }
@@ -97,6 +99,7 @@ async fn a_store_of_the_second_version_gets_a_place_for_kept_records() {
     let id = before.created([1]).await[0];
     let identity = before.store.prepare(&PartitionConfig::default()).await.unwrap();
     before.store.close().await;
+    by_hand(&place, BACK_TO_8).await;
     by_hand(
         &place,
         "DROP INDEX executions_ended, executions_waiting; ALTER TABLE nodes DROP format; DELETE FROM nodes",
@@ -123,6 +126,44 @@ async fn a_newer_schema_is_refused_and_left_alone() {
     let message = refusal(prepare(&place).await);
     assert!(message.contains("99"), "{message}");
     assert_eq!(refusal(prepare(&place).await), message);
+}
+
+#[tokio::test]
+async fn a_newer_schema_is_served_while_every_migration_admits_this_program() {
+    let place = Place::fresh();
+    prepare(&place).await.unwrap();
+    by_hand(&place, "INSERT INTO migrations (version, oldest_program) VALUES (10, 9)").await;
+    assert_eq!(prepare(&place).await.unwrap().schema_version, 10);
+    engine(&place).await.created([1]).await;
+    let report = inspect(place.options(&clock())).await.unwrap();
+    assert_eq!((report.obstacle(&PartitionConfig::default()), report.upgrade), (None, None));
+
+    by_hand(&place, "INSERT INTO migrations (version, oldest_program) VALUES (11, 10), (12, 9)").await;
+    let message = refusal(prepare(&place).await);
+    assert!(message.contains("version 12") && message.contains("does not admit this one"), "{message}");
+}
+
+#[tokio::test]
+async fn the_upgrade_from_version_8_waits_for_its_nodes_and_admits_none_afterwards() {
+    const REGISTER: &str = "INSERT INTO nodes (node, expires_at, dead, commit_seq, fence, time, format) \
+        VALUES (gen_random_uuid(), 4000000000000, false, 0, 0, 0, 3)";
+    let place = Place::fresh();
+    let mut before = engine(&place).await;
+    let (id, store) = (before.created([1]).await[0], &before.store);
+    by_hand(&place, BACK_TO_8).await;
+    let report = async || inspect(place.options(&clock())).await.unwrap();
+    let by_store = store.shut_out(&[]).await.unwrap();
+    assert_eq!(by_store.iter().map(|row| row.node).collect::<Vec<_>>(), [before.node]);
+    assert!(matches!(report().await.contents, Contents::Store { version: 8, .. }));
+
+    by_hand(&place, "UPDATE nodes SET expires_at = 0").await;
+    let identity = prepare(&place).await.unwrap();
+    assert_eq!((identity.schema_version, identity.born_format), (9, 3));
+    let late = place.raw().await.execute(REGISTER).await.unwrap_err();
+    assert!(late.to_string().contains("this_store_needs_a_newer_program"), "{late}");
+    let mut after = Engine::with(&place, 2, &[1]).await;
+    assert!(after.exists(id).await && after.epochs.contains_key(&1));
+    after.created([1]).await;
 }
 
 #[tokio::test]
@@ -219,6 +260,7 @@ async fn without_a_clock_the_server_tells_the_time() {
 async fn an_upgrade_outlasts_a_backup_and_lets_readers_pass() {
     let place = Place::fresh();
     let store = engine(&place).await.store;
+    by_hand(&place, BACK_TO_8).await;
     by_hand(&place, "DROP INDEX executions_ended, executions_waiting; ALTER TABLE nodes DROP format").await;
     by_hand(&place, "DELETE FROM nodes; DELETE FROM migrations WHERE version > 4").await;
     let mut backup = place.raw().await;
@@ -230,5 +272,5 @@ async fn an_upgrade_outlasts_a_backup_and_lets_readers_pass() {
         backup.execute("COMMIT").await.unwrap();
     };
     let config = PartitionConfig::default();
-    assert_eq!(tokio::join!(store.prepare(&config), others).0.unwrap().schema_version, 8);
+    assert_eq!(tokio::join!(store.prepare(&config), others).0.unwrap().schema_version, 9);
 }

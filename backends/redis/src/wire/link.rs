@@ -9,6 +9,7 @@ use crate::values::field;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Pipeline, Value};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::Mutex;
 
@@ -38,6 +39,7 @@ pub(crate) struct Link {
     counters: Arc<Counters>,
     runs: Arc<Runs>,
     state: Mutex<State>,
+    closed: AtomicBool,
 }
 
 #[derive(Default)]
@@ -48,7 +50,6 @@ struct State {
     made: u64,
     /// The generation of [`Runs`] in which the connection was made.
     generation: u64,
-    closed: bool,
 }
 
 impl Link {
@@ -59,7 +60,7 @@ impl Link {
         counters: Arc<Counters>,
         runs: Arc<Runs>,
     ) -> Self {
-        Self { endpoint, role, timeouts, counters, runs, state: Mutex::default() }
+        Self { endpoint, role, timeouts, counters, runs, state: Mutex::default(), closed: AtomicBool::default() }
     }
 
     /// Sends commands in one piece and returns an answer for each, errors of
@@ -88,7 +89,7 @@ impl Link {
 
     async fn connection(&self) -> Result<(MultiplexedConnection, u64), Cut> {
         let mut state = self.state.lock().await;
-        if state.closed {
+        if self.closed.load(Relaxed) {
             return Err(Cut::Unreached("the store is closed".to_owned()));
         }
         if let Some(connection) = &state.connection
@@ -171,8 +172,20 @@ impl Link {
 
     /// Closes it for good.
     pub(crate) async fn close(&self) {
-        let mut state = self.state.lock().await;
-        state.closed = true;
-        state.connection = None;
+        self.closed.store(true, Relaxed);
+        self.forget().await;
+    }
+
+    /// Acts as [`Self::forget`], but does not wait for a connection that is being made.
+    pub(crate) fn abandon(&self) {
+        if let Ok(mut state) = self.state.try_lock() {
+            state.connection = None;
+        }
+    }
+
+    /// Closes it for good without waiting for its callers, whose runtime may have stopped.
+    pub(crate) fn close_now(&self) {
+        self.closed.store(true, Relaxed);
+        self.abandon();
     }
 }

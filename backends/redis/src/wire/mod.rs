@@ -30,6 +30,7 @@ use redis::{Cmd, Value};
 use sentinels::Sentinels;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 
 /// The most commands of one pipeline.
@@ -149,6 +150,8 @@ pub(crate) struct Wire {
     /// True from a logged failure until the next successful survey.
     survey_fails: AtomicBool,
     closed: AtomicBool,
+    /// The runtime that drives all connections except those of heartbeats.
+    home: RwLock<Handle>,
     pub(crate) counters: Arc<Counters>,
 }
 
@@ -164,6 +167,7 @@ impl Wire {
             surveys: AtomicU64::default(),
             survey_fails: AtomicBool::default(),
             closed: AtomicBool::default(),
+            home: RwLock::new(Handle::current()),
             counters,
         }
     }
@@ -183,11 +187,21 @@ impl Wire {
         &self.surveyor.runs
     }
 
+    /// Returns the runtime for work that a heartbeat starts on other connections.
+    pub(crate) fn home(&self) -> Handle {
+        self.home.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Makes the caller's runtime the one that [`Self::home`] returns.
+    pub(crate) fn set_home(&self) {
+        *self.home.write().unwrap_or_else(PoisonError::into_inner) = Handle::current();
+    }
+
     /// Loads the library where it is missing. Somebody else may do the same
     /// at the same time; what is loaded under the name is the same.
-    pub(crate) async fn load_library(&self, primary: &Primary) -> Result<Option<redis::ServerError>, Cut> {
+    pub(crate) async fn load_library(&self, primary: &Primary, lane: Lane) -> Result<Option<redis::ServerError>, Cut> {
         let load = redis::cmd("FUNCTION").arg("LOAD").arg(library::code()).clone();
-        let values = primary.send(Lane::Ownership, [&load]).await?;
+        let values = primary.send(lane, [&load]).await?;
         match values.first().and_then(error_of) {
             Some(error) if error.details().is_some_and(|text| text.contains("already exists")) => Ok(None),
             Some(error) => Ok(Some(error.clone())),
@@ -199,13 +213,13 @@ impl Wire {
     }
 
     /// Sends one call.
-    pub(crate) async fn call(&self, how: &How, call: Call) -> Answer {
+    pub(crate) async fn call(self: &Arc<Self>, how: &How, call: Call) -> Answer {
         let mut answers = self.calls(how, vec![call]).await;
         answers.pop().unwrap_or_else(|| Answer::Unreached("no call".to_owned()))
     }
 
     /// Sends calls and returns what became of each, in their order.
-    pub(crate) async fn calls(&self, how: &How, mut calls: Vec<Call>) -> Vec<Answer> {
+    pub(crate) async fn calls(self: &Arc<Self>, how: &How, mut calls: Vec<Call>) -> Vec<Answer> {
         let mut answers: Vec<Option<Answer>> = calls.iter().map(|_| None).collect();
         let mut open: Vec<usize> = (0..calls.len()).collect();
         for left in (0..TRIES).rev() {
@@ -221,7 +235,7 @@ impl Wire {
                     self.runs().retire_connections();
                 }
                 if again.load
-                    && let Err(text) = Box::pin(self.mend_library(&group.primary)).await
+                    && let Err(text) = Box::pin(self.mend_library(&group.primary, how.lane)).await
                 {
                     tracing::warn!(text, server = group.primary.address, "the function library cannot be loaded");
                 }
@@ -230,7 +244,11 @@ impl Wire {
                 }
                 open.extend(again.calls);
             }
-            if refresh {
+            if refresh && how.lane == Lane::Heartbeats {
+                let wire = Arc::clone(self);
+                // A heartbeat waits neither for other servers nor for a busy runtime. A later one finds the result.
+                self.home().spawn(async move { wire.follow().await });
+            } else if refresh {
                 Box::pin(self.follow()).await;
             }
             if open.is_empty() || left == 0 {
@@ -240,8 +258,9 @@ impl Wire {
         answers.into_iter().map(|answer| answer.unwrap_or_else(|| Answer::Unreached("not sent".to_owned()))).collect()
     }
 
-    async fn mend_library(&self, primary: &Primary) -> Result<(), String> {
-        match self.load_library(primary).await {
+    async fn mend_library(&self, primary: &Primary, lane: Lane) -> Result<(), String> {
+        let lane = if lane == Lane::Heartbeats { lane } else { Lane::Ownership };
+        match self.load_library(primary, lane).await {
             Ok(None) => Ok(()),
             Ok(Some(error)) => Err(errors::text(&error)),
             Err(cut) => Err(cut.text().to_owned()),

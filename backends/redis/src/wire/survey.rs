@@ -54,6 +54,11 @@ impl Wire {
         }
     }
 
+    /// Returns true if a primary can be replaced without a failure of the heartbeat.
+    pub(crate) fn changes_silently(&self) -> bool {
+        self.sentinels.is_some() || self.topology().clustered
+    }
+
     /// Detects a primary that was restarted or replaced although no call has failed.
     pub(crate) async fn meet_all(&self) {
         let topology = self.topology();
@@ -64,7 +69,7 @@ impl Wire {
                 self.follow().await;
             }
         } else if self.sentinels.is_some() {
-            // A replaced primary takes writes until a Sentinel demotes it. Silent Sentinels must not cost the lease.
+            // A replaced primary takes writes until a Sentinel demotes it.
             let followed = tokio::time::timeout(self.surveyor.timeouts.reads.connect, self.follow()).await;
             if followed.is_err() && !self.survey_fails.swap(true, Relaxed) {
                 tracing::warn!("no Sentinel has answered in time");

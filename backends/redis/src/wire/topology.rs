@@ -27,8 +27,10 @@ pub(crate) struct Primary {
     /// Commits wait on their connection for the disk or for replicas, which
     /// holds up whoever else is on it.
     writes: Link,
-    /// Nodes and their leases must not stand behind such a wait.
+    /// Registrations and burials must not stand behind such a wait.
     ownership: Link,
+    /// Opened by the first heartbeat, so the runtime of heartbeats drives it.
+    heartbeats: Link,
 }
 
 /// Which connection a call travels on.
@@ -38,8 +40,10 @@ pub(crate) enum Lane {
     Reads,
     /// Commits and takeovers.
     Writes,
-    /// Nodes and their leases.
+    /// Registrations, burials, cards and settings.
     Ownership,
+    /// Heartbeats only.
+    Heartbeats,
 }
 
 impl Primary {
@@ -53,6 +57,7 @@ impl Primary {
             next_read: AtomicUsize::new(0),
             writes: link(timeouts.writes),
             ownership: link(timeouts.writes),
+            heartbeats: link(timeouts.writes),
         }
     }
 
@@ -61,6 +66,7 @@ impl Primary {
             Lane::Reads => &self.reads[self.next_read.fetch_add(1, Relaxed) % self.reads.len()],
             Lane::Writes => &self.writes,
             Lane::Ownership => &self.ownership,
+            Lane::Heartbeats => &self.heartbeats,
         }
     }
 
@@ -86,7 +92,13 @@ impl Primary {
         answers
     }
 
+    /// Makes the next heartbeat use a new connection.
+    pub(crate) fn abandon_heartbeats(&self) {
+        self.heartbeats.abandon();
+    }
+
     async fn close(&self) {
+        self.heartbeats.close_now();
         for link in self.reads.iter().chain([&self.writes, &self.ownership]) {
             link.close().await;
         }

@@ -25,6 +25,7 @@ macro_rules! suite_on {
             }
 
             leasehold_backend_suite::every_store!(Prefix);
+            leasehold_backend_suite::with_membership!(Prefix);
         }
     };
 }

@@ -142,24 +142,26 @@ async fn a_schema_is_brought_up_to_date_once_and_told_beforehand() {
     let server = Server::start();
     let store = server.database("shop");
     let before = server.dump("shop");
-    assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(None, 8, true)]);
+    assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(None, 9, true)]);
     assert_eq!(server.dump("shop"), before, "it was only told");
-    assert_eq!(store.steps(&["migrate"]).await, [(None, 8, true)]);
+    assert_eq!(store.steps(&["migrate"]).await, [(None, 9, true)]);
     let made = server.dump("shop");
 
     // As the second version left it.
+    server.sql("shop", "DROP TABLE leasehold.leases, leasehold.settings; ALTER TABLE leasehold.nodes DROP program");
+    server.sql("shop", "ALTER TABLE leasehold.migrations DROP oldest_program");
     server.sql("shop", "DROP INDEX leasehold.executions_waiting");
     server.sql("shop", "DROP INDEX leasehold.executions_ended; ALTER TABLE leasehold.nodes DROP COLUMN format");
     server.sql("shop", "DROP TABLE leasehold.kept; DELETE FROM leasehold.migrations WHERE version > 2");
     let before = server.dump("shop");
-    assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(Some(2), 8, true)]);
-    assert_found(&store.diagnosis("schema", &[]).await, "ok", "version 2, raised to 8");
+    assert_eq!(store.steps(&["migrate", "--dry-run"]).await, [(Some(2), 9, true)]);
+    assert_found(&store.diagnosis("schema", &[]).await, "ok", "version 2, raised to 9");
     assert_eq!(server.dump("shop"), before, "it was only told");
     let told = store.done(&["migrate"]).await;
-    assert!(told.contains("was brought from version 2 to 8"), "{told}");
+    assert!(told.contains("was brought from version 2 to 9"), "{told}");
     let tables = "SELECT count(*) FROM pg_tables WHERE schemaname = 'leasehold'";
     assert_eq!(server.sql("shop", tables).trim(), made.matches("CREATE TABLE leasehold.").count().to_string());
-    assert_eq!(store.steps(&["migrate"]).await, [(Some(8), 8, false)]);
+    assert_eq!(store.steps(&["migrate"]).await, [(Some(9), 9, false)]);
 }
 
 #[tokio::test]
@@ -174,7 +176,7 @@ async fn the_doctor_tells_how_a_server_stands_and_alters_nothing() {
     for (check, part) in [
         ("store", "PostgreSQL "),
         ("durability", "fsync and full_page_writes are on, synchronous_commit is on"),
-        ("schema", "version 8, 4 flow, 32 budget and 32 quota partitions, identity "),
+        ("schema", "version 9, 4 flow, 32 budget and 32 quota partitions, identity "),
         ("store clock", "within 2000 ms"),
         ("nodes", "1 live, 0 lapsed, 0 dead"),
         ("partitions", "all 69 are held by live nodes"),
@@ -185,7 +187,7 @@ async fn the_doctor_tells_how_a_server_stands_and_alters_nothing() {
     assert_found(&pooled.diagnosis("partitions", &[]).await, "ok", "all 69 are held by live nodes");
     drop(serving);
 
-    let lapse = "UPDATE leasehold.nodes SET expires_at = 0";
+    let lapse = "UPDATE leasehold.leases SET expires_at = 0";
     server.sql("shop", lapse);
     let before = server.dump("shop");
     assert_found(&store.diagnosis("nodes", &[]).await, "warning", "0 live, 1 lapsed, 0 dead; nothing runs");

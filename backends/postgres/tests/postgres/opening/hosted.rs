@@ -61,7 +61,7 @@ async fn a_list_of_hosts_follows_the_primary_and_never_reads_from_a_standby() {
     wait_for(PATIENCE, writable).unwrap().unwrap();
     assert!(engine.exists(id).await);
     engine.created([1]).await;
-    assert_eq!(engine.store.heartbeat_node(engine.node, 1000).await.unwrap(), None, "the node begins anew");
+    assert_eq!(engine.store.heartbeat_node(engine.node, 10_000).await.unwrap(), None, "the node begins anew");
 }
 
 async fn prepare_at(url: String) -> StoreResult<()> {
@@ -91,7 +91,7 @@ async fn a_read_only_database_is_full_serves_reads_and_recovers() {
     server.sql("ALTER DATABASE postgres SET default_transaction_read_only = on").unwrap();
     server.sql(CUT).unwrap();
     let errors =
-        [engine.store.heartbeat_node(engine.node, 1000).await.unwrap_err(), create(&mut engine).await.unwrap_err()];
+        [engine.store.heartbeat_node(engine.node, 10_000).await.unwrap_err(), create(&mut engine).await.unwrap_err()];
     for error in errors {
         assert!(matches!(&error, StoreError::Full { message } if message.contains("read only")), "{error:?}");
     }

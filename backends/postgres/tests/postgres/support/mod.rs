@@ -12,6 +12,11 @@ use std::sync::Arc;
 /// One node on one store.
 pub type Engine = leasehold_backend_suite::Engine<PostgresBackend>;
 
+/// Takes a schema back to version 8.
+pub const BACK_TO_8: &str = "DROP TABLE leases, settings; ALTER TABLE migrations DROP oldest_program; \
+    ALTER TABLE nodes DROP program, ADD CONSTRAINT this_store_needs_a_newer_program CHECK (dead OR format >= 3); \
+    DELETE FROM migrations WHERE version > 8";
+
 /// A schema of its own on the server the tests were given.
 pub struct Place {
     pub url: String,

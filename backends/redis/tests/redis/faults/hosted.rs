@@ -236,6 +236,39 @@ async fn all_nodes_of_a_cluster_are_reached_with_tls_although_they_announce_no_h
 }
 
 #[tokio::test]
+async fn heartbeats_pass_a_frozen_primary_and_later_notice_its_restart() {
+    let mut cluster = patient_cluster(&RedisConfig { durable: true, ..RedisConfig::default() });
+    let engine = engine(&cluster.primary_urls().join(",")).await;
+    let slot = leasehold_core::partition::crc16(b"s") % 16384;
+    let has_no_nodes = |node: &Redis| send(node, &format!("CLUSTER COUNTKEYSINSLOT {slot}")) == Reply::Integer(0);
+    let other = cluster.nodes()[..3].iter().position(has_no_nodes).unwrap();
+    cluster.node(other).pause().unwrap();
+    // A wait for the frozen primary would last a sixth of this lease, or its response timeout.
+    for _ in 0..3 {
+        let beat = engine.store.heartbeat_node(engine.node, 100 * TTL_MS);
+        assert!(tokio::time::timeout(PATIENCE / 3, beat).await.unwrap().unwrap().is_some());
+    }
+    cluster.node(other).resume().unwrap();
+    cluster.node(other).restart().unwrap();
+    let ended = async { while !matches!(engine.store.heartbeat_node(engine.node, TTL_MS).await, Ok(None)) {} };
+    tokio::time::timeout(PATIENCE, ended).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_heartbeat_ends_after_a_third_of_the_lease_and_replaces_its_connection() {
+    let server = start(Flavour::Valkey);
+    let engine = engine(&server.url()).await;
+    assert!(!begins_anew(&engine).await);
+    let connections = engine.store.stats().connections;
+    server.pause().unwrap();
+    let error = engine.store.heartbeat_node(engine.node, 300).await.unwrap_err();
+    assert!(error.to_string().contains("within 100 ms"), "{error}");
+    server.resume().unwrap();
+    assert!(!begins_anew(&engine).await);
+    assert_eq!(engine.store.stats().connections, connections + 1);
+}
+
+#[tokio::test]
 async fn a_partition_waits_while_its_slot_moves_and_loses_nothing() {
     let cluster = patient_cluster(&RedisConfig::default());
     let mut engine = engine(&cluster.primary_urls().join(",")).await;

@@ -1,0 +1,87 @@
+//! Renews a node's lease.
+//!
+//! A heartbeat has its own table and its own connection, and does not wait for the disk. Slow commits therefore
+//! cannot end a node's life. A server that crashes may forget a heartbeat, but its restart ends all lives anyway.
+//!
+//! The first heartbeat opens the connection, so the runtime that sends heartbeats also drives it.
+//!
+//! A heartbeat updates the row in `leases` and a burial deletes it. The later one waits for the earlier one and
+//! then checks the row again. So a buried node is never renewed, and a renewed one is not buried.
+
+use crate::PostgresBackend;
+use crate::binds::Binds;
+use crate::ownership::{self, now_ms};
+use crate::read::Column;
+use crate::write::number;
+use leasehold_backend::{StoreError, StoreResult};
+use leasehold_core::ids::NodeId;
+use leasehold_core::time::TimestampMs;
+use sqlx::postgres::PgRow;
+use std::time::Duration;
+
+/// Renews a lease that has not lapsed, and selects the new expiry and the server's start time.
+///
+/// The clock is read again after a concurrent update, so an abandoned try cannot undo a later one.
+macro_rules! renew {
+    () => {
+        concat!(
+            "WITH renewed AS (UPDATE @leases SET expires_at = ",
+            now_ms!(),
+            " + ?::int8 WHERE node = ?::uuid AND expires_at > ",
+            now_ms!(),
+            " RETURNING node, expires_at, set_config('synchronous_commit', 'off', true)) \
+            SELECT r.expires_at, floor(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::int8"
+        )
+    };
+}
+
+/// Renews a lease.
+pub(crate) const ALONE: &str = concat!(renew!(), " FROM renewed AS r");
+
+/// Renews a lease and reads the roster. The statement's snapshot does not show its own update.
+pub(crate) const WITH_ROSTER: &str = concat!(
+    renew!(),
+    ", l.node, CASE WHEN l.node = r.node THEN r.expires_at ELSE l.expires_at END, l.card, \
+        CASE WHEN row_number() OVER (ORDER BY l.node) = 1 THEN (SELECT value FROM @settings WHERE name = 'wishes') END \
+    FROM renewed AS r CROSS JOIN @leases AS l ORDER BY l.node"
+);
+
+/// Runs one of the statements within a third of the lease. Returns the store's time and the rows if it renewed.
+pub(crate) async fn send(
+    store: &PostgresBackend,
+    statement: &'static str,
+    node: NodeId,
+    ttl_ms: u64,
+) -> StoreResult<Option<(TimestampMs, Vec<PgRow>)>> {
+    let limit_ms = ttl_ms.div_ceil(3);
+    let answer = tokio::time::timeout(Duration::from_millis(limit_ms), renew(store, statement, node, ttl_ms)).await;
+    answer.unwrap_or_else(|_| Err(StoreError::busy(format!("no answer to a heartbeat within {limit_ms} ms"))))
+}
+
+async fn renew(
+    store: &PostgresBackend,
+    statement: &'static str,
+    node: NodeId,
+    ttl_ms: u64,
+) -> StoreResult<Option<(TimestampMs, Vec<PgRow>)>> {
+    let (ttl, pool) = (number("lease time", ttl_ms)?, &store.pools.heartbeats);
+    let binds = || {
+        let mut binds = Binds::default();
+        binds.maybe_int(store.given_time());
+        binds.int(ttl);
+        binds.uuid(node.as_uuid());
+        binds.maybe_int(store.given_time());
+        binds
+    };
+    pool.connect_in_task().await?;
+    let rows = store.write_again(pool, statement, binds).await?;
+    let Some(row) = rows.first() else { return Ok(None) };
+    let column = Column::of(row, "leases", &node);
+    if store.place().is_lost(node, column.int(1, "started")?) {
+        tracing::warn!(%node, "the store may have less than it had; the node begins anew");
+        ownership::bury(store, pool, node, true).await?;
+        return Ok(None);
+    }
+    let now = TimestampMs(column.int(0, "expires_at")?.saturating_sub(ttl));
+    Ok(Some((now, rows)))
+}

@@ -1,0 +1,135 @@
+//! Implements the calls of a cluster.
+
+use crate::binds::Binds;
+use crate::ownership::{self, now_ms};
+use crate::read::Column;
+use crate::{PostgresBackend, errors, heartbeat};
+use async_trait::async_trait;
+use leasehold_backend::{Member, Membership, NodeRow, Owner, Roster, Setting, StoreResult, Taken};
+use leasehold_core::ids::NodeId;
+use leasehold_core::time::TimestampMs;
+use sqlx::postgres::PgRow;
+
+/// Stores a card. It locks the row of the lease, so like a heartbeat it does not wait for the disk.
+const PUBLISH: &str =
+    "UPDATE @leases SET card = ? WHERE node = ? RETURNING set_config('synchronous_commit', 'off', true)";
+
+/// Reads the time and the roster, in the columns of [`heartbeat::WITH_ROSTER`]. Returns at least one row.
+const ROSTER: &str = concat!(
+    "WITH t AS MATERIALIZED (SELECT ",
+    now_ms!(),
+    " AS now) SELECT t.now, NULL, l.node, l.expires_at, l.card, \
+        CASE WHEN row_number() OVER (ORDER BY l.node) = 1 THEN (SELECT value FROM @settings WHERE name = 'wishes') END \
+    FROM t LEFT JOIN @leases AS l ON true ORDER BY l.node"
+);
+
+const OWNERS: &str = "SELECT partition, owner, epoch FROM @partitions ORDER BY partition";
+
+/// Stores a setting that has no value. The update returns the value of a writer that came first.
+const CREATE_SETTING: &str = "INSERT INTO @settings AS s (value, name) VALUES (?, ?) \
+    ON CONFLICT (name) DO UPDATE SET value = s.value RETURNING value";
+
+/// Replaces the expected value of a setting.
+const REPLACE_SETTING: &str =
+    "UPDATE @settings SET value = CASE WHEN value = ? THEN ? ELSE value END WHERE name = ? RETURNING value";
+
+const READ_SETTING: &str = "SELECT value FROM @settings WHERE name = ?";
+
+#[async_trait]
+impl Membership for PostgresBackend {
+    async fn publish_card(&self, node: NodeId, card: &[u8]) -> StoreResult<()> {
+        let published = self.own_again(PUBLISH, || {
+            let mut binds = Binds::default();
+            binds.bytes(card);
+            binds.uuid(node.as_uuid());
+            binds
+        });
+        published.await.map(drop)
+    }
+
+    async fn heartbeat_member(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<Roster>> {
+        let renewed = heartbeat::send(self, heartbeat::WITH_ROSTER, node, ttl_ms).await?;
+        renewed.map(|(now, rows)| roster(now, &rows)).transpose()
+    }
+
+    async fn roster(&self) -> StoreResult<Roster> {
+        let rows = self.read(ROSTER, || {
+            let mut binds = Binds::default();
+            binds.maybe_int(self.given_time());
+            binds
+        });
+        let rows = rows.await?;
+        let first = rows.first().ok_or_else(|| errors::corrupt("leases", "roster", "now", "no answer"))?;
+        roster(TimestampMs(Column::of(first, "leases", &"roster").int(0, "now")?), &rows)
+    }
+
+    async fn owners(&self) -> StoreResult<Vec<Owner>> {
+        self.read(OWNERS, Binds::default).await?.iter().map(owner).collect()
+    }
+
+    async fn take_given(&self, node: NodeId, nonce: u64, given: &[Owner], epoch_floor: u64) -> StoreResult<Vec<Taken>> {
+        let mut binds = ownership::taker(node, nonce, epoch_floor)?;
+        binds.partitions(given.iter().map(|given| given.partition));
+        binds.uuids(given.iter().map(|given| given.node.as_uuid()));
+        // An epoch beyond the column's range becomes negative and matches nothing.
+        binds.ints(given.iter().map(|given| given.epoch.cast_signed()));
+        ownership::take(self, ownership::TAKE_GIVEN, binds).await
+    }
+
+    async fn swap_setting(
+        &self,
+        setting: Setting,
+        expected: Option<&[u8]>,
+        new: &[u8],
+    ) -> StoreResult<Option<Vec<u8>>> {
+        let rows = self.own_again(if expected.is_some() { REPLACE_SETTING } else { CREATE_SETTING }, || {
+            let mut binds = Binds::default();
+            if let Some(expected) = expected {
+                binds.bytes(expected);
+            }
+            binds.bytes(new);
+            binds.text(setting.name());
+            binds
+        });
+        value(setting, &rows.await?)
+    }
+
+    async fn read_setting(&self, setting: Setting) -> StoreResult<Option<Vec<u8>>> {
+        let rows = self.read(READ_SETTING, || {
+            let mut binds = Binds::default();
+            binds.text(setting.name());
+            binds
+        });
+        value(setting, &rows.await?)
+    }
+}
+
+/// Decodes the rows of a roster. Only the first holds the wishes.
+fn roster(now: TimestampMs, rows: &[PgRow]) -> StoreResult<Roster> {
+    let mut roster = Roster { now, ..Roster::default() };
+    for row in rows {
+        let column = Column::of(row, "leases", &"roster");
+        if let Some(wishes) = column.maybe_bytes(5, "wishes")? {
+            roster.wishes = Some(wishes.to_vec());
+        }
+        let Some(node) = column.maybe_uuid(2, "node")?.map(NodeId::from_uuid) else { continue };
+        let column = Column::of(row, "leases", &node);
+        roster.members.push(Member {
+            row: NodeRow { node, expires_at: TimestampMs(column.int(3, "expires_at")?), dead: false },
+            card: column.maybe_bytes(4, "card")?.map(<[u8]>::to_vec),
+        });
+    }
+    Ok(roster)
+}
+
+fn owner(row: &PgRow) -> StoreResult<Owner> {
+    let partition = Column::of(row, "partitions", &"?").partition(0, "partition")?;
+    let column = Column::of(row, "partitions", &partition);
+    Ok(Owner { partition, node: NodeId::from_uuid(column.uuid(1, "owner")?), epoch: column.count(2, "epoch")? })
+}
+
+fn value(setting: Setting, rows: &[PgRow]) -> StoreResult<Option<Vec<u8>>> {
+    rows.first()
+        .map(|row| Column::of(row, "settings", &setting.name()).bytes(0, "value").map(<[u8]>::to_vec))
+        .transpose()
+}

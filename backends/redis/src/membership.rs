@@ -1,0 +1,102 @@
+//! Implements the calls of a cluster.
+
+use crate::keys::SYSTEM_TAG;
+use crate::library::Function;
+use crate::nodes::{self, Seen};
+use crate::values::Place;
+use crate::wire::{Call, How};
+use crate::{RedisBackend, heartbeat};
+use async_trait::async_trait;
+use leasehold_backend::{Member, Membership, Owner, Roster, Setting, StoreResult, Taken};
+use leasehold_core::ids::NodeId;
+use leasehold_core::time::TimestampMs;
+use redis::{Cmd, Value};
+
+#[async_trait]
+impl Membership for RedisBackend {
+    async fn publish_card(&self, node: NodeId, card: &[u8]) -> StoreResult<()> {
+        let mut call = Function::PublishCard.call(&[&self.keys.nodes(), &self.keys.cards()]);
+        call.arg(node.to_string()).arg(card);
+        // A server that loses the card also ends the node's life.
+        nodes::system(self, false, call).await.map(drop)
+    }
+
+    async fn heartbeat_member(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<Roster>> {
+        let call = roster_call(self, Function::HeartbeatMember);
+        heartbeat::send(self, call, node, ttl_ms).await?.map(roster).transpose()
+    }
+
+    async fn roster(&self) -> StoreResult<Roster> {
+        let mut call = roster_call(self, Function::Roster);
+        call.arg(self.given_time());
+        roster(read(self, call).await?)
+    }
+
+    async fn owners(&self) -> StoreResult<Vec<Owner>> {
+        let heads = nodes::owners(self, &How::READ, &self.config()?.all().collect()).await?;
+        let owner = |seen: Seen| Some(Owner { partition: seen.partition, node: seen.owner?, epoch: seen.epoch? });
+        Ok(heads.into_iter().filter_map(owner).collect())
+    }
+
+    async fn take_given(&self, node: NodeId, nonce: u64, given: &[Owner], epoch_floor: u64) -> StoreResult<Vec<Taken>> {
+        let config = self.config()?;
+        let mut heads: Vec<Seen> = given
+            .iter()
+            .filter(|given| config.contains(given.partition) && given.epoch < u64::MAX)
+            .map(|given| Seen { partition: given.partition, owner: Some(given.node), epoch: Some(given.epoch) })
+            .collect();
+        heads.sort_by_key(|head| head.partition);
+        if !nodes::living(self).await?.contains(&node) {
+            return Ok(Vec::new());
+        }
+        let taken = nodes::take_free(self, node, nonce, &heads, epoch_floor).await?;
+        if !taken.is_empty() && !nodes::living(self).await?.contains(&node) {
+            return Ok(Vec::new());
+        }
+        Ok(taken)
+    }
+
+    async fn swap_setting(
+        &self,
+        setting: Setting,
+        expected: Option<&[u8]>,
+        new: &[u8],
+    ) -> StoreResult<Option<Vec<u8>>> {
+        let mut call = Function::SwapSetting.call(&[&self.keys.settings()]);
+        call.arg(setting.name()).arg(new);
+        if let Some(expected) = expected {
+            call.arg(expected);
+        }
+        let value = nodes::system(self, true, call).await?;
+        Place::new("settings", &setting.name()).maybe_bytes(value)
+    }
+
+    async fn read_setting(&self, setting: Setting) -> StoreResult<Option<Vec<u8>>> {
+        let value = read(self, redis::cmd("HGET").arg(self.keys.settings()).arg(setting.name()).clone()).await?;
+        Place::new("settings", &setting.name()).maybe_bytes(value)
+    }
+}
+
+async fn read(store: &RedisBackend, command: Cmd) -> StoreResult<Value> {
+    Ok(store.wire.call(&How::READ, Call::new(SYSTEM_TAG, vec![command])).await.read()?.pop().unwrap_or(Value::Nil))
+}
+
+fn roster_call(store: &RedisBackend, function: Function) -> Cmd {
+    function.call(&[&store.keys.nodes(), &store.keys.cards(), &store.keys.settings()])
+}
+
+/// Decodes the answer of `lua/roster.lua`.
+fn roster(answer: Value) -> StoreResult<Roster> {
+    let place = Place::new("nodes", &"roster");
+    let mut values = place.list(answer)?.into_iter();
+    let now = place.maybe_number("now", &values.next().unwrap_or(Value::Nil))?;
+    let now = TimestampMs(now.ok_or_else(|| place.corrupt("now", "it is missing"))?);
+    let wishes = place.maybe_bytes(values.next().unwrap_or(Value::Nil))?;
+    let mut members = Vec::new();
+    while let (Some(node), Some(entry), Some(card)) = (values.next(), values.next(), values.next()) {
+        let row = nodes::node_row(&[place.bytes(node)?, place.bytes(entry)?])?;
+        members.push(Member { row, card: place.maybe_bytes(card)? });
+    }
+    members.sort_by_key(|member| member.row.node);
+    Ok(Roster { now, members, wishes })
+}
