@@ -1,9 +1,9 @@
 //! Implements the calls of a cluster.
 
 use crate::binds::Binds;
-use crate::ownership::{self, now_ms};
+use crate::lease::{self, now_ms};
 use crate::read::Column;
-use crate::{PostgresBackend, errors, heartbeat};
+use crate::{PostgresBackend, errors, ownership};
 use async_trait::async_trait;
 use leasehold_backend::{Member, Membership, NodeRow, Owner, Roster, Setting, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
@@ -14,7 +14,7 @@ use sqlx::postgres::PgRow;
 const PUBLISH: &str =
     "UPDATE @leases SET card = ? WHERE node = ? RETURNING set_config('synchronous_commit', 'off', true)";
 
-/// Reads the time and the roster, in the columns of [`heartbeat::WITH_ROSTER`]. Returns at least one row.
+/// Reads the time and the roster, in the columns of [`lease::WITH_ROSTER`]. Returns at least one row.
 const ROSTER: &str = concat!(
     "WITH t AS MATERIALIZED (SELECT ",
     now_ms!(),
@@ -48,7 +48,7 @@ impl Membership for PostgresBackend {
     }
 
     async fn heartbeat_member(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<Roster>> {
-        let renewed = heartbeat::send(self, heartbeat::WITH_ROSTER, node, ttl_ms).await?;
+        let renewed = lease::send(self, lease::WITH_ROSTER, node, ttl_ms).await?;
         renewed.map(|(now, rows)| roster(now, &rows)).transpose()
     }
 

@@ -1,28 +1,21 @@
 //! Nodes, their leases, and who owns which partition.
 //!
 //! Time is the server's unless the store was opened with a clock. An unburied
-//! node has a row in `leases`; `heartbeat` renews it.
+//! node has a row in `leases`; `lease` renews it.
 
 use crate::binds::Binds;
-use crate::pool::{Pool, Transaction};
+use crate::lease::{self, now_ms};
+use crate::pool::Transaction;
 use crate::read::Column;
 use crate::schema::{MIGRATIONS, WITH_LEASES};
 use crate::write::number;
-use crate::{PostgresBackend, errors, heartbeat};
+use crate::{PostgresBackend, errors};
 use async_trait::async_trait;
 use leasehold_backend::{Membership, NodeRow, Ownership, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 use sqlx::postgres::PgRow;
-
-/// The server's clock in milliseconds, unless a time is given.
-macro_rules! now_ms {
-    () => {
-        "coalesce(?::int8, floor(extract(epoch FROM clock_timestamp()) * 1000)::int8)"
-    };
-}
-pub(crate) use now_ms;
 
 /// The time.
 const NOW: &str = concat!("SELECT ", now_ms!());
@@ -42,23 +35,6 @@ const REGISTER: &str = concat!(
 
 /// When the server was started.
 const STARTED: &str = "SELECT floor(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::int8";
-
-/// Marks a node as dead whose lease has lapsed, or that is known to be gone.
-/// One without a lease is dead already.
-///
-/// `FOR KEY SHARE` skips a lease that a concurrent burial has deleted, and does not block a heartbeat.
-const BURY: &str = concat!(
-    "WITH t AS MATERIALIZED (SELECT ",
-    now_ms!(),
-    " AS now, ?::uuid AS node, ?::bool AS gone), \
-    ended AS (DELETE FROM @leases AS l USING t WHERE l.node = t.node AND (t.gone OR l.expires_at <= t.now) \
-        RETURNING l.expires_at), \
-    buried AS (UPDATE @nodes AS n SET dead = true, expires_at = coalesce((SELECT expires_at FROM ended), n.expires_at) \
-        FROM t WHERE n.node = t.node AND NOT n.dead \
-            AND (EXISTS (SELECT FROM ended) OR NOT EXISTS (SELECT FROM @leases AS l WHERE l.node = t.node))) \
-    SELECT EXISTS (SELECT FROM ended) \
-        OR NOT EXISTS (SELECT FROM @leases AS l WHERE l.node = (SELECT node FROM t) FOR KEY SHARE)"
-);
 
 /// All nodes.
 const NODES: &str = "SELECT n.node, coalesce(l.expires_at, n.expires_at), n.dead \
@@ -163,11 +139,11 @@ impl Ownership for PostgresBackend {
     }
 
     async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
-        Ok(heartbeat::send(self, heartbeat::ALONE, node, ttl_ms).await?.map(|(now, _)| now))
+        Ok(lease::send(self, lease::ALONE, node, ttl_ms).await?.map(|(now, _)| now))
     }
 
     async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
-        bury(self, &self.pools.ownership, node, proven_gone).await
+        lease::bury(self, &self.pools.ownership, node, proven_gone).await
     }
 
     async fn nodes(&self) -> StoreResult<Vec<NodeRow>> {
@@ -190,20 +166,6 @@ impl Ownership for PostgresBackend {
     fn membership(&self) -> Option<&dyn Membership> {
         Some(self)
     }
-}
-
-/// Buries a node over a connection of `pool`. Returns true if the node is dead afterwards.
-pub(crate) async fn bury(store: &PostgresBackend, pool: &Pool, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
-    let rows = store.write_again(pool, BURY, || {
-        let mut binds = Binds::default();
-        binds.maybe_int(store.given_time());
-        binds.uuid(node.as_uuid());
-        binds.bool(proven_gone);
-        binds
-    });
-    let rows = rows.await?;
-    let Some(row) = rows.first() else { return Err(errors::corrupt("nodes", node, "dead", "no answer")) };
-    Column::of(row, "nodes", &node).bool(0, "dead")
 }
 
 /// Binds the values that open every takeover.

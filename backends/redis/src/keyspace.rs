@@ -99,7 +99,9 @@ impl Name {
         let rest = std::str::from_utf8(rest).ok()?;
         let (tag, end) = rest.strip_prefix('{')?.split_once("}:")?;
         if tag == "s" {
-            return [Self::Meta, Self::Nodes].into_iter().find(|name| name.shown() == rest);
+            return [Self::Meta, Self::Nodes, Self::Cards, Self::Settings]
+                .into_iter()
+                .find(|name| name.shown() == rest);
         }
         let number = tag.strip_prefix(['p', 'b', 'q', 's'])?;
         // As it is written, without zeros in front.

@@ -49,10 +49,10 @@
 mod address;
 mod commit;
 mod errors;
-mod heartbeat;
 pub mod inspect;
 mod keys;
 mod keyspace;
+mod lease;
 mod library;
 mod membership;
 mod memory;

@@ -5,7 +5,7 @@ use crate::library::Function;
 use crate::nodes::{self, Seen};
 use crate::values::Place;
 use crate::wire::{Call, How};
-use crate::{RedisBackend, heartbeat};
+use crate::{RedisBackend, lease};
 use async_trait::async_trait;
 use leasehold_backend::{Member, Membership, Owner, Roster, Setting, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
@@ -23,7 +23,7 @@ impl Membership for RedisBackend {
 
     async fn heartbeat_member(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<Roster>> {
         let call = roster_call(self, Function::HeartbeatMember);
-        heartbeat::send(self, call, node, ttl_ms).await?.map(roster).transpose()
+        lease::send(self, call, node, ttl_ms).await?.map(roster).transpose()
     }
 
     async fn roster(&self) -> StoreResult<Roster> {

@@ -12,7 +12,7 @@ use crate::keys::{Kind, SYSTEM_TAG, tag_of};
 use crate::library::Function;
 use crate::values::Place;
 use crate::wire::{Call, How, Lane};
-use crate::{RedisBackend, heartbeat};
+use crate::{RedisBackend, lease};
 use async_trait::async_trait;
 use leasehold_backend::{Holdings, Membership, NodeRow, Ownership, StoreError, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
@@ -27,9 +27,6 @@ use uuid::Uuid;
 /// for it. One that nobody knows counts as dead.
 const FORGET_AFTER_MS: u64 = 7 * 86_400_000;
 
-/// The longest time to live: what stays exact in the server's arithmetic.
-pub(crate) const TTL_MS_MAX: u64 = 1 << 52;
-
 /// Maximum tries of a takeover that races with another node.
 const TRIES: usize = 3;
 
@@ -41,19 +38,6 @@ pub(crate) async fn system(store: &RedisBackend, durable: bool, command: Cmd) ->
     let how = How { lane: Lane::Ownership, repeatable: true, wait };
     let mut values = store.wire.call(&how, Call::new(SYSTEM_TAG, vec![command])).await.write()?;
     Ok(values.pop().unwrap_or(Value::Nil))
-}
-
-fn node_call(store: &RedisBackend, function: Function, node: NodeId) -> Cmd {
-    let mut call = function.call(&[&store.keys.nodes(), &store.keys.cards()]);
-    call.arg(node.to_string()).arg(store.given_time());
-    call
-}
-
-/// Returns the call that buries a node.
-pub(crate) fn burial(store: &RedisBackend, node: NodeId, proven_gone: bool) -> Cmd {
-    let mut call = node_call(store, Function::Bury, node);
-    call.arg(u8::from(proven_gone));
-    call
 }
 
 pub(crate) async fn now(store: &RedisBackend) -> StoreResult<TimestampMs> {
@@ -77,18 +61,18 @@ impl Ownership for RedisBackend {
         // ones, which will show.
         self.wire.runs().begin();
         self.wire.set_home();
-        let mut call = node_call(self, Function::Register, node);
-        call.arg(ttl_ms.min(TTL_MS_MAX)).arg(FORGET_AFTER_MS);
+        let mut call = Function::Register.call(&[&self.keys.nodes(), &self.keys.cards()]);
+        call.arg(node.to_string()).arg(self.given_time()).arg(ttl_ms.min(lease::TTL_MS_MAX)).arg(FORGET_AFTER_MS);
         system(self, true, call).await.map(drop)
     }
 
     async fn heartbeat_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<TimestampMs>> {
-        let answer = heartbeat::send(self, Function::Heartbeat.call(&[&self.keys.nodes()]), node, ttl_ms).await?;
+        let answer = lease::send(self, Function::Heartbeat.call(&[&self.keys.nodes()]), node, ttl_ms).await?;
         Ok(Place::new("nodes", &node).maybe_number("now", &answer.unwrap_or(Value::Nil))?.map(TimestampMs))
     }
 
     async fn bury_node(&self, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
-        let value = system(self, true, burial(self, node, proven_gone)).await?;
+        let value = system(self, true, lease::burial(self, node, proven_gone)).await?;
         Place::new("nodes", &node).int(&value).map(|dead| dead == 1)
     }
 

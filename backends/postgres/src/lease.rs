@@ -1,4 +1,4 @@
-//! Renews a node's lease.
+//! Renews and ends a node's lease.
 //!
 //! A heartbeat has its own table and its own connection, and does not wait for the disk. Slow commits therefore
 //! cannot end a node's life. A server that crashes may forget a heartbeat, but its restart ends all lives anyway.
@@ -8,16 +8,24 @@
 //! A heartbeat updates the row in `leases` and a burial deletes it. The later one waits for the earlier one and
 //! then checks the row again. So a buried node is never renewed, and a renewed one is not buried.
 
-use crate::PostgresBackend;
 use crate::binds::Binds;
-use crate::ownership::{self, now_ms};
+use crate::pool::Pool;
 use crate::read::Column;
 use crate::write::number;
+use crate::{PostgresBackend, errors};
 use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
 use sqlx::postgres::PgRow;
 use std::time::Duration;
+
+/// The server's clock in milliseconds, unless a time is given.
+macro_rules! now_ms {
+    () => {
+        "coalesce(?::int8, floor(extract(epoch FROM clock_timestamp()) * 1000)::int8)"
+    };
+}
+pub(crate) use now_ms;
 
 /// Renews a lease that has not lapsed, and selects the new expiry and the server's start time.
 ///
@@ -46,7 +54,24 @@ pub(crate) const WITH_ROSTER: &str = concat!(
     FROM renewed AS r CROSS JOIN @leases AS l ORDER BY l.node"
 );
 
-/// Runs one of the statements within a third of the lease. Returns the store's time and the rows if it renewed.
+/// Marks a node as dead whose lease has lapsed, or that is known to be gone.
+/// One without a lease is dead already.
+///
+/// `FOR KEY SHARE` skips a lease that a concurrent burial has deleted, and does not block a heartbeat.
+const BURY: &str = concat!(
+    "WITH t AS MATERIALIZED (SELECT ",
+    now_ms!(),
+    " AS now, ?::uuid AS node, ?::bool AS gone), \
+    ended AS (DELETE FROM @leases AS l USING t WHERE l.node = t.node AND (t.gone OR l.expires_at <= t.now) \
+        RETURNING l.expires_at), \
+    buried AS (UPDATE @nodes AS n SET dead = true, expires_at = coalesce((SELECT expires_at FROM ended), n.expires_at) \
+        FROM t WHERE n.node = t.node AND NOT n.dead \
+            AND (EXISTS (SELECT FROM ended) OR NOT EXISTS (SELECT FROM @leases AS l WHERE l.node = t.node))) \
+    SELECT EXISTS (SELECT FROM ended) \
+        OR NOT EXISTS (SELECT FROM @leases AS l WHERE l.node = (SELECT node FROM t) FOR KEY SHARE)"
+);
+
+/// Runs a renewing statement within a third of the lease. Returns the store's time and the rows if it renewed.
 pub(crate) async fn send(
     store: &PostgresBackend,
     statement: &'static str,
@@ -79,9 +104,23 @@ async fn renew(
     let column = Column::of(row, "leases", &node);
     if store.place().is_lost(node, column.int(1, "started")?) {
         tracing::warn!(%node, "the store may have less than it had; the node begins anew");
-        ownership::bury(store, pool, node, true).await?;
+        bury(store, pool, node, true).await?;
         return Ok(None);
     }
     let now = TimestampMs(column.int(0, "expires_at")?.saturating_sub(ttl));
     Ok(Some((now, rows)))
+}
+
+/// Buries a node over a connection of `pool`. Returns true if the node is dead afterwards.
+pub(crate) async fn bury(store: &PostgresBackend, pool: &Pool, node: NodeId, proven_gone: bool) -> StoreResult<bool> {
+    let rows = store.write_again(pool, BURY, || {
+        let mut binds = Binds::default();
+        binds.maybe_int(store.given_time());
+        binds.uuid(node.as_uuid());
+        binds.bool(proven_gone);
+        binds
+    });
+    let rows = rows.await?;
+    let Some(row) = rows.first() else { return Err(errors::corrupt("nodes", node, "dead", "no answer")) };
+    Column::of(row, "nodes", &node).bool(0, "dead")
 }

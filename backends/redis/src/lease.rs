@@ -1,4 +1,4 @@
-//! Renews a node's lease, and starts the checks that follow a heartbeat.
+//! Renews and ends a node's lease, and starts the checks that follow a heartbeat.
 //!
 //! The runtime that opens a connection also drives it. Heartbeats may have a runtime of their own, so they open
 //! and use only their own connection. All other work runs as a task of the node's runtime.
@@ -7,8 +7,9 @@
 //! heartbeat does not wait for them: the next one acts on their result.
 
 use crate::keys::SYSTEM_TAG;
+use crate::library::Function;
 use crate::wire::{Call, How, Lane, Wait};
-use crate::{RedisBackend, memory, nodes};
+use crate::{RedisBackend, memory};
 use leasehold_backend::{StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
 use redis::{Cmd, Value};
@@ -17,10 +18,20 @@ use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
+/// The longest time to live: what stays exact in the server's arithmetic.
+pub(crate) const TTL_MS_MAX: u64 = 1 << 52;
+
+/// Returns the call that buries a node.
+pub(crate) fn burial(store: &RedisBackend, node: NodeId, proven_gone: bool) -> Cmd {
+    let mut call = Function::Bury.call(&[&store.keys.nodes(), &store.keys.cards()]);
+    call.arg(node.to_string()).arg(store.given_time()).arg(u8::from(proven_gone));
+    call
+}
+
 /// Completes and sends the call of a heartbeat function. Returns its answer if the lease was renewed.
 pub(crate) async fn send(store: &RedisBackend, mut call: Cmd, node: NodeId, ttl_ms: u64) -> StoreResult<Option<Value>> {
     let limit = Duration::from_millis(ttl_ms.div_ceil(3));
-    call.arg(node.to_string()).arg(store.given_time()).arg(ttl_ms.min(nodes::TTL_MS_MAX));
+    call.arg(node.to_string()).arg(store.given_time()).arg(ttl_ms.min(TTL_MS_MAX));
     let answer = within(store, limit, call, None).await;
     let checks = start_checks(store);
     let answer = answer?;
@@ -33,7 +44,7 @@ pub(crate) async fn send(store: &RedisBackend, mut call: Cmd, node: NodeId, ttl_
     }
     if store.wire.runs().have_changed() {
         tracing::warn!(%node, "the store may have less than it had; the node begins anew");
-        within(store, limit, nodes::burial(store, node, true), store.wait()).await?;
+        within(store, limit, burial(store, node, true), store.wait()).await?;
         return Ok(None);
     }
     Ok(Some(answer))
