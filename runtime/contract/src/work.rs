@@ -28,7 +28,7 @@ const LANES_MAX: usize = 64;
 pub const LEASE_TTL_MS_MAX: u64 = 24 * 86_400_000;
 
 /// A claimed execution with all a handler needs; no second read.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Task {
     /// The lease.
     pub claimed: ClaimedExecution,

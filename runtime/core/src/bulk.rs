@@ -118,7 +118,7 @@ impl Order {
 }
 
 /// An execution as a job found it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode, serde::Serialize, serde::Deserialize)]
 pub struct Target {
     /// The execution.
     pub execution_id: ExecutionId,

@@ -40,3 +40,4 @@ pub mod trace;
 pub mod view;
 pub mod wait_lists;
 pub mod wait_view;
+pub mod wire;

@@ -12,7 +12,19 @@ use std::str::FromStr;
 use uuid::Uuid;
 
 /// A position in a list that is ordered by time, then id. Its text is a cursor that needs no quoting.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    bincode::Encode,
+    bincode::Decode,
+    serde::Serialize,
+    serde::Deserialize,
+)]
 pub struct Place(pub TimestampMs, pub ExecutionId);
 
 impl Place {

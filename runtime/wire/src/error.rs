@@ -2,13 +2,13 @@
 
 use crate::base64::Base64;
 use crate::flow_reads::EdgeView;
-use crate::intern::intern;
 use crate::values::Named;
 use leasehold_contract::EngineError;
 use leasehold_core::error::{
     BackendErrorKind, BugKind, ConflictKind, ContentionKind, Entity, NotActive, StateKind, ValidationKind,
 };
 use leasehold_core::record::flow::Edge;
+use leasehold_core::wire::intern;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 

@@ -1,6 +1,5 @@
 //! Queries and answers that show flows, members and dependencies.
 
-use crate::intern::intern;
 use crate::values::{Named, Times};
 use leasehold_contract::{
     EdgeGroupSnapshot, EdgeSnapshot, FlowEligibility, FlowMember, FlowMemberPage, FlowPage, FlowSnapshot, InboundEdge,
@@ -11,6 +10,7 @@ use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, LaneId, Namespace};
 use leasehold_core::record::flow::{CancellationPolicy, FlowCancellation};
 use leasehold_core::state::PublicState;
 use leasehold_core::time::{Rfc3339, TimestampMs};
+use leasehold_core::wire::intern;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;

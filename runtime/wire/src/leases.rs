@@ -1,7 +1,6 @@
 //! Requests and answers that take, keep and end leases.
 
 use crate::base64::Base64;
-use crate::intern::intern;
 use crate::lease::Fence;
 use crate::payload::JsonPayload;
 use crate::values::{Named, read_cursor, tagged};
@@ -12,6 +11,7 @@ use leasehold_contract::{
 };
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LeaseEpoch, LeaseId, WorkerInstanceId};
 use leasehold_core::time::TimestampMs;
+use leasehold_core::wire::intern;
 use leasehold_input::Instant;
 use serde::de::Visitor;
 use serde::{Deserialize, Deserializer, Serialize};

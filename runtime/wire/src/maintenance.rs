@@ -1,8 +1,8 @@
 //! Requests and answers about the engine as a whole.
 
-use crate::intern::intern;
 use leasehold_contract::{Capabilities, Identity, Prepared, Version};
 use leasehold_core::time::TimestampMs;
+use leasehold_core::wire::intern;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;

@@ -38,7 +38,7 @@ impl SuspendOutcome {
 }
 
 /// A signal as a resumed worker sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ResumeSignal {
     /// The signal.
     pub signal_id: SignalId,
@@ -59,7 +59,7 @@ pub struct ResumeSignal {
 }
 
 /// Answer of `read_suspension`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct SuspensionView {
     /// Its identity.
     pub suspension_id: SuspensionId,
@@ -96,7 +96,7 @@ pub struct ClosedView {
 }
 
 /// A signal and the waitpoint it came to.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct KeyedSignal {
     /// The key by which conditions refer to the waitpoint.
     pub waitpoint_key: String,

@@ -19,7 +19,7 @@ use crate::record::RecordKey;
 use crate::view::View;
 
 /// Arguments of `admit`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Admit {
     number: i64,
     execution_id: ExecutionId,
@@ -27,7 +27,7 @@ pub struct Admit {
 }
 
 /// Answer of `admit`. The entry has left the inbox either way.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum AdmitOutcome {
     /// It became an execution, or its key or id stands for one already.
     Admitted(CreateOutcome),

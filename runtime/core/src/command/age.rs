@@ -9,7 +9,7 @@ use crate::view::View;
 use std::sync::Arc;
 
 /// Ages an execution. The outcome is false if it is young, aged already or not ready.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Age(pub ExecutionId);
 
 impl Age {

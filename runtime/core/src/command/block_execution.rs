@@ -82,7 +82,7 @@ impl AdmissionBlock {
 /// Refused with `invalid_input` (detail), `execution_not_found`,
 /// `execution_not_active` (ended), `execution_not_eligible` (not eligible
 /// now) and `grant_already_exists` (promised to a worker), in this order.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct BlockExecution {
     /// Which execution.
     pub execution_id: ExecutionId,
@@ -136,7 +136,7 @@ impl Decide for BlockExecution {
 ///
 /// Refused with `execution_not_found` and `execution_not_eligible` (not
 /// blocked by admission, or for another reason), in this order.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct UnblockExecution {
     /// Which execution.
     pub execution_id: ExecutionId,

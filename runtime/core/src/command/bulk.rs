@@ -15,7 +15,7 @@ use crate::view::View;
 use std::sync::Arc;
 
 /// Arguments of `act_in_bulk`. Answers true if the job has changed the execution, now or before.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ActInBulk {
     /// The job.
     pub job: Arc<BulkJob>,
@@ -68,7 +68,7 @@ impl Step for ActInBulk {
 }
 
 /// The results of one turn of a job.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct BulkTurn {
     /// The job's count of turns when this one began.
     pub number: u64,
@@ -79,7 +79,7 @@ pub struct BulkTurn {
 }
 
 /// Arguments of `keep_bulk`. Answers with the jobs concerned.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub enum KeepBulk {
     /// Stores a new job. A repeat finds the first.
     Start(Arc<BulkJob>),

@@ -21,7 +21,7 @@ use std::sync::Arc;
 /// `fence_required`, `execution_not_active` (it holds nothing any more) and
 /// `lease_revoked`; whoever gives a fence and is no operator with
 /// `stale_lease`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CancelExecution {
     /// Which execution.
     pub execution_id: ExecutionId,

@@ -14,7 +14,7 @@ use std::sync::Arc;
 ///
 /// Refused with `execution_not_found` and `execution_not_eligible` (anything
 /// but eligible or delayed), in this order.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ChangePriority {
     /// Which execution.
     pub execution_id: ExecutionId,

@@ -18,7 +18,7 @@ use crate::state::AttemptState;
 use crate::view::View;
 
 /// Arguments of one candidate's `claim`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Claim {
     /// The candidate.
     pub execution_id: ExecutionId,
@@ -41,7 +41,7 @@ pub struct Claim {
 }
 
 /// Why a candidate was passed over.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Skip {
     /// Not claimable any more, or promised to another worker.
     Gone,
@@ -52,7 +52,7 @@ pub enum Skip {
 }
 
 /// Answer of one candidate's `claim`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum ClaimOutcome {
     /// The worker has it.
     Claimed(Box<ClaimedExecution>),

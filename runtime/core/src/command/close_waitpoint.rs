@@ -10,7 +10,7 @@ use crate::record::{CloseReason, WaitKey, WaitpointState};
 use crate::view::View;
 
 /// Why a pending waitpoint is given up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum GiveUp {
     /// Its time is out; it closes only then.
     Expiry,
@@ -22,7 +22,7 @@ pub enum GiveUp {
 ///
 /// Refused with `waitpoint_not_found` (missing, or of another execution) and
 /// `waitpoint_not_pending` (part of an open suspension).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CloseWaitpoint {
     /// The execution that owns the waitpoint.
     pub execution_id: ExecutionId,

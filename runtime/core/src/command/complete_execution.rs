@@ -13,7 +13,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 
 /// Arguments of `complete_execution`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CompleteExecution {
     /// Which execution.
     pub execution_id: ExecutionId,

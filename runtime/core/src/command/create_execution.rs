@@ -27,7 +27,7 @@ pub const PRIORITY_MAX: i32 = 9000;
 pub const DEDUP_WINDOW_MS: u64 = 86_400_000;
 
 /// Arguments of `create_execution`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CreateExecution {
     /// Names the execution and its partition.
     pub execution_id: ExecutionId,
@@ -59,7 +59,7 @@ pub struct CreateExecution {
 }
 
 /// Answer of `create_execution`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum CreateOutcome {
     /// A new execution.
     Created {

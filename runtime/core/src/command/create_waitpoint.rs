@@ -18,7 +18,7 @@ use crate::view::View;
 /// with `waitpoint_already_exists`, `invalid_input` (too many open) and
 /// `hmac_secret_not_initialized`. Calling again makes another waitpoint, also
 /// under the same key.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CreateWaitpoint {
     /// Which execution.
     pub execution_id: ExecutionId,

@@ -6,7 +6,7 @@ macro_rules! commands {
         steps { $($step:ident => $result:ty, $row:literal;)* }
     ) => {
         /// Every operation, with its arguments.
-        #[derive(Clone, Debug)]
+        #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
         pub enum Command {
             $(#[doc = concat!("`", $wire, "`.")] $name(Box<$name>),)+
             $(#[doc = concat!("`", $row, "`.")] $step(Box<$step>),)*
@@ -17,7 +17,7 @@ macro_rules! commands {
         }
 
         /// The answers, one kind per operation.
-        #[derive(Clone, Debug, PartialEq)]
+        #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
         pub enum Reply {
             $(#[doc = concat!("Of `", $wire, "`.")] $name($outcome),)+
             $(#[doc = concat!("Of `", $row, "`.")] $step($result),)*

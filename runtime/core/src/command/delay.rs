@@ -13,7 +13,7 @@ use std::sync::Arc;
 /// Arguments of `delay`.
 ///
 /// Refused by the validation sequence of writes under a lease.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Delay {
     /// Which execution.
     pub execution_id: ExecutionId,

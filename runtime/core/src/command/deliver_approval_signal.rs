@@ -18,7 +18,7 @@ use crate::view::View;
 /// `execution_not_found`, `waitpoint_not_found` (none of this execution, or one
 /// without a token), `invalid_input` (another lane) and as `deliver_signal` is
 /// once the sender has proved itself.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct DeliverApprovalSignal {
     /// Which execution.
     pub execution_id: ExecutionId,

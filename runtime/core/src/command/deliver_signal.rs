@@ -47,7 +47,7 @@ const REFUSAL_STAMP_INTERVAL_MS: u64 = 1_000;
 /// is noted), `target_not_signalable` (ended, or neither suspended nor the
 /// waitpoint active), `waitpoint_closed`, `waitpoint_not_found` (no part of
 /// the open suspension) and `signal_limit_exceeded`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct DeliverSignal {
     /// Which execution.
     pub execution_id: ExecutionId,

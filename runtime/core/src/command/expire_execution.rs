@@ -14,7 +14,7 @@ use crate::view::View;
 use std::sync::Arc;
 
 /// Which clock ran out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum ExpirePhase {
     /// That of the running attempt.
     AttemptTimeout,
@@ -43,7 +43,7 @@ impl ExpirePhase {
 
 /// Arguments of `expire_execution`. Never refused: what does not apply is an
 /// outcome.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ExpireExecution {
     /// Which execution.
     pub execution_id: ExecutionId,

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 /// Arguments of `expire_suspension`. Never refused: what does not apply is an
 /// outcome.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ExpireSuspension {
     /// Which execution.
     pub execution_id: ExecutionId,
@@ -28,7 +28,7 @@ pub struct ExpireSuspension {
 }
 
 /// Answer of `expire_suspension`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 pub enum ExpireSuspensionOutcome {
     /// The deadline acted.
     Expired {

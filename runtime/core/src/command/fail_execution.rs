@@ -15,7 +15,7 @@ use crate::view::View;
 use std::sync::Arc;
 
 /// Arguments of `fail_execution`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct FailExecution {
     /// Which execution.
     pub execution_id: ExecutionId,

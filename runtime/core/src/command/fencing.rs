@@ -13,7 +13,7 @@ use crate::view::View;
 use std::sync::Arc;
 
 /// The party that requests the change.
-#[derive(Clone, Debug, PartialEq, Eq, Default)]
+#[derive(Clone, Debug, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
 pub enum Source {
     /// An operator; needs no fence.
     #[default]
@@ -60,7 +60,7 @@ impl Source {
 
 /// The fence as a caller gives it: all of it, none of it, or (a mistake) a
 /// part.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FenceTriple {
     /// The lease.
     pub lease_id: Option<LeaseId>,

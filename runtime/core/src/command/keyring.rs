@@ -10,32 +10,34 @@ use std::sync::Arc;
 
 /// Arguments of `seed_waitpoint_hmac_secret`. Refused as [`Keyring::seed`]
 /// says.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SeedWaitpointHmacSecret {
     /// Which partition.
     pub partition: u16,
     /// The key's id.
     pub kid: String,
     /// 64 hexadecimal digits.
+    #[serde(with = "crate::wire::secret")]
     pub secret_hex: SecretHex,
 }
 
 /// Arguments of `rotate_waitpoint_hmac_secret_all`, for one partition.
 /// Refused as [`Keyring::rotate`] says.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RotateWaitpointHmacSecret {
     /// Which partition.
     pub partition: u16,
     /// The id of the key that is to mint.
     pub new_kid: String,
     /// Its secret, in hexadecimal digits.
+    #[serde(with = "crate::wire::secret")]
     pub new_secret_hex: SecretHex,
     /// The time for which the previous key still verifies tokens.
     pub grace_ms: u64,
 }
 
 /// The operations on the key ring of one partition.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub enum KeyringCommand {
     /// `seed_waitpoint_hmac_secret`.
     Seed(Box<SeedWaitpointHmacSecret>),
@@ -44,7 +46,7 @@ pub enum KeyringCommand {
 }
 
 /// The answers to them.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub enum KeyringReply {
     /// Of `seed_waitpoint_hmac_secret`.
     Seed(Seeded),

@@ -98,7 +98,7 @@ impl Step for SetLaneState {
 }
 
 /// Stores an order's state in one partition. The outcome is true if the order was new there.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ApplyLaneOrder {
     /// The partition.
     pub partition: Partition,
@@ -129,7 +129,7 @@ impl Step for ApplyLaneOrder {
 }
 
 /// Notes that every partition has stored an order. The outcome is false if a later order has replaced it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SettleLaneOrder(pub Arc<LaneOrder>);
 
 impl Step for SettleLaneOrder {

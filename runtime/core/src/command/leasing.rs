@@ -17,7 +17,7 @@ use crate::view::View;
 use std::sync::Arc;
 
 /// A lease that was issued, as its worker needs it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct ClaimedExecution {
     /// The execution.
     pub execution_id: ExecutionId,

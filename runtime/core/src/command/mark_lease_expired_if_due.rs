@@ -9,14 +9,14 @@ use crate::view::View;
 
 /// Arguments of `mark_lease_expired_if_due`. Never refused: what does not
 /// apply is an outcome.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct MarkLeaseExpired {
     /// Which execution.
     pub execution_id: ExecutionId,
 }
 
 /// Answer of `mark_lease_expired_if_due`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum MarkExpiredOutcome {
     /// The lease is marked now.
     MarkedExpired,
@@ -24,7 +24,8 @@ pub enum MarkExpiredOutcome {
     AlreadySatisfied {
         /// Why: `execution_not_found`, `not_active`, `already_expired`,
         /// `already_revoked` or `not_yet_expired`.
-        reason: &'static str,
+        #[serde(deserialize_with = "crate::wire::word")]
+        reason: crate::wire::Word,
     },
 }
 

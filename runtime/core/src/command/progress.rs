@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// Refused with `invalid_input` (percent over 100, message) and then by the
 /// validation sequence of writes under a lease; a lapsed lease is reported,
 /// not marked. Nobody reports progress without a fence.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct UpdateProgress {
     /// Which execution.
     pub execution_id: ExecutionId,

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 /// Arguments of `promote_delayed`. Never refused: what does not apply is an
 /// outcome.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct PromoteDelayed {
     /// Which execution.
     pub execution_id: ExecutionId,

@@ -14,7 +14,7 @@ use crate::view::View;
 use std::sync::Arc;
 
 /// Arguments of `rebase`. Only the owner of the partition sends it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Rebase {
     /// The execution.
     pub execution_id: ExecutionId,
@@ -23,7 +23,7 @@ pub struct Rebase {
 }
 
 /// Answer of `rebase`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Rebased {
     /// True when a timer moved.
     pub moved: bool,

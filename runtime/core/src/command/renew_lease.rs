@@ -11,7 +11,7 @@ use crate::view::View;
 use std::sync::Arc;
 
 /// Arguments of `renew_lease`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RenewLease {
     /// Which execution.
     pub execution_id: ExecutionId,

@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// `execution_not_found`, `execution_not_terminal` and
 /// `max_replays_exhausted`. A member of a flow is refused with
 /// `invalid_dependency` while its dependencies cannot be met.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ReplayExecution {
     /// Which execution.
     pub execution_id: ExecutionId,

@@ -13,7 +13,7 @@ use std::sync::Arc;
 ///
 /// Refused, in this order, with `execution_not_found`, `execution_not_eligible`
 /// (neither eligible nor delayed) and `grant_already_exists`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RescheduleExecution {
     /// The execution.
     pub execution_id: ExecutionId,
@@ -22,7 +22,7 @@ pub struct RescheduleExecution {
 }
 
 /// Answer of `reschedule_execution`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Rescheduled {
     /// The execution.
     pub execution_id: ExecutionId,

@@ -13,7 +13,7 @@ use crate::view::View;
 ///
 /// Refused with `execution_not_found` and `execution_not_suspended`, which a
 /// repeat gets as well.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ResumeExecution {
     /// Which execution.
     pub execution_id: ExecutionId,

@@ -16,7 +16,7 @@ use std::sync::Arc;
 /// `execution_not_found`, `execution_not_active` and `stale_lease` (another
 /// lease than expected). A lease that is lost already, or held by another
 /// process than the one named, is an outcome.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RevokeLease {
     /// Which execution.
     pub execution_id: ExecutionId,
@@ -29,7 +29,7 @@ pub struct RevokeLease {
 }
 
 /// Answer of `revoke_lease`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum RevokeOutcome {
     /// The lease is revoked now.
     Revoked {
@@ -42,7 +42,8 @@ pub enum RevokeOutcome {
     AlreadySatisfied {
         /// Why: `already_revoked`, `already_expired` or
         /// `different_worker_instance_id`.
-        reason: &'static str,
+        #[serde(deserialize_with = "crate::wire::word")]
+        reason: crate::wire::Word,
     },
 }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 ///
 /// Refused, in this order, with `invalid_tag_key`, `invalid_input` (value),
 /// `execution_not_found` and `invalid_input` (too many tags).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SetExecutionTag {
     /// Which execution.
     pub execution_id: ExecutionId,

@@ -16,7 +16,7 @@ use crate::view::View;
 use std::sync::Arc;
 
 /// Arguments of `settle`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Settle {
     /// Which execution.
     pub execution_id: ExecutionId,
@@ -26,7 +26,7 @@ pub struct Settle {
 }
 
 /// Answer of `settle`: what was done, in order.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct SettleOutcome {
     /// A delayed execution became eligible.
     pub promoted: bool,

@@ -14,7 +14,7 @@ use crate::view::View;
 use std::sync::Arc;
 
 /// Arguments of `store_renewal`. The promise itself comes with the context.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct StoreRenewal {
     /// Which execution.
     pub execution_id: ExecutionId,
@@ -24,7 +24,7 @@ pub struct StoreRenewal {
 
 /// Answer of `store_renewal`: the stored expiry, or none where the lease has
 /// ended meanwhile.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct RenewalStored {
     /// When the lease lapses, as stored now.
     pub expires_at: Option<TimestampMs>,

@@ -39,7 +39,7 @@ const DEDUP_MARGIN_MS: u64 = 60_000;
 /// `hmac_secret_not_initialized`; for a pending one `waitpoint_not_found`,
 /// `waitpoint_not_pending`, `invalid_waitpoint_for_execution`,
 /// `pending_waitpoint_expired` and `waitpoint_not_token_bound`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Suspend {
     /// Which execution.
     pub execution_id: ExecutionId,
@@ -54,6 +54,7 @@ pub struct Suspend {
     /// The primary waitpoint, then the others.
     pub waitpoints: Vec<WaitpointBinding>,
     /// The condition that resumes a suspended execution.
+    #[serde(with = "crate::wire::condition")]
     pub resume_condition: ResumeCondition,
     /// The options for resuming the execution.
     pub resume_policy: ResumePolicy,

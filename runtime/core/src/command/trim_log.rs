@@ -8,7 +8,7 @@ use crate::partition::Partition;
 use crate::record::RecordKey;
 
 /// Arguments of `trim_log`. The outcome is false if the log already starts there or later.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct TrimLog {
     /// The partition.
     pub partition: Partition,

@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// Arguments of `wait_children`.
 ///
 /// Refused by the validation sequence of writes under a lease.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct WaitChildren {
     /// Which execution.
     pub execution_id: ExecutionId,

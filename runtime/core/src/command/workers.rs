@@ -113,7 +113,7 @@ pub enum RegisterOutcome {
 }
 
 /// Registers a worker. For one in a node's process, a repeat without news writes nothing.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct EnlistWorker {
     /// The worker.
     pub worker: RegisterWorker,
@@ -239,7 +239,7 @@ impl Step for MarkWorkerDead {
 }
 
 /// Removes those of some registrations that no longer live. The outcome is their number.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SweepWorkers {
     /// The keys of the registrations.
     pub keys: Vec<RecordKey>,

@@ -51,7 +51,7 @@ macro_rules! code_table {
     )+) => {
         $(
             $(#[$meta])*
-            #[derive(Clone, Debug, PartialEq, Eq)]
+            #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
             pub enum $group {
                 $(#[doc = concat!("`", $code, "`: ", $text, ".")] $kind $(($data))?,)+
                 $($(#[doc = concat!("`", $xcode, "`: ", $xtext, ".")] $xkind $(($xdata))?,)+)?

@@ -14,7 +14,7 @@ use thiserror::Error;
 use crate::state::LifecyclePhase;
 
 /// Why an operation had no effect, or why its effect is unknown.
-#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[derive(Clone, Debug, PartialEq, Eq, Error, serde::Serialize, serde::Deserialize)]
 pub enum EngineError {
     /// An entity that the call names does not exist.
     #[error("{}: {}", .entity.code(), .entity.meaning())]
@@ -60,7 +60,8 @@ pub enum EngineError {
     #[error("transport: {backend} reports {}: {message}", .kind.as_str())]
     Transport {
         /// Which store.
-        backend: &'static str,
+        #[serde(deserialize_with = "crate::wire::word")]
+        backend: crate::wire::Word,
         /// The kind of failure between the engine and its store.
         kind: BackendErrorKind,
         /// The store's own words.
@@ -70,13 +71,15 @@ pub enum EngineError {
     #[error("unavailable: {op} is not offered here")]
     Unavailable {
         /// Which operation.
-        op: &'static str,
+        #[serde(deserialize_with = "crate::wire::word")]
+        op: crate::wire::Word,
     },
     /// A bounded resource is used up.
     #[error("resource_exhausted: {}", exhausted(.pool, *.max))]
     ResourceExhausted {
         /// Which resource.
-        pool: &'static str,
+        #[serde(deserialize_with = "crate::wire::word")]
+        pool: crate::wire::Word,
         /// The capacity of the resource.
         max: u64,
         /// When to come back, if known.
@@ -86,7 +89,8 @@ pub enum EngineError {
     #[error("timeout: {op} gave up after {elapsed_ms} ms")]
     Timeout {
         /// Which operation.
-        op: &'static str,
+        #[serde(deserialize_with = "crate::wire::word")]
+        op: crate::wire::Word,
         /// The time that passed before the call gave up.
         elapsed_ms: u64,
     },
@@ -94,6 +98,7 @@ pub enum EngineError {
     #[error("stream_disconnected: the subscription ended and can be resumed at its cursor")]
     StreamDisconnected {
         /// The position at which to resume.
+        #[serde(with = "crate::wire::binary")]
         cursor: Vec<u8>,
     },
     /// A subscriber reads too slowly.
@@ -112,7 +117,8 @@ pub enum EngineError {
     #[error("outcome_unknown: {op} may or may not have taken effect")]
     OutcomeUnknown {
         /// Which operation.
-        op: &'static str,
+        #[serde(deserialize_with = "crate::wire::word")]
+        op: crate::wire::Word,
     },
     /// This node does not own the partition at the moment.
     #[error("partition_unavailable: partition {partition} is served by another node or is changing owner")]

@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 pub const QUORUM_MAX: u32 = i32::MAX as u32;
 
 /// The treatment of upstreams that are unfinished when the join fires.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode, serde::Serialize, serde::Deserialize,
+)]
 pub enum OnSatisfied {
     /// They are cancelled.
     CancelRemaining,

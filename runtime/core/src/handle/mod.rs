@@ -106,7 +106,7 @@ pub struct Handle {
 }
 
 /// The decoded contents of a handle.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, bincode::Encode, bincode::Decode, serde::Serialize, serde::Deserialize)]
 pub struct HandlePayload {
     /// The execution.
     pub execution_id: ExecutionId,

@@ -16,7 +16,7 @@ pub use random::{
     AttemptId, BudgetId, BulkId, EdgeId, FlowId, IdError, LeaseId, NodeId, QuotaPolicyId, RequestId, SignalId,
     SuspensionId, WaitpointId,
 };
-pub use runs::Runs;
+pub use runs::{Homes, Runs};
 
 use std::fmt;
 

@@ -3,8 +3,11 @@
 //! An id determines its partition, and random ids spread evenly. But a store writes sixteen items in one partition for
 //! half the cost of sixteen separate changes. Executions created together are also claimed and completed together. So
 //! ids stay random, but sixteen in a row share a partition.
+//!
+//! In a cluster a run opens in a partition of this node, so that the work on its ids needs no other node.
 
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
 
 use uuid::Uuid;
 
@@ -14,6 +17,24 @@ use crate::partition::{PartitionConfig, PartitionFamily};
 /// The number of consecutive ids that share a partition.
 const RUN: u32 = 16;
 
+/// The partitions of flows in which runs may open. Empty means all.
+#[derive(Debug, Default)]
+pub struct Homes(RwLock<Vec<u16>>);
+
+impl Homes {
+    /// Replaces the partitions. A run that is open ends where it began.
+    pub fn set(&self, flow_partitions: Vec<u16>) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = flow_partitions;
+    }
+
+    /// Chooses one by the uuid. Returns `None` if there is none.
+    fn choose(&self, uuid: Uuid) -> Option<u16> {
+        let homes = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let (high, low) = uuid.as_u64_pair();
+        (high ^ low).checked_rem(homes.len() as u64).map(|index| homes[index as usize])
+    }
+}
+
 /// Places uuids in the partitions of flows and executions, run by run.
 #[derive(Debug)]
 pub struct Runs {
@@ -21,12 +42,18 @@ pub struct Runs {
     /// The partition of the present run, and in the lower half how many are
     /// still to come.
     run: AtomicU32,
+    homes: Option<Arc<Homes>>,
 }
 
 impl Runs {
     /// Runs over these partitions.
     pub const fn new(config: PartitionConfig) -> Self {
-        Self { config, run: AtomicU32::new(0) }
+        Self { config, run: AtomicU32::new(0), homes: None }
+    }
+
+    /// Runs that open in one of `homes`. A home that `config` does not have is not used.
+    pub fn near(config: PartitionConfig, homes: Arc<Homes>) -> Self {
+        Self { homes: Some(homes), ..Self::new(config) }
     }
 
     /// Builds the id of a new execution. An idempotency key determines the partition, so that a repeat finds it.
@@ -38,14 +65,25 @@ impl Runs {
     }
 
     /// The uuid, its last two bytes changed so that it lies beside the one
-    /// before; or as it is, opening a run where it lies.
+    /// before; or opening a run, in a home or else where it lies.
     pub fn place(&self, uuid: Uuid) -> Uuid {
         let own = self.config.partition_of(PartitionFamily::Flow, uuid.as_bytes()).index;
-        let opened = u32::from(own) << 16 | (RUN - 1);
+        let home = || self.homes.as_ref()?.choose(uuid).filter(|home| *home < self.config.num_flow_partitions);
         let left = |run: u32| run as u16;
-        let next = |run| Some(if left(run) == 0 { opened } else { run - 1 });
+        let mut opened = own;
+        let next = |run| {
+            if left(run) > 0 {
+                return Some(run - 1);
+            }
+            opened = home().unwrap_or(own);
+            Some(u32::from(opened) << 16 | (RUN - 1))
+        };
         let (Ok(run) | Err(run)) = self.run.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next);
-        if left(run) == 0 { uuid } else { self.config.moved(uuid, (run >> 16) as u16) }
+        match left(run) {
+            0 if opened == own => uuid,
+            0 => self.config.moved(uuid, opened),
+            _ => self.config.moved(uuid, (run >> 16) as u16),
+        }
     }
 }
 
@@ -71,6 +109,27 @@ mod tests {
             let all: BTreeSet<_> = of_runs.into_iter().flatten().collect();
             assert!(all.len() > usize::from(num_flow_partitions.min(8)) / 2, "{all:?}");
             assert_eq!(placed.iter().collect::<BTreeSet<_>>().len(), placed.len());
+        }
+    }
+
+    #[test]
+    fn runs_open_in_the_homes_and_anywhere_without_them() {
+        let config = PartitionConfig::default();
+        let homes = Arc::new(Homes::default());
+        let near = Runs::near(config, Arc::clone(&homes));
+        let place = |runs: &Runs| (1..=640).map(|seed| runs.place(uuid(seed))).collect::<Vec<_>>();
+        let partition = |id: &Uuid| config.partition_of(PartitionFamily::Flow, id.as_bytes()).index;
+        let anywhere = place(&Runs::new(config));
+        assert_eq!(place(&near), anywhere);
+
+        homes.set(vec![3, 77, 255]);
+        let placed = place(&near);
+        assert_eq!(placed.iter().map(partition).collect::<BTreeSet<_>>(), [3, 77, 255].into());
+        assert!(placed.chunks(RUN as usize).all(|run| run.iter().all(|id| partition(id) == partition(&run[0]))));
+
+        for unusable in [vec![256], Vec::new()] {
+            homes.set(unusable);
+            assert_eq!(place(&near), anywhere);
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::time::TimestampMs;
 use uuid::Uuid;
 
 /// Names an attempt within its partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct AttemptKey {
     /// The execution's uuid.
     pub execution: Uuid,

@@ -5,7 +5,19 @@ use crate::time::TimestampMs;
 use std::sync::Arc;
 
 /// A key within its namespace and partition.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    bincode::Encode,
+    bincode::Decode,
+    serde::Serialize,
+    serde::Deserialize,
+)]
 pub struct IdempotencyKey {
     /// Keys of different namespaces do not meet.
     pub namespace: Namespace,

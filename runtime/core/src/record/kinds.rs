@@ -19,7 +19,7 @@ macro_rules! kinds {
         /// The kinds of kept records. The number opens every name and never changes.
         ///
         /// Format 1 used 2 to 5 for waitpoints and signals, named without their execution. Those numbers stay reserved.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
         #[repr(u8)]
         pub enum KeptKind {
             /// The waits of an execution.
@@ -89,7 +89,7 @@ macro_rules! kinds {
         }
 
         /// A [`Named`] record of any kind.
-        #[derive(Clone, Debug, PartialEq)]
+        #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
         pub enum NamedRecord {
             $(#[doc = concat!("A `", stringify!($kind), "`.")] $kind(Arc<$type>),)*
         }
@@ -120,6 +120,8 @@ macro_rules! kinds {
         $(impl Stored for $type {
             const KIND: &'static str = stringify!($kind);
         }
+
+        crate::wire::serde_as_stored!($type);
 
         impl Kinded for $type {
             const KEPT: KeptKind = KeptKind::$kind;

@@ -4,7 +4,7 @@ use crate::ids::{AttemptId, LeaseEpoch, LeaseFence, LeaseId, NodeId, RequestId, 
 use crate::time::TimestampMs;
 
 /// The kind of holder that runs a leased execution.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode, serde::Serialize, serde::Deserialize)]
 pub enum Holder {
     /// A worker of another process; only time tells that it is gone.
     Remote,

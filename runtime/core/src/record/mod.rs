@@ -59,7 +59,7 @@ use uuid::Uuid;
 pub const INLINE_RESULT_BYTES_MAX: usize = 256;
 
 /// Names a record within its partition.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub enum RecordKey {
     /// An execution, by its uuid.
     Execution(Uuid),
@@ -105,7 +105,7 @@ impl RecordKey {
 }
 
 /// A record of any kind.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub enum Record {
     /// An execution.
     Execution(Arc<Execution>),

@@ -27,11 +27,12 @@ pub trait Named: Kinded {
 }
 
 /// The key of a [`Named`] record.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct NamedKey {
     /// The kind.
     pub kind: KeptKind,
     /// The name after the byte of the kind.
+    #[serde(with = "crate::wire::binary")]
     pub name: Arc<[u8]>,
 }
 

@@ -9,7 +9,20 @@ use std::sync::Arc;
 pub const INLINE_PAYLOAD_BYTES_MAX: usize = 256;
 
 /// Names a signal within its execution.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    bincode::Encode,
+    bincode::Decode,
+    serde::Serialize,
+    serde::Deserialize,
+)]
 pub struct SignalKey {
     /// The waitpoint it was sent to.
     pub waitpoint_id: WaitpointId,
@@ -84,7 +97,19 @@ impl Signal {
 }
 
 /// Names what an idempotency key of signals stands for.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    bincode::Encode,
+    bincode::Decode,
+    serde::Serialize,
+    serde::Deserialize,
+)]
 pub struct SignalDedupKey {
     /// Keys of different waitpoints do not meet.
     pub waitpoint_id: WaitpointId,

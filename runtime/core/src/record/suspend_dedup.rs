@@ -51,7 +51,7 @@ pub struct SuspendDetails {
 }
 
 /// Answer of `suspend` and `suspend_by_triple`.
-#[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode, serde::Serialize, serde::Deserialize)]
 pub enum SuspendOutcome {
     /// The lease was given back; the execution waits.
     Suspended {
@@ -77,7 +77,7 @@ impl SuspendOutcome {
 }
 
 /// Names what an idempotency key of suspends stands for.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct SuspendDedupKey {
     /// Keys of different executions do not meet.
     pub execution: Uuid,

@@ -10,7 +10,7 @@ use std::fmt;
 use std::sync::Arc;
 
 /// Why an execution is suspended, as its worker says.
-#[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode, serde::Serialize, serde::Deserialize)]
 pub enum SuspensionReason {
     /// It needs a signal.
     WaitingForSignal,
@@ -209,7 +209,7 @@ pub struct BoundWaitpoint {
 }
 
 /// When a suspension is out of time, and what happens then.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode, serde::Serialize, serde::Deserialize)]
 pub struct SuspensionTimeout {
     /// When.
     pub at: TimestampMs,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// Names a record of suspension within its partition. Each `Uuid` is an execution's.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub enum WaitKey {
     /// The waits of an execution, by the execution's uuid.
     Waits(Uuid),
@@ -51,7 +51,7 @@ impl WaitKey {
 }
 
 /// A record of suspension.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
 pub enum WaitRecord {
     /// The waits of an execution.
     Waits(Arc<Waits>),

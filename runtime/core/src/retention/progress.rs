@@ -13,7 +13,19 @@ use uuid::Uuid;
 const MARKS: u64 = 32;
 
 /// A place in the index by time of completion.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, bincode::Encode, bincode::Decode)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    bincode::Encode,
+    bincode::Decode,
+    serde::Serialize,
+    serde::Deserialize,
+)]
 pub struct Place(pub TimestampMs, pub ExecutionId);
 
 impl Place {
@@ -24,7 +36,7 @@ impl Place {
 }
 
 /// The last place that each class gives up, at one moment.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Cuts {
     /// The moment.
     pub at: TimestampMs,

@@ -14,7 +14,7 @@ use std::sync::Arc;
 /// another partition), `flow_not_found`, `flow_already_terminal`,
 /// `execution_not_found`, `already_member_of_different_flow` and
 /// `invalid_input` (the flow is full).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct AddExecutionToFlow {
     /// Which flow.
     pub flow_id: FlowId,

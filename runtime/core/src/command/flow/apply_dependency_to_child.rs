@@ -23,7 +23,7 @@ use crate::state::EligibilityState;
 /// staged, or staged otherwise), `flow_already_terminal` and
 /// `edge_group_already_fired`. A dependency that is applied already is
 /// recognised before all but the first two.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ApplyDependencyToChild {
     /// Which flow.
     pub flow_id: FlowId,

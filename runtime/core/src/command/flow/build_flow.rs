@@ -30,13 +30,14 @@ pub(super) const NOT_SEALED: &str = "the flow is not sealed";
 pub const UNSEALED_MS_MAX: u64 = 600_000;
 
 /// A node of a declared flow.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct NewNode {
     /// The member's declared name.
     pub name: String,
     /// The execution to create.
     pub create: CreateExecution,
     /// Its join; all must succeed without one.
+    #[serde(default, with = "crate::wire::join")]
     pub policy: Option<EdgeGroupPolicy>,
 }
 
@@ -47,7 +48,7 @@ pub struct NewNode {
 /// never begun), `flow_already_terminal` (cancelled, or not sealed in time),
 /// what `create_execution` refuses, `invalid_input` (an id that is taken, a
 /// node of another partition, sizes) and `execution_not_in_flow`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct BuildFlow {
     /// Which flow.
     pub flow_id: FlowId,
@@ -70,7 +71,7 @@ pub struct BuildFlow {
 }
 
 /// Answer of `build_flow`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct BuildOutcome {
     /// True if this part was already stored, so nothing changed.
     pub repeated: bool,

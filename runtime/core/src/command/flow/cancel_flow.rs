@@ -32,7 +32,7 @@ pub const CANCEL_WAIT_MS_MAX: u64 = 300_000;
 
 /// Arguments of `cancel_flow_header`. Refused, in this order, with
 /// `invalid_input` (reason), `invalid_grace_ms` and `flow_not_found`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CancelFlowHeader {
     /// Which flow.
     pub flow_id: FlowId,
@@ -46,7 +46,7 @@ pub struct CancelFlowHeader {
 
 /// Arguments of `cancel_flow`. Refused, in this order, with `invalid_input`
 /// (reason) and `flow_not_found`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CancelFlow {
     /// Which flow.
     pub flow_id: FlowId,
@@ -182,7 +182,7 @@ impl DecideFlow for CancelFlow {
 /// Arguments of `ack_cancel_member`: somebody ended a member, or found that
 /// there is nothing to end. A member that has not ended stays selected all the
 /// same. Never refused.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct AckCancelMember {
     /// Which flow.
     pub flow_id: FlowId,

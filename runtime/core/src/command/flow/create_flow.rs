@@ -7,7 +7,7 @@ use crate::ids::{FlowId, Namespace};
 use crate::record::flow::{Flow, FlowKey, FlowSummary};
 
 /// Arguments of `create_flow`. Refused with `invalid_input` (texts).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CreateFlow {
     /// Which flow.
     pub flow_id: FlowId,
@@ -20,7 +20,7 @@ pub struct CreateFlow {
 }
 
 /// Answer of `create_flow`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum CreateFlowOutcome {
     /// It exists now.
     Created {

@@ -8,7 +8,7 @@ use crate::record::flow::FlowKey;
 use crate::state::OwnershipState;
 
 /// Arguments of `evaluate_flow_eligibility`. Never refused.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct EvaluateFlowEligibility {
     /// The flow the execution is thought to be in.
     pub flow_id: FlowId,
@@ -84,7 +84,7 @@ impl DecideFlow for EvaluateFlowEligibility {
 ///
 /// The commits that move members keep the counts, so nothing is left to
 /// project; the answer tells whether there is anything to see.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ProjectFlowSummary {
     /// Which flow.
     pub flow_id: FlowId,

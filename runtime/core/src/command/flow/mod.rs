@@ -86,13 +86,13 @@ fn header(flow_id: FlowId) -> [RecordKey; 2] {
 macro_rules! flow_commands {
     ($($name:ident => $outcome:ty, $wire:literal;)+) => {
         /// Every operation on one flow, with its arguments.
-        #[derive(Clone, Debug)]
+        #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
         pub enum FlowCommand {
             $(#[doc = concat!("`", $wire, "`.")] $name(Box<$name>),)+
         }
 
         /// The answers, one kind per operation.
-        #[derive(Clone, Debug, PartialEq)]
+        #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
         pub enum FlowReply {
             $(#[doc = concat!("Of `", $wire, "`.")] $name($outcome),)+
         }

@@ -13,7 +13,7 @@ use crate::view::Need;
 /// Compares the counts of a flow with the states of its members. The outcome is true if they were wrong.
 ///
 /// One step reads all members, so no move can come between the count and the repair.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RecountFlow {
     /// The flow.
     pub flow_id: FlowId,

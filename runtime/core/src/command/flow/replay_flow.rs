@@ -20,7 +20,7 @@ use serde::Serialize;
 /// `flow_not_found` and `flow_already_terminal` (cancelled). Refused because of
 /// a member, which the message names, with `invalid_dependency`,
 /// `execution_not_terminal` and `max_replays_exhausted`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ReplayFlow {
     /// The flow.
     pub flow_id: FlowId,
@@ -34,7 +34,7 @@ pub struct ReplayFlow {
 }
 
 /// A member that runs again.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, serde::Deserialize)]
 pub struct ReplayedMember {
     /// The execution.
     pub execution_id: ExecutionId,
@@ -43,7 +43,7 @@ pub struct ReplayedMember {
 }
 
 /// Answer of `replay_flow`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum ReplayFlowOutcome {
     /// These members run again, upstreams first.
     Replayed(Vec<ReplayedMember>),

@@ -16,7 +16,7 @@ use crate::state::TerminalOutcome;
 /// Arguments of `resolve_dependency`. Refused with `invalid_input` (an
 /// outcome that is none) and `invalid_dependency` (not applied), in this
 /// order.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ResolveDependency {
     /// Which flow.
     pub flow_id: FlowId,
@@ -64,7 +64,7 @@ impl DecideFlow for ResolveDependency {
 }
 
 /// Arguments of `cascade_completion`. Never refused.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CascadeCompletion {
     /// The flow the completion names.
     pub flow_id: FlowId,
@@ -104,14 +104,14 @@ impl DecideFlow for CascadeCompletion {
 
 /// Arguments of `advance_flow`: one bounded turn of what is left to do.
 /// Never refused. The owner's own.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct AdvanceFlow {
     /// Which flow.
     pub flow_id: FlowId,
 }
 
 /// Answer of `advance_flow`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Advanced {
     /// True if another step is due now.
     pub more: bool,

@@ -11,7 +11,7 @@ use crate::ids::{ExecutionId, FlowId};
 /// Refused, in this order, with `flow_not_found`, `invalid_input` (the
 /// policy), `execution_not_in_flow` and `invalid_input` (dependencies are
 /// staged).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SetEdgeGroupPolicy {
     /// Which flow.
     pub flow_id: FlowId,

@@ -11,7 +11,7 @@ use std::sync::Arc;
 ///
 /// Refused, in this order, with `invalid_tag_key`, `invalid_input` (value),
 /// `flow_not_found` and `invalid_input` (too many tags).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SetFlowTag {
     /// Which flow.
     pub flow_id: FlowId,

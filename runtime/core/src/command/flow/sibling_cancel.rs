@@ -11,7 +11,7 @@ use crate::record::flow::FlowKey;
 use crate::view::Need;
 
 /// Arguments of `drain_sibling_cancel_group`. Never refused.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct DrainSiblingCancelGroup {
     /// Which flow.
     pub flow_id: FlowId,
@@ -62,7 +62,7 @@ impl DecideFlow for DrainSiblingCancelGroup {
 
 /// Arguments of `reconcile_sibling_cancel_group`. Never refused; cancels
 /// nothing.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ReconcileSiblingCancelGroup {
     /// Which flow.
     pub flow_id: FlowId,

@@ -18,7 +18,7 @@ use crate::record::flow::FlowKey;
 /// downstream), `cycle_detected`, `dependency_already_exists`,
 /// `not_runnable` (the downstream has ended) and `invalid_input` (the flow is
 /// full).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct StageDependencyEdge {
     /// Which flow.
     pub flow_id: FlowId,

@@ -12,7 +12,7 @@ use crate::time::TimestampMs;
 use crate::view::View;
 
 /// Arguments of `claim_execution`.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ClaimExecution {
     /// Which execution.
     pub execution_id: ExecutionId,

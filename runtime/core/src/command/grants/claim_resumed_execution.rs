@@ -17,7 +17,7 @@ use crate::view::View;
 /// `not_a_resumed_execution`, `execution_not_leaseable` (not eligible now, or
 /// another attempt), `invalid_claim_grant` and `claim_grant_expired`, which
 /// deletes the grant.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ClaimResumedExecution {
     /// Which execution.
     pub execution_id: ExecutionId,

@@ -19,7 +19,7 @@ use crate::view::View;
 /// `execution_not_found`, `execution_not_eligible`, `grant_already_exists`,
 /// `execution_not_in_eligible_set` (it stands in another lane) and
 /// `capability_mismatch`, which leaves a mark on the execution.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct IssueClaimGrant {
     /// Which execution.
     pub execution_id: ExecutionId,

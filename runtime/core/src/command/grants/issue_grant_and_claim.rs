@@ -22,7 +22,7 @@ pub const OPERATOR_IDENTITY: &str = "operator";
 /// attempt or `execution_not_in_eligible_set` for any other that is not
 /// eligible now, and `execution_not_in_eligible_set` (it stands in another
 /// lane).
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct IssueGrantAndClaim {
     /// Which execution.
     pub execution_id: ExecutionId,

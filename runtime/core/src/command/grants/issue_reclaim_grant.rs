@@ -16,7 +16,7 @@ use crate::view::View;
 /// Refused with `invalid_input` (texts), `execution_not_found` and
 /// `grant_already_exists`; the other obstacles are outcomes. The checks run
 /// in the order: reclaimable, grant, cap, capabilities.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct IssueReclaimGrant {
     /// Which execution.
     pub execution_id: ExecutionId,
@@ -37,7 +37,7 @@ pub struct IssueReclaimGrant {
 }
 
 /// Answer of `issue_reclaim_grant`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum IssueReclaimOutcome {
     /// The worker may reclaim it.
     Granted {

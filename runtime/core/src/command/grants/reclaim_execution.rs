@@ -27,7 +27,7 @@ pub(super) const NOT_RECLAIMABLE: &str = "execution_not_reclaimable";
 /// Refused with `invalid_input` (lease time 0, policy text) and
 /// `execution_not_found`; the other obstacles are outcomes. The checks run in
 /// the order: reclaimable, grant, cap.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ReclaimExecution {
     /// Which execution.
     pub execution_id: ExecutionId,
@@ -48,7 +48,7 @@ pub struct ReclaimExecution {
 }
 
 /// Answer of `reclaim_execution`.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum ReclaimOutcome {
     /// The worker has it.
     Claimed(ClaimedExecution),

@@ -48,7 +48,7 @@ pub(in crate::command) fn follow(view: &mut View<'_>) -> Result<(), EngineError>
 }
 
 /// Decides a claim or a grant that the limits of its execution allow.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct Admitted {
     /// The execution.
     pub execution_id: ExecutionId,
@@ -82,7 +82,7 @@ impl Step for Admitted {
 }
 
 /// Makes a refused execution wait for its limit. One that lost its lease stays active, but is not offered.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct HoldBack {
     /// The execution.
     pub execution_id: ExecutionId,
@@ -118,7 +118,7 @@ impl Step for HoldBack {
 }
 
 /// Offers waiters to workers again, and answers the number that still waited. They hold no slot yet.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct WakeWaiters {
     /// The partition that decides.
     pub home: Partition,
@@ -160,7 +160,7 @@ impl Step for WakeWaiters {
 }
 
 /// Voids the tickets of slots whose executions do not run, and answers the effects that free them.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct AuditSlots {
     /// The partition that decides.
     pub home: Partition,

@@ -70,7 +70,7 @@ fn defined<'a>(books: &'a mut Books<'_, '_>, id: BudgetId) -> Result<&'a mut Bud
 }
 
 /// Creates a budget. Earlier usage under its id counts.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct DefineBudget {
     /// The partition that decides.
     pub home: Partition,
@@ -94,7 +94,7 @@ impl DefineBudget {
 }
 
 /// Changes the definition of a budget.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct AdjustBudget {
     /// The partition that decides.
     pub home: Partition,
@@ -127,7 +127,7 @@ impl AdjustBudget {
 }
 
 /// Sets the usage of a budget to zero. Reservations, ledgers and receipts stay.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ResetUsage {
     /// The partition that decides.
     pub home: Partition,
@@ -149,7 +149,7 @@ impl ResetUsage {
 }
 
 /// Creates a quota policy.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct DefineQuota {
     /// The partition that decides.
     pub home: Partition,
@@ -171,7 +171,7 @@ impl DefineQuota {
 }
 
 /// Changes the definition of a quota policy.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct AdjustQuota {
     /// The partition that decides.
     pub home: Partition,
@@ -204,7 +204,7 @@ impl AdjustQuota {
 }
 
 /// Deletes the definition and the usage of a limit. Slots stay until their leases end.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct DeleteLimit {
     /// The partition that decides.
     pub home: Partition,

@@ -8,7 +8,7 @@ use crate::partition::Partition;
 use crate::record::limits::{AUDIT_MS, Budget, Gate, LimitId, Quota, QuotaTerms, Slot, Slots};
 
 /// The reason why a limit keeps an execution from starting.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Refusal {
     /// The limit.
     pub limit: LimitId,
@@ -32,7 +32,7 @@ pub type Ruling = Result<Option<u64>, Refusal>;
 pub type Ask = (ExecutionId, Gate);
 
 /// Returns the refusal of a spent budget. It changes nothing.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct CheckBudget {
     /// The partition that decides.
     pub home: Partition,
@@ -54,7 +54,7 @@ fn seat(quota: &mut Quota, slots: &mut Slots, id: ExecutionId, slot: Slot) {
 }
 
 /// Takes a slot for each execution for which a quota policy has room.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct TakeSlots {
     /// The partition that decides.
     pub home: Partition,
@@ -115,7 +115,7 @@ pub enum AdmissionOutcome {
 }
 
 /// Takes a slot for an outside scheduler.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct TakeGuard {
     /// The partition that decides.
     pub home: Partition,

@@ -46,7 +46,7 @@ pub enum UsageOutcome {
 }
 
 /// The way in which amounts count.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub enum Spending {
     /// As usage.
     Report,
@@ -62,7 +62,7 @@ pub enum Spending {
 pub type Spent = Box<(UsageOutcome, Option<Stop>)>;
 
 /// Counts or reserves amounts.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SpendBudget {
     /// The partition that decides.
     pub home: Partition,

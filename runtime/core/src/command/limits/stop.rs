@@ -13,7 +13,7 @@ use std::sync::Arc;
 const CAUSE: &str = "budget_exceeded";
 
 /// Carries out the order of a budget. It changes nothing once that lease has ended.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct StopLease(pub Stop);
 
 impl Step for StopLease {

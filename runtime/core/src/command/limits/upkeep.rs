@@ -13,7 +13,7 @@ use crate::time::TimestampMs;
 use std::sync::Arc;
 
 /// Applies effects in the partition of their limits.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ApplyEffects {
     /// The partition that decides.
     pub home: Partition,
@@ -76,7 +76,7 @@ fn free(books: &mut Books<'_, '_>, quota: QuotaPolicyId, id: ExecutionId, unused
 }
 
 /// Removes the receipts, reservations and ledgers of due alarms, and alarms that belong to no record.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ExpireRecords {
     /// The partition that decides.
     pub home: Partition,
@@ -116,7 +116,7 @@ impl ExpireRecords {
 }
 
 /// Ends a turn of upkeep: counts its results, resets a due budget and sets the next alarm.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct TendLimit {
     /// The partition that decides.
     pub home: Partition,
@@ -163,7 +163,7 @@ impl TendLimit {
 }
 
 /// Compares the counters of a limit with its records. Answers if they were wrong, or `None` if it has changed.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RecountLimit {
     /// The partition that decides.
     pub home: Partition,

@@ -19,7 +19,7 @@ use std::sync::Arc;
 const ATTEMPTS_AT_ONCE: u32 = 8;
 
 /// Removes those of some executions that are due and belong to no flow.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RemoveExecutions {
     /// The partition.
     pub partition: Partition,
@@ -30,7 +30,7 @@ pub struct RemoveExecutions {
 }
 
 /// The outcome of [`RemoveExecutions`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct Swept {
     /// The number of executions that can no longer be found.
     pub executions: u64,
@@ -111,7 +111,7 @@ fn delete(view: &mut View<'_>, execution: &Execution, now: TimestampMs) {
 }
 
 /// Deletes records of a hidden execution. Nothing adds to them, so a scan of the store finds them all.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct PurgeExecution {
     /// The execution.
     pub execution_id: ExecutionId,

@@ -58,7 +58,7 @@ pub(in crate::command) fn refuse_removed(view: &mut View<'_>, command: &FlowComm
 }
 
 /// Sets or clears the time of a flow.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct KeepFlow {
     /// The flow.
     pub flow_id: FlowId,
@@ -86,7 +86,7 @@ impl Step for KeepFlow {
 }
 
 /// Judges one page of a flow's members, or takes one step of its removal.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct RemoveFlow {
     /// The flow.
     pub flow_id: FlowId,
@@ -97,14 +97,14 @@ pub struct RemoveFlow {
 }
 
 /// States that the members from a page on are due. It holds while the summary is unchanged.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FlowChecked {
     summary: Arc<FlowSummary>,
     page: u32,
 }
 
 /// The outcome of [`RemoveFlow`].
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub struct FlowSwept {
     /// Set if more members must be judged.
     pub checked: Option<FlowChecked>,

@@ -60,7 +60,7 @@ pub(super) fn free_key(view: &mut View<'_>, key: IdempotencyKey, now: TimestampM
 }
 
 /// Deletes due reminders whose subjects were judged, and frees the keys among them.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct DismissReminders {
     /// The partition.
     pub partition: Partition,

@@ -10,7 +10,7 @@ use crate::retention::{Keep, LANE_RULES_MAX, RetentionRules, SweepProgress};
 use std::sync::Arc;
 
 /// One rule and its new limits.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub enum RuleChange {
     /// The rule of the store.
     Executions(Keep),
@@ -21,7 +21,7 @@ pub enum RuleChange {
 }
 
 /// Replaces one rule and returns all.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ChangeRetention {
     /// The format in which the store was made.
     pub born_format: u32,
@@ -56,7 +56,7 @@ impl Step for ChangeRetention {
 }
 
 /// Stores the progress of the sweep.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct SaveSweep(pub SweepProgress);
 
 impl Step for SaveSweep {

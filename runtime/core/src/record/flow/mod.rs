@@ -25,7 +25,7 @@ use uuid::Uuid;
 
 /// Names a record of a flow within its partition. Members are named by the
 /// uuids of their executions.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub enum FlowKey {
     /// The header.
     Flow(FlowId),
@@ -90,7 +90,7 @@ impl FlowKey {
 macro_rules! flow_records {
     ($($name:ident, $type:ident, $kind:literal, $doc:literal, |$record:ident| $key:expr;)+) => {
         /// A record of a flow, of any kind.
-        #[derive(Clone, Debug, PartialEq)]
+        #[derive(Clone, Debug, PartialEq, serde::Serialize, serde::Deserialize)]
         pub enum FlowRecord {
             $(#[doc = $doc] $name(Arc<$type>),)+
         }
@@ -106,6 +106,8 @@ macro_rules! flow_records {
             impl Stored for $type {
                 const KIND: &'static str = $kind;
             }
+
+            crate::wire::serde_as_stored!($type);
 
             impl From<$type> for FlowRecord {
                 fn from(record: $type) -> Self {

@@ -26,7 +26,7 @@ pub enum StopWork {
 }
 
 /// The definition of a budget.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct BudgetTerms {
     /// The hard limits, each above 0.
     pub hard_limits: Amounts,
@@ -49,7 +49,7 @@ pub struct BudgetTerms {
 }
 
 /// An order to end the lease of an execution that breached a budget.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct Stop {
     /// The budget.
     pub budget_id: BudgetId,

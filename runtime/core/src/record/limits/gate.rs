@@ -7,7 +7,7 @@ use bincode::{Decode, Encode};
 use uuid::Uuid;
 
 /// A budget or a quota policy.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub enum LimitId {
     /// A budget.
     Budget(BudgetId),
@@ -42,7 +42,7 @@ impl LimitId {
 }
 
 /// The standing of an execution with its limits.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct Gate {
     /// Grows with each admission and each wait. A ticket that is not above it is void.
     pub turn: u64,

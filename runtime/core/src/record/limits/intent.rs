@@ -12,7 +12,7 @@ use crate::state::OwnershipState;
 use bincode::{Decode, Encode};
 
 /// A change that one partition asks of another. A repeat does no harm.
-#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub enum Effect {
     /// Adds a waiter.
     Wait(Waiter),

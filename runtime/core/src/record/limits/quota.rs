@@ -21,7 +21,7 @@ const PATIENCE_MS: u64 = 250;
 const WINDOW_PARTS: u64 = 64;
 
 /// The definition of a quota policy.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct QuotaTerms {
     /// The length of the window.
     pub window_seconds: u64,
@@ -190,7 +190,7 @@ impl Timed for Quota {
 }
 
 /// The right of one execution to run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode, serde::Serialize, serde::Deserialize)]
 pub struct Slot {
     /// The turn that it admits. It is 0 for a slot of `check_admission`.
     pub ticket: u64,

@@ -1,4 +1,4 @@
-//! Turns the words of an answer into the `&'static str` that the contract's types hold.
+//! Turns the words of a message into the `&'static str` that errors and outcomes hold.
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};

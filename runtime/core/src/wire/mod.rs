@@ -1,0 +1,142 @@
+//! The binary form in which nodes exchange commands, replies and errors.
+//!
+//! It is MessagePack with fields and variants by name, so that two releases can read each other. The Rust names of
+//! commands, replies and errors are therefore part of the protocol. `tests/wire` holds samples that fail on a rename.
+//!
+//! - Nothing is lost. An invalid argument arrives as it was given, and the owner's rule refuses it.
+//! - Payloads travel as bytes. A stored record travels as the bytes that a store keeps, see [`stored`].
+//! - An unknown field of an answer is ignored. A request with an unknown field or command is refused whole, because
+//!   the owner would otherwise run the work without a limit that it does not know.
+//! - A missing `Option` is `None`.
+
+pub(crate) mod condition;
+mod fields;
+mod intern;
+mod shape;
+pub mod stored;
+
+pub(crate) use fields::{Word, binary, join, secret, word};
+pub use intern::intern;
+pub(crate) use stored::serde_as_stored;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::command::{Command, Reply};
+use crate::error::{BackendErrorKind, EngineError};
+use crate::ids::NodeId;
+use crate::time::TimestampMs;
+
+/// The version of the protocol that this build speaks.
+pub const PROTOCOL: u32 = 1;
+
+/// The most characters that an error quotes. A name in a refused message may have any length.
+const FAULT_CHARS_MAX: usize = 200;
+
+/// Encodes a request or an answer.
+///
+/// # Errors
+///
+/// `invalid_input` for a record over the size limit, or a resume condition over 1,024 levels deep.
+pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Bytes, EngineError> {
+    rmp_serde::to_vec_named(value)
+        .map(Bytes::from)
+        .map_err(|error| EngineError::invalid_input(fault("cannot be sent to another node", &error)))
+}
+
+/// Decodes an answer and ignores its unknown fields.
+///
+/// # Errors
+///
+/// A transport error of the kind `protocol`. The request may have taken effect.
+pub fn decode_answer<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError> {
+    shape::check(bytes).map_err(|error| unreadable(&error))?;
+    rmp_serde::from_slice(bytes).map_err(|error| unreadable(&error))
+}
+
+/// Decodes a request.
+///
+/// # Errors
+///
+/// `invalid_input` that names the unknown field, the unknown variant or what else is wrong.
+pub fn decode_request<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError> {
+    shape::check(bytes).map_err(|error| refused(&error))?;
+    let mut unknown = None;
+    let mut note = |path: serde_ignored::Path<'_>| {
+        unknown.get_or_insert_with(|| path.to_string());
+    };
+    let decoded = serde_ignored::deserialize(&mut rmp_serde::Deserializer::from_read_ref(bytes), &mut note);
+    match unknown {
+        Some(path) => Err(refused(&format_args!("unknown field `{path}`"))),
+        None => decoded.map_err(|error| refused(&error)),
+    }
+}
+
+fn refused(error: &dyn std::fmt::Display) -> EngineError {
+    EngineError::invalid_input(fault("request of another node", error))
+}
+
+fn unreadable(error: &dyn std::fmt::Display) -> EngineError {
+    let message = fault("answer of another node", error);
+    EngineError::Transport { backend: "peer", kind: BackendErrorKind::Protocol, message }
+}
+
+fn fault(subject: &str, error: &dyn std::fmt::Display) -> String {
+    format!("{subject}: {error}").chars().take(FAULT_CHARS_MAX).collect()
+}
+
+/// A request to decide commands.
+///
+/// Use its own functions: they keep the code for all commands from being compiled again in the calling crate.
+#[derive(Clone, Debug, Deserialize)]
+pub struct Commands {
+    /// The partition time after which the owner must not begin them.
+    pub deadline: TimestampMs,
+    /// The commands, in the order of their outcomes.
+    pub commands: Vec<Command>,
+}
+
+impl Commands {
+    /// Encodes the request without copying the commands. Fails as [`encode`] does.
+    #[inline(never)]
+    pub fn encode(deadline: TimestampMs, commands: &[&Command]) -> Result<Bytes, EngineError> {
+        #[derive(Serialize)]
+        struct Borrowed<'a> {
+            deadline: TimestampMs,
+            commands: &'a [&'a Command],
+        }
+        encode(&Borrowed { deadline, commands })
+    }
+
+    /// Decodes the request. Fails as [`decode_request`] does.
+    #[inline(never)]
+    pub fn decode(bytes: &[u8]) -> Result<Self, EngineError> {
+        decode_request(bytes)
+    }
+}
+
+/// The answer to one forwarded command.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum Outcome {
+    /// The command was decided, and its changes are durable.
+    Decided(Reply),
+    /// The command failed with this error.
+    Failed(EngineError),
+    /// The node does not own the partition and decided nothing. Names the owner and its epoch, if they are known.
+    Elsewhere(Option<(NodeId, u64)>),
+}
+
+impl Outcome {
+    /// Encodes the answer to [`Commands`]. Fails as [`encode`] does.
+    #[inline(never)]
+    pub fn encode_all(outcomes: &[Self]) -> Result<Bytes, EngineError> {
+        encode(outcomes)
+    }
+
+    /// Decodes the answer to [`Commands`]. Fails as [`decode_answer`] does.
+    #[inline(never)]
+    pub fn decode_all(bytes: &[u8]) -> Result<Vec<Self>, EngineError> {
+        decode_answer(bytes)
+    }
+}
