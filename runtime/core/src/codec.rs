@@ -68,10 +68,6 @@ impl Stored for Event {
     const KIND: &'static str = "event";
 }
 
-crate::wire::serde_as_stored!(Execution, Attempt, Idempotency, Lane, Keyring);
-crate::wire::serde_as_stored!(Waits, Waitpoint, WaitpointOwner, Suspended, SuspendDedup);
-crate::wire::serde_as_stored!(Signal, SignalBytes, SignalDedup);
-
 const fn config() -> impl bincode::config::Config {
     bincode::config::standard().with_limit::<RECORD_BYTES_MAX>()
 }

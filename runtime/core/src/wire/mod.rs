@@ -1,7 +1,8 @@
 //! The binary form in which nodes exchange commands, replies and errors.
 //!
 //! It is MessagePack with fields and variants by name, so that two releases can read each other. The Rust names of
-//! commands, replies and errors are therefore part of the protocol. `tests/wire` holds samples that fail on a rename.
+//! commands, replies and errors are therefore part of the protocol.
+//! A rename fails on the samples in `tests/protocols`.
 //!
 //! - Nothing is lost. An invalid argument arrives as it was given, and the owner's rule refuses it.
 //! - Payloads travel as bytes. A stored record travels as the bytes that a store keeps, see [`stored`].
@@ -12,10 +13,12 @@
 pub(crate) mod condition;
 mod fields;
 mod intern;
+pub(crate) mod join;
+pub(crate) mod secret;
 mod shape;
 pub mod stored;
 
-pub(crate) use fields::{Word, binary, join, secret, word};
+pub(crate) use fields::{Word, binary, word};
 pub use intern::intern;
 pub(crate) use stored::serde_as_stored;
 

@@ -9,6 +9,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serializer, de, ser};
 
 use crate::codec::{self, Stored};
+use crate::record::{
+    Attempt, Execution, Idempotency, Lane, Signal, SignalBytes, SignalDedup, SuspendDedup, Suspended, Waitpoint,
+    WaitpointOwner, Waits,
+};
+use crate::token::Keyring;
 
 /// A record, or an `Arc` of one.
 pub trait Field {
@@ -74,3 +79,8 @@ macro_rules! serde_as_stored {
 }
 
 pub(crate) use serde_as_stored;
+
+// The other kinds get it from the tables that declare them.
+serde_as_stored!(Execution, Attempt, Idempotency, Lane, Keyring);
+serde_as_stored!(Waits, Waitpoint, WaitpointOwner, Suspended, SuspendDedup);
+serde_as_stored!(Signal, SignalBytes, SignalDedup);

@@ -148,6 +148,7 @@ impl World {
             }
         };
         checks::check_decision(command, &decision, &memory);
+        crate::wire::check_exchange(command, &decision.outcome);
         (decision, asked)
     }
 

@@ -26,3 +26,4 @@ mod tag;
 mod timeout;
 mod waits;
 mod walk;
+mod wire;

@@ -1,0 +1,13 @@
+//! Carries a secret. The type itself has no serde form, so that no settings or report can print it by accident.
+
+use serde::{Deserialize, Deserializer, Serializer};
+
+use crate::token::SecretHex;
+
+pub(crate) fn serialize<S: Serializer>(secret: &SecretHex, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.serialize_str(secret.reveal())
+}
+
+pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SecretHex, D::Error> {
+    String::deserialize(deserializer).map(SecretHex::new)
+}

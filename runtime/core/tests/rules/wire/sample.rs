@@ -1,0 +1,197 @@
+//! Draws values of every type that travels, valid or not, without the help of their serde forms.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use leasehold_core::bulk::{BulkAction, BulkRefusal, BulkState};
+use leasehold_core::capability::CapabilitySet;
+use leasehold_core::command::{Admit, AppendFrame, AppendFrameOutcome, FlowChecked};
+use leasehold_core::flow::StateCounts;
+use leasehold_core::record::flow::{FlowRecord, FlowSummary};
+use leasehold_core::record::{self, NamedRecord, Record, WaitRecord};
+use leasehold_core::retention::{self, SweepProgress};
+use leasehold_core::stream::{self, Frame, FrameId};
+use leasehold_core::tail::Tail;
+use leasehold_core::time::{Rfc3339, TimestampMs};
+use leasehold_core::token::{SecretHex, WaitpointToken};
+use leasehold_core::{ids, inbox, search, state, wire};
+use leasehold_programs::Dice;
+use serde_json::json;
+
+use crate::fixture::World;
+
+/// The source of samples. It notes the variants that it draws.
+pub struct Draw {
+    dice: Dice,
+    /// Keeps values short and sets every `Option`, for the samples that are checked in.
+    plain: bool,
+    /// Every variant of the enums that were met.
+    pub known: RefCell<BTreeSet<&'static str>>,
+    /// The variants that were drawn.
+    pub reached: RefCell<BTreeSet<&'static str>>,
+}
+
+impl Draw {
+    pub fn awkward(seed: u64) -> Self {
+        Self { dice: Dice::new(seed), plain: false, known: RefCell::default(), reached: RefCell::default() }
+    }
+
+    pub fn plain(seed: u64) -> Self {
+        Self { plain: true, ..Self::awkward(seed) }
+    }
+
+    pub fn any<T: Sample>(&self) -> T {
+        T::sample(self)
+    }
+
+    /// Makes one of the named variants.
+    pub fn variant<T>(&self, variants: &[Variant<T>]) -> T {
+        if !self.known.borrow().contains(variants[0].0) {
+            self.known.borrow_mut().extend(variants.iter().map(|(name, _)| *name));
+        }
+        let (name, make) = self.dice.pick(variants);
+        self.reached.borrow_mut().insert(name);
+        make(self)
+    }
+
+    fn pick<T: Clone>(&self, plain: T, awkward: &[T]) -> T {
+        if self.plain || self.dice.one_in(3) { plain } else { self.dice.pick(awkward) }
+    }
+
+    fn several<T: Sample, C: FromIterator<T>>(&self) -> C {
+        (0..self.pick(1, &[0, 2])).map(|_| self.any()).collect()
+    }
+}
+
+pub type Variant<T> = (&'static str, fn(&Draw) -> T);
+
+pub trait Sample: Sized {
+    fn sample(draw: &Draw) -> Self;
+}
+
+macro_rules! samples {
+    ($draw:ident; $($($type:ty),+ => $make:expr;)+) => {$($(
+        impl $crate::wire::sample::Sample for $type {
+            fn sample($draw: &$crate::wire::sample::Draw) -> Self {
+                let _ = $draw;
+                $make
+            }
+        }
+    )+)+};
+}
+
+macro_rules! structs {
+    ($($name:ident { $($field:tt)* })+) => {
+        $crate::wire::sample::samples! { draw; $($name => Self { $($field: draw.any()),* };)+ }
+    };
+}
+
+macro_rules! enums {
+    ($($name:ident { $($variant:ident $({ $($field:tt)* })?),+ $(,)? })+) => {$(
+        impl $crate::wire::sample::Sample for $name {
+            fn sample(draw: &$crate::wire::sample::Draw) -> Self {
+                let value = draw.variant(&[$((concat!(stringify!($name), "::", stringify!($variant)), |_draw| {
+                    Self::$variant $({ $($field: _draw.any()),* })?
+                })),+]);
+                // Does not compile if the list lacks a variant.
+                match value { $(Self::$variant { .. })|+ => value }
+            }
+        }
+    )+};
+}
+
+macro_rules! operations {
+    ($($command:ident $reply:ident { $($name:ident)+ })+) => {$(
+        $crate::wire::sample::enums! { $command { $($name { 0 }),+ } $reply { $($name { 0 }),+ } }
+    )+};
+}
+
+pub(super) use {enums, operations, samples, structs};
+
+samples! {
+    draw;
+    () => ();
+    bool => draw.dice.one_in(2);
+    u8, u16, u32, u64, usize, i32, i64 => draw.pick(draw.dice.below(100) as Self, &[0, Self::MIN, Self::MAX]);
+    f64 => draw.pick(0.5, &[0.1, -0.0, f64::NAN, f64::INFINITY]);
+    &'static str => draw.pick("a", &["", "\0", "é\u{10ffff} \"\n", "operator_override", "manual_pause", "{\"retry\":"]);
+    String, Arc<str> => draw.any::<&str>().into();
+    Arc<[u8]> => draw.any::<Vec<u8>>().into();
+    Bytes => Bytes::from_static(draw.pick(b"\xff\0", &[b"", b"\0", b"{\"retry\":", b"{ \"a\" : 1.0 }"]));
+    uuid::Uuid => draw.dice.uuid();
+    ids::AttemptId, ids::BudgetId, ids::BulkId, ids::EdgeId, ids::FlowId, ids::LeaseId, ids::NodeId, ids::QuotaPolicyId,
+        ids::RequestId, ids::SignalId, ids::SuspensionId, ids::WaitpointId => Self::from_uuid(draw.any());
+    ids::LaneId, ids::Namespace, ids::WorkerId, ids::WorkerInstanceId => Self::new(draw.pick("n", &[" {a}: "]));
+    ids::AttemptIndex, ids::LeaseEpoch => Self(draw.any());
+    ids::ExecutionId => Self::from_parts(draw.any(), draw.any());
+    FrameId => Self { ms: draw.any(), seq: draw.any() };
+    search::Place, retention::Place => Self(draw.any(), draw.any());
+    BulkAction, BulkState, record::CloseReason, record::Requester, record::ResumeTarget, record::ResumeTrigger,
+        record::TimeoutBehavior, state::AttemptType, state::BlockingReason, state::LaneState, state::LifecyclePhase,
+        state::PublicState, state::TerminalOutcome, stream::FrameEncoding, stream::FrameKind, stream::StreamMode
+        => draw.dice.pick(Self::ALL);
+    SecretHex, WaitpointToken => Self::new(draw.any::<&str>());
+    StateCounts, SweepProgress => Self::default();
+    Rfc3339 => Self(TimestampMs(draw.dice.below(1 << 42) as i64));
+    CapabilitySet => Self::parse_required(draw.pick(&["gpu"][..], &[&[], &["a\u{a0}", "b"]]).iter().copied()).unwrap();
+    Admit => {
+        // The inbox takes only a valid command. Under another id it becomes an error.
+        let create = World::new().create_args();
+        let id = if draw.any() { create.execution_id } else { draw.any() };
+        Self::new(draw.any(), id, &inbox::encode(&create).unwrap())
+    };
+    AppendFrame => {
+        let mut append = Self::new(draw.any(), draw.any(), draw.any::<Vec<Frame>>());
+        append.sequence = draw.any();
+        append
+    };
+    Frame => {
+        let mut frame = Self::default();
+        (frame.payload, frame.encoding, frame.kind, frame.mode) = (draw.any(), draw.any(), draw.any(), draw.any());
+        (frame.frame_type, frame.correlation_id, frame.patch_kind) = (draw.any(), draw.any(), draw.any());
+        (frame.ttl_ms, frame.maxlen_floor, frame.maxlen_ceiling) = (draw.any(), draw.any(), draw.any());
+        frame.ema_alpha = draw.any();
+        frame
+    };
+    Record => match draw.dice.below(4) {
+        0 => Self::Lane(draw.any()),
+        1 => Self::Wait(WaitRecord::Keyring(Arc::default())),
+        2 => Self::Flow(FlowRecord::Edge(draw.any())),
+        _ => Self::Named(NamedRecord::Budget(draw.any())),
+    };
+    record::KeptKind => draw.dice.pick(Self::NAMED);
+    // The last three have no public constructor.
+    AppendFrameOutcome => serde_json::from_value(json!({
+        "stream_id": draw.any::<FrameId>(),
+        "frame_count": draw.any::<u64>(),
+        "summary_version": draw.any::<Option<u64>>(),
+    }))
+    .unwrap();
+    BulkRefusal => serde_json::from_value(json!({ "execution_id": draw.any::<ids::ExecutionId>(), "error": "e" })).unwrap();
+    FlowChecked => wire::decode_answer(&wire::encode(&draw.any::<(FlowSummary, u32)>()).unwrap()).unwrap();
+}
+
+macro_rules! containers {
+    ($draw:ident; $([$($bounds:tt)+] $type:ty => $make:expr;)+) => {$(
+        impl<$($bounds)+> Sample for $type {
+            fn sample($draw: &Draw) -> Self {
+                $make
+            }
+        }
+    )+};
+}
+
+containers! {
+    draw;
+    [T: Sample] Box<T> => Self::new(draw.any());
+    [T: Sample] Arc<T> => Self::new(draw.any());
+    [T: Sample] Option<T> => draw.pick(true, &[true, false]).then(|| draw.any());
+    [T: Sample] Vec<T> => draw.several();
+    [T: Sample + Ord] BTreeSet<T> => draw.several();
+    [K: Sample + Ord, V: Sample] BTreeMap<K, V> => draw.several::<(K, V), _>();
+    [A: Sample, B: Sample] (A, B) => (draw.any(), draw.any());
+    [T: Sample, E: Sample] Result<T, E> => if draw.any() { Ok(draw.any()) } else { Err(draw.any()) };
+    [T: Sample + Clone + Default + PartialEq] Tail<T> => Self::new(draw.any());
+}
