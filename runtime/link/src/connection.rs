@@ -1,0 +1,125 @@
+//! Opens the connection of one lane, and replaces it when it ends.
+
+use crate::proof::{self, Refusal};
+use crate::settings::{self, CONNECT_LIMIT, RETRY_PAUSE};
+use crate::{Duplex, Endpoint, Failure, lock};
+use bytes::Bytes;
+use futures::FutureExt;
+use futures::channel::oneshot;
+use futures::future::Shared;
+use h2::client::SendRequest;
+use leasehold_core::ids::NodeId;
+use std::io;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+/// The two ends of a link.
+pub(crate) struct Ends {
+    pub endpoint: Endpoint,
+    pub peer: NodeId,
+    pub address: String,
+}
+
+/// The connection of a lane, from its first use until [`Connection::close`].
+#[derive(Default)]
+pub(crate) struct Connection(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    closed: bool,
+    /// The number of the latest attempt.
+    number: u64,
+    attempt: Option<Attempt>,
+    /// A task for each attempt, which then drives its connection. A retired connection finishes its streams.
+    tasks: JoinSet<()>,
+}
+
+type Attempt = Shared<oneshot::Receiver<Result<SendRequest<Bytes>, Failed>>>;
+
+#[derive(Clone)]
+struct Failed {
+    text: String,
+    retry_at: Duration,
+}
+
+impl Connection {
+    /// Returns the current connection with its number, and connects if there is none.
+    pub async fn sender(&self, ends: &Arc<Ends>) -> Result<(u64, SendRequest<Bytes>), Failure> {
+        let (number, attempt) = self.attempt(ends)?;
+        match attempt.await {
+            Ok(Ok(sender)) => Ok((number, sender)),
+            Ok(Err(failed)) => Err(Failure::Unsent(failed.text)),
+            Err(oneshot::Canceled) => Err(Failure::reset()),
+        }
+    }
+
+    /// Stops using a connection for new requests.
+    pub fn retire(&self, number: u64) {
+        let mut state = lock(&self.0);
+        if state.number == number {
+            state.attempt = None;
+        }
+    }
+
+    /// Drops the sockets without a farewell, and refuses further use.
+    pub fn close(&self) {
+        let mut state = lock(&self.0);
+        state.closed = true;
+        state.tasks.abort_all();
+    }
+
+    fn attempt(&self, ends: &Arc<Ends>) -> Result<(u64, Attempt), Failure> {
+        let mut state = lock(&self.0);
+        if state.closed {
+            return Err(Failure::reset());
+        }
+        if let Some(attempt) = &state.attempt
+            && !is_spent(attempt, ends)
+        {
+            return Ok((state.number, attempt.clone()));
+        }
+        while state.tasks.try_join_next().is_some() {}
+        let (report, attempt) = oneshot::channel();
+        let attempt = attempt.shared();
+        state.tasks.spawn(run(ends.clone(), report));
+        state.number += 1;
+        state.attempt = Some(attempt.clone());
+        Ok((state.number, attempt))
+    }
+}
+
+/// Returns whether an attempt has failed and its pause is over.
+fn is_spent(attempt: &Attempt, ends: &Ends) -> bool {
+    if attempt.peek().is_none() {
+        // The outcome becomes visible by a poll, and all its callers may have left.
+        drop(attempt.clone().now_or_never());
+    }
+    match attempt.peek() {
+        None | Some(Ok(Ok(_))) => false,
+        Some(Ok(Err(failed))) => failed.retry_at <= ends.endpoint.clock.monotonic(),
+        Some(Err(oneshot::Canceled)) => true,
+    }
+}
+
+async fn run(ends: Arc<Ends>, report: oneshot::Sender<Result<SendRequest<Bytes>, Failed>>) {
+    let Ends { endpoint, peer, address } = &*ends;
+    match endpoint.within(CONNECT_LIMIT, connect(&ends)).await.unwrap_or(Err(Refusal::Silence)) {
+        Ok((sender, connection)) => {
+            drop(report.send(Ok(sender)));
+            if let Err(error) = connection.await {
+                tracing::debug!(%peer, address, %error, "a connection to another node ended");
+            }
+        }
+        Err(refusal) => {
+            let text = format!("cannot connect to node {peer} at {address}: {refusal}");
+            drop(report.send(Err(Failed { text, retry_at: endpoint.clock.monotonic() + RETRY_PAUSE })));
+        }
+    }
+}
+
+async fn connect(ends: &Ends) -> Result<(SendRequest<Bytes>, h2::client::Connection<Box<dyn Duplex>>), Refusal> {
+    let mut io = ends.endpoint.network.connect(&ends.address).await?;
+    proof::offer(&ends.endpoint, ends.peer, &mut *io).await?;
+    Ok(settings::client().handshake(io).await.map_err(io::Error::other)?)
+}

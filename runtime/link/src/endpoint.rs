@@ -1,0 +1,44 @@
+//! The identity and the surroundings of one end of a link.
+
+use crate::Network;
+use leasehold_backend::{Clock, Entropy};
+use leasehold_core::ids::NodeId;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// One life of a node as an end of links.
+#[derive(Clone)]
+pub struct Endpoint {
+    /// Opens and accepts connections.
+    pub network: Arc<dyn Network>,
+    /// Measures every time limit.
+    pub clock: Arc<dyn Clock>,
+    /// Makes the nonces of the proof.
+    pub entropy: Arc<dyn Entropy>,
+    /// The id of the cluster's store.
+    pub store: Uuid,
+    /// The id of this life of the node.
+    pub node: NodeId,
+    /// The secret that all nodes of the cluster share.
+    pub secret: Arc<[u8]>,
+}
+
+impl Endpoint {
+    /// Runs `work` for at most `limit`.
+    pub(crate) async fn within<T>(&self, limit: Duration, work: impl Future<Output = T>) -> Option<T> {
+        let until = self.clock.monotonic().saturating_add(limit);
+        tokio::select! {
+            biased;
+            outcome = work => Some(outcome),
+            () = self.clock.sleep_until(until) => None,
+        }
+    }
+}
+
+impl fmt::Debug for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Endpoint").field("store", &self.store).field("node", &self.node).finish_non_exhaustive()
+    }
+}

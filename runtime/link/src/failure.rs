@@ -1,0 +1,43 @@
+//! The ways in which a call fails.
+
+use h2::Reason;
+use thiserror::Error;
+
+/// A failed call, by what the caller may do next.
+#[derive(Clone, Debug, Error, PartialEq, Eq)]
+pub enum Failure {
+    /// The request certainly never reached the handler. The text names cause and remedy.
+    #[error("{0}")]
+    Unsent(String),
+    /// The lane had no room in time. The request was not sent.
+    #[error("too many calls to the other node are unanswered; try again later")]
+    Crowded,
+    /// The handler answered with this error, or the request is over the size limit.
+    #[error("{0}")]
+    Refused(String),
+    /// The request may have reached the handler.
+    #[error("{0}")]
+    Broken(String),
+}
+
+impl Failure {
+    /// Classifies the error of a stream that has no response yet.
+    pub(crate) fn unanswered(error: h2::Error) -> Self {
+        if error.is_reset() && error.is_remote() && error.reason() == Some(Reason::REFUSED_STREAM) {
+            return Self::Unsent("the other node has too many open requests; try again later".into());
+        }
+        Self::broken(error)
+    }
+
+    pub(crate) fn broken(error: h2::Error) -> Self {
+        Self::Broken(if error.is_reset() {
+            format!("the other node dropped the request before the end of its answer ({error})")
+        } else {
+            format!("the connection to the other node ended before the end of the answer ({error})")
+        })
+    }
+
+    pub(crate) fn reset() -> Self {
+        Self::Unsent("the link was reset before the request was sent; send it again".into())
+    }
+}

@@ -1,0 +1,47 @@
+//! Carries calls between the nodes of a cluster.
+//!
+//! ```text
+//!  Link ── control connection ──▶ serve ──▶ Handler
+//!       ── data connection ─────▶
+//!
+//!  a connection:  Network (TCP, TLS or pipes) → proof of the secret → HTTP/2
+//! ```
+//!
+//! Messages are opaque bytes. A call is `POST /internal/v1/<route>` on a stream of its own.
+//! A link never repeats a request that it has sent. [`Failure`] states whether the handler may have seen it.
+//!
+//! Time and randomness come from the [`Endpoint`]. On [`Pipes`] and one thread, a seed repeats a run.
+
+mod answers;
+mod connection;
+mod endpoint;
+mod failure;
+mod link;
+mod message;
+mod network;
+mod pipes;
+mod proof;
+mod respond;
+mod room;
+mod serve;
+mod settings;
+#[cfg(feature = "tcp")]
+mod tcp;
+
+pub use answers::Answers;
+pub use endpoint::Endpoint;
+pub use failure::Failure;
+pub use link::{Lane, Link};
+pub use network::{Duplex, Incoming, Network};
+pub use pipes::Pipes;
+pub use respond::{Answer, Handler};
+pub use serve::serve;
+pub use settings::{CALL_BYTES_MAX, CALLS_MAX, MESSAGE_BYTES_MAX, QUESTIONS_MAX};
+#[cfg(feature = "tcp")]
+pub use tcp::{Tcp, Tls, local_address_towards};
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

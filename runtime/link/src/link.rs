@@ -1,0 +1,172 @@
+//! The caller's side: one node's calls to one other.
+
+use crate::connection::{Connection, Ends};
+use crate::message::{self, ITEMS, Kind, MSGPACK, PATH_PREFIX};
+use crate::room::{Place, Room};
+use crate::{Answers, Endpoint, Failure, MESSAGE_BYTES_MAX, lock};
+use bytes::Bytes;
+use h2::RecvStream;
+use h2::client::ResponseFuture;
+use http::header::{ACCEPT, CONTENT_TYPE};
+use http::{HeaderValue, Request, Response, StatusCode};
+use leasehold_core::ids::NodeId;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use std::{fmt, mem};
+
+/// One of the two connections of a link. Each has its own bounds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Lane {
+    /// Small messages that a payload must never delay.
+    Control,
+    /// Messages with payloads.
+    Data,
+}
+
+/// The connections to one life of another node. Dropping the link closes them.
+///
+/// The first request of a lane opens its connection, and concurrent callers share that attempt.
+/// For 100 ms after a failed attempt, callers get its error at once.
+/// Concurrent requests may reach the handler in any order.
+pub struct Link {
+    ends: Arc<Ends>,
+    wait: Duration,
+    lanes: [Mutex<Arc<Channel>>; 2],
+}
+
+/// The state of a lane between two resets.
+struct Channel {
+    room: Room,
+    connection: Connection,
+    waiting: AtomicUsize,
+}
+
+impl Link {
+    /// Creates a link without connecting. A call waits at most `wait` for room in its lane.
+    pub fn new(endpoint: Endpoint, peer: NodeId, address: String, wait: Duration) -> Self {
+        let lanes = [Channel::new(), Channel::new()].map(Mutex::new);
+        Self { ends: Arc::new(Ends { endpoint, peer, address }), wait, lanes }
+    }
+
+    /// Sends a request and returns its one answer. Dropping the future resets the stream.
+    ///
+    /// [`CALLS_MAX`](crate::CALLS_MAX) and [`CALL_BYTES_MAX`](crate::CALL_BYTES_MAX) bound the unanswered calls.
+    /// Once the connection stands, a call has no time limit.
+    pub async fn call(&self, lane: Lane, route: &'static str, body: Bytes) -> Result<Bytes, Failure> {
+        check_size(&body)?;
+        let channel = self.channel(lane);
+        let _waiting = Waiting::count(&channel.waiting);
+        let place = channel.room.for_call(body.len(), &self.ends.endpoint, self.wait).await?;
+        let response = self.send(&channel, route, MSGPACK, body, &place).await?;
+        read_outcome(response.await.map_err(Failure::unanswered)?).await
+    }
+
+    /// Sends a standing question, and returns when the handler has taken it.
+    ///
+    /// A refusal that the handler has ready is returned here; a later one comes from [`Answers::next`].
+    /// Questions do not count as calls. Beyond [`QUESTIONS_MAX`](crate::QUESTIONS_MAX) they fail at once.
+    pub async fn open(&self, lane: Lane, route: &'static str, body: Bytes) -> Result<Answers, Failure> {
+        check_size(&body)?;
+        let channel = self.channel(lane);
+        let place = channel.room.for_question()?;
+        let response = self.send(&channel, route, ITEMS, body, &place).await?;
+        let response = response.await.map_err(Failure::unanswered)?;
+        if response.status() == StatusCode::OK {
+            return Ok(Answers::new(response.into_body(), place));
+        }
+        Err(read_outcome(response).await.expect_err("only status 200 carries an answer"))
+    }
+
+    /// Closes both connections without waiting for the peer. Later requests connect anew.
+    ///
+    /// Sent requests end with [`Failure::Broken`]. Those that wait for room or a connection end with
+    /// [`Failure::Unsent`].
+    pub fn reset(&self) {
+        for lane in &self.lanes {
+            let channel = mem::replace(&mut *lock(lane), Channel::new());
+            channel.room.close();
+            channel.connection.close();
+        }
+    }
+
+    /// Returns the number of unanswered calls, including those that wait for room or a connection.
+    pub fn waiting(&self, lane: Lane) -> usize {
+        self.channel(lane).waiting.load(Ordering::Relaxed)
+    }
+
+    fn channel(&self, lane: Lane) -> Arc<Channel> {
+        lock(&self.lanes[lane as usize]).clone()
+    }
+
+    async fn send(
+        &self,
+        channel: &Channel,
+        route: &str,
+        accept: &'static str,
+        body: Bytes,
+        place: &Place,
+    ) -> Result<ResponseFuture, Failure> {
+        // A connection that has ended, or has used up its stream ids, takes no request. A new one then does.
+        for _ in 0..2 {
+            let request = request(route, accept)?;
+            let (number, mut sender) = channel.connection.sender(&self.ends).await?;
+            let Ok((response, mut stream)) = sender.send_request(request, false) else {
+                channel.connection.retire(number);
+                continue;
+            };
+            // An error here means that the stream has ended, and the response reports why.
+            drop(stream.send_data(place.attach(body), true));
+            return Ok(response);
+        }
+        let Ends { peer, address, .. } = &*self.ends;
+        Err(Failure::Unsent(format!("node {peer} at {address} closed a new connection; its log may name the cause")))
+    }
+}
+
+impl fmt::Debug for Link {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Ends { peer, address, .. } = &*self.ends;
+        f.debug_struct("Link").field("peer", peer).field("address", address).finish_non_exhaustive()
+    }
+}
+
+impl Channel {
+    fn new() -> Arc<Self> {
+        Arc::new(Self { room: Room::new(), connection: Connection::default(), waiting: AtomicUsize::new(0) })
+    }
+}
+
+/// Counts a call until it is dropped.
+struct Waiting<'a>(&'a AtomicUsize);
+
+impl<'a> Waiting<'a> {
+    fn count(counter: &'a AtomicUsize) -> Self {
+        counter.fetch_add(1, Ordering::Relaxed);
+        Self(counter)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+fn check_size(body: &Bytes) -> Result<(), Failure> {
+    if body.len() > MESSAGE_BYTES_MAX { Err(Failure::Refused(message::too_large("request"))) } else { Ok(()) }
+}
+
+fn request(route: &str, accept: &'static str) -> Result<Request<()>, Failure> {
+    Request::post(["http://node", PATH_PREFIX, route].concat())
+        .header(CONTENT_TYPE, HeaderValue::from_static(MSGPACK))
+        .header(ACCEPT, HeaderValue::from_static(accept))
+        .body(())
+        .map_err(|_| Failure::Unsent(format!("the route {route:?} is no path; use letters, digits and underscores")))
+}
+
+async fn read_outcome(response: Response<RecvStream>) -> Result<Bytes, Failure> {
+    let kind = Kind::of_status(response.status());
+    let body = message::read_body(response.into_body()).await.map_err(Failure::broken)?;
+    kind.outcome(body.ok_or_else(|| Failure::Broken(message::too_large("answer")))?)
+}

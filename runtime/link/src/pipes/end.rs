@@ -1,0 +1,108 @@
+//! Reads and writes one end of a connection in memory.
+
+use super::Pipes;
+use crate::lock;
+use bytes::Bytes;
+use leasehold_backend::Sleep;
+use std::io::{self, ErrorKind};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+const WIRE_BYTES_MAX: usize = 1 << 20;
+
+pub(super) struct End {
+    pipes: Pipes,
+    /// The wire that this end reads. It writes to `wire ^ 1`.
+    wire: u64,
+    /// The wait for a delayed chunk, with its time of arrival.
+    delayed: Option<(Duration, Sleep)>,
+}
+
+impl End {
+    pub fn new(pipes: Pipes, wire: u64) -> Self {
+        Self { pipes, wire, delayed: None }
+    }
+}
+
+impl AsyncRead for End {
+    fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let Self { pipes, wire: id, delayed } = self.get_mut();
+        loop {
+            let now = pipes.0.clock.monotonic();
+            let mut world = lock(&pipes.0.world);
+            let wire = world.wires.get(id).ok_or(ErrorKind::ConnectionReset)?;
+            let arrival = wire.chunks.front().and_then(|(sent, _)| world.arrival(&wire.from, &wire.to, *sent));
+            let wire = world.wires.get_mut(id).ok_or(ErrorKind::ConnectionReset)?;
+            if arrival.is_some_and(|at| at <= now) {
+                let chunk = &mut wire.chunks[0].1;
+                let taken = chunk.split_to(chunk.len().min(buffer.remaining()));
+                // The end of the stream stays in place for later reads.
+                if chunk.is_empty() && !taken.is_empty() {
+                    wire.chunks.pop_front();
+                }
+                buffer.put_slice(&taken);
+                wire.bytes -= taken.len();
+                wire.wake();
+                *delayed = None;
+                return Poll::Ready(Ok(()));
+            }
+            wire.reader = Some(cx.waker().clone());
+            drop(world);
+            delayed.take_if(|(until, _)| Some(*until) != arrival);
+            let Some(at) = arrival else { return Poll::Pending };
+            ready!(delayed.get_or_insert_with(|| (at, pipes.0.clock.sleep_until(at))).1.as_mut().poll(cx));
+            *delayed = None;
+        }
+    }
+}
+
+impl AsyncWrite for End {
+    fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
+        let now = self.pipes.0.clock.monotonic();
+        let mut world = lock(&self.pipes.0.world);
+        let wire = world.wires.get_mut(&(self.wire ^ 1)).filter(|wire| !wire.ended).ok_or(ErrorKind::BrokenPipe)?;
+        // The writer learns of a closed end only by reading, so that a cut hides the close too.
+        if wire.reader_gone || bytes.is_empty() {
+            return Poll::Ready(Ok(bytes.len()));
+        }
+        let length = bytes.len().min(WIRE_BYTES_MAX - wire.bytes);
+        if length == 0 {
+            wire.writer = Some(cx.waker().clone());
+            return Poll::Pending;
+        }
+        wire.chunks.push_back((now, Bytes::copy_from_slice(&bytes[..length])));
+        wire.bytes += length;
+        wire.wake();
+        Poll::Ready(Ok(length))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let now = self.pipes.0.clock.monotonic();
+        if let Some(wire) = lock(&self.pipes.0.world).wires.get_mut(&(self.wire ^ 1)) {
+            wire.end(now);
+        }
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl Drop for End {
+    fn drop(&mut self) {
+        let now = self.pipes.0.clock.monotonic();
+        let mut world = lock(&self.pipes.0.world);
+        let Some(out) = world.wires.get_mut(&(self.wire ^ 1)) else { return };
+        out.end(now);
+        if out.reader_gone {
+            world.disconnect(self.wire);
+        } else if let Some(wire) = world.wires.get_mut(&self.wire) {
+            wire.reader_gone = true;
+            wire.chunks.clear();
+            wire.wake();
+        }
+    }
+}

@@ -1,0 +1,76 @@
+//! Connects and accepts at one address of a network in memory.
+
+use super::Pipes;
+use super::end::End;
+use crate::{Duplex, Incoming, Network, lock};
+use async_trait::async_trait;
+use std::future::ready;
+use std::io::{self, ErrorKind};
+
+pub(super) struct Port {
+    pub pipes: Pipes,
+    pub address: String,
+    pub life: u64,
+}
+
+impl Port {
+    /// Waits as long as a packet takes that is sent now.
+    async fn travel(&self, from: &str, to: &str) {
+        let inner = &*self.pipes.0;
+        let sent = inner.clock.monotonic();
+        loop {
+            let changed = inner.changed.notified();
+            let arrival = lock(&inner.world).arrival(from, to, sent);
+            match arrival {
+                None => changed.await,
+                Some(at) if at <= inner.clock.monotonic() => return,
+                Some(at) => tokio::select! {
+                    biased;
+                    () = inner.clock.sleep_until(at) => {}
+                    () = changed => {}
+                },
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl Network for Port {
+    async fn connect(&self, address: &str) -> io::Result<Box<dyn Duplex>> {
+        self.travel(&self.address, address).await;
+        let wire = {
+            let mut world = lock(&self.pipes.0.world);
+            if world.removed.get(&self.address).is_some_and(|last| self.life <= *last) {
+                return Err(ErrorKind::NetworkDown.into());
+            }
+            world.connect(&self.address, address)
+        };
+        let end = wire.map(|wire| End::new(self.pipes.clone(), wire));
+        self.pipes.0.changed.notify_waiters();
+        self.travel(address, &self.address).await;
+        Ok(Box::new(end.ok_or(ErrorKind::ConnectionRefused)?))
+    }
+
+    async fn accept(&self) -> io::Result<Incoming> {
+        loop {
+            let changed = self.pipes.0.changed.notified();
+            let wire = (lock(&self.pipes.0.world).listeners.get_mut(&self.address))
+                .filter(|listener| listener.life == self.life)
+                .and_then(|listener| listener.backlog.pop_front());
+            if let Some(wire) = wire {
+                let end: Box<dyn Duplex> = Box::new(End::new(self.pipes.clone(), wire));
+                return Ok(Box::pin(ready(Ok(end))));
+            }
+            changed.await;
+        }
+    }
+}
+
+impl Drop for Port {
+    fn drop(&mut self) {
+        let mut world = lock(&self.pipes.0.world);
+        if world.listeners.get(&self.address).is_some_and(|listener| listener.life == self.life) {
+            world.stop_listening(&self.address);
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! Proves to each end of a new connection that the other knows the cluster's secret.
+//!
+//! ```text
+//!  caller                                           server
+//!    ── MAGIC, store, caller, server, nonce ──────────▶
+//!    ◀───────────────── MAGIC, verdict, node, nonce ──
+//!    ── tag("caller") ────────────────────────────────▶
+//!    ◀─────────────────────── verdict, tag("server") ──
+//! ```
+//!
+//! A tag is HMAC-SHA-256 over its label, the caller's first message and the server's nonce.
+//! The caller proves first, so a stranger who connects gets no tag to try secrets against.
+//! All messages have a fixed size. HTTP/2 starts after them, so a stranger never reaches its parser.
+//! The proof does not protect later bytes; TLS does.
+
+use crate::{Duplex, Endpoint};
+use hmac::{Hmac, KeyInit, Mac};
+use leasehold_core::ids::NodeId;
+use sha2::Sha256;
+use std::io::{self, ErrorKind};
+use thiserror::Error;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use uuid::Uuid;
+
+/// Opens the first message of each side. The digit is the version of the proof.
+const MAGIC: &[u8; 8] = b"LHLINK1\n";
+const CALLER: &[u8] = b"caller";
+const SERVER: &[u8] = b"server";
+const TAG_BYTES: usize = 32;
+/// The bytes that a server reads after a refusal. With the proof's own they stay below 4 KiB.
+const DRAIN_BYTES: u64 = 3968;
+
+const ACCEPTED: u8 = 0;
+const OTHER_PROTOCOL: u8 = 1;
+const OTHER_STORE: u8 = 2;
+const OTHER_NODE: u8 = 3;
+const OTHER_SECRET: u8 = 4;
+
+/// The cause of a failed connection, with its remedy. "It" is the other end.
+#[derive(Debug, Error)]
+pub(crate) enum Refusal {
+    #[error("it has another secret; give all nodes the same cluster.secret")]
+    Secret,
+    #[error("it belongs to another store; check the store and the cluster address of both nodes")]
+    Store,
+    #[error("another node, {0}, listens there; wait for the restart to be noticed, or give each node its own address")]
+    Node(NodeId),
+    #[error(
+        "it calls node {0}, which is not this one; that ends by itself after a restart, unless nodes share an address"
+    )]
+    Callee(NodeId),
+    #[error("it uses TLS and this node does not; set cluster.tls_* on all nodes or on none")]
+    Tls,
+    #[error("it does not speak the protocol between nodes; check that the address is a cluster listener's")]
+    Protocol,
+    #[error("the connection was not established within 2 s; check the network and the load of both nodes")]
+    Silence,
+    #[error("too many connections wait for their proof; close the cluster's port to everything but its nodes")]
+    Evicted,
+    #[error("{}", describe(.0))]
+    Io(io::Error),
+}
+
+impl From<io::Error> for Refusal {
+    fn from(error: io::Error) -> Self {
+        Self::Io(error)
+    }
+}
+
+fn describe(error: &io::Error) -> String {
+    match error.kind() {
+        ErrorKind::ConnectionRefused => "nothing listens there; check that the node runs at that address".into(),
+        ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
+            "it closed the connection before the proof; its log may name the cause".into()
+        }
+        // rustls reports with this kind.
+        ErrorKind::InvalidData => format!("TLS failed ({error}); compare cluster.tls_* on both nodes"),
+        _ => format!("{error}; check the address and the network"),
+    }
+}
+
+/// Runs the caller's side towards `peer`.
+pub(crate) async fn offer(endpoint: &Endpoint, peer: NodeId, io: &mut dyn Duplex) -> Result<(), Refusal> {
+    let ids = [endpoint.store, endpoint.node.as_uuid(), peer.as_uuid()].map(Uuid::into_bytes);
+    let hello = [ids.as_flattened(), &endpoint.entropy.bytes()].concat();
+    write(io, &[MAGIC, &hello]).await?;
+
+    read_magic(io).await?;
+    let [verdict] = read(io).await?;
+    let (node, nonce) = (Uuid::from_bytes(read(io).await?), read(io).await?);
+    match verdict {
+        ACCEPTED => {}
+        OTHER_STORE => return Err(Refusal::Store),
+        OTHER_NODE => return Err(Refusal::Node(node.into())),
+        _ => return Err(Refusal::Protocol),
+    }
+    write(io, &[&tag(endpoint, CALLER, &hello, &nonce).finalize().into_bytes()]).await?;
+
+    if read(io).await? != [ACCEPTED] {
+        return Err(Refusal::Secret);
+    }
+    let theirs: [u8; TAG_BYTES] = read(io).await?;
+    tag(endpoint, SERVER, &hello, &nonce).verify_slice(&theirs).map_err(|_| Refusal::Secret)
+}
+
+/// Runs the server's side and returns the proven caller.
+pub(crate) async fn demand(endpoint: &Endpoint, io: &mut dyn Duplex) -> Result<NodeId, Refusal> {
+    if let Err(refusal) = read_magic(io).await {
+        return refuse(io, &[MAGIC, &[OTHER_PROTOCOL], &[0; 32]], refusal).await;
+    }
+    let hello: [u8; 64] = read(io).await?;
+    let [store, caller, callee] = [0, 1, 2].map(|index| Uuid::from_bytes(hello.as_chunks().0[index]));
+    let node = endpoint.node.as_uuid().into_bytes();
+    if store != endpoint.store {
+        return refuse(io, &[MAGIC, &[OTHER_STORE], &[0; 32]], Refusal::Store).await;
+    }
+    if callee != endpoint.node.as_uuid() {
+        return refuse(io, &[MAGIC, &[OTHER_NODE], &node, &[0; 16]], Refusal::Callee(callee.into())).await;
+    }
+    let nonce = endpoint.entropy.bytes();
+    write(io, &[MAGIC, &[ACCEPTED], &node, &nonce]).await?;
+
+    let theirs: [u8; TAG_BYTES] = read(io).await?;
+    if tag(endpoint, CALLER, &hello, &nonce).verify_slice(&theirs).is_err() {
+        return refuse(io, &[&[OTHER_SECRET]], Refusal::Secret).await;
+    }
+    write(io, &[&[ACCEPTED], &tag(endpoint, SERVER, &hello, &nonce).finalize().into_bytes()]).await?;
+    Ok(caller.into())
+}
+
+/// Waits for a refused caller to close. Closing over unread bytes resets a socket, which can discard the verdict.
+pub(crate) async fn drain(io: &mut dyn Duplex) {
+    drop(tokio::io::copy(&mut io.take(DRAIN_BYTES), &mut tokio::io::sink()).await);
+}
+
+async fn refuse(io: &mut dyn Duplex, verdict: &[&[u8]], refusal: Refusal) -> Result<NodeId, Refusal> {
+    // The refusal is the cause to report, whether or not the caller still reads.
+    drop(write(io, verdict).await);
+    Err(refusal)
+}
+
+/// Returns the state of a tag. Its `verify_slice` compares in constant time.
+fn tag(endpoint: &Endpoint, label: &[u8], hello: &[u8], nonce: &[u8; 16]) -> Hmac<Sha256> {
+    let mac = <Hmac<Sha256> as KeyInit>::new_from_slice(&endpoint.secret).expect("HMAC takes a key of any length");
+    mac.chain_update(MAGIC).chain_update(label).chain_update(hello).chain_update(nonce)
+}
+
+async fn read_magic(io: &mut dyn Duplex) -> Result<(), Refusal> {
+    // A TLS alert has only seven bytes, so the first two decide.
+    let start: [u8; 2] = read(io).await?;
+    if matches!(start, [0x15 | 0x16, 0x03]) {
+        return Err(Refusal::Tls);
+    }
+    if start == MAGIC[..2] && read::<6>(io).await? == MAGIC[2..] { Ok(()) } else { Err(Refusal::Protocol) }
+}
+
+async fn read<const BYTES: usize>(io: &mut dyn Duplex) -> io::Result<[u8; BYTES]> {
+    let mut bytes = [0; BYTES];
+    io.read_exact(&mut bytes).await?;
+    Ok(bytes)
+}
+
+async fn write(io: &mut dyn Duplex, parts: &[&[u8]]) -> io::Result<()> {
+    io.write_all(&parts.concat()).await?;
+    io.flush().await
+}

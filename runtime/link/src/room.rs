@@ -1,0 +1,78 @@
+//! Bounds what one lane has under way.
+
+use crate::{CALL_BYTES_MAX, CALLS_MAX, Endpoint, Failure, QUESTIONS_MAX};
+use bytes::Bytes;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, TryAcquireError};
+
+/// The free room of a lane. Waiting calls get it in the order of their arrival.
+pub(crate) struct Room {
+    calls: Arc<Semaphore>,
+    bytes: Arc<Semaphore>,
+    questions: Arc<Semaphore>,
+}
+
+/// The room of one request. It is free again when the last clone is dropped.
+#[derive(Clone)]
+pub(crate) struct Place {
+    _permits: Arc<(OwnedSemaphorePermit, Option<OwnedSemaphorePermit>)>,
+}
+
+impl Room {
+    pub fn new() -> Self {
+        let [calls, bytes, questions] = [CALLS_MAX, CALL_BYTES_MAX, QUESTIONS_MAX].map(Semaphore::new).map(Arc::new);
+        Self { calls, bytes, questions }
+    }
+
+    /// Takes the room of a call, waiting for at most `wait`.
+    pub async fn for_call(&self, bytes: usize, endpoint: &Endpoint, wait: Duration) -> Result<Place, Failure> {
+        let bytes = bytes.min(CALL_BYTES_MAX) as u32;
+        if let Ok(call) = self.calls.clone().try_acquire_owned()
+            && let Ok(bytes) = self.bytes.clone().try_acquire_many_owned(bytes)
+        {
+            return Ok(Place::new(call, Some(bytes)));
+        }
+        let take = async {
+            let call = self.calls.clone().acquire_owned().await.ok()?;
+            Some(Place::new(call, Some(self.bytes.clone().acquire_many_owned(bytes).await.ok()?)))
+        };
+        endpoint.within(wait, take).await.ok_or(Failure::Crowded)?.ok_or_else(Failure::reset)
+    }
+
+    /// Takes the room of a standing question. It does not wait, because such questions last long.
+    pub fn for_question(&self) -> Result<Place, Failure> {
+        match self.questions.clone().try_acquire_owned() {
+            Ok(question) => Ok(Place::new(question, None)),
+            Err(TryAcquireError::NoPermits) => Err(Failure::Crowded),
+            Err(TryAcquireError::Closed) => Err(Failure::reset()),
+        }
+    }
+
+    /// Ends every wait for room.
+    pub fn close(&self) {
+        for semaphore in [&self.calls, &self.bytes, &self.questions] {
+            semaphore.close();
+        }
+    }
+}
+
+impl Place {
+    fn new(count: OwnedSemaphorePermit, bytes: Option<OwnedSemaphorePermit>) -> Self {
+        Self { _permits: Arc::new((count, bytes)) }
+    }
+
+    /// Keeps the place taken while `body` is queued. Otherwise cancelled calls to a frozen peer would pile up.
+    pub fn attach(&self, body: Bytes) -> Bytes {
+        struct Placed {
+            body: Bytes,
+            _place: Place,
+        }
+        impl AsRef<[u8]> for Placed {
+            fn as_ref(&self) -> &[u8] {
+                &self.body
+            }
+        }
+        Bytes::from_owner(Placed { body, _place: self.clone() })
+    }
+}

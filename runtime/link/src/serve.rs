@@ -1,0 +1,125 @@
+//! The server's side: accepts connections, has them proven and reads their requests.
+
+use crate::proof::{self, Refusal};
+use crate::respond::respond;
+use crate::settings::{self, CONNECT_LIMIT, RETRY_PAUSE};
+use crate::{Duplex, Endpoint, Handler, Incoming, lock};
+use futures::channel::oneshot;
+use leasehold_core::ids::NodeId;
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::mem::{self, Discriminant};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+/// The connections that may wait for their proof. One more closes the oldest, so silent ones lock nobody out.
+const UNPROVEN_MAX: usize = 256;
+/// The least time between two log lines for one kind of refusal.
+const LOG_PAUSE: Duration = Duration::from_secs(10);
+
+/// Accepts connections and answers their requests until it is dropped.
+///
+/// Dropping it aborts its tasks, which closes every connection and drops every [`Answer`](crate::Answer).
+/// Each request runs in a task of its own, so a handler's panic breaks only that request.
+pub async fn serve(endpoint: Endpoint, handler: Handler) -> Infallible {
+    let server = Arc::new(Server { endpoint, handler, logged: Mutex::default() });
+    let mut connections = JoinSet::new();
+    // Dropping a sender closes its connection, unless that is proven.
+    let mut unproven: VecDeque<oneshot::Sender<Infallible>> = VecDeque::new();
+    loop {
+        let accepted = server.endpoint.network.accept().await;
+        while connections.try_join_next().is_some() {}
+        match accepted {
+            Ok(incoming) => {
+                unproven.retain(|place| !place.is_canceled());
+                if unproven.len() == UNPROVEN_MAX {
+                    unproven.pop_front();
+                }
+                let (place, evicted) = oneshot::channel();
+                unproven.push_back(place);
+                connections.spawn(server.clone().run(incoming, evicted));
+            }
+            Err(error) => {
+                if let Some(unlogged) = server.may_log(None) {
+                    tracing::warn!(%error, unlogged, "cannot accept connections from other nodes");
+                }
+                server.endpoint.clock.sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+}
+
+struct Server {
+    endpoint: Endpoint,
+    handler: Handler,
+    logged: Mutex<Vec<Logged>>,
+}
+
+/// The throttle of one kind of log line.
+struct Logged {
+    /// `None` stands for failures to accept.
+    kind: Option<Discriminant<Refusal>>,
+    next_at: Duration,
+    unlogged: u64,
+}
+
+impl Server {
+    async fn run(self: Arc<Self>, incoming: Incoming, evicted: oneshot::Receiver<Infallible>) {
+        let mut refusal = Refusal::Silence;
+        let proven = tokio::select! {
+            biased;
+            proven = self.endpoint.within(CONNECT_LIMIT, self.prove(incoming, &mut refusal)) => proven.flatten(),
+            _ = evicted => {
+                refusal = Refusal::Evicted;
+                None
+            }
+        };
+        if let Some((caller, io)) = proven {
+            if let Err(error) = self.answer(caller, io).await {
+                tracing::debug!(%caller, %error, "a connection from another node ended");
+            }
+        } else if let Some(unlogged) = self.may_log(Some(mem::discriminant(&refusal))) {
+            tracing::warn!(unlogged, "refused a connection to the cluster listener: {refusal}");
+        }
+    }
+
+    /// Returns the proven caller. A refusal goes to `cause`, where it outlasts a time limit during the drain.
+    async fn prove(&self, incoming: Incoming, cause: &mut Refusal) -> Option<(NodeId, Box<dyn Duplex>)> {
+        let mut io = incoming.await.map_err(|error| *cause = error.into()).ok()?;
+        match proof::demand(&self.endpoint, &mut *io).await {
+            Ok(caller) => Some((caller, io)),
+            Err(refusal) => {
+                *cause = refusal;
+                proof::drain(&mut *io).await;
+                None
+            }
+        }
+    }
+
+    async fn answer(&self, caller: NodeId, io: Box<dyn Duplex>) -> Result<(), h2::Error> {
+        let mut connection = settings::server().handshake(io).await?;
+        let mut requests = JoinSet::new();
+        while let Some((request, reply)) = connection.accept().await.transpose()? {
+            while requests.try_join_next().is_some() {}
+            requests.spawn(respond(self.handler.clone(), caller, request, reply));
+        }
+        Ok(())
+    }
+
+    /// Returns the number of lines of this kind left out since the last, or `None` to leave this one out.
+    fn may_log(&self, kind: Option<Discriminant<Refusal>>) -> Option<u64> {
+        let now = self.endpoint.clock.monotonic();
+        let mut logged = lock(&self.logged);
+        let Some(last) = logged.iter_mut().find(|last| last.kind == kind) else {
+            logged.push(Logged { kind, next_at: now + LOG_PAUSE, unlogged: 0 });
+            return Some(0);
+        };
+        if now < last.next_at {
+            last.unlogged += 1;
+            return None;
+        }
+        last.next_at = now + LOG_PAUSE;
+        Some(mem::take(&mut last.unlogged))
+    }
+}

@@ -1,0 +1,68 @@
+//! Reads certificates and keys as people save them.
+
+use rustls::RootCertStore;
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::server::ParsedCertificate;
+use std::io::ErrorKind;
+use std::path::Path;
+
+/// Reads certificates in PEM, or one in DER. `role` names the file in errors.
+fn certificates(role: &str, path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let bytes = read(role, path)?;
+    let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&ascii(&bytes)).collect();
+    let mut found = found.map_err(|_| no_certificate(role, path))?;
+    if found.is_empty() {
+        found.push(bytes.into());
+    }
+    Ok(found)
+}
+
+/// Reads a node's certificate, followed by its intermediates.
+pub(super) fn chain(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let chain = certificates("certificate", path)?;
+    ParsedCertificate::try_from(&chain[0]).map_err(|_| no_certificate("certificate", path))?;
+    Ok(chain)
+}
+
+pub(super) fn authorities(path: &Path) -> Result<RootCertStore, String> {
+    let mut roots = RootCertStore::empty();
+    for certificate in certificates("CA", path)? {
+        roots.add(certificate).map_err(|_| no_certificate("CA", path))?;
+    }
+    Ok(roots)
+}
+
+/// Reads a private key in PEM or DER.
+pub(super) fn key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
+    let bytes = read("key", path)?;
+    let text = ascii(&bytes);
+    let has = |word| String::from_utf8_lossy(&text).contains(word);
+    if has("BEGIN ENCRYPTED") || has("4,ENCRYPTED") {
+        return Err(format!("the key file {} is encrypted; save the key without a password", path.display()));
+    }
+    PrivateKeyDer::from_pem_slice(&text).or_else(|_| PrivateKeyDer::try_from(bytes)).map_err(|_| {
+        format!("the key file {} holds no private key; it needs PEM text with BEGIN PRIVATE KEY", path.display())
+    })
+}
+
+fn no_certificate(role: &str, path: &Path) -> String {
+    format!("the {role} file {} holds no valid certificate; it needs PEM text with BEGIN CERTIFICATE", path.display())
+}
+
+fn read(role: &str, path: &Path) -> Result<Vec<u8>, String> {
+    std::fs::read(path).map_err(|error| {
+        let cause = match error.kind() {
+            ErrorKind::NotFound => "does not exist".into(),
+            ErrorKind::PermissionDenied => "may not be read by this user".into(),
+            ErrorKind::IsADirectory => "is a folder; name the file in it".into(),
+            _ => format!("cannot be read: {error}"),
+        };
+        format!("the {role} file {} {cause}", path.display())
+    })
+}
+
+/// PEM is ASCII, so this removes a byte-order mark and turns UTF-16 into UTF-8.
+fn ascii(bytes: &[u8]) -> Vec<u8> {
+    bytes.iter().copied().filter(|byte| (1..0x80).contains(byte)).collect()
+}

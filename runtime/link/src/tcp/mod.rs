@@ -1,0 +1,87 @@
+//! The network of real sockets.
+
+mod files;
+mod tls;
+
+pub use tls::Tls;
+
+use crate::{Duplex, Incoming, Network};
+use async_trait::async_trait;
+use socket2::{SockRef, TcpKeepalive};
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+
+/// The kernel probes an idle connection this often. A vanished caller then frees its standing questions.
+const KEEPALIVE: Duration = Duration::from_secs(10);
+
+/// TCP, with or without TLS. An address is `host:port`.
+#[derive(Debug)]
+pub struct Tcp {
+    listener: Option<TcpListener>,
+    tls: Option<Tls>,
+}
+
+impl Tcp {
+    /// Listens on `listen`. Port 0 chooses a free port.
+    pub async fn bind(listen: SocketAddr, tls: Option<Tls>) -> io::Result<Self> {
+        Ok(Self { listener: Some(TcpListener::bind(listen).await?), tls })
+    }
+
+    /// Creates a network that only connects. Its `accept` waits for ever.
+    pub fn outbound(tls: Option<Tls>) -> Self {
+        Self { listener: None, tls }
+    }
+
+    /// Returns the listener's address. It fails for [`Self::outbound`].
+    pub fn local_addr(&self) -> io::Result<SocketAddr> {
+        let none = || io::Error::new(ErrorKind::AddrNotAvailable, "an outbound network has no listener");
+        self.listener.as_ref().ok_or_else(none)?.local_addr()
+    }
+}
+
+#[async_trait]
+impl Network for Tcp {
+    async fn connect(&self, address: &str) -> io::Result<Box<dyn Duplex>> {
+        let socket = tuned(TcpStream::connect(address).await?)?;
+        match &self.tls {
+            Some(tls) => tls.connect(socket).await,
+            None => Ok(Box::new(socket)),
+        }
+    }
+
+    async fn accept(&self) -> io::Result<Incoming> {
+        let Some(listener) = &self.listener else { return std::future::pending().await };
+        let (socket, _) = listener.accept().await?;
+        let tls = self.tls.clone();
+        Ok(Box::pin(async move {
+            let socket = tuned(socket)?;
+            match tls {
+                Some(tls) => tls.accept(socket).await,
+                None => Ok(Box::new(socket) as Box<dyn Duplex>),
+            }
+        }))
+    }
+}
+
+fn tuned(socket: TcpStream) -> io::Result<TcpStream> {
+    socket.set_nodelay(true)?;
+    SockRef::from(&socket).set_tcp_keepalive(&TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE))?;
+    Ok(socket)
+}
+
+/// Returns the local address of the route to a server, such as the store. It sends nothing to that server.
+///
+/// It blocks while a host name is resolved.
+pub fn local_address_towards(host_and_port: &str) -> io::Result<IpAddr> {
+    let mut last = io::Error::new(ErrorKind::NotFound, "the host name has no address");
+    for target in host_and_port.to_socket_addrs()? {
+        let any: IpAddr = if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+        match UdpSocket::bind((any, 0)).and_then(|socket| socket.connect(target).and_then(|()| socket.local_addr())) {
+            Ok(local) => return Ok(local.ip()),
+            Err(error) => last = error,
+        }
+    }
+    Err(last)
+}

@@ -1,0 +1,136 @@
+//! Mutual TLS between nodes.
+
+use super::files;
+use crate::Duplex;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use rustls::version::TLS13;
+use rustls::{
+    ClientConfig, DigitallySignedStruct, Error, InvalidMessage, RootCertStore, ServerConfig, SignatureScheme,
+};
+use std::fmt;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::sync::Arc;
+use tokio::net::TcpStream;
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+/// The settings of mutual TLS 1.3. A node shows the same certificate as server and as client.
+///
+/// Each side verifies the other's chain against the configured CA, **but not its name**: addresses of pods change.
+/// Any certificate of that CA passes, so use a CA of the cluster's own.
+/// A certificate that lists extended key usages needs both `serverAuth` and `clientAuth`.
+#[derive(Clone)]
+pub struct Tls {
+    connector: TlsConnector,
+    acceptor: TlsAcceptor,
+}
+
+impl Tls {
+    /// Reads the node's certificate chain, its key and the CA's certificates. An error names file and cause.
+    ///
+    /// A file is DER or PEM. PEM may have a byte-order mark, UTF-16 or CRLF.
+    pub fn from_files(cert: impl AsRef<Path>, key: impl AsRef<Path>, ca: impl AsRef<Path>) -> Result<Self, String> {
+        let (cert, key, ca) = (cert.as_ref(), key.as_ref(), ca.as_ref());
+        let (chain, private, roots) = (files::chain(cert)?, files::key(key)?, Arc::new(files::authorities(ca)?));
+        let (cert, key) = (cert.display(), key.display());
+        let unusable = |error| match error {
+            Error::InconsistentKeys(_) => format!("the key file {key} does not belong to the certificate file {cert}"),
+            error => format!("the key file {key} cannot be used ({error}); use an ECDSA, Ed25519 or RSA key"),
+        };
+        // The provider is named, because the process-wide default belongs to the application.
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
+            .build()
+            .map_err(|error| format!("the CA file {} cannot be used: {error}", ca.display()))?;
+        let servers = Arc::new(AnyName { roots, algorithms: provider.signature_verification_algorithms });
+
+        let mut server = ServerConfig::builder_with_provider(provider.clone())
+            .with_protocol_versions(&[&TLS13])
+            .and_then(|it| it.with_client_cert_verifier(clients).with_single_cert(chain.clone(), private.clone_key()))
+            .map_err(unusable)?;
+        server.send_tls13_tickets = 0;
+        let mut client = ClientConfig::builder_with_provider(provider)
+            .with_protocol_versions(&[&TLS13])
+            .and_then(|it| {
+                it.dangerous().with_custom_certificate_verifier(servers).with_client_auth_cert(chain, private)
+            })
+            .map_err(unusable)?;
+        client.resumption = Resumption::disabled();
+        Ok(Self { connector: Arc::new(client).into(), acceptor: Arc::new(server).into() })
+    }
+
+    pub(super) async fn connect(&self, socket: TcpStream) -> io::Result<Box<dyn Duplex>> {
+        let name = ServerName::from(socket.peer_addr()?.ip());
+        Ok(Box::new(self.connector.connect(name, socket).await.map_err(explain)?))
+    }
+
+    pub(super) async fn accept(&self, socket: TcpStream) -> io::Result<Box<dyn Duplex>> {
+        Ok(Box::new(self.acceptor.accept(socket).await.map_err(explain)?))
+    }
+}
+
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tls").finish_non_exhaustive()
+    }
+}
+
+/// Rewords the common failures of a handshake.
+fn explain(error: io::Error) -> io::Error {
+    let text = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
+        Some(Error::InvalidMessage(InvalidMessage::InvalidContentType)) => "this node uses TLS and the other does not",
+        Some(Error::InvalidCertificate(
+            rustls::CertificateError::UnknownIssuer | rustls::CertificateError::BadSignature,
+        )) => "its certificate is not signed by this node's CA",
+        _ => return error,
+    };
+    io::Error::new(ErrorKind::InvalidData, text)
+}
+
+/// Verifies a server's chain and signature, whatever its name.
+#[derive(Debug)]
+struct AnyName {
+    roots: Arc<RootCertStore>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ServerCertVerifier for AnyName {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        _name: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let certificate = ParsedCertificate::try_from(certificate)?;
+        verify_server_cert_signed_by_trust_anchor(&certificate, &self.roots, intermediates, now, self.algorithms.all)?;
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}
