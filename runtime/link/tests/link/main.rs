@@ -1,0 +1,10 @@
+//! Tests links over pipes under injected time, and over TCP on the loopback address.
+
+mod bounds;
+mod calls;
+mod faults;
+mod pair;
+mod proof;
+mod questions;
+#[cfg(feature = "tcp")]
+mod tcp;
