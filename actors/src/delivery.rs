@@ -132,7 +132,7 @@ impl Router {
         inbox.tasks().await
     }
 
-    /// Claims one execution, trying every partition once from `start` on.
+    /// Claims one execution, trying every partition of this node once from `start` on.
     ///
     /// # Errors
     ///
@@ -142,6 +142,9 @@ impl Router {
         let mut failed = None;
         for step in 0..count {
             let partition = ((u32::from(start) + u32::from(step)) % u32::from(count)) as u16;
+            if self.env().cluster.is_some() && self.routes().get(Partition::flow(partition)).is_none() {
+                continue;
+            }
             let request = ClaimRequest { max: 1, ..request.clone() };
             match self.claim_from(Partition::flow(partition), request).await {
                 Ok(mut tasks) => {
@@ -156,7 +159,8 @@ impl Router {
     }
 }
 
-fn give_back(router: &Router, tasks: Vec<Task>) {
+/// Returns claimed tasks to their queue.
+pub(crate) fn give_back(router: &Router, tasks: Vec<Task>) {
     if tasks.is_empty() {
         return;
     }

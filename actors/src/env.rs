@@ -1,6 +1,7 @@
 //! Defines the environment that all actors share: store, clock, randomness and options.
 
 use crate::cache::Cache;
+use crate::cluster::{Cluster, ClusterOptions};
 use crate::journal::Journal;
 use crate::meters::Meters;
 use crate::reading::Reading;
@@ -185,6 +186,10 @@ pub struct Env {
     pub outside_writers: bool,
     /// Announces new inbox entries from within this process.
     pub announcements: Hinter,
+    /// The runtime of the heartbeats. Without one they share the engine's, whose load may delay them.
+    pub heartbeat_runtime: Option<tokio::runtime::Handle>,
+    /// The node's part in a cluster.
+    pub(crate) cluster: Option<Arc<Cluster>>,
     /// A callback that receives every decision.
     #[cfg(any(test, feature = "chaos"))]
     pub auditor: Option<Auditor>,
@@ -224,9 +229,22 @@ impl Env {
             outside_writers,
             tails: Arc::default(),
             announcements: Hinter::default(),
+            heartbeat_runtime: None,
+            cluster: None,
             #[cfg(any(test, feature = "chaos"))]
             auditor: None,
         }
+    }
+
+    /// Makes the node a member of the cluster on its store.
+    #[must_use]
+    pub fn clustered(mut self, options: ClusterOptions) -> Self {
+        let cluster = Cluster::new(options, self.entropy.uuid());
+        [self.new_flows, self.new_executions] =
+            [(); 2].map(|()| Runs::near(self.options.partitions, cluster.homes.clone()));
+        self.meters.count_only_own();
+        self.cluster = Some(Arc::new(cluster));
+        self
     }
 }
 

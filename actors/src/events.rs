@@ -25,6 +25,8 @@ pub enum Received {
 #[derive(Debug)]
 pub struct Subscription {
     receiver: broadcast::Receiver<Arc<Event>>,
+    /// Has the events of other nodes relayed.
+    pub(crate) attending: Option<crate::log::Attending>,
 }
 
 impl EventHub {
@@ -40,7 +42,7 @@ impl EventHub {
 
     /// Listens from now on.
     pub fn subscribe(&self) -> Subscription {
-        Subscription { receiver: self.sender.subscribe() }
+        Subscription { receiver: self.sender.subscribe(), attending: None }
     }
 
     /// Tells everybody who listens.

@@ -25,9 +25,12 @@
 //!
 //! A fleet survives that and registers with the new dispatcher. It stops with its node. Stopping a fleet
 //! stops nothing else.
+//!
+//! In a [`cluster`] the router carries a command to the node that owns its partition.
 
 mod admission;
 mod cache;
+pub mod cluster;
 pub mod committer;
 mod delivery;
 pub mod dispatcher;
@@ -47,6 +50,7 @@ mod meters;
 pub mod node;
 pub mod partition;
 pub mod permits;
+mod questions;
 mod reading;
 mod retention;
 pub mod router;

@@ -7,7 +7,7 @@ use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use tokio::sync::{Semaphore, broadcast};
+use tokio::sync::{Semaphore, broadcast, watch};
 use uuid::Uuid;
 
 /// The most reads of the store that all subscribers have under way.
@@ -17,6 +17,8 @@ pub(crate) const READS_MAX: usize = 4;
 pub(crate) struct Pushed {
     pub partition: Partition,
     pub logged: LoggedEvent,
+    /// False for an entry that another node has committed.
+    pub is_own: bool,
 }
 
 impl Pushed {
@@ -48,6 +50,10 @@ pub(crate) struct Logs {
     pub store: OnceLock<Uuid>,
     pub seats: Arc<Semaphore>,
     pub reads: Semaphore,
+    /// The subscribers for whom the logs of other nodes are followed.
+    pub audience: Audience,
+    /// Has a receiver for each other node that follows this one's logs.
+    pub relays: watch::Sender<()>,
 }
 
 impl Logs {
@@ -60,6 +66,8 @@ impl Logs {
             store: OnceLock::new(),
             seats: Arc::new(Semaphore::new(SUBSCRIPTIONS_MAX)),
             reads: Semaphore::new(READS_MAX),
+            audience: Audience::default(),
+            relays: watch::Sender::new(()),
         })
     }
 
@@ -69,6 +77,36 @@ impl Logs {
 
     pub fn tips(&self) -> Vec<(Partition, Tip)> {
         self.tips.iter().map(|(partition, tip)| (*partition, *lock(tip))).collect()
+    }
+
+    /// Returns the heads of the logs that this node writes.
+    pub fn own_heads(&self) -> Vec<(Partition, EventId)> {
+        self.tips()
+            .into_iter()
+            .filter(|(_, tip)| tip.owners > 0)
+            .map(|(partition, tip)| (partition, tip.head))
+            .collect()
+    }
+
+    /// Takes in the heads of another node's logs.
+    pub fn raise(&self, heads: Vec<(Partition, EventId)>) {
+        let mut has_risen = false;
+        for (partition, head) in heads {
+            if let Some(mut tip) = self.tips.get(&partition).map(lock).filter(|tip| tip.head < head) {
+                (tip.head, has_risen) = (head, true);
+            }
+        }
+        if has_risen {
+            drop(self.pushes.send(None));
+        }
+    }
+
+    /// Takes in an entry that another node has committed.
+    pub fn relayed(&self, partition: Partition, logged: LoggedEvent) {
+        if let Some(mut tip) = self.tips.get(&partition).map(lock) {
+            tip.head = tip.head.max(logged.id);
+            drop(self.pushes.send(Some(Arc::new(Pushed { partition, logged, is_own: false }))));
+        }
     }
 
     /// Marks a partition as written by this node for as long as the result lives.
@@ -96,13 +134,13 @@ impl Logs {
             return;
         }
         let Some(mut tip) = self.tips.get(&partition).map(lock) else { return };
-        let is_heard = self.subscribers() > 0;
+        let is_heard = self.subscribers() > 0 || self.relays.receiver_count() > 0;
         for (number, entry) in (part.first_event..).zip(entries) {
             let id = EventId { epoch: part.expected.epoch, number };
             tip.head = tip.head.max(id);
             if is_heard {
                 let logged = LoggedEvent { id, event: entry.clone() };
-                drop(self.pushes.send(Some(Arc::new(Pushed { partition, logged }))));
+                drop(self.pushes.send(Some(Arc::new(Pushed { partition, logged, is_own: true }))));
             }
         }
     }
@@ -110,6 +148,37 @@ impl Logs {
 
 fn lock(tip: &Mutex<Tip>) -> MutexGuard<'_, Tip> {
     tip.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Counts subscribers.
+#[derive(Default)]
+pub(crate) struct Audience(watch::Sender<usize>);
+
+/// Counts as one subscriber while it lives.
+#[derive(Debug)]
+pub(crate) struct Attending(watch::Sender<usize>);
+
+impl Audience {
+    pub fn attend(&self) -> Attending {
+        self.0.send_modify(|count| *count += 1);
+        Attending(self.0.clone())
+    }
+
+    /// Waits until there is a subscriber.
+    pub async fn present(&self) {
+        drop(self.0.subscribe().wait_for(|count| *count > 0).await);
+    }
+
+    /// Waits until there is none.
+    pub async fn absent(&self) {
+        drop(self.0.subscribe().wait_for(|count| *count == 0).await);
+    }
+}
+
+impl Drop for Attending {
+    fn drop(&mut self) {
+        self.0.send_modify(|count| *count -= 1);
+    }
 }
 
 /// Held by the actor of a partition.

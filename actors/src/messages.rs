@@ -158,6 +158,8 @@ pub enum PartitionMsg {
     Advertise,
     /// The stored index was mended.
     Reload,
+    /// Hand the partition over. The port receives its epoch once all changes are durable.
+    Give(oneshot::Sender<u64>),
     /// Panic inside the actor, so that a test sees it recover.
     #[cfg(any(test, feature = "chaos"))]
     Panic,
@@ -195,6 +197,14 @@ impl PartitionHandle {
     /// `partition_unavailable` when the actor is gone.
     pub fn send(&self, message: PartitionMsg) -> Result<(), EngineError> {
         self.actor.cast(message).map_err(|_| self.unavailable())
+    }
+
+    /// Sends commands. Returns them if the actor is gone.
+    pub(crate) fn hand(&self, submits: Vec<Submit>) -> Result<(), Vec<Submit>> {
+        self.actor.cast(PartitionMsg::Commands(submits)).map_err(|error| match error {
+            ractor::MessagingErr::SendErr(PartitionMsg::Commands(submits)) => submits,
+            _ => Vec::new(),
+        })
     }
 
     /// Returns the error for callers while the actor is not running.

@@ -10,7 +10,7 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Reads that a gate lets run at once: half the readers of a default store.
@@ -112,13 +112,21 @@ pub(crate) struct Reading {
     /// For the first scan of each queue.
     pub(crate) queues: Gate,
     wanted: Mutex<HashMap<LaneId, LaneRead>>,
+    /// The wanted lanes, oldest first.
+    lanes: watch::Sender<Vec<LaneId>>,
     loading: Arc<AtomicUsize>,
 }
 
 impl Reading {
     pub(crate) fn new(clock: &Arc<dyn Clock>) -> Self {
         let gate = || Gate { clock: clock.clone(), places: Semaphore::new(GATE_WIDTH) };
-        Self { heads: gate(), queues: gate(), wanted: Mutex::default(), loading: Arc::default() }
+        Self {
+            heads: gate(),
+            queues: gate(),
+            wanted: Mutex::default(),
+            lanes: watch::Sender::default(),
+            loading: Arc::default(),
+        }
     }
 
     fn wanted(&self) -> MutexGuard<'_, HashMap<LaneId, LaneRead>> {
@@ -133,12 +141,18 @@ impl Reading {
             if wanted.len() < LANES_MAX && !wanted.contains_key(lane) {
                 let done = CancellationToken::new();
                 wanted.insert(lane.clone(), LaneRead { asked_at: self.queues.clock.monotonic(), done: done.clone() });
+                self.lanes.send_modify(|lanes| lanes.push(lane.clone()));
                 let lane = (wanted.len() < LANES_MAX).then(|| lane.clone());
                 tickets.push(LaneTicket { lane, _done: Arc::new(done.drop_guard()) });
             }
             reads.extend(wanted.get(lane).filter(|read| !read.done.is_cancelled()).cloned());
         }
         (LaneReads(reads), tickets)
+    }
+
+    /// Returns the wanted lanes, which only grow.
+    pub(crate) fn lanes(&self) -> watch::Receiver<Vec<LaneId>> {
+        self.lanes.subscribe()
     }
 
     /// Returns true once a worker has wanted the lane.

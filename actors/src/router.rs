@@ -1,8 +1,8 @@
 //! Sends each operation to the actor of its partition and returns the answer.
 //!
 //! The router acquires permits and sets the deadline. It refuses new work while the node drains, and creates
-//! while the store is full. A partition without a route yields `partition_unavailable`. If the actor dies
-//! while it holds a command, the caller gets `outcome_unknown`.
+//! while the store is full. A partition without a route yields `partition_unavailable`, unless a cluster
+//! has another owner for it. If the actor dies while it holds a command, the caller gets `outcome_unknown`.
 
 use crate::env::Env;
 use crate::messages::{PartitionHandle, PartitionMsg, Submit};
@@ -14,9 +14,9 @@ use leasehold_backend::StoreError;
 use leasehold_contract::EngineResult;
 use leasehold_core::command::{Command, Operation, Reply};
 use leasehold_core::error::{BugKind, EngineError};
-use leasehold_core::ids::{ExecutionId, LaneId, RequestId};
+use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::Execution;
+
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -80,6 +80,10 @@ impl Router {
         command.subject().partition(&self.inner.env.options.partitions)
     }
 
+    pub(crate) fn env(&self) -> &Env {
+        &self.inner.env
+    }
+
     pub(crate) fn flow_count(&self) -> u16 {
         self.inner.env.options.partitions.num_flow_partitions
     }
@@ -126,9 +130,12 @@ impl Router {
     pub async fn submit_command(&self, command: Command, minted: bool) -> EngineResult<Reply> {
         let (_under_way, op, (port, reply)) = (self.enter(), command.name(), oneshot::channel());
         {
-            let (handle, permit) = self.clear(&command, std::iter::once(&command)).await?;
-            let submit = Submit { command, minted, deadline: self.deadline(), port, permit };
-            handle.send(PartitionMsg::Commands(vec![submit]))?;
+            let cleared = self.clear(&command, std::iter::once(&command)).await?;
+            let submit = Submit { command, minted, deadline: self.deadline(), port, permit: None };
+            match cleared {
+                Some((handle, permit)) => self.hand(&handle, vec![Submit { permit, ..submit }]),
+                None => Box::pin(self.carry(vec![submit])).await,
+            }
         }
         receive(op, reply).await
     }
@@ -152,15 +159,31 @@ impl Router {
     ///
     /// Any error that prevents sending the command.
     pub async fn tell(&self, command: Command) -> EngineResult<()> {
-        self.send(vec![(command, false)]).await.map(drop)
+        let mut away = Vec::new();
+        let _waiting = self.send(vec![(command, false)], None, &mut away).await?;
+        if !away.is_empty() {
+            // Only the answer bounds what a caller can pile up for another node.
+            Box::pin(self.carry(away)).await;
+        }
+        Ok(())
     }
 
-    /// Admits commands of one partition, which begin with `first`. Returns their actor and their permits.
-    async fn clear<'c>(
+    /// Gives commands to an actor. If it has gone meanwhile, they follow their partition.
+    fn hand(&self, handle: &PartitionHandle, submits: Vec<Submit>) {
+        match handle.hand(submits) {
+            Ok(()) => {}
+            Err(submits) if self.inner.env.cluster.is_some() => self.pass_on(submits),
+            Err(submits) => submits.into_iter().for_each(|submit| drop(submit.port.send(Err(handle.unavailable())))),
+        }
+    }
+
+    /// Admits commands of one partition, which begin with `first`. Returns their actor and their permits,
+    /// or `None` if the cluster has to find their owner.
+    pub(crate) async fn clear<'c>(
         &self,
         first: &Command,
         commands: impl ExactSizeIterator<Item = &'c Command>,
-    ) -> EngineResult<(PartitionHandle, Option<Permit>)> {
+    ) -> EngineResult<Option<(PartitionHandle, Option<Permit>)>> {
         let class = self.admit(first)?;
         let (partition, count) = (self.partition_of(first), self.flow_count());
         if partition.index >= count && matches!(first, Command::CreateExecution(_)) {
@@ -168,11 +191,15 @@ impl Router {
             return Err(EngineError::invalid_input(detail));
         }
         let env = &self.inner.env;
-        // A store without room may also refuse to give a partition back.
-        let handle = self.handle(partition).map_err(|error| match env.trouble.cause() {
-            Some(StoreError::Full { .. }) if first.grows() => full(),
-            _ => error,
-        })?;
+        let handle = match self.handle(partition) {
+            Ok(handle) => handle,
+            // A store without room may also refuse to give a partition back.
+            Err(_) if first.grows() && matches!(env.trouble.cause(), Some(StoreError::Full { .. })) => {
+                return Err(full());
+            }
+            Err(EngineError::PartitionUnavailable { .. }) if env.cluster.is_some() => return Ok(None),
+            Err(error) => return Err(error),
+        };
         let clock = env.clock.as_ref();
         // The namespace's first: while a tenant waits for its own bound it
         // holds nothing that others wait for.
@@ -182,20 +209,25 @@ impl Router {
             (Some(own), Some(share)) => Some(own.and(share)),
             (own, share) => own.or(share),
         };
-        Ok((handle, permit))
+        Ok(Some((handle, permit)))
     }
 
     fn deadline(&self) -> Duration {
         self.inner.env.clock.monotonic() + self.inner.env.options.command_deadline
     }
 
-    /// Sends commands of one partition together.
-    async fn send(&self, commands: Vec<(Command, bool)>) -> EngineResult<Vec<Waiting<'_>>> {
+    /// Sends commands of one partition together, or adds them to those that go to other nodes.
+    async fn send(
+        &self,
+        commands: Vec<(Command, bool)>,
+        deadline: Option<Duration>,
+        away: &mut Vec<Submit>,
+    ) -> EngineResult<Vec<Waiting<'_>>> {
         let under_way: Vec<_> = commands.iter().map(|_| self.enter()).collect();
         let Some((first, _)) = commands.first() else { return Ok(Vec::new()) };
         let all: Vec<_> = commands.iter().map(|(command, _)| command).collect();
-        let (handle, mut permit) = self.clear(first, all.into_iter()).await?;
-        let deadline = self.deadline();
+        let (handle, permit) = self.clear(first, all.into_iter()).await?.unzip();
+        let (mut permit, deadline) = (permit.flatten(), deadline.unwrap_or_else(|| self.deadline()));
         let mut submits = Vec::with_capacity(commands.len());
         let mut waiting = Vec::with_capacity(commands.len());
         for ((command, minted), under_way) in commands.into_iter().zip(under_way) {
@@ -205,23 +237,35 @@ impl Router {
             submits.push(Submit { command, minted, deadline, port, permit: permit.take() });
             waiting.push(Waiting { op, reply, under_way });
         }
-        handle.send(PartitionMsg::Commands(submits))?;
+        match handle {
+            Some(handle) => self.hand(&handle, submits),
+            None => away.extend(submits),
+        }
         Ok(waiting)
     }
 
     /// Carries many operations out, those of one partition together; answers
     /// in the order of the commands.
     pub async fn submit_bulk(&self, commands: Vec<(Command, bool)>) -> Vec<EngineResult<Reply>> {
+        self.submit_bulk_by(commands, None).await
+    }
+
+    /// The same under the monotonic deadline of another node's caller.
+    pub(crate) async fn submit_bulk_by(
+        &self,
+        commands: Vec<(Command, bool)>,
+        deadline: Option<Duration>,
+    ) -> Vec<EngineResult<Reply>> {
         let count = commands.len();
         let mut by_partition: BTreeMap<Partition, Vec<_>> = BTreeMap::new();
         for (index, command) in commands.into_iter().enumerate() {
             by_partition.entry(self.partition_of(&command.0)).or_default().push((index, command));
         }
         let mut answers: Vec<Option<EngineResult<Reply>>> = (0..count).map(|_| None).collect();
-        let mut waiting = Vec::with_capacity(count);
+        let (mut waiting, mut away) = (Vec::with_capacity(count), Vec::new());
         for (_, group) in by_partition {
             let (indexes, commands): (Vec<_>, Vec<_>) = group.into_iter().unzip();
-            match self.send(commands).await {
+            match self.send(commands, deadline, &mut away).await {
                 Ok(replies) => waiting.extend(indexes.into_iter().zip(replies)),
                 Err(error) => {
                     for index in indexes {
@@ -230,48 +274,14 @@ impl Router {
                 }
             }
         }
+        if !away.is_empty() {
+            Box::pin(self.carry(away)).await;
+        }
         for (index, Waiting { op, reply, under_way }) in waiting {
             answers[index] = Some(receive(op, reply).await);
             drop(under_way);
         }
         answers.into_iter().map(|answer| answer.unwrap_or(Err(EngineError::OutcomeUnknown { op: "submit" }))).collect()
-    }
-
-    /// Until when the owner promises a live lease; none when there is none.
-    ///
-    /// # Errors
-    ///
-    /// `partition_unavailable`.
-    pub async fn lease_expires_at(&self, id: ExecutionId) -> EngineResult<Option<TimestampMs>> {
-        let handle = self.handle(id.home())?;
-        let (port, reply) = oneshot::channel();
-        handle.send(PartitionMsg::LeaseExpiresAt(id.uuid(), port))?;
-        reply.await.map_err(|_| handle.unavailable())
-    }
-
-    /// Executions of a partition that a request has claimed and still holds.
-    ///
-    /// # Errors
-    ///
-    /// `partition_unavailable`.
-    pub async fn claimed_before(&self, partition: Partition, request: RequestId) -> EngineResult<Vec<ExecutionId>> {
-        let handle = self.handle(partition)?;
-        let (port, reply) = oneshot::channel();
-        handle.send(PartitionMsg::ClaimedBefore(request, port))?;
-        let ids = reply.await.map_err(|_| handle.unavailable())?;
-        Ok(ids.into_iter().map(|id| ExecutionId::from_parts(partition.index, id)).collect())
-    }
-
-    /// Waits until an execution has ended; the execution as it ended.
-    ///
-    /// # Errors
-    ///
-    /// `execution_not_found`, `partition_unavailable`.
-    pub async fn watch(&self, id: ExecutionId) -> EngineResult<Arc<Execution>> {
-        let handle = self.handle(id.home())?;
-        let (port, reply) = oneshot::channel();
-        handle.send(PartitionMsg::Watch(id.uuid(), port))?;
-        reply.await.map_err(|_| handle.unavailable())?
     }
 
     /// Has all partitions read the lanes that no worker has wanted before.

@@ -1,5 +1,6 @@
 //! Holds the heads of partitions and the credits of workers, and matches them.
 
+use super::away::{AHEAD_MS, Away, Fetch};
 use super::heads::Heads;
 use super::{WorkerKey, WorkerSpec};
 use crate::messages::ClaimRequest;
@@ -15,6 +16,8 @@ struct Worker {
     spec: Box<WorkerSpec>,
     sink: mpsc::Sender<Vec<Task>>,
     credits: u32,
+    /// True if its last claim went to another node.
+    was_away: bool,
 }
 
 /// A partition is to claim for a worker.
@@ -29,6 +32,8 @@ pub(super) struct Match {
 /// Heads and credits.
 pub(super) struct Board {
     pub(super) heads: Heads,
+    /// The work of other nodes, in a cluster.
+    pub(super) away: Option<Away>,
     workers: BTreeMap<WorkerKey, Worker>,
     /// Of all workers together.
     credits: u64,
@@ -46,6 +51,7 @@ impl Default for Board {
     fn default() -> Self {
         Self {
             heads: Heads::default(),
+            away: None,
             workers: BTreeMap::new(),
             credits: 0,
             open_lanes: BTreeMap::new(),
@@ -59,7 +65,16 @@ impl Default for Board {
 impl Board {
     /// Returns true if there are both credits and heads.
     pub(super) fn is_open(&self) -> bool {
-        self.credits > 0 && !self.heads.is_empty()
+        self.credits > 0 && (!self.heads.is_empty() || self.away.as_ref().is_some_and(Away::has_work))
+    }
+
+    /// Wakes other nodes for work that no worker here has taken.
+    pub(super) fn announce(&mut self) {
+        if let Some(away) = &self.away
+            && self.heads.announce()
+        {
+            away.news.send_replace(());
+        }
     }
 
     /// Returns true if a worker of this lane has credits.
@@ -90,7 +105,7 @@ impl Board {
             // Whoever waits finds the sink closed.
             return;
         }
-        self.workers.insert(key, Worker { spec, sink, credits: 0 });
+        self.workers.insert(key, Worker { spec, sink, credits: 0, was_away: false });
         self.credit(key, credits);
     }
 
@@ -141,19 +156,51 @@ impl Board {
                     self.close(key);
                     break;
                 }
-                let spec = &worker.spec;
-                let Some((group, partition, count)) = self.heads.turn(&spec.lanes, &spec.capabilities) else {
-                    break;
-                };
-                let asked = worker.credits.min(claim_batch).min(u32::try_from(count).unwrap_or(u32::MAX)).max(1);
-                self.heads.took(partition, &group, asked as usize);
-                let request = Box::new(request(spec, group, asked));
-                matches.push(Match { partition, worker: key, request, sink: worker.sink.clone() });
-                self.set_credits(key, worker.credits - asked);
+                if !self.fetch(key) {
+                    let Some(found) = self.match_one(key, claim_batch) else { break };
+                    matches.push(found);
+                }
                 self.turn = WorkerKey(key.0 + 1);
             }
         }
         matches
+    }
+
+    /// Spends credits of a worker on the best head of this node.
+    pub(super) fn match_one(&mut self, key: WorkerKey, claim_batch: u32) -> Option<Match> {
+        let worker = self.workers.get_mut(&key).filter(|worker| worker.credits > 0)?;
+        let spec = &worker.spec;
+        let (group, partition, count) = self.heads.turn(&spec.lanes, &spec.capabilities)?;
+        let asked = worker.credits.min(claim_batch).min(u32::try_from(count).unwrap_or(u32::MAX)).max(1);
+        self.heads.took(partition, &group, asked as usize);
+        let found =
+            Match { partition, worker: key, request: Box::new(request(spec, group, asked)), sink: worker.sink.clone() };
+        worker.was_away = false;
+        let left = worker.credits - asked;
+        self.set_credits(key, left);
+        Some(found)
+    }
+
+    /// Spends credits of a worker at another node, and returns true if it did.
+    ///
+    /// Work at home comes first. Work that is far ahead of it gets every second claim.
+    fn fetch(&mut self, key: WorkerKey) -> bool {
+        let (Some(away), Some(worker)) = (&mut self.away, self.workers.get_mut(&key)) else { return false };
+        let Some((node, need)) = away.best(&worker.spec) else { return false };
+        let credits = match self.heads.best(&worker.spec.lanes, &worker.spec.capabilities) {
+            None => need.spend(worker.credits),
+            Some(home) if need.rank < home - AHEAD_MS && !worker.was_away => need.spend(worker.credits.div_ceil(2)),
+            Some(_) => return false,
+        };
+        let fetch = Fetch { node, worker: key, spec: (*worker.spec).clone(), credits, sink: worker.sink.clone() };
+        if away.fetches.send(fetch).is_err() {
+            self.away = None;
+            return false;
+        }
+        worker.was_away = true;
+        let left = worker.credits - credits;
+        self.set_credits(key, left);
+        true
     }
 }
 

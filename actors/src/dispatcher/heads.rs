@@ -1,5 +1,6 @@
 //! Orders the ready work that partitions advertise, best rank first, and lets lanes take turns.
 
+use crate::cluster::protocol::Need;
 use crate::staffing::URGENT_TURNS;
 use leasehold_backend::ReadyGroup;
 use leasehold_core::capability::CapabilitySet;
@@ -11,6 +12,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// The most groups that a node names to others.
+const NEEDS_MAX: usize = 4096;
+
 #[derive(Debug)]
 struct Group {
     shared: Arc<ReadyGroup>,
@@ -20,6 +24,8 @@ struct Group {
     passed: Cell<u32>,
     /// True until its first turn.
     is_new: Cell<bool>,
+    /// True once other nodes were woken for it.
+    is_announced: bool,
 }
 
 impl Group {
@@ -37,6 +43,8 @@ type Entrant<'a> = (i64, Partition, &'a Group);
 #[derive(Debug, Default)]
 pub struct Heads {
     lanes: BTreeMap<LaneId, BTreeMap<CapabilitySet, Group>>,
+    /// True if a group may not be announced.
+    has_news: bool,
 }
 
 impl Heads {
@@ -55,11 +63,13 @@ impl Heads {
                         by_partition: BTreeMap::new(),
                         passed: Cell::new(1),
                         is_new: Cell::new(true),
+                        is_announced: false,
                     });
                 if let Some((rank, _)) = slot.by_partition.insert(partition, head) {
                     slot.ranked.remove(&(rank, partition));
                 }
                 slot.ranked.insert((head.0, partition));
+                self.has_news |= !slot.is_announced;
             }
             None => self.remove(partition, &group),
         }
@@ -148,6 +158,31 @@ impl Heads {
         if let Some(left) = left {
             self.set(partition, group.clone(), Some(left));
         }
+    }
+
+    /// Returns the best rank that a worker can get.
+    pub fn best(&self, lanes: &[LaneId], offered: &CapabilitySet) -> Option<i64> {
+        lanes.iter().filter_map(|lane| self.entrant(lane, offered)).map(|(rank, ..)| rank).min()
+    }
+
+    /// Returns true if a group has appeared since the last call and still has work.
+    pub fn announce(&mut self) -> bool {
+        let groups = self.lanes.values_mut().flat_map(BTreeMap::values_mut);
+        std::mem::take(&mut self.has_news)
+            && groups.fold(false, |any, slot| any | !std::mem::replace(&mut slot.is_announced, true))
+    }
+
+    /// Lists the groups with the best ranks.
+    pub(crate) fn needs(&self) -> Vec<Need> {
+        let need = |slot: &Group| {
+            let count: usize = slot.by_partition.values().map(|(_, count)| count).sum();
+            let ReadyGroup { lane_id, requirements } = (*slot.shared).clone();
+            Some(Need { lane_id, requirements, rank: slot.ranked.first()?.0, count: count as u32 })
+        };
+        let mut needs: Vec<_> = self.lanes.values().flat_map(BTreeMap::values).filter_map(need).collect();
+        needs.sort_by_key(|need| need.rank);
+        needs.truncate(NEEDS_MAX);
+        needs
     }
 
     /// Returns true if no partition advertises work.

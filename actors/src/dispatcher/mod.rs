@@ -19,29 +19,32 @@
 //! are sent again with each heartbeat, so a lost one is soon replaced. If the actor stops, the board is
 //! cleared and the node's life ends.
 
+mod away;
 mod board;
 mod current;
 mod heads;
 
+use crate::cluster::protocol::Needs;
 use crate::messages::{ClaimRequest, ClaimSink, PartitionMsg};
 use crate::router::Router;
 use crate::routes::Routes;
+pub(crate) use away::Fetch;
 use board::{Board, Match};
 pub use current::CurrentDispatcher;
 use leasehold_backend::ReadyGroup;
 use leasehold_contract::Task;
 use leasehold_core::capability::CapabilitySet;
-use leasehold_core::ids::{LaneId, RequestId, WorkerId, WorkerInstanceId};
+use leasehold_core::ids::{LaneId, NodeId, RequestId, WorkerId, WorkerInstanceId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Holder;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 
 /// A worker as the dispatcher sees it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct WorkerSpec {
     /// From which lanes.
     pub lanes: Vec<LaneId>,
@@ -62,6 +65,11 @@ pub struct WorkerSpec {
 /// Names a worker while it is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WorkerKey(u64);
+
+impl WorkerKey {
+    /// The key of a worker that is not on the board.
+    pub(crate) const NONE: Self = Self(u64::MAX);
+}
 
 /// The message that makes the dispatcher match the board.
 ///
@@ -128,8 +136,11 @@ impl DispatcherHandle {
     fn change(&self, change: impl FnOnce(&mut Board)) {
         let mut board = self.board();
         change(&mut board);
-        if board.match_queued || !board.is_open() {
+        if board.match_queued {
             return;
+        }
+        if !board.is_open() {
+            return board.announce();
         }
         board.match_queued = true;
         drop(board);
@@ -144,7 +155,9 @@ impl DispatcherHandle {
         let Some(matching) = self.inner.matching.get() else { return Vec::new() };
         let mut board = self.board();
         board.match_queued &= !queued;
-        board.match_all(matching.claim_batch)
+        let matches = board.match_all(matching.claim_batch);
+        board.announce();
+        matches
     }
 
     /// A partition has, or no longer has, work of some groups.
@@ -164,10 +177,11 @@ impl DispatcherHandle {
         let mut board = self.board();
         let is_wanted = heads.iter().any(|(group, head)| head.is_some() && board.is_lane_open(&group.lane_id));
         set(&mut board, partition, heads);
-        drop(board);
         if !is_wanted {
+            board.announce();
             return Vec::new();
         }
+        drop(board);
         let (own, others): (Vec<_>, Vec<_>) =
             self.match_all(false).into_iter().partition(|found| found.partition == partition);
         self.ask(others);
@@ -208,6 +222,48 @@ impl DispatcherHandle {
     /// Lists the offered queues of a lane whose head ranks after `rank`, in ascending order.
     pub(crate) fn queues(&self, lane: &LaneId, rank: i64) -> Vec<(Arc<ReadyGroup>, Partition)> {
         self.board().heads.queues(lane, rank)
+    }
+
+    /// Makes the board part of a cluster. Returns the claims that are to go to other nodes.
+    pub(crate) fn join(&self, news: watch::Sender<()>) -> mpsc::UnboundedReceiver<Fetch> {
+        let (fetches, receiver) = mpsc::unbounded_channel();
+        let mut board = self.board();
+        let serial = board.away.as_ref().map_or(0, |away| away.serial);
+        board.away = Some(away::Away { needs: BTreeMap::new(), serial, fetches, news });
+        receiver
+    }
+
+    /// Returns the ready work of this node.
+    pub(crate) fn needs(&self) -> Needs {
+        let mut board = self.board();
+        let Some(away) = &mut board.away else { return Needs::default() };
+        away.serial += 1;
+        Needs { serial: away.serial, groups: board.heads.needs() }
+    }
+
+    /// Takes in the ready work of another node.
+    pub(crate) fn set_needs(&self, node: NodeId, needs: Needs) {
+        self.change(|board| board.away.iter_mut().zip([needs]).for_each(|(away, needs)| away.set(node, needs)));
+    }
+
+    /// Sends no more claims to a node until it names work again.
+    pub(crate) fn forget_needs(&self, node: NodeId) {
+        if let Some(away) = &mut self.board().away {
+            away.needs.remove(&node);
+        }
+    }
+
+    /// Claims once for the worker of another node, after the workers of this one.
+    pub(crate) fn claim_for_guest(&self, spec: WorkerSpec, sink: mpsc::Sender<Vec<Task>>, credits: u32) {
+        let Some(matching) = self.inner.matching.get() else { return };
+        let mut board = self.board();
+        let mut matches = board.match_all(matching.claim_batch);
+        let key = WorkerKey(self.inner.next_worker.fetch_add(1, Ordering::Relaxed));
+        board.open(key, Box::new(spec), sink, credits);
+        matches.extend(std::iter::from_fn(|| board.match_one(key, matching.claim_batch)));
+        board.close(key);
+        drop(board);
+        self.ask(matches);
     }
 
     /// Matches at once, without waiting for the actor's turn.

@@ -118,6 +118,10 @@ pub(super) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
 }
 
 async fn round(engine: &EngineHandle) -> EngineResult<()> {
+    if engine.env.cluster.is_some() && !engine.keeps_registry() {
+        // The next owner of the system partition continues the jobs.
+        return Ok(());
+    }
     let mut result = Ok(());
     for job in engine.router.submit(KeepBulk::ReadOpen).await? {
         // Before the turn, so that the next round comes even after a panic.

@@ -1,6 +1,8 @@
 //! Claims one execution of a lane.
 
 use super::{EngineHandle, limits, rotation};
+use crate::cluster::demand;
+use crate::dispatcher::WorkerSpec;
 use crate::partition::ClaimRequest;
 use leasehold_contract::{ClaimPolicy, EngineResult, Handle, PollTasks, Work};
 use leasehold_core::capability::CapabilitySet;
@@ -51,7 +53,23 @@ impl EngineHandle {
                 }
             }
             let start = rotation::home(&policy.worker_instance_id, self.partition_count());
-            self.router.claim_one(start, request).await?
+            match self.router.claim_one(start, request.clone()).await? {
+                None if self.env.cluster.is_some() => {
+                    let ClaimRequest { lanes, worker_id, worker_instance_id, holder, capabilities, request_id, .. } =
+                        request;
+                    let spec = WorkerSpec {
+                        lanes,
+                        worker_id,
+                        worker_instance_id,
+                        holder,
+                        capabilities,
+                        lease_ttl_ms,
+                        request_id,
+                    };
+                    Box::pin(demand::claim_elsewhere(self, &spec, 1)).await.pop()
+                }
+                task => task,
+            }
         };
         Ok(task.map(|task| task.claimed.handle(self.tag())))
     }

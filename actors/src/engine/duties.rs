@@ -15,6 +15,7 @@ const RESTART_PAUSE: Duration = Duration::from_secs(5);
 type Duty = fn(EngineHandle) -> BoxFuture<'static, ()>;
 
 const DUTIES: &[(&str, Duty)] = &[
+    ("cluster", crate::cluster::duty),
     ("census", super::census::duty),
     ("bulk", super::bulk::duty),
     ("ageing", |engine| super::ageing::run(engine).boxed()),

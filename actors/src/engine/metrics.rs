@@ -28,6 +28,8 @@ impl EngineHandle {
         totals.write(&mut sheet);
         self.write_partitions(&mut sheet);
         self.write_lanes(&mut sheet);
+        self.write_cluster(&mut sheet);
+        self.write_node(&mut sheet);
         sheet.longest(Metric::StartTime, &[], meters.started.1.0 as u64);
         sheet.count(Metric::BuildInfo, &[env!("CARGO_PKG_VERSION"), self.tag().as_str()], 1);
         sheet.into_text()
@@ -41,6 +43,21 @@ impl EngineHandle {
     /// Counts a request in `http_request_seconds`. `route` is the pattern, not the path.
     pub fn observe_request(&self, route: &str, status: u16, took: Duration) {
         self.env.meters.totals().requested(route, status, took);
+    }
+
+    fn write_node(&self, sheet: &mut Sheet) {
+        sheet.longest(
+            Metric::LeaseLeft,
+            &[],
+            self.node.lease.as_ref().map_or(0, |lease| lease.left().as_millis() as u64),
+        );
+        let (runtime, now) = (tokio::runtime::Handle::current().metrics(), self.env.clock.monotonic());
+        let threads = runtime.num_workers();
+        let busy =
+            (0..threads).map(|thread| runtime.worker_total_busy_duration(thread)).sum::<Duration>() / threads as u32;
+        let (then, before) = std::mem::replace(&mut self.env.meters.totals().busy, (now, busy));
+        let thousandths = busy.saturating_sub(before).as_micros().checked_div(now.saturating_sub(then).as_millis());
+        sheet.longest(Metric::Busy, &[], thousandths.unwrap_or(0).min(1000) as u64);
     }
 
     fn write_lanes(&self, sheet: &mut Sheet) {
@@ -76,8 +93,8 @@ impl EngineHandle {
                 sheet.count(Metric::Suspended, &[reason.as_str()], count);
             }
         }
-        for (state, count) in [("served", served), ("counting", counting), ("unserved", routes.unserved().len() as u64)]
-        {
+        let unserved = self.cluster_report().map_or_else(|| routes.unserved().len(), |cluster| cluster.free);
+        for (state, count) in [("served", served), ("counting", counting), ("unserved", unserved as u64)] {
             sheet.count(Metric::Partitions, &[state], count);
         }
         for reason in [BlockingReason::WaitingForApproval, BlockingReason::WaitingForSignal] {

@@ -12,6 +12,7 @@ mod claim;
 mod controls;
 mod derived;
 mod duties;
+pub(crate) mod elsewhere;
 mod events;
 mod executions;
 mod expired;
@@ -68,7 +69,7 @@ use rotation::Rotation;
 pub use start::Node;
 use std::sync::Arc;
 use tracing::Instrument;
-pub(crate) use work::worker_spec;
+pub(crate) use work::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, worker_spec};
 
 /// A running engine. Clones are cheap and mean the same engine.
 #[derive(Clone)]

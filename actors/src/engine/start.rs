@@ -23,6 +23,7 @@ pub struct Node {
     pub(crate) actor: Option<ActorRef<NodeMsg>>,
     pub(crate) dispatcher: Arc<CurrentDispatcher>,
     pub(crate) identity: Arc<Identity>,
+    pub(crate) lease: Option<Arc<NodeLease>>,
     pub(crate) events: Option<EventHub>,
     pub(crate) fleets: Arc<Fleets>,
     /// Cancelled when the node ends.
@@ -41,24 +42,36 @@ impl EngineHandle {
         let store = env.backend.prepare(&env.options.partitions).await?;
         env.log.store.get_or_init(|| store.store_id);
         env.retention.born_format.get_or_init(|| store.born_format);
+        if let Some(cluster) = &env.cluster {
+            cluster.prepare(&env).await?;
+        }
         let routes = Arc::new(Routes::new(env.options.partitions.all()));
         let events = EventHub::new(env.options.event_buffer);
         let dispatcher = Arc::new(CurrentDispatcher::default());
         let identity = Arc::new(Identity::default());
         let router = Router::new(env.clone(), routes.clone());
+        let lease = Arc::new(NodeLease::new(env.clock.clone()));
         let args = NodeArgs {
             env: env.clone(),
             router: router.clone(),
             routes,
             events: events.clone(),
             dispatcher: dispatcher.clone(),
-            lease: Arc::new(NodeLease::new(env.clock.clone())),
+            lease: lease.clone(),
             identity: identity.clone(),
         };
         let actor = node::start(args).await?;
-        let node = Node { actor: Some(actor), dispatcher, identity, events: Some(events), ..Node::default() };
+        let node = Node {
+            actor: Some(actor),
+            dispatcher,
+            identity,
+            lease: Some(lease),
+            events: Some(events),
+            ..Node::default()
+        };
         let engine = Self::new(env, router, node);
         super::duties::start(&engine);
+        crate::cluster::first_round(&engine).await;
         Ok(engine)
     }
 
@@ -120,10 +133,13 @@ impl EngineHandle {
         self.env.backend.announce();
     }
 
-    /// Durable events of this node from now on; none on a handle without a
-    /// node.
+    /// Durable events from now on; none on a handle without a node.
+    ///
+    /// Those of other nodes come only while a link to them stands. `subscribe_events` has no gaps.
     pub fn subscribe(&self) -> Option<Subscription> {
-        self.node.events.as_ref().map(EventHub::subscribe)
+        let mut subscription = self.node.events.as_ref()?.subscribe();
+        subscription.attending = Some(self.env.log.audience.attend());
+        Some(subscription)
     }
 
     /// The identity of the node's present life.

@@ -6,6 +6,7 @@
 pub(super) use super::flows::recount::reconcile_flow_counters;
 
 use super::EngineHandle;
+use crate::cluster::protocol::Reload;
 use crate::messages::PartitionMsg;
 use crate::router::Router;
 use leasehold_backend::{AuditPlace, FlawKind};
@@ -81,7 +82,13 @@ struct Reloads<'a>(&'a Router, BTreeSet<Partition>);
 impl Drop for Reloads<'_> {
     fn drop(&mut self) {
         for &partition in &self.1 {
-            if self.0.handle(partition).and_then(|actor| actor.send(PartitionMsg::Reload)).is_err() {
+            if let Some(peer) = self.0.peer_of(partition) {
+                tokio::spawn(async move {
+                    if let Err(error) = peer.ask(&Reload { partition }).await {
+                        tracing::warn!(%partition, %error, "the owner of a mended partition has not reloaded it");
+                    }
+                });
+            } else if self.0.handle(partition).and_then(|actor| actor.send(PartitionMsg::Reload)).is_err() {
                 tracing::debug!(%partition, "a mended partition has no actor; the next one loads it");
             }
         }

@@ -2,6 +2,7 @@
 
 use super::EngineHandle;
 use super::reads::in_record;
+use crate::cluster::demand;
 use crate::delivery::{PollInbox, count_fitting};
 use crate::dispatcher::WorkerSpec;
 use crate::partition;
@@ -19,10 +20,10 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 /// Maximum time that received tasks wait for claims still in flight.
-const CLAIMS_WAIT: Duration = Duration::from_millis(100);
+pub(crate) const CLAIMS_WAIT: Duration = Duration::from_millis(100);
 
 /// The same for a poll that does not wait for work. All of its claims are still in flight at that point.
-const IMMEDIATE_CLAIMS_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const IMMEDIATE_CLAIMS_WAIT: Duration = Duration::from_secs(1);
 
 /// Describes the sender of a poll to the dispatcher.
 pub(crate) fn worker_spec(poll: PollTasks, holder: Holder) -> WorkerSpec {
@@ -50,6 +51,7 @@ impl Work for EngineHandle {
         reads.ordered(clock).await;
         let dispatcher = self.node.dispatcher.get();
         let (sink, tasks) = mpsc::channel(credits as usize);
+        let guest = self.env.cluster.as_ref().map(|_| spec.clone());
         let worker = dispatcher.open(spec, sink, credits);
         // Leaving in any way closes the inbox; what was claimed for it and not
         // taken is given back.
@@ -69,7 +71,13 @@ impl Work for EngineHandle {
             () = inbox.claimed() => {}
             () = clock.sleep(if max_wait.is_zero() { IMMEDIATE_CLAIMS_WAIT } else { CLAIMS_WAIT }) => {}
         }
-        Ok(inbox.take())
+        match (inbox.take(), guest) {
+            // The news of work that was answered before this poll may still be on its way.
+            (tasks, Some(spec)) if tasks.is_empty() => {
+                Ok(Box::pin(demand::claim_elsewhere(self, &spec, credits)).await)
+            }
+            (tasks, _) => Ok(tasks),
+        }
     }
 
     async fn wait_terminal(&self, execution_id: ExecutionId, max_wait: Duration) -> EngineResult<Option<PublicState>> {
@@ -120,9 +128,31 @@ impl EngineHandle {
         worker: &WorkerInstanceId,
         most: usize,
     ) -> EngineResult<Vec<Task>> {
+        let mut ids = Vec::new();
+        if self.env.cluster.is_some() {
+            ids = Box::pin(demand::leased_anywhere(self, request_id)).await.executions;
+        } else {
+            for partition in self.env.options.partitions.flows() {
+                ids.extend(self.router.claimed_before(partition, request_id).await?);
+                if ids.len() >= most {
+                    break;
+                }
+            }
+        }
+        self.tasks_of(ids, request_id, worker, most).await
+    }
+
+    /// Reads the tasks that a request still holds among these executions, as far as they fit into one answer.
+    pub(crate) async fn tasks_of(
+        &self,
+        ids: Vec<ExecutionId>,
+        request_id: RequestId,
+        worker: &WorkerInstanceId,
+        most: usize,
+    ) -> EngineResult<Vec<Task>> {
         let mut tasks = Vec::new();
-        for partition in self.env.options.partitions.flows() {
-            for id in self.router.claimed_before(partition, request_id).await? {
+        for of_partition in ids.chunk_by(|one, next| one.partition() == next.partition()) {
+            for &id in of_partition {
                 let payload = BlobKey { execution: id.uuid(), kind: BlobKind::Payload };
                 let (Some(execution), blobs) = self.load("poll_tasks", id, &[payload]).await? else { continue };
                 let Some(payload) = blobs.into_iter().next().flatten() else {

@@ -24,6 +24,7 @@ pub(crate) mod table;
 mod totals;
 mod traffic;
 
+pub(crate) use histogram::{CALL, Histogram};
 pub(crate) use sheet::Sheet;
 pub(crate) use stock::{Depth, Stock, is_leased, is_queued};
 pub(crate) use totals::Totals;
@@ -55,7 +56,8 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub(crate) struct Meters {
     tallies: Mutex<BTreeMap<Partition, SharedTally>>,
     totals: Mutex<Totals>,
-    flow_partitions: u16,
+    /// The partitions that exact counts cover. `None` stands for those that have an actor.
+    flow_partitions: Option<u16>,
     /// The start of the node, as monotonic time and as a date.
     pub started: (Duration, TimestampMs),
     /// The namespaces that get a label.
@@ -73,13 +75,23 @@ impl Meters {
         Self {
             tallies: Mutex::default(),
             totals: Mutex::default(),
-            flow_partitions,
+            flow_partitions: Some(flow_partitions),
             started,
             namespaces: OnceLock::new(),
             wanted: AtomicBool::new(false),
             census: Notify::new(),
             progress: Notify::new(),
         }
+    }
+
+    /// Leaves the partitions of other nodes out of the counts.
+    pub const fn count_only_own(&mut self) {
+        self.flow_partitions = None;
+    }
+
+    fn expected(&self) -> u16 {
+        self.flow_partitions
+            .unwrap_or_else(|| lock(&self.tallies).keys().filter(|at| at.holds_executions()).count() as u16)
     }
 
     /// Gives a new actor its tally. A `fresh` partition has never had an owner.
@@ -100,6 +112,7 @@ impl Meters {
         let mut tallies = lock(&self.tallies);
         if tallies.get(&partition).is_some_and(|current| Arc::ptr_eq(current, tally)) {
             tallies.remove(&partition);
+            self.progress.notify_waiters();
         }
     }
 
@@ -135,7 +148,7 @@ impl Meters {
         let tallies = self.tallies();
         let counted = tallies.iter().filter(|(at, tally)| at.holds_executions() && lock(tally).stock.is_exact());
         let counted = counted.count() as u16;
-        if counted < self.flow_partitions {
+        if counted < self.expected() {
             self.want();
         }
         counted
@@ -145,7 +158,7 @@ impl Meters {
     pub async fn counted(&self) {
         loop {
             let progress = self.progress.notified();
-            if self.counted_partitions() == self.flow_partitions {
+            if self.counted_partitions() == self.expected() {
                 return;
             }
             progress.await;
@@ -160,9 +173,9 @@ impl Meters {
             tally.stock.add_to(&mut depths, lane);
             counted += u16::from(tally.stock.is_exact());
         }
-        if counted < self.flow_partitions {
+        if counted < self.expected() {
             self.want();
         }
-        (depths, counted == self.flow_partitions)
+        (depths, counted == self.expected())
     }
 }

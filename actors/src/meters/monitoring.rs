@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use std::fmt::Write;
 
 /// Name, severity, duration, expression, summary and remedy. `@` stands for the prefix.
-const ALERTS: [[&str; 6]; 8] = [
+const ALERTS: [[&str; 6]; 11] = [
     [
         "WorkIsLate",
         "warning",
@@ -61,9 +61,34 @@ const ALERTS: [[&str; 6]; 8] = [
         "TakeoversRepeat",
         "warning",
         "0m",
-        "changes(@partition_takeovers_total[30m]) > 3 or changes(@start_time_seconds[30m]) > 3",
+        "(changes(@partition_takeovers_total[30m]) > 3 unless on (job, instance) @held_callers) \
+         or changes(@takeovers_total{reason!=\"given\"}[30m]) > 3 or changes(@start_time_seconds[30m]) > 3",
         "Node {{ $labels.instance }} keeps restarting or losing its partitions",
         "Read its log for panics, a lapsed node lease and restarts of the store.",
+    ],
+    [
+        "PartitionsFree",
+        "critical",
+        "10s",
+        "min by (job) (@partitions{state=\"unserved\"}) > 0",
+        "{{ $value }} partitions have no owner",
+        "`leasehold cluster` shows the nodes. One with a share must live.",
+    ],
+    [
+        "NodeLeaseShort",
+        "warning",
+        "0m",
+        "@node_lease_left_seconds < max_over_time(@node_lease_left_seconds[1h]) / 3",
+        "The lease of node {{ $labels.instance }} is running out",
+        "Check the time of heartbeats, the store and the CPU of the node.",
+    ],
+    [
+        "LinkDown",
+        "warning",
+        "1m",
+        "@link_up == 0",
+        "Node {{ $labels.instance }} cannot reach the live node at {{ $labels.peer }}",
+        "`leasehold cluster` names the cause. Check cluster.advertise and the firewall.",
     ],
     [
         "ApprovalsOverdue",

@@ -16,8 +16,14 @@ struct Sample {
 }
 
 /// The samples of each row of the table, by the values of its labels. Samples with equal labels are summed.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Sheet([BTreeMap<Vec<String>, Sample>; TABLE.len()]);
+
+impl Default for Sheet {
+    fn default() -> Self {
+        Self([const { BTreeMap::new() }; TABLE.len()])
+    }
+}
 
 impl Sheet {
     fn sample(&mut self, metric: Metric, labels: &[&str]) -> &mut Sample {
@@ -37,7 +43,7 @@ impl Sheet {
         sample.value = sample.value.max(ms as f64 / 1e3);
     }
 
-    pub(super) fn histogram(&mut self, metric: Metric, labels: &[&str], histogram: &Histogram) {
+    pub fn histogram(&mut self, metric: Metric, labels: &[&str], histogram: &Histogram) {
         self.sample(metric, labels).histogram.merge(histogram);
     }
 

@@ -30,6 +30,9 @@ type ByLane = BTreeMap<Option<LaneId>, Throughput>;
 #[derive(Clone, Default)]
 pub(crate) struct Totals {
     pub takeovers: u64,
+    pub heartbeats: Histogram,
+    /// The monotonic time of the last scrape, and the busy time of the runtime until then.
+    pub busy: (Duration, Duration),
     /// The rows of all commits.
     pub commit_rows: Histogram,
     /// True while the last round of the watchdog had a finding.
@@ -104,6 +107,16 @@ impl Totals {
         self.commit_rows.observe(&ROWS, rows as u64);
     }
 
+    /// Returns the bound of the bucket that holds the 99th percentile of successful commits.
+    pub fn commit_p99_us(&self) -> Option<u64> {
+        let (commits, mut below) = (self.commits.get("ok")?, 0);
+        let holds = |count: &u64| {
+            below += count;
+            below * 100 >= commits.count() * 99
+        };
+        CALL.bounds.get(commits.buckets.iter().position(holds)?).copied()
+    }
+
     pub fn requested(&mut self, route: &str, status: u16, took: Duration) {
         let name = if self.requests.len() < SERIES_MAX { route } else { OTHER };
         let statuses = match self.requests.get_mut(route) {
@@ -154,6 +167,7 @@ impl Totals {
             }
         }
         sheet.histogram(Metric::CommitRows, &[], &self.commit_rows);
+        sheet.histogram(Metric::HeartbeatTime, &[], &self.heartbeats);
         sheet.histogram(Metric::TimerLag, &[], &self.timer_lag);
         sheet.count(Metric::Takeovers, &[], self.takeovers);
     }

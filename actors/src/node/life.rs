@@ -1,5 +1,6 @@
 //! Starts and ends one life of a node: its identity, its lease and its actors.
 
+use super::heartbeat::Heartbeat;
 use super::{NodeArgs, NodeMsg};
 use crate::committer::{Committer, CommitterHandle};
 use crate::dispatcher::{DispatcherActor, DispatcherHandle};
@@ -11,11 +12,13 @@ use crate::routes::Routes;
 use leasehold_backend::{Silence, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
+use leasehold_core::time::TimestampMs;
 use ractor::{Actor, ActorCell, ActorId, ActorRef, SpawnErr};
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
 
-/// Registers a node and takes what is free.
+/// Registers a node and takes what is free. In a cluster the steward takes instead.
 pub(super) async fn register(
     env: &Arc<Env>,
     silence: &Silence,
@@ -25,6 +28,9 @@ pub(super) async fn register(
 ) -> StoreResult<Vec<Taken>> {
     let ttl_ms = u64::try_from(env.options.node_lease.as_millis()).unwrap_or(u64::MAX);
     env.backend.register_node(node, ttl_ms).await?;
+    if env.cluster.is_some() {
+        return Ok(Vec::new());
+    }
     take(env, silence, node, nonce, partitions).await
 }
 
@@ -50,13 +56,18 @@ pub(super) async fn take(
     }
     let floor = u64::try_from(env.time.now().0).unwrap_or(0);
     let taken = env.backend.take_partitions(node, nonce, partitions, floor).await?;
+    note_taken(env, &taken, now, last_lease);
+    Ok(taken)
+}
+
+/// Advances partition time to that of partitions just taken, and notes the store's last use.
+pub(crate) fn note_taken(env: &Env, taken: &[Taken], now: TimestampMs, last_lease: Option<TimestampMs>) {
     // A store forgets dead nodes, but not the time of a partition's last commit.
     let last_use = taken.iter().map(|taken| taken.time).filter(|time| time.0 > 0).chain(last_lease).max();
     env.retention.unused_ms.get_or_init(|| last_use.map_or(0, |at| now.since(at)));
     if let Some(reached) = taken.iter().map(|taken| taken.time).max() {
         env.time.not_before(reached);
     }
-    Ok(taken)
 }
 
 /// Lets partitions say again what they have.
@@ -80,7 +91,9 @@ pub(super) struct Life {
     inbox_cell: Option<ActorCell>,
     /// Each with partitions of its own.
     committers: Vec<(CommitterHandle, tokio::task::AbortHandle)>,
-    heartbeat: tokio::task::AbortHandle,
+    pub(super) heartbeat: Heartbeat,
+    /// Cancelled at the end.
+    pub(super) ended: CancellationToken,
     partitions: BTreeMap<Partition, ActorCell>,
     node_permits: NodePermits,
 }
@@ -105,7 +118,7 @@ impl Life {
         };
         let committers = (0..args.env.backend.committers().max(1)).map(|_| commit(args, supervisor, node, nonce));
         let committers = committers.collect();
-        let heartbeat = heartbeat(args.env.clone(), supervisor.clone(), node);
+        let heartbeat = Heartbeat::start(args.env.clone(), supervisor.clone(), node);
         args.dispatcher.set(dispatcher.clone());
         Ok(Self {
             node,
@@ -115,6 +128,7 @@ impl Life {
             inbox_cell,
             committers,
             heartbeat,
+            ended: CancellationToken::new(),
             partitions: BTreeMap::new(),
             node_permits: NodePermits::new(args.env.options.permits_node),
         })
@@ -182,7 +196,8 @@ impl Life {
     /// Ends everything at once. Partitions stop between two messages, so that
     /// their callers are told.
     pub(super) fn end(self, routes: &Routes) {
-        self.heartbeat.abort();
+        self.heartbeat.stop();
+        self.ended.cancel();
         for (partition, cell) in &self.partitions {
             routes.set(*partition, None);
             cell.stop(Some("the node's life has ended".to_owned()));
@@ -217,23 +232,4 @@ fn commit(
         drop(watcher.cast(NodeMsg::CommitterEnded(node)));
     });
     (handle, aborted)
-}
-
-fn heartbeat(env: Arc<Env>, supervisor: ActorRef<NodeMsg>, node: NodeId) -> tokio::task::AbortHandle {
-    let ttl_ms = u64::try_from(env.options.node_lease.as_millis()).unwrap_or(u64::MAX);
-    let task = tokio::spawn(async move {
-        loop {
-            env.clock.sleep(env.options.heartbeat_every).await;
-            let (sent, monotonic) = (env.clock.uptime(), env.clock.monotonic());
-            let result = env.backend.heartbeat_node(node, ttl_ms).await;
-            if let Ok(Some(store)) = result {
-                env.time.measured(monotonic, store);
-            }
-            let result = result.map(|renewed| renewed.is_some());
-            if supervisor.cast(NodeMsg::Beat { node, sent, result }).is_err() {
-                return;
-            }
-        }
-    });
-    task.abort_handle()
 }

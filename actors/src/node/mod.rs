@@ -21,6 +21,7 @@
 //! A node that loses its lease stops these actors at once and begins a new life. A partition that fails too
 //! often within a minute is released. A later heartbeat takes it again.
 
+mod heartbeat;
 mod life;
 mod restarts;
 
@@ -32,6 +33,7 @@ use crate::routes::Routes;
 use leasehold_backend::{Silence, StoreError, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use life::Life;
+pub(crate) use life::note_taken;
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use restarts::Restarts;
 use std::sync::Arc;
@@ -46,6 +48,9 @@ const RESTART_WINDOW: Duration = Duration::from_mins(1);
 
 /// The pause before a life that could not begin is tried again.
 const BEGIN_PAUSE: Duration = Duration::from_millis(200);
+
+/// The reason with which ractor ends a drained actor. Only a handover drains one.
+const HANDED_OVER: &str = "Drained";
 
 /// A snapshot of a node's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,6 +95,15 @@ pub enum NodeMsg {
         node: NodeId,
         /// Which.
         result: StoreResult<Vec<Taken>>,
+    },
+    /// The cluster's steward has taken partitions.
+    Serve {
+        /// Of which life.
+        node: NodeId,
+        /// Which.
+        taken: Vec<Taken>,
+        /// Is answered once they have their routes.
+        port: oneshot::Sender<()>,
     },
     /// The committer has ended.
     CommitterEnded(NodeId),
@@ -201,6 +215,12 @@ impl NodeState {
             NodeMsg::Begun { result, sent, port } => self.begun(myself, result, sent, port).await,
             NodeMsg::Beat { node, sent, result } => self.beat(myself, node, sent, result),
             NodeMsg::Retaken { node, result } => self.retaken(myself, node, result).await,
+            NodeMsg::Serve { node, taken, port } => {
+                if self.life.as_ref().is_some_and(|life| life.node == node) {
+                    self.serve(myself, taken).await;
+                    port.send(()).unwrap_or(());
+                }
+            }
             NodeMsg::CommitterEnded(node) => {
                 if self.life.as_ref().is_some_and(|life| life.node == node) {
                     tracing::error!("the committer has ended; beginning a new life");
@@ -277,6 +297,9 @@ impl NodeState {
         self.args.identity.set(node);
         let started = match Life::start(&self.args, myself, node, nonce).await {
             Ok(life) => {
+                if let Some(cluster) = &self.args.env.cluster {
+                    cluster.life.send_replace(Some(crate::cluster::Life { node, nonce, ended: life.ended.clone() }));
+                }
                 self.life = Some(life);
                 self.serve(myself, taken).await;
                 Ok(())
@@ -317,9 +340,8 @@ impl NodeState {
     }
 
     fn beat(&mut self, myself: &ActorRef<NodeMsg>, node: NodeId, sent: Duration, result: StoreResult<bool>) {
-        if self.life.as_ref().is_none_or(|life| life.node != node) {
-            return;
-        }
+        let Some(life) = self.life.as_ref().filter(|life| life.node == node) else { return };
+        life.heartbeat.heard();
         self.args.env.journal.flush();
         match result {
             Ok(true) => {
@@ -340,6 +362,9 @@ impl NodeState {
 
     /// Takes partitions that nobody serves, where that is possible.
     fn retake(&mut self, myself: &ActorRef<NodeMsg>, node: NodeId) {
+        if let Some(cluster) = &self.args.env.cluster {
+            return cluster.wake();
+        }
         let unserved = self.args.routes.unserved();
         let Some(life) = self.life.as_ref().filter(|_| !unserved.is_empty()) else { return };
         if self.retaking != Retaking::No {
@@ -391,6 +416,9 @@ impl NodeState {
             return;
         }
         let Some(partition) = life.forget(cell.get_id()) else { return };
+        if failure == Some(HANDED_OVER) {
+            return;
+        }
         tracing::debug!(%partition, failure, "a partition's actor has ended");
         self.args.env.journal.partition_lost();
         self.args.routes.set(partition, None);

@@ -113,7 +113,10 @@ impl State {
         if let Some((_, alarm)) = self.alarm.take() {
             alarm.abort();
         }
-        self.dispatcher.gone(self.partition);
+        // After a handover the partition may be back, with another actor.
+        if !self.handover.is_given {
+            self.dispatcher.gone(self.partition);
+        }
         self.env.tails.reload(self.partition);
     }
 }

@@ -24,6 +24,7 @@ mod ending;
 mod errands;
 mod flows;
 mod flows_left;
+mod handover;
 mod hot;
 mod lanes;
 mod leases;

@@ -1,6 +1,7 @@
 //! Reports ends, reminders and new rules to the sweep once they are durable.
 
 use super::hot::Hot;
+use crate::env::Env;
 use crate::retention::Retention;
 use leasehold_core::decision::Change;
 use leasehold_core::partition::Partition;
@@ -21,11 +22,16 @@ pub(super) struct Unreported(VecDeque<(u64, Report)>);
 
 impl Unreported {
     /// Starts empty. A partition that had an owner may hold anything, so the sweep must read it.
-    pub(super) fn new(retention: &Retention, partition: Partition, inherited: bool) -> Self {
+    pub(super) fn new(env: &Env, partition: Partition, inherited: bool) -> Self {
+        let retention = &env.retention;
         if inherited {
             retention.reports().inherited = true;
             if partition.holds_executions() {
                 retention.report_reminder(partition, TimestampMs(0));
+            } else if partition == Partition::SYSTEM && env.cluster.is_some() {
+                // Another node has swept since, and took the reminders of all partitions with it.
+                retention.reports().plan_is_stale = true;
+                env.options.partitions.flows().for_each(|home| retention.report_reminder(home, TimestampMs(0)));
             }
         }
         Self(VecDeque::new())
@@ -54,10 +60,7 @@ impl Unreported {
                 Report::Reminder(at) => retention.report_reminder(partition, at),
                 Report::Removed(id) if hot.execution(id).is_none() => hot.forget(id, durable),
                 Report::Removed(_) => {}
-                Report::Rules => {
-                    retention.reports().rules_changed = true;
-                    retention.wake.notify_one();
-                }
+                Report::Rules => retention.report_rules(),
             }
         }
     }

@@ -56,6 +56,7 @@ pub struct State {
     pub(super) recovered: bool,
     pub(super) lost: bool,
     pub(super) reload_asked: bool,
+    pub(super) handover: super::handover::Handover,
     /// The life that ends for a reload once its changes are durable.
     pub(super) closing_life: u64,
     /// A new epoch has to be taken before this life begins.
@@ -122,7 +123,7 @@ impl State {
         let last_turn = args.env.clock.monotonic();
         Self {
             slot: Arc::new(Slot::new(partition, args.taken.epoch, args.nonce)),
-            unreported: Unreported::new(&args.env.retention, partition, args.taken.previous_owner.is_some()),
+            unreported: Unreported::new(&args.env, partition, args.taken.previous_owner.is_some()),
             unannounced: None,
             _log: args.env.log.own(&args.taken, args.env.time.now()),
             ledger: Ledger::new(&args.env, &args.taken),
@@ -141,6 +142,7 @@ impl State {
             recovered: false,
             lost: false,
             reload_asked: false,
+            handover: super::handover::Handover::default(),
             closing_life: 0,
             retake: false,
             first_life_is_empty: args.taken.previous_owner.is_none(),
@@ -202,6 +204,7 @@ impl State {
             PartitionMsg::Swept { result, round } => self.rebasing.scanned(result, round),
             PartitionMsg::ReadLanes(tickets) => tickets.into_iter().for_each(|ticket| self.read_lane(ticket)),
             PartitionMsg::Routed => self.open_wanted(),
+            PartitionMsg::Give(port) => self.handover.port = Some(port),
             PartitionMsg::Reload => self.reload_asked = true,
             PartitionMsg::Census { page, is_last, port } => {
                 self.ledger.page(page, is_last);
@@ -231,6 +234,7 @@ impl State {
             PartitionMsg::Panic => panic!("asked to"),
         }
         loop {
+            self.hand_over();
             self.reload_if_asked();
             self.sweep();
             self.run_alone();

@@ -19,6 +19,8 @@ pub(crate) struct Reports {
     /// True if a partition had an owner before.
     pub inherited: bool,
     pub rules_changed: bool,
+    /// True if another node has swept since the plan was made.
+    pub plan_is_stale: bool,
     /// The error that stops the sweep.
     pub trouble: Option<String>,
 }
@@ -70,6 +72,12 @@ impl Retention {
         }
     }
 
+    /// Reports a change of the rules.
+    pub fn report_rules(&self) {
+        self.reports().rules_changed = true;
+        self.wake.notify_one();
+    }
+
     /// Reports a durable reminder.
     pub fn report_reminder(&self, partition: Partition, at: TimestampMs) {
         lower(&mut self.reports().reminders, partition, at);
@@ -85,6 +93,10 @@ impl Retention {
     /// Moves the reports into the plan.
     pub fn inform(&self, plan: &mut Plan, now: TimestampMs) {
         let mut reports = self.reports();
+        if std::mem::take(&mut reports.plan_is_stale) {
+            *plan = Plan::default();
+            reports.inherited = true;
+        }
         for (partition, at) in std::mem::take(&mut reports.reminders) {
             lower(&mut plan.reminders, partition, at);
         }

@@ -1,5 +1,6 @@
 //! A node inside a program: open it on a store, give it workers, drain it.
 
+use leasehold_actors::cluster::ClusterOptions;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Backend, Clock, Entropy, StoreError, SystemClock, SystemEntropy};
 use leasehold_contract::{EngineResult, Maintenance};
@@ -28,6 +29,7 @@ pub struct NodeBuilder {
     options: EngineOptions,
     clock: Option<Arc<dyn Clock>>,
     entropy: Option<Arc<dyn Entropy>>,
+    cluster: Option<ClusterOptions>,
 }
 
 impl NodeBuilder {
@@ -107,6 +109,13 @@ impl NodeBuilder {
         self
     }
 
+    /// Makes the node a member of the cluster on its store.
+    #[must_use]
+    pub fn cluster(mut self, options: ClusterOptions) -> Self {
+        self.cluster = Some(options);
+        self
+    }
+
     /// Opens the store and serves it. Work that was under way when the store
     /// was last used goes on.
     ///
@@ -152,6 +161,10 @@ impl NodeBuilder {
             }
         };
         let env = Env::new(backend.clone(), clock, entropy, self.options);
+        let env = match self.cluster {
+            Some(cluster) => env.clustered(cluster),
+            None => env,
+        };
         match EngineHandle::start(env).await {
             Ok(engine) => Ok(Node {
                 engine,

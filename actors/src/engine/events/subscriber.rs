@@ -7,7 +7,7 @@
 
 use super::filter;
 use crate::engine::EngineHandle;
-use crate::log::{Push, READS_MAX};
+use crate::log::{Attending, Push, READS_MAX};
 use futures::{StreamExt, stream};
 use leasehold_backend::{LoggedEvent, Sleep};
 use leasehold_contract::{
@@ -60,6 +60,8 @@ pub(in crate::engine) async fn open(engine: &EngineHandle, mut args: Subscribe) 
         max: SUBSCRIPTIONS_MAX as u64,
         retry_after_ms: Some(1000),
     })?;
+    let attending = log.audience.attend();
+    crate::cluster::relay::learn_heads(engine).await?;
     let (pushes, heads) = (log.pushes.subscribe(), heads(engine)?);
     args.cursor = args.cursor.bound(store, &heads)?;
     let behind = behind(&mut args, heads);
@@ -89,7 +91,7 @@ pub(in crate::engine) async fn open(engine: &EngineHandle, mut args: Subscribe) 
         unmarked: 0,
         checkpoint_at: None,
     };
-    tokio::spawn(subscriber.run(seat));
+    tokio::spawn(subscriber.run((seat, attending)));
     Ok(Feed::new(stream::iter([first]).chain(stream::poll_fn(move |context| queue.poll_recv(context)))))
 }
 
@@ -97,10 +99,11 @@ fn disconnected(args: &Subscribe) -> EngineError {
     EngineError::StreamDisconnected { cursor: args.cursor.to_string().into_bytes() }
 }
 
-/// Returns the head of each log. Refuses while another node may write one, because no push would report that.
+/// Returns the head of each log. Refuses while a node outside a cluster may write one,
+/// because no push would report that.
 fn heads(engine: &EngineHandle) -> EngineResult<BTreeMap<Partition, EventId>> {
     let tips = engine.env.log.tips();
-    match tips.iter().find(|(_, tip)| tip.owners == 0) {
+    match tips.iter().find(|(_, tip)| tip.owners == 0 && engine.env.cluster.is_none()) {
         Some((partition, _)) => {
             Err(EngineError::PartitionUnavailable { partition: partition.index, retry_after_ms: 500 })
         }
@@ -138,7 +141,7 @@ async fn start_before(
 }
 
 impl Subscriber {
-    async fn run(mut self, seat: OwnedSemaphorePermit) {
+    async fn run(mut self, seat: (OwnedSemaphorePermit, Attending)) {
         let (items, stopped) = (self.items.clone(), self.engine.node.stopped.clone());
         let refusal = tokio::select! {
             biased;

@@ -115,7 +115,11 @@ impl EngineHandle {
         }
         logs.sort_by_key(|(_, extent)| extent.oldest_at);
         let total: u64 = logs.iter().map(|(_, extent)| extent.count).sum();
-        let excess = max_entries.map_or(0, |max| total.saturating_sub(max));
+        // A node of a cluster keeps its own logs within their part of the limit.
+        let (own, all) = (self.env.log.own_heads().len() as u128, self.router.routes().partitions().len() as u128);
+        let part =
+            |max: u64| if self.env.cluster.is_some() { (u128::from(max) * own).div_ceil(all) as u64 } else { max };
+        let excess = max_entries.map_or(0, |max| total.saturating_sub(part(max)));
         let oldest = logs.first().map_or(now, |(_, extent)| extent.oldest_at);
         let crowded = cutoff(oldest, now, excess.saturating_mul(1 << trimmer.misses.min(40)), total);
         let aged = max_age_ms.map(|age| now.minus(age));

@@ -147,18 +147,59 @@ impl Duty {
         wait
     }
 
+    /// Returns the interval between trims of the log, and true if one is due.
+    fn log_turn(&mut self, log: Keep, began: Duration) -> (Duration, bool) {
+        let every =
+            log.max_count.map(|_| SECOND).or(log.max_age_ms.map(Duration::from_millis)).unwrap_or(MINUTE).min(MINUTE);
+        if self.engine.env.retention.committed.fetch_and(began < self.log_at, Ordering::AcqRel) {
+            (self.busy_at, self.log_at) = (began, self.log_at.min(began + every));
+        }
+        (every, self.log_at <= began)
+    }
+
+    /// Plans the next trim. Returns true if the log has more to remove.
+    fn log_trimmed(&mut self, trimmed: EngineResult<LogTrimmed>, every: Duration, began: Duration) -> bool {
+        let has_more = trimmed.as_ref().is_ok_and(|trimmed| trimmed.more);
+        if !has_more {
+            let is_busy = trimmed.as_ref().is_ok_and(|trimmed| trimmed.removed >= BUSY_LOG);
+            // An idle node wakes ever more rarely.
+            let idle = every.max(began.saturating_sub(self.busy_at) / 8);
+            self.log_at = self.engine.env.clock.monotonic() + if is_busy { SECOND / 10 } else { idle };
+        }
+        // A log that cannot be trimmed must not stop the sweep.
+        self.log_trouble = match trimmed {
+            Ok(trimmed) => trimmed.damaged.map(|partition| format!("the log of {partition} has a corrupt entry")),
+            Err(error) => Some(format!("the log is not trimmed: {error}")),
+        };
+        has_more
+    }
+
+    /// Reports to the node that sweeps, and trims the logs of this one.
+    async fn assist(&mut self) -> EngineResult<Wait> {
+        let engine = self.engine.clone();
+        let log = super::reports::send(&engine).await?;
+        let (clock, began) = (&engine.env.clock, engine.env.clock.monotonic());
+        let (every, trims) = self.log_turn(log, began);
+        if trims && self.log_trimmed(engine.trim_log(log.max_age_ms, log.max_count).await, every, began) {
+            return Ok(Wait::Pause(clock.monotonic().saturating_sub(began).min(SECOND)));
+        }
+        // The pause gathers the next reports.
+        clock.sleep(SECOND.min(self.log_at.saturating_sub(began))).await;
+        Ok(Wait::Until(self.log_at))
+    }
+
     async fn act(&mut self) -> EngineResult<Wait> {
-        let (engine, env) = (&self.engine, &self.engine.env);
+        if self.engine.env.cluster.is_some() && !self.engine.keeps_registry() {
+            return self.assist().await;
+        }
+        let engine = &self.engine.clone();
+        let env = &engine.env;
         let mut plan = env.retention.plan.lock().await;
         let rules = sweep::rules(engine, &mut plan).await?;
         let (began, ended, mut pause) = (env.clock.monotonic(), env.retention.first_end(false), Duration::ZERO);
         let log = rules.events;
-        let every =
-            log.max_count.map(|_| SECOND).or(log.max_age_ms.map(Duration::from_millis)).unwrap_or(MINUTE).min(MINUTE);
-        if env.retention.committed.fetch_and(began < self.log_at, Ordering::AcqRel) {
-            (self.busy_at, self.log_at) = (began, self.log_at.min(began + every));
-        }
-        let (trims, sweeps) = (self.log_at <= began, plan.due_at(&rules, ended).is_some_and(|at| at <= env.time.now()));
+        let (every, trims) = self.log_turn(log, began);
+        let sweeps = plan.due_at(&rules, ended).is_some_and(|at| at <= env.time.now());
         let sweeping = AtomicBool::new(sweeps);
         let sweep = async {
             let more = if sweeps { sweep::turn(engine, &mut plan, &rules, &mut self.work).await } else { Ok(false) };
@@ -167,20 +208,7 @@ impl Duty {
         };
         let (sweep_has_more, trimmed) =
             join(sweep, OptionFuture::from(trims.then(|| trim(engine, log, &sweeping)))).await;
-        let log_has_more = trimmed.as_ref().is_some_and(|trimmed| trimmed.as_ref().is_ok_and(|trimmed| trimmed.more));
-        if let Some(trimmed) = trimmed {
-            if !log_has_more {
-                let is_busy = trimmed.as_ref().is_ok_and(|trimmed| trimmed.removed >= BUSY_LOG);
-                // An idle node wakes ever more rarely.
-                let idle = every.max(began.saturating_sub(self.busy_at) / 8);
-                self.log_at = env.clock.monotonic() + if is_busy { SECOND / 10 } else { idle };
-            }
-            // A log that cannot be trimmed must not stop the sweep.
-            self.log_trouble = match trimmed {
-                Ok(trimmed) => trimmed.damaged.map(|partition| format!("the log of {partition} has a corrupt entry")),
-                Err(error) => Some(format!("the log is not trimmed: {error}")),
-            };
-        }
+        let log_has_more = trimmed.is_some_and(|trimmed| self.log_trimmed(trimmed, every, began));
         let more = sweep_has_more? || log_has_more;
         if sweeps && !more {
             let Work { entries, executions, flows, .. } = std::mem::take(&mut self.work);

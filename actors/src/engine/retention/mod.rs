@@ -2,11 +2,14 @@
 
 mod duty;
 mod removal;
+mod reports;
 mod sweep;
 
 pub(super) use duty::run;
+pub(super) use reports::take_report;
 
-use super::EngineHandle;
+use super::{EngineHandle, elsewhere};
+use crate::cluster::Peer;
 use leasehold_contract::{
     EngineResult, FlowRetentionSet, GetRetention, LaneRetention, ReadRemovalHorizon, RemovalHorizon, RetentionSettings,
     RetentionTrimmed, SetFlowRetention, SetRetention, TrimRetention,
@@ -14,8 +17,10 @@ use leasehold_contract::{
 use leasehold_core::command::{ChangeRetention, KeepFlow, RuleChange};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::LaneId;
+use leasehold_core::partition::Partition;
 use leasehold_core::retention::{Horizon, Keep, RetentionRules};
 use leasehold_core::time::Rfc3339;
+use std::sync::Arc;
 
 /// The most entries that one call of `trim_retention` looks at.
 const TRIM_MAX: u32 = 20_000;
@@ -47,7 +52,19 @@ pub(super) async fn get_retention(engine: &EngineHandle, args: GetRetention) -> 
     Ok(settings(engine, &rules, args.lane_id.as_ref()))
 }
 
+/// Runs where the sweep does, so that nothing goes by the replaced rule afterwards.
 pub(super) async fn set_retention(engine: &EngineHandle, args: SetRetention) -> EngineResult<RetentionSettings> {
+    let args = &args;
+    let set = |peer: Option<Arc<Peer>>| async move {
+        match peer {
+            Some(peer) => elsewhere::call(&peer, elsewhere::SET_RETENTION, args).await,
+            None => set_here(engine, args.clone()).await,
+        }
+    };
+    engine.router.at_owner(Partition::SYSTEM, set).await
+}
+
+pub(super) async fn set_here(engine: &EngineHandle, args: SetRetention) -> EngineResult<RetentionSettings> {
     let keep = Keep { max_age_ms: args.max_age_ms, max_count: args.max_count };
     if [keep != Keep::FOREVER, args.forever, args.inherit].into_iter().filter(|given| *given).count() != 1 {
         return Err(EngineError::invalid_input("give either limits (max_age_ms, max_count), forever or inherit"));
@@ -61,9 +78,15 @@ pub(super) async fn set_retention(engine: &EngineHandle, args: SetRetention) -> 
     };
     let shared = &engine.env.retention;
     let mut plan = shared.plan.lock().await;
+    if engine.env.cluster.is_some() {
+        engine.router.handle(Partition::SYSTEM)?;
+    }
     // The change may land even if this call fails.
     (plan.rules, plan.stored) = (None, true);
     let rules = engine.router.submit(ChangeRetention { born_format: shared.born_format(), change }).await?;
+    drop(plan);
+    // A node that misses this reads the rules before its next trim.
+    elsewhere::call_all::<()>(engine, elsewhere::REREAD_RULES, &()).await;
     let settings = settings(engine, &rules, args.lane_id.as_ref());
     tracing::info!(rules = ?settings.summary, "retention was set");
     Ok(settings)
@@ -83,6 +106,17 @@ pub(super) async fn set_flow_retention(
 }
 
 pub(super) async fn trim_retention(engine: &EngineHandle, args: TrimRetention) -> EngineResult<RetentionTrimmed> {
+    let args = &args;
+    let trim = |peer: Option<Arc<Peer>>| async move {
+        match peer {
+            Some(peer) => elsewhere::call(&peer, elsewhere::TRIM_RETENTION, args).await,
+            None => trim_here(engine, args.clone()).await,
+        }
+    };
+    engine.router.at_owner(Partition::SYSTEM, trim).await
+}
+
+pub(super) async fn trim_here(engine: &EngineHandle, args: TrimRetention) -> EngineResult<RetentionTrimmed> {
     let limit = args.limit.unwrap_or(TRIM_MAX);
     if !(1..=TRIM_MAX).contains(&limit) {
         return Err(EngineError::invalid_input(format!("limit: {limit}, from 1 to {TRIM_MAX}")));

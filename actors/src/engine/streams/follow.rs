@@ -26,20 +26,18 @@ const PAGE_BYTES: usize = 64 << 10;
 const OUTAGE_PAUSE: Duration = Duration::from_secs(1);
 
 /// The pauses between two items after which a follower gives up.
-const PAUSES_MAX: u32 = 30;
+pub(super) const PAUSES_MAX: u32 = 30;
 
 /// The cursor after the last item.
-const END: &str = "end";
+pub(super) const END: &str = "end";
 
 fn position(cursor: &str) -> Option<(AttemptIndex, FrameId)> {
     let (attempt, id) = cursor.split_once(':')?;
     Some((AttemptIndex(attempt.parse().ok()?), id.parse().ok()?))
 }
 
-pub(in crate::engine) async fn follow_execution(
-    engine: &EngineHandle,
-    args: FollowExecution,
-) -> EngineResult<FollowFeed> {
+/// Follows an execution of a partition of this node.
+pub(in crate::engine) async fn follow_here(engine: &EngineHandle, args: FollowExecution) -> EngineResult<FollowFeed> {
     if args.cursor.as_deref() == Some(END) {
         return Ok(Feed::new(futures::stream::empty()));
     }
@@ -105,6 +103,10 @@ impl Follower {
 
     async fn advance_or_pause(&mut self, pauses: &mut u32) -> EngineResult<()> {
         match self.advance().await {
+            // The caller goes on at the next owner.
+            Err(error @ EngineError::PartitionUnavailable { .. }) if self.tail.engine.env.cluster.is_some() => {
+                Err(error)
+            }
             Err(error) if error.is_retryable() && *pauses < PAUSES_MAX => {
                 tracing::debug!(%error, "a follower waits for its store or its partition");
                 *pauses += 1;

@@ -2,10 +2,11 @@
 
 mod follow;
 mod page;
+mod roaming;
 mod tail;
 
 use super::EngineHandle;
-pub(super) use follow::follow_execution;
+pub(super) use follow::follow_here;
 use leasehold_contract::{
     EngineError, EngineResult, FrameVisibility, ReadStream, ReadSummary, STREAM_READ_MAX, StreamFrames,
     SummaryDocument, SummaryRead, TAIL_BLOCK_MS_MAX, TailStream,
@@ -13,6 +14,7 @@ use leasehold_contract::{
 use leasehold_core::ids::{AttemptIndex, ExecutionId};
 use leasehold_core::stream::{Closure, FrameId, StreamCursor, StreamId, StreamSummary};
 use page::Query;
+pub(super) use roaming::{follow_execution, tail_stream};
 use std::time::Duration;
 use tail::Tail;
 
@@ -42,7 +44,8 @@ pub(super) async fn read_stream(engine: &EngineHandle, args: ReadStream) -> Engi
     Ok(page::read(engine, &query).await?.shown())
 }
 
-pub(super) async fn tail_stream(engine: &EngineHandle, args: TailStream) -> EngineResult<StreamFrames> {
+/// Tails a stream. It can wait only for a partition of this node.
+pub(super) async fn tail_here(engine: &EngineHandle, args: TailStream) -> EngineResult<StreamFrames> {
     let after = args.after.map(StreamCursor::concrete).transpose()?.unwrap_or_default();
     let stream = stream(args.execution_id, args.attempt_index);
     let query = query(stream, after.successor(), args.limit.unwrap_or(50), args.visibility)?;

@@ -39,7 +39,7 @@ impl Tail {
         let id = self.query.stream.execution_id;
         if self.owned_at != Some(version) && id.partition() < self.engine.partition_count() {
             // Only the owner pushes. An answer proves that its actor lives, and its end changes the version.
-            self.engine.router.lease_expires_at(id).await?;
+            self.engine.router.lease_expires_here(id).await?;
             self.owned_at = Some(version);
         }
         Ok(self.seat.pushed(version, self.query.stream, seen).await)

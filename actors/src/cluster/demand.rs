@@ -1,0 +1,156 @@
+//! Claims the work of other nodes for the workers of this one.
+//!
+//! A node names its unclaimed work in its news. The dispatcher of a node with free credits subtracts them and
+//! sends a claim there. Unused credits return with the answer, so a credit is in one place at a time.
+
+use super::member::Member;
+use super::peer::Peer;
+use super::protocol::{Claim, Claimed, ClaimedBefore, Leased, Needs};
+use crate::delivery::{PollInbox, give_back};
+use crate::dispatcher::{Fetch, WorkerKey, WorkerSpec};
+use crate::engine::{CLAIMS_WAIT, EngineHandle, IMMEDIATE_CLAIMS_WAIT};
+use futures::future::join_all;
+use leasehold_contract::{CREDITS_MAX, EngineError, EngineResult, Task};
+use leasehold_core::ids::RequestId;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// The interval at which the tasks of an unanswered claim are sought.
+const SEEK_EVERY: Duration = Duration::from_millis(500);
+
+/// Sends the claims that the dispatcher has matched with the needs of peers.
+pub(super) async fn run(member: &Arc<Member>) {
+    let mut fetches = member.dispatcher.join(member.cluster.news.clone());
+    while let Some(Fetch { node, worker, spec, credits, sink }) = fetches.recv().await {
+        let owned = member.clone();
+        member.spawn(async move {
+            let peer = owned.cluster.directory().peers.get(&node).filter(|peer| peer.is_up()).cloned();
+            let fetched = match peer {
+                Some(peer) => fetch(&owned.engine, &peer, spec, credits, sink).await.ok(),
+                None => None,
+            };
+            let (count, needs) = fetched.unzip();
+            match needs {
+                Some(needs) => owned.dispatcher.set_needs(node, needs),
+                None => owned.dispatcher.forget_needs(node),
+            }
+            owned.dispatcher.credit(worker, credits.saturating_sub(count.unwrap_or(0)));
+        });
+    }
+    std::future::pending().await
+}
+
+/// Claims at a peer and delivers the tasks. Returns their number, and the peer's remaining needs.
+async fn fetch(
+    engine: &EngineHandle,
+    peer: &Peer,
+    mut worker: WorkerSpec,
+    credits: u32,
+    sink: mpsc::Sender<Vec<Task>>,
+) -> EngineResult<(u32, Needs)> {
+    // A worker that names its request repeats it itself.
+    let minted = worker.request_id.is_none().then(|| RequestId::from_uuid(engine.env.entropy.uuid()));
+    worker.request_id = worker.request_id.or(minted);
+    let claim = Claim { worker, credits };
+    let Claimed { tasks, needs } = match peer.ask(&claim).await {
+        Ok(claimed) => claimed,
+        Err(error) => {
+            tracing::debug!(node = %peer.node, %error, "a claim at another node failed");
+            if minted.is_some() && Peer::has_missed(&error) {
+                tokio::spawn(seek(engine.clone(), claim));
+            }
+            return Err(error);
+        }
+    };
+    let count = tasks.len() as u32;
+    if count > 0
+        && let Err(undelivered) = sink.try_send(tasks)
+    {
+        give_back(&engine.router, undelivered.into_inner());
+    }
+    Ok((count, needs))
+}
+
+/// Returns the tasks of an unanswered claim to their queue, so that they need not wait for their leases to lapse.
+async fn seek(engine: EngineHandle, claim: Claim) {
+    let (Some(request_id), clock) = (claim.worker.request_id, &engine.env.clock) else { return };
+    let until = clock.monotonic() + Duration::from_millis(claim.worker.lease_ttl_ms);
+    while engine.runs() && clock.monotonic() < until {
+        clock.sleep(SEEK_EVERY).await;
+        let leased = leased_anywhere(&engine, request_id).await;
+        match engine.tasks_of(leased.executions, request_id, &claim.worker.worker_instance_id, usize::MAX).await {
+            Ok(tasks) if tasks.is_empty() && leased.partitions.len() == usize::from(engine.router.flow_count()) => {
+                return;
+            }
+            Ok(tasks) => give_back(&engine.router, tasks),
+            Err(error) => tracing::debug!(%error, "the tasks of an unanswered claim could not be read"),
+        }
+    }
+}
+
+/// Claims at one peer after another, until one has work. It serves callers that cannot wait for news.
+pub(crate) async fn claim_elsewhere(engine: &EngineHandle, worker: &WorkerSpec, credits: u32) -> Vec<Task> {
+    for peer in engine.env.cluster.iter().flat_map(|cluster| cluster.peers()) {
+        let (sink, tasks) = mpsc::channel(1);
+        let mut inbox = PollInbox::new(engine.router.clone(), engine.node.dispatcher.get(), WorkerKey::NONE, tasks);
+        let (owned, worker) = (engine.clone(), worker.clone());
+        // The task outlives a caller that hangs up, and then returns what it has claimed.
+        tokio::spawn(async move { fetch(&owned, &peer, worker, credits, sink).await });
+        tokio::select! {
+            biased;
+            () = inbox.claimed() => {}
+            () = engine.env.clock.sleep(IMMEDIATE_CLAIMS_WAIT) => {}
+        }
+        let tasks = inbox.take();
+        if !tasks.is_empty() {
+            return tasks;
+        }
+    }
+    Vec::new()
+}
+
+/// Claims from the partitions of this node for a peer's worker.
+pub(super) async fn claim_here(member: Arc<Member>, claim: Claim) -> EngineResult<Claimed> {
+    let (router, dispatcher, clock) = (&member.engine.router, &member.dispatcher, &*member.env().clock);
+    if !(1..=CREDITS_MAX).contains(&claim.credits) {
+        return Err(EngineError::invalid_input(format!("credits: {}, 1 to {CREDITS_MAX}", claim.credits)));
+    }
+    router.admit_claims()?;
+    router.read_lanes(&claim.worker.lanes).ended(clock).await;
+    let (sink, tasks) = mpsc::channel(claim.credits as usize);
+    let mut inbox = PollInbox::new(router.clone(), dispatcher.clone(), WorkerKey::NONE, tasks);
+    dispatcher.claim_for_guest(claim.worker, sink, claim.credits);
+    inbox.first().await;
+    member.within(CLAIMS_WAIT, inbox.claimed()).await;
+    Ok(Claimed { tasks: inbox.take(), needs: dispatcher.needs() })
+}
+
+/// Finds the executions that a request holds on this node.
+pub(super) async fn leased_here(engine: &EngineHandle, request_id: RequestId) -> Leased {
+    let mut leased = Leased::default();
+    let partitions = engine.env.options.partitions.flows().filter(|at| engine.router.routes().get(*at).is_some());
+    let ask = |partition| async move { (partition, engine.router.claimed_before(partition, request_id).await) };
+    for (partition, found) in join_all(partitions.map(ask)).await {
+        if let Ok(executions) = found {
+            leased.executions.extend(executions);
+            leased.partitions.push(partition.index);
+        }
+    }
+    leased
+}
+
+/// The same on all nodes that answer. One dead node must not stop the polls of all workers.
+pub(crate) async fn leased_anywhere(engine: &EngineHandle, request_id: RequestId) -> Leased {
+    let peers: Vec<_> = engine.env.cluster.iter().flat_map(|cluster| cluster.peers()).collect();
+    let request = ClaimedBefore { request_id };
+    let elsewhere = join_all(peers.iter().map(|peer| peer.ask(&request)));
+    let (here, elsewhere) = futures::future::join(leased_here(engine, request_id), elsewhere).await;
+    let (mut executions, mut partitions) = (BTreeSet::new(), BTreeSet::new());
+    for leased in elsewhere.into_iter().flatten().chain([here]) {
+        executions.extend(leased.executions);
+        partitions.extend(leased.partitions);
+    }
+    Leased { executions: Vec::from_iter(executions), partitions: Vec::from_iter(partitions) }
+}

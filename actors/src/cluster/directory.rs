@@ -1,0 +1,108 @@
+//! Holds a node's knowledge of members, owners and moves under way.
+
+use super::Cluster;
+use super::card::{Card, Wishes};
+use super::peer::{Peer, Reach};
+use super::placement::{self, Seat, Table};
+use leasehold_backend::Owner;
+use leasehold_core::ids::NodeId;
+use leasehold_core::partition::{Partition, PartitionConfig};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The stage of a move on this node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Moving {
+    /// This node gives the partition.
+    Out,
+    /// This node has agreed to take it, until a monotonic time.
+    Awaited(Duration),
+    /// This node takes and loads it.
+    In,
+}
+
+/// The knowledge of one life.
+#[derive(Default)]
+pub(super) struct Directory {
+    /// This node, while it lives.
+    pub node: Option<NodeId>,
+    /// The live nodes, this one included.
+    pub members: BTreeMap<NodeId, Option<Card>>,
+    /// The other members that have a card.
+    pub peers: BTreeMap<NodeId, Arc<Peer>>,
+    pub wishes: Wishes,
+    pub owners: BTreeMap<Partition, Owner>,
+    /// Counts the partitions that this node has gained.
+    pub gains: u64,
+    pub moving: BTreeMap<Partition, Moving>,
+    /// The monotonic time from which partitions are balanced.
+    pub settles_at: Duration,
+    /// True once a peer has connected to this node.
+    pub is_reached: bool,
+}
+
+impl Directory {
+    /// Returns the seats as this node sees them.
+    pub fn seats(&self) -> BTreeMap<NodeId, Seat> {
+        let seat = |node: NodeId, card: Option<&Card>| match self.peers.get(&node).map(|peer| peer.reach()) {
+            Some(Reach::Doubtful(_)) => Seat::Fixed,
+            Some(Reach::Up { is_leaving: true }) => Seat::Leaving,
+            _ => Seat::of(node, card, &self.wishes),
+        };
+        self.members.iter().map(|(node, card)| (*node, seat(*node, card.as_ref()))).collect()
+    }
+
+    pub fn table(&self, config: &PartitionConfig) -> Table {
+        let cards = self.members.iter().filter_map(|(node, card)| Some((*node, card.as_ref()?)));
+        let owner_of = |partition| self.owners.get(&partition).map(|owner| owner.node);
+        Table::new(config, self.seats(), owner_of, placement::pins(&self.wishes, cards))
+    }
+
+    /// Lists the partitions of a node.
+    pub fn owned(&self, node: NodeId) -> impl Iterator<Item = &Owner> {
+        self.owners.values().filter(move |owner| owner.node == node)
+    }
+
+    /// Returns true while a move is giving or taking the partition.
+    pub fn is_moving(&self, partition: Partition) -> bool {
+        matches!(self.moving.get(&partition), Some(Moving::Out | Moving::In))
+    }
+}
+
+impl Cluster {
+    /// Takes in owners from any source. The higher epoch wins, so their order does not matter.
+    pub(super) fn learn(&self, owners: impl IntoIterator<Item = Owner>) {
+        let mut directory = self.directory();
+        let (mut has_changed, mut is_own) = (false, false);
+        for owner in owners {
+            let known = directory.owners.get(&owner.partition).copied();
+            if known.is_none_or(|known| known.epoch < owner.epoch) {
+                directory.owners.insert(owner.partition, owner);
+                has_changed = true;
+                is_own |= [Some(owner.node), known.map(|known| known.node)].contains(&directory.node);
+                directory.gains += u64::from(directory.node == Some(owner.node));
+            }
+        }
+        if let Some(node) = directory.node.filter(|_| is_own) {
+            let own = directory.owned(node).map(|owner| owner.partition);
+            self.homes.set(own.filter(|at| at.holds_executions()).map(|at| at.index).collect());
+            self.news.send_replace(());
+        }
+        if has_changed {
+            self.changed.notify_waiters();
+            self.wake();
+        }
+    }
+
+    /// Returns the peer that owns a partition, if it can be reached.
+    pub(crate) fn way_to(&self, partition: Partition) -> Option<Arc<Peer>> {
+        let directory = self.directory();
+        directory.peers.get(&directory.owners.get(&partition)?.node).filter(|peer| peer.is_up()).cloned()
+    }
+
+    /// Returns the peers that can be reached.
+    pub(crate) fn peers(&self) -> Vec<Arc<Peer>> {
+        self.directory().peers.values().filter(|peer| peer.is_up()).cloned().collect()
+    }
+}

@@ -1,0 +1,271 @@
+//! Carries commands and questions to the owner of their partition, and holds callers while it has none.
+
+use super::Cluster;
+use super::peer::{Peer, unanswered};
+use super::protocol::COMMANDS_ROUTE;
+use crate::env::Env;
+use crate::messages::Submit;
+use crate::router::Router;
+use bytes::Bytes;
+use futures::future::{join, join_all};
+use leasehold_backend::Owner;
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::command::Command;
+use leasehold_core::partition::Partition;
+use leasehold_core::wire::{Commands, Outcome};
+use leasehold_link::{Failure, Lane};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::futures::Notified;
+
+/// The longest wait of a caller for an owner.
+const HOLD_MAX: Duration = Duration::from_secs(2);
+/// The most callers that wait at once.
+const HELD_MAX: usize = 10_000;
+/// A held caller tries again after this long without a change.
+const RETRY_EVERY: Duration = Duration::from_millis(100);
+/// The bytes of payloads after which a request takes no more commands.
+const REQUEST_BYTES: usize = 8 << 20;
+/// The difference that the partition times of two nodes may have.
+const TOLERANCE_MS: u64 = 1000;
+
+pub(super) const fn unavailable(partition: Partition) -> EngineError {
+    EngineError::PartitionUnavailable { partition: partition.index, retry_after_ms: 500 }
+}
+
+/// The wait of one caller.
+pub(super) struct Holding<'a> {
+    cluster: &'a Cluster,
+    env: &'a Env,
+    /// The monotonic end of the wait, once it has begun.
+    until: Option<Duration>,
+}
+
+impl<'a> Holding<'a> {
+    pub const fn new(cluster: &'a Cluster, env: &'a Env) -> Self {
+        Self { cluster, env, until: None }
+    }
+
+    /// Waits for a change that came after `changed` was made. Returns false if the caller is to be refused.
+    pub async fn wait(&mut self, changed: Notified<'_>, partition: Partition) -> bool {
+        let now = self.env.clock.monotonic();
+        let is_crowded = self.until.is_none() && self.cluster.held.fetch_add(1, Ordering::Relaxed) >= HELD_MAX;
+        if now >= *self.until.get_or_insert(now + HOLD_MAX) || is_crowded {
+            return false;
+        }
+        tokio::select! {
+            biased;
+            () = changed => {}
+            () = self.env.clock.sleep(RETRY_EVERY) => {
+                // The owner that this node knows answers, and does not have the partition.
+                if self.cluster.way_to(partition).is_some() {
+                    self.cluster.doubt_owners();
+                }
+            }
+        }
+        true
+    }
+}
+
+impl Drop for Holding<'_> {
+    fn drop(&mut self) {
+        self.cluster.held.fetch_sub(usize::from(self.until.is_some()), Ordering::Relaxed);
+    }
+}
+
+fn fail(submits: Vec<Submit>, error: impl Fn(&Command) -> EngineError) {
+    for submit in submits {
+        drop(submit.port.send(Err(error(&submit.command))));
+    }
+}
+
+impl Router {
+    /// Routes commands again that an actor has returned undecided.
+    pub(crate) fn pass_on(&self, mut submits: Vec<Submit>) {
+        for submit in &mut submits {
+            submit.permit = None;
+        }
+        let router = self.clone();
+        tokio::spawn(async move { router.carry(submits).await });
+    }
+
+    /// Takes commands to their owners. Each is answered, or lies with an actor of this node, when this returns.
+    pub(crate) async fn carry(&self, mut left: Vec<Submit>) {
+        let env = self.env();
+        if let Some(cluster) = env.cluster.as_deref() {
+            let mut holding = Holding::new(cluster, env);
+            loop {
+                let changed = cluster.changed.notified();
+                left = self.carry_once(cluster, left).await;
+                let Some(first) = left.first() else { return };
+                if !holding.wait(changed, self.partition_of(&first.command)).await {
+                    break;
+                }
+            }
+        }
+        fail(left, |command| unavailable(self.partition_of(command)));
+    }
+
+    /// Returns the commands that are certainly undecided.
+    async fn carry_once(&self, cluster: &Cluster, submits: Vec<Submit>) -> Vec<Submit> {
+        let (mut here, mut there, mut left) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new(), Vec::new());
+        for submit in submits {
+            let partition = self.partition_of(&submit.command);
+            if self.routes().get(partition).is_some() {
+                here.entry(partition).or_default().push(submit);
+            } else if let Some(peer) = cluster.way_to(partition) {
+                there.entry(peer.node).or_insert_with(|| (peer, Vec::new())).1.push(submit);
+            } else {
+                left.push(submit);
+            }
+        }
+        let here = join_all(here.into_values().map(|submits| self.deliver(submits)));
+        let there = join_all(there.into_values().map(|(peer, submits)| self.forward(cluster, peer, submits)));
+        let (here, there) = join(here, there).await;
+        left.extend(here.into_iter().chain(there).flatten());
+        left
+    }
+
+    /// Gives the commands of one partition to its actor on this node. Returns them if it has gone.
+    async fn deliver(&self, mut submits: Vec<Submit>) -> Vec<Submit> {
+        let commands: Vec<_> = submits.iter().map(|submit| &submit.command).collect();
+        match self.clear(commands[0], commands.into_iter()).await {
+            Ok(Some((handle, permit))) => {
+                submits[0].permit = permit;
+                let mut returned = handle.hand(submits).err().unwrap_or_default();
+                returned.iter_mut().for_each(|submit| submit.permit = None);
+                returned
+            }
+            Ok(None) => submits,
+            Err(error) => {
+                fail(submits, |_| error.clone());
+                Vec::new()
+            }
+        }
+    }
+
+    /// Sends commands to a peer, in requests of bounded size. Returns those that it has not decided.
+    async fn forward(&self, cluster: &Cluster, peer: Arc<Peer>, mut submits: Vec<Submit>) -> Vec<Submit> {
+        let mut left = Vec::new();
+        while !submits.is_empty() {
+            let mut bytes = 0;
+            let fits = |submit: &&Submit| {
+                let has_room = bytes < REQUEST_BYTES;
+                bytes += 1024;
+                if let Command::CreateExecution(create) = &submit.command {
+                    bytes += create.input_payload.len();
+                }
+                has_room
+            };
+            let rest = submits.split_off(submits.iter().take_while(fits).count());
+            left.extend(self.exchange(cluster, &peer, std::mem::replace(&mut submits, rest)).await);
+        }
+        left
+    }
+
+    async fn exchange(&self, cluster: &Cluster, peer: &Peer, mut submits: Vec<Submit>) -> Vec<Submit> {
+        let (env, sent, op) = (self.env(), self.env().clock.monotonic(), submits[0].command.name());
+        let time_left = submits[0].deadline.saturating_sub(sent);
+        let commands: Vec<_> = submits.iter().map(|submit| &submit.command).collect();
+        let renews = commands.iter().all(|command| matches!(command, Command::RenewLease(_)));
+        let answer = match Commands::encode(env.time.now().plus(time_left.as_millis() as u64), &commands) {
+            Ok(body) => peer.link.call(if renews { Lane::Control } else { Lane::Data }, COMMANDS_ROUTE, body).await,
+            Err(error) => Err(Failure::Refused(error.to_string())),
+        };
+        let outcomes = answer.and_then(|answer| match Outcome::decode_all(&answer) {
+            Ok(outcomes) if outcomes.len() == submits.len() => Ok(outcomes),
+            other => Err(Failure::Broken(format!("the answer cannot be read: {:?}", other.err()))),
+        });
+        let result = match &outcomes {
+            Ok(outcomes) if outcomes.iter().all(|outcome| matches!(outcome, Outcome::Elsewhere(_))) => "moved",
+            Ok(_) => "answered",
+            Err(Failure::Broken(_)) => "unknown",
+            Err(_) => "unsent",
+        };
+        cluster.meters().forwarded(op, result, submits.len(), env.clock.monotonic().saturating_sub(sent));
+        match outcomes {
+            Ok(outcomes) => {
+                for (submit, outcome) in std::mem::take(&mut submits).into_iter().zip(outcomes) {
+                    match outcome {
+                        Outcome::Decided(reply) => drop(submit.port.send(Ok(reply))),
+                        Outcome::Failed(error) => drop(submit.port.send(Err(error))),
+                        Outcome::Elsewhere(owner) => {
+                            let partition = self.partition_of(&submit.command);
+                            cluster.learn(owner.map(|(node, epoch)| Owner { partition, node, epoch }));
+                            submits.push(submit);
+                        }
+                    }
+                }
+            }
+            Err(Failure::Unsent(_)) => {}
+            Err(Failure::Broken(cause)) => {
+                tracing::debug!(node = %peer.node, cause, "forwarded commands got no answer");
+                fail(std::mem::take(&mut submits), |command| EngineError::OutcomeUnknown { op: command.name() });
+            }
+            Err(failure) => fail(std::mem::take(&mut submits), |_| unanswered(failure.clone())),
+        }
+        submits
+    }
+
+    /// Decides the commands of a peer whose partitions are here, and encodes the outcomes.
+    pub(super) async fn decide_forwarded(&self, cluster: &Cluster, request: Commands) -> EngineResult<Bytes> {
+        let env = self.env();
+        let time_left = Duration::from_millis(request.deadline.plus(TOLERANCE_MS).since(env.time.now()));
+        let (mut outcomes, mut here) = (Vec::with_capacity(request.commands.len()), Vec::new());
+        for command in request.commands {
+            let partition = self.partition_of(&command);
+            outcomes.push(if time_left.is_zero() {
+                Some(Outcome::Failed(unavailable(partition)))
+            } else if self.routes().get(partition).is_none() {
+                Some(Outcome::Elsewhere(cluster.directory().owners.get(&partition).map(|at| (at.node, at.epoch))))
+            } else {
+                // A repeat may have overtaken this request, so its ids count as used.
+                here.push((command, false));
+                None
+            });
+        }
+        let deadline = env.clock.monotonic() + time_left.min(env.options.command_deadline);
+        let replies = self.submit_bulk_by(here, Some(deadline)).await;
+        let mut replies = replies.into_iter().map(|reply| reply.map_or_else(Outcome::Failed, Outcome::Decided));
+        Outcome::encode_all(&outcomes.into_iter().filter_map(|one| one.or_else(|| replies.next())).collect::<Vec<_>>())
+    }
+
+    /// Runs a repeatable request at the owner of a partition, and again at the next owner after a move.
+    ///
+    /// `ask` gets the owning peer, or `None` for this node. Without a cluster it runs once, here.
+    pub(crate) async fn at_owner<T, F: Future<Output = EngineResult<T>>>(
+        &self,
+        partition: Partition,
+        ask: impl Fn(Option<Arc<Peer>>) -> F,
+    ) -> EngineResult<T> {
+        let env = self.env();
+        let Some(cluster) = env.cluster.as_deref().filter(|_| env.options.partitions.contains(partition)) else {
+            return ask(None).await;
+        };
+        let mut holding = Holding::new(cluster, env);
+        loop {
+            let (changed, began) = (cluster.changed.notified(), env.clock.monotonic());
+            let way = self.routes().get(partition).map(|_| None).or_else(|| cluster.way_to(partition).map(Some));
+            if let Some(peer) = way {
+                match ask(peer).await {
+                    Err(error) if Peer::has_missed(&error) => {}
+                    answer => return answer,
+                }
+            }
+            if env.clock.monotonic() > began + HOLD_MAX {
+                // A standing request was served until now.
+                holding = Holding::new(cluster, env);
+            }
+            if !holding.wait(changed, partition).await {
+                return Err(unavailable(partition));
+            }
+        }
+    }
+
+    /// Returns the peer that serves a partition, if this node does not.
+    pub(crate) fn peer_of(&self, partition: Partition) -> Option<Arc<Peer>> {
+        self.env().cluster.as_ref().filter(|_| self.routes().get(partition).is_none())?.way_to(partition)
+    }
+}

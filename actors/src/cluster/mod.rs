@@ -1,0 +1,194 @@
+//! Lets several nodes on one store act as one engine.
+//!
+//! # Model
+//!
+//! ```text
+//! heartbeat ── roster ──▶ steward ── placement ──▶ takes free partitions, starts moves
+//!                            └── one task per peer ◀── news: owners, ready work, signs of life
+//! Router ── no local route ──▶ directory ──▶ peer ──▶ the owner's Router
+//! ```
+//!
+//! No node decides for another. Each applies the rule in [`placement`] to the store's tables and acts for itself.
+//!
+//! # Authority
+//!
+//! The store alone names the owner of a partition. The directory and the news only route, and may be stale.
+//!
+//! # Failures
+//!
+//! A peer that misses three pings is *doubtful*: its callers wait, and nothing is taken from it. Its partitions
+//! are free once its lease has lapsed. A request is sent again only if it was certainly not decided.
+
+mod answer;
+mod card;
+pub(crate) mod demand;
+mod directory;
+mod forward;
+mod member;
+mod meters;
+mod moves;
+mod news;
+mod peer;
+pub mod placement;
+pub(crate) mod protocol;
+pub(crate) mod relay;
+mod report;
+mod steward;
+
+pub use card::{Card, Hold, Wishes, shared_secret};
+pub(crate) use member::{duty, first_round};
+pub(crate) use peer::Peer;
+pub use protocol::REPORT_ROUTE;
+pub use report::{ClusterReport, LinkReport};
+
+use directory::Directory;
+use leasehold_backend::Roster;
+use leasehold_core::ids::{Homes, NodeId};
+use leasehold_link::Network;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
+use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
+use uuid::Uuid;
+
+/// The settings of one node of a cluster.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct ClusterOptions {
+    /// Accepts and opens the connections between nodes.
+    pub network: Arc<dyn Network>,
+    /// The address at which other nodes reach this one.
+    pub address: String,
+    /// The address of the node's public API, for people.
+    pub http_address: String,
+    /// A name that outlives restarts. Pins refer to it.
+    pub label: String,
+    /// The node's zone, for people.
+    pub zone: String,
+    /// The size of its share, relative to other nodes. A node of weight 0 owns nothing.
+    pub weight: f64,
+    /// The time without a change of members before partitions are balanced.
+    pub settle: Duration,
+    /// Replaces the secret that the store keeps.
+    pub secret: Option<Vec<u8>>,
+}
+
+impl ClusterOptions {
+    /// Returns the default settings of a node at this address.
+    pub fn new(network: Arc<dyn Network>, address: impl Into<String>) -> Self {
+        let address = address.into();
+        Self {
+            network,
+            label: address.clone(),
+            address,
+            http_address: String::new(),
+            zone: String::new(),
+            weight: 1.0,
+            settle: Duration::from_secs(15),
+            secret: None,
+        }
+    }
+}
+
+impl std::fmt::Debug for ClusterOptions {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ClusterOptions").field("address", &self.address).finish_non_exhaustive()
+    }
+}
+
+/// One life of the node, as its actor announces it.
+#[derive(Clone)]
+pub(crate) struct Life {
+    pub node: NodeId,
+    pub nonce: u64,
+    pub ended: CancellationToken,
+}
+
+/// The state that the parts of a node share about their cluster.
+pub(crate) struct Cluster {
+    options: ClusterOptions,
+    /// Names the process over all its lives.
+    process: Uuid,
+    secret: OnceLock<Arc<[u8]>>,
+    /// The flow partitions in which new ids are placed.
+    pub homes: Arc<Homes>,
+    pub life: watch::Sender<Option<Life>>,
+    directory: Mutex<Directory>,
+    /// Wakes all who wait for an owner or a peer.
+    changed: Notify,
+    /// Wakes the steward.
+    wake: Notify,
+    /// Wakes the streams of news.
+    pub news: watch::Sender<()>,
+    /// The last heartbeat's roster, with the monotonic times of request and answer.
+    heard: Mutex<Option<(Roster, Duration, Duration)>>,
+    /// True if the steward is to read the roster, or the owners.
+    doubts_roster: AtomicBool,
+    doubts_owners: AtomicBool,
+    is_leaving: AtomicBool,
+    /// Cancelled after the steward's first round, whatever its result.
+    has_begun: CancellationToken,
+    /// True once the node has registered and read the owners.
+    knows_owners: AtomicBool,
+    /// The callers that wait for an owner.
+    held: AtomicUsize,
+    meters: Mutex<meters::Meters>,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+impl Cluster {
+    pub fn new(options: ClusterOptions, process: Uuid) -> Self {
+        Self {
+            options,
+            process,
+            secret: OnceLock::new(),
+            homes: Arc::default(),
+            life: watch::Sender::new(None),
+            directory: Mutex::default(),
+            changed: Notify::new(),
+            wake: Notify::new(),
+            news: watch::Sender::new(()),
+            heard: Mutex::default(),
+            doubts_roster: AtomicBool::new(false),
+            doubts_owners: AtomicBool::new(false),
+            is_leaving: AtomicBool::new(false),
+            has_begun: CancellationToken::new(),
+            knows_owners: AtomicBool::new(false),
+            held: AtomicUsize::new(0),
+            meters: Mutex::default(),
+        }
+    }
+
+    fn directory(&self) -> MutexGuard<'_, Directory> {
+        lock(&self.directory)
+    }
+
+    /// Passes the roster of a heartbeat to the steward.
+    pub fn hear(&self, roster: Roster, sent: Duration, received: Duration) {
+        *lock(&self.heard) = Some((roster, sent, received));
+        self.wake();
+    }
+
+    /// Starts a round of the steward.
+    pub fn wake(&self) {
+        self.wake.notify_one();
+    }
+
+    fn doubt_roster(&self) {
+        self.doubts_roster.store(true, Ordering::Release);
+        self.wake();
+    }
+
+    fn doubt_owners(&self) {
+        self.doubts_owners.store(true, Ordering::Release);
+        self.wake();
+    }
+
+    fn is_leaving(&self) -> bool {
+        self.is_leaving.load(Ordering::Acquire)
+    }
+}

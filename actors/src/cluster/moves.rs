@@ -1,0 +1,188 @@
+//! Moves partitions between two live nodes.
+//!
+//! ```text
+//! giver                                   receiver
+//!   ── offer ───────────────────────────▶  agrees, or refuses
+//!   stops deciding, waits until all is durable
+//!   ── go (partition, epoch) ───────────▶  takes it if that epoch still stands, and loads it
+//! ```
+//!
+//! Only consent travels. Without an answer the giver takes a new epoch, which the store grants only while it
+//! still names the giver. So exactly one of the two gets the partition.
+
+use super::directory::Moving;
+use super::lock;
+use super::member::Member;
+use super::peer::Peer;
+use super::placement::{Gift, Seat};
+use super::protocol::{Go, Held, Offer};
+use crate::messages::PartitionMsg;
+use futures::future::join_all;
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::error::BugKind;
+use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// The time that each side waits for the other's next step.
+const STEP_MAX: Duration = Duration::from_secs(1);
+/// The most partitions that a node awaits or loads at once.
+const ARRIVING_MAX: usize = 16;
+/// The rest of a receiver after a move that came to nothing. It doubles with each further one.
+const REST_MIN: Duration = Duration::from_millis(50);
+const REST_MAX: Duration = Duration::from_secs(10);
+
+/// Runs the moves of one node, one at a time.
+#[derive(Default)]
+pub(super) struct Giver {
+    is_busy: AtomicBool,
+    /// The monotonic end and the length of each receiver's rest.
+    rests: Mutex<BTreeMap<NodeId, (Duration, Duration)>>,
+}
+
+/// Marks partitions as moving while it lives.
+struct Marked<'a>(&'a Member, Vec<Partition>);
+
+impl<'a> Marked<'a> {
+    fn new(member: &'a Member, partitions: Vec<Partition>, stage: Moving) -> Self {
+        member.cluster.directory().moving.extend(partitions.iter().map(|at| (*at, stage)));
+        Self(member, partitions)
+    }
+}
+
+impl Drop for Marked<'_> {
+    fn drop(&mut self) {
+        let cluster = &self.0.cluster;
+        let mut directory = cluster.directory();
+        if directory.node == Some(self.0.life.node) {
+            directory.moving.retain(|at, _| !self.1.contains(at));
+        }
+        cluster.changed.notify_waiters();
+        cluster.wake();
+    }
+}
+
+impl Giver {
+    /// Returns the ends of the receivers' rests, or `None` while a move is under way.
+    pub fn rests(&self) -> Option<BTreeMap<NodeId, Duration>> {
+        let is_idle = !self.is_busy.load(Ordering::Acquire);
+        is_idle.then(|| lock(&self.rests).iter().map(|(node, (until, _))| (*node, *until)).collect())
+    }
+
+    pub fn start(self: &Arc<Self>, member: &Arc<Member>, peer: Arc<Peer>, gift: Gift) {
+        self.is_busy.store(true, Ordering::Release);
+        let (giver, owned) = (self.clone(), member.clone());
+        member.spawn(async move {
+            let (member, reason) = (&*owned, if gift.is_needed { "leave" } else { "balance" });
+            let offered = gift.partitions.len();
+            let given = give(member, &peer, gift).await;
+            let now = member.now();
+            let mut rests = lock(&giver.rests);
+            rests.retain(|_, (until, _)| now < *until + REST_MAX);
+            let last = rests.remove(&peer.node).map(|(_, length)| length);
+            let (result, count) = match given {
+                Ok(0) => ("refused", offered),
+                Ok(count) => ("moved", count),
+                Err(error) => {
+                    tracing::warn!(to = %peer.node, %error, "a move of partitions failed; they stay here");
+                    ("failed", offered)
+                }
+            };
+            if result != "moved" {
+                let length = last.map_or(REST_MIN, |last| (last * 2).min(REST_MAX));
+                rests.insert(peer.node, (now + length, length));
+                member.cluster.doubt_owners();
+            }
+            member.cluster.meters().moved(reason, result, count);
+            giver.is_busy.store(false, Ordering::Release);
+            member.cluster.wake();
+        });
+    }
+}
+
+/// Returns the number of partitions that the peer has taken.
+async fn give(member: &Member, peer: &Peer, gift: Gift) -> EngineResult<usize> {
+    let late = |op| EngineError::Timeout { op, elapsed_ms: STEP_MAX.as_millis() as u64 };
+    // No turn of retention may go on here once another node can change its rules.
+    let has_system = gift.partitions.contains(&Partition::SYSTEM);
+    let _plan = if has_system { Some(member.env().retention.plan.lock().await) } else { None };
+    let offer = Offer { partitions: gift.partitions, is_needed: gift.is_needed };
+    let mut accepted = member.within(STEP_MAX, peer.ask(&offer)).await.ok_or(late("offer"))??;
+    accepted.retain(|at| offer.partitions.contains(at));
+    let (marked, began) = (Marked::new(member, accepted, Moving::Out), member.now());
+    let given = join_all(marked.1.iter().map(|at| release(member, *at))).await;
+    let go = Go { given: given.into_iter().flatten().collect() };
+    if go.given.is_empty() {
+        return Ok(0);
+    }
+    let taken = member.within(STEP_MAX, peer.ask(&go)).await.ok_or(late("go"))??;
+    member.cluster.learn(taken.iter().map(|held| held.by(peer.node)));
+    let pause = member.now().saturating_sub(began);
+    member.cluster.meters().paused(pause, taken.len());
+    tracing::debug!(to = %peer.node, count = taken.len(), pause_us = pause.as_micros() as u64, "partitions moved");
+    Ok(taken.len())
+}
+
+/// Stops a partition's actor once all its changes are durable. Returns `None` if the actor ended otherwise.
+async fn release(member: &Member, partition: Partition) -> Option<Held> {
+    let (port, epoch) = oneshot::channel();
+    member.engine.router.routes().get(partition)?.send(PartitionMsg::Give(port)).ok()?;
+    Some(Held { partition, epoch: epoch.await.ok()? })
+}
+
+/// Returns the offered partitions that this node will take.
+pub(super) fn consider(member: &Member, offer: Offer) -> Vec<Partition> {
+    let (node, now, config) = (member.life.node, member.now(), &member.env().options.partitions);
+    let mut directory = member.cluster.directory();
+    let table = directory.table(config);
+    if member.cluster.is_leaving() || !matches!(table.seat(node), Some(Seat::Sharing(_))) {
+        return Vec::new();
+    }
+    // A repeated offer replaces the one before.
+    directory.moving.retain(|at, stage| match stage {
+        Moving::Awaited(until) => now < *until && !offer.partitions.contains(at),
+        _ => true,
+    });
+    let mut accepted = Vec::new();
+    for partition in offer.partitions.into_iter().filter(|at| config.contains(*at)) {
+        let is_own = |at: &Partition| directory.owners.get(at).is_some_and(|owner| owner.node == node);
+        let arriving = || directory.moving.iter().filter(|(_, stage)| **stage != Moving::Out).map(|(at, _)| at);
+        let promised = arriving().filter(|at| at.family == partition.family && !is_own(at)).count() as i64;
+        let has_room = offer.is_needed || table.room(node, partition.family) > promised;
+        if has_room && arriving().count() < ARRIVING_MAX && !directory.is_moving(partition) {
+            directory.moving.insert(partition, Moving::Awaited(now + STEP_MAX));
+            accepted.push(partition);
+        }
+    }
+    accepted
+}
+
+/// Takes partitions with their owner's consent, and returns them once they are loaded.
+pub(super) async fn receive(member: Arc<Member>, giver: NodeId, go: Go) -> EngineResult<Vec<Held>> {
+    let (port, answer) = oneshot::channel();
+    let owned = member.clone();
+    // A giver that stops waiting must not leave partitions taken and without actors.
+    member.spawn(async move { drop(port.send(take(&owned, giver, go).await)) });
+    answer.await.map_err(|_| EngineError::bug(BugKind::Panic, "the receiver of a move has ended"))?
+}
+
+async fn take(member: &Member, giver: NodeId, go: Go) -> EngineResult<Vec<Held>> {
+    let (env, life) = (member.env(), &member.life);
+    let _marked = Marked::new(member, go.given.iter().map(|held| held.partition).collect(), Moving::In);
+    let given: Vec<_> = go.given.iter().map(|held| held.by(giver)).collect();
+    let floor = u64::try_from(env.time.now().0).unwrap_or(0);
+    let taken = member.store().take_given(life.node, life.nonce, &given, floor).await.map_err(|error| {
+        env.trouble.note(&error);
+        // The call may have taken effect.
+        member.cluster.doubt_owners();
+        crate::store_error::engine_error("go", env.backend.tag(), error)
+    })?;
+    crate::node::note_taken(env, &taken, env.time.now(), None);
+    member.serve(&taken, "given").await;
+    join_all(taken.iter().map(|one| member.engine.router.loaded(one.partition))).await;
+    Ok(taken.iter().map(|one| Held { partition: one.partition, epoch: one.epoch }).collect())
+}

@@ -1,0 +1,115 @@
+//! Sends this node's state to its peers, and listens to theirs. News also serves as the ping.
+
+use super::member::Member;
+use super::peer::{Peer, Reach, cut};
+use super::protocol::{Held, Listen, News, Want};
+use super::relay;
+use futures::{Stream, stream};
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::ids::NodeId;
+use std::convert::Infallible;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+const PING_EVERY: Duration = Duration::from_millis(500);
+/// A peer is doubtful after so many pings are missing.
+const MISSES_MAX: u32 = 3;
+/// The pause before a doubtful peer is tried again.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// Yields news for a peer: at once, with each change, and at least with each ping.
+pub(super) fn tell(member: Arc<Member>, to: NodeId) -> impl Stream<Item = EngineResult<News>> {
+    let cluster = &member.cluster;
+    let mut directory = cluster.directory();
+    directory.is_reached = true;
+    if directory.peers.contains_key(&to) {
+        cluster.wake();
+    } else {
+        cluster.doubt_roster();
+    }
+    drop(directory);
+    let changes = cluster.news.subscribe();
+    stream::unfold((member, changes, None), |(member, mut changes, mut told)| async move {
+        let (cluster, mut ping) = (&member.cluster, member.env().clock.sleep(PING_EVERY));
+        loop {
+            let is_ping = told.is_none()
+                || tokio::select! {
+                    biased;
+                    () = &mut ping => true,
+                    _ = changes.changed() => false,
+                };
+            let (needs, is_leaving) = (member.dispatcher.needs(), cluster.is_leaving());
+            let directory = cluster.directory();
+            let has_changed = told.replace((directory.gains, is_leaving)) != told;
+            let owned = directory.owned(member.life.node).take_while(|_| has_changed).map(Held::of).collect();
+            drop(directory);
+            if is_ping || has_changed || !needs.groups.is_empty() {
+                return Some((Ok(News { is_leaving, owned, needs }), (member, changes, told)));
+            }
+        }
+    })
+}
+
+/// Keeps a connection to a peer for as long as it is a member.
+pub(super) async fn listen(member: Arc<Member>, peer: Arc<Peer>) {
+    let cluster = &member.cluster;
+    loop {
+        let Err(error) = tokio::select! {
+            biased;
+            ended = hear(&member, &peer) => ended,
+            ended = spread_lanes(&member, &peer) => ended,
+            ended = relay::follow(&member, &peer) => ended,
+        };
+        let cause = if let EngineError::Transport { message, .. } = error { message } else { error.to_string() };
+        let before = peer.set_reach(Reach::Doubtful(cause.clone()));
+        peer.link.reset();
+        member.dispatcher.forget_needs(peer.node);
+        if !matches!(before, Reach::Doubtful(_)) {
+            if before != (Reach::Up { is_leaving: true }) {
+                tracing::warn!(node = %peer.node, address = peer.address, cause, "a node cannot be reached");
+            }
+            // It may have said goodbye to the store.
+            cluster.doubt_roster();
+        }
+        member.env().clock.sleep(RETRY_PAUSE).await;
+    }
+}
+
+/// Fails if the work outlasts three pings. They are counted one by one, so a stall of this node costs one.
+async fn in_time<T>(member: &Member, work: impl Future<Output = EngineResult<T>>) -> EngineResult<T> {
+    let mut work = pin!(work);
+    for _ in 0..MISSES_MAX {
+        if let Some(done) = member.within(PING_EVERY, &mut work).await {
+            return done;
+        }
+    }
+    Err(cut("it has not answered for 1.5 s; it is frozen or overloaded, or its cluster.advertise is blocked"))
+}
+
+async fn hear(member: &Member, peer: &Peer) -> EngineResult<Infallible> {
+    let cluster = &member.cluster;
+    let mut standing = in_time(member, peer.open(&Listen {})).await?;
+    loop {
+        let News { is_leaving, owned, needs } = in_time(member, standing.next()).await?;
+        cluster.learn(owned.into_iter().map(|held| held.by(peer.node)));
+        let before = peer.set_reach(Reach::Up { is_leaving });
+        if before != (Reach::Up { is_leaving }) {
+            tracing::info!(node = %peer.node, address = peer.address, is_leaving, "a node answers");
+            cluster.changed.notify_waiters();
+            cluster.wake();
+        }
+        member.dispatcher.set_needs(peer.node, needs);
+    }
+}
+
+/// Names the lanes that have workers, because a node reads a queue only then.
+async fn spread_lanes(member: &Member, peer: &Peer) -> EngineResult<Infallible> {
+    let (mut wanted, mut sent) = (member.env().reading.lanes(), 0);
+    loop {
+        let grown = wanted.wait_for(|lanes| lanes.len() > sent).await;
+        let lanes = grown.map(|lanes| lanes[sent..].to_vec()).map_err(|_| cut("this node has ended"))?;
+        sent += lanes.len();
+        peer.ask(&Want { lanes }).await?;
+    }
+}

@@ -1,0 +1,97 @@
+//! Sends requests to another node, and holds whether it answers.
+
+use super::lock;
+use super::protocol::Request;
+use futures::stream::{self, BoxStream, StreamExt};
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::error::BackendErrorKind;
+use leasehold_core::ids::NodeId;
+use leasehold_core::wire;
+use leasehold_link::{Failure, Link};
+use std::sync::Mutex;
+
+/// The calls that a link holds for each lane.
+const CALLS_MAX: u64 = 1024;
+/// The label of errors of a link.
+const BACKEND: &str = "cluster";
+
+/// The state of the way to a peer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Reach {
+    /// The first connection is being made.
+    Untried,
+    Up {
+        is_leaving: bool,
+    },
+    /// It does not answer, for this cause.
+    Doubtful(String),
+}
+
+/// Another node of the cluster, in one of its lives.
+pub(crate) struct Peer {
+    pub node: NodeId,
+    pub address: String,
+    pub(super) link: Link,
+    reach: Mutex<Reach>,
+}
+
+/// Returns the error of a request that got no answer.
+pub(super) fn unanswered(failure: Failure) -> EngineError {
+    match failure {
+        Failure::Crowded => EngineError::ResourceExhausted { pool: "peer", max: CALLS_MAX, retry_after_ms: Some(1000) },
+        Failure::Refused(text) => EngineError::invalid_input(format!("the owner's node refused the request: {text}")),
+        Failure::Unsent(message) | Failure::Broken(message) => cut(message),
+    }
+}
+
+/// Returns the error of a link that has failed.
+pub(super) fn cut(message: impl Into<String>) -> EngineError {
+    EngineError::Transport { backend: BACKEND, kind: BackendErrorKind::Transport, message: message.into() }
+}
+
+impl Peer {
+    pub(super) const fn new(node: NodeId, address: String, link: Link) -> Self {
+        Self { node, address, link, reach: Mutex::new(Reach::Untried) }
+    }
+
+    /// Returns true if the same request may succeed at the partition's next owner, or on the next connection.
+    pub fn has_missed(error: &EngineError) -> bool {
+        matches!(error, EngineError::PartitionUnavailable { .. } | EngineError::Transport { backend: BACKEND, .. })
+    }
+
+    pub(super) fn reach(&self) -> Reach {
+        lock(&self.reach).clone()
+    }
+
+    /// Returns the state before.
+    pub(super) fn set_reach(&self, reach: Reach) -> Reach {
+        std::mem::replace(&mut lock(&self.reach), reach)
+    }
+
+    pub(super) fn is_up(&self) -> bool {
+        matches!(*lock(&self.reach), Reach::Up { .. })
+    }
+
+    /// Returns the answer to a request. It fails at the latest when the peer becomes doubtful.
+    pub async fn ask<R: Request>(&self, request: &R) -> EngineResult<R::Answer> {
+        let answer = self.link.call(R::LANE, R::ROUTE, wire::encode(request)?).await;
+        wire::decode_answer(&answer.map_err(unanswered)?)?
+    }
+
+    /// Opens a standing request.
+    pub async fn open<R: Request>(&self, request: &R) -> EngineResult<Standing<R::Answer>> {
+        let answers = self.link.open(R::LANE, R::ROUTE, wire::encode(request)?).await.map_err(unanswered)?;
+        let answers = stream::unfold(answers, |mut answers| async move { Some((answers.next().await?, answers)) });
+        Ok(Standing(answers.map(|answer| wire::decode_answer(&answer.map_err(unanswered)?)?).fuse().boxed()))
+    }
+}
+
+/// The answers to a standing request.
+pub(crate) struct Standing<T>(BoxStream<'static, EngineResult<T>>);
+
+impl<T> Standing<T> {
+    /// Waits for the next answer. The end of the answers is an error.
+    pub async fn next(&mut self) -> EngineResult<T> {
+        self.0.next().await.unwrap_or_else(|| Err(cut("the node has ended the request")))
+    }
+}

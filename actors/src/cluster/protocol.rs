@@ -1,0 +1,180 @@
+//! Defines the requests between nodes. Commands have their form in [`leasehold_core::wire`].
+//!
+//! A request with an unknown field is refused whole, and unknown fields of an answer are ignored. A new field
+//! is therefore optional, and is sent only once the cards of all members name a protocol that has it.
+
+use crate::dispatcher::WorkerSpec;
+use bytes::Bytes;
+use leasehold_backend::Owner;
+use leasehold_contract::{EngineError, EngineResult, Task};
+use leasehold_core::capability::CapabilitySet;
+use leasehold_core::event::EventId;
+use leasehold_core::ids::{ExecutionId, LaneId, NodeId, RequestId};
+use leasehold_core::log::LogEntry;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::Execution;
+use leasehold_core::time::TimestampMs;
+use leasehold_core::wire;
+use leasehold_link::Lane;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// The route of forwarded commands.
+pub(super) const COMMANDS_ROUTE: &str = "commands";
+/// The route at which a node answers an empty map with an encoded `Result` of its [`super::ClusterReport`].
+pub const REPORT_ROUTE: &str = "report";
+
+/// A request, with its route and the type of its answers.
+pub(crate) trait Request: Serialize + DeserializeOwned + Send + Sync + 'static {
+    const ROUTE: &'static str;
+    const LANE: Lane;
+    type Answer: Serialize + DeserializeOwned + Send + 'static;
+}
+
+macro_rules! requests {
+    ($($(#[$doc:meta])* $lane:ident $name:ident($route:expr) { $($field:ident: $type:ty),* } -> $answer:ty;)*) => {$(
+        $(#[$doc])*
+        #[derive(Debug, Serialize, Deserialize)]
+        pub(crate) struct $name { $(pub $field: $type),* }
+
+        impl Request for $name {
+            const ROUTE: &'static str = $route;
+            const LANE: Lane = Lane::$lane;
+            type Answer = $answer;
+        }
+    )*};
+}
+
+requests! {
+    /// Stands open. It is answered with each change and each ping.
+    Control Listen("news") {} -> News;
+    /// Has the queues of lanes read, because they have a worker.
+    Control Want("want") { lanes: Vec<LaneId> } -> ();
+    /// Proposes a move. The answer lists the accepted partitions.
+    Control Offer("offer") { partitions: Vec<Partition>, is_needed: bool } -> Vec<Partition>;
+    /// Gives the consent to a move. The answer lists the partitions taken, once they are loaded.
+    Control Go("go") { given: Vec<Held> } -> Vec<Held>;
+    /// Claims ready work for a worker of the sender, without waiting for more.
+    Data Claim("claim") { worker: WorkerSpec, credits: u32 } -> Claimed;
+    /// Finds the executions that a request has claimed.
+    Control ClaimedBefore("claimed-before") { request_id: RequestId } -> Leased;
+    /// Reads the promised expiry of a lease.
+    Control LeaseExpiry("lease") { execution_id: ExecutionId } -> Option<TimestampMs>;
+    /// Stands open until an execution has ended.
+    Data Watch("watch") { execution_id: ExecutionId } -> Ended;
+    /// Reloads a partition whose index was mended.
+    Control Reload("reload") { partition: Partition } -> ();
+    /// Reads the ends of the receiver's logs.
+    Control ReadHeads("heads") {} -> Vec<(Partition, EventId)>;
+    /// Stands open. It is answered with the entries that the receiver commits.
+    Data FollowLog("log") {} -> Logged;
+    /// Runs an operation that needs the receiver's memory. Arguments and outcome have their public JSON form.
+    Data Call("call") { name: String, arguments: Bytes } -> Bytes;
+    /// The same for an operation that waits, or yields items over time.
+    Data OpenFeed("feed") { name: String, arguments: Bytes } -> Bytes;
+    /// Reads the receiver's view of the cluster.
+    Control Report(REPORT_ROUTE) {} -> super::ClusterReport;
+}
+
+/// A partition under an epoch.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct Held {
+    pub partition: Partition,
+    pub epoch: u64,
+}
+
+impl Held {
+    pub const fn of(owner: &Owner) -> Self {
+        Self { partition: owner.partition, epoch: owner.epoch }
+    }
+
+    pub const fn by(self, node: NodeId) -> Owner {
+        Owner { partition: self.partition, node, epoch: self.epoch }
+    }
+}
+
+/// Ready work of one group that no worker of its node has taken.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Need {
+    pub lane_id: LaneId,
+    pub requirements: CapabilitySet,
+    /// The best rank.
+    pub rank: i64,
+    pub count: u32,
+}
+
+/// All needs of a node. The list with the higher serial is newer.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Needs {
+    pub serial: u64,
+    pub groups: Vec<Need>,
+}
+
+/// The state of a node.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct News {
+    pub is_leaving: bool,
+    /// Its partitions, if it has gained any since the last news.
+    pub owned: Vec<Held>,
+    pub needs: Needs,
+}
+
+/// The result of a claim.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Claimed {
+    pub tasks: Vec<Task>,
+    pub needs: Needs,
+}
+
+/// The executions that a request holds.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Leased {
+    pub executions: Vec<ExecutionId>,
+    /// The partitions that have answered.
+    pub partitions: Vec<u16>,
+}
+
+/// An execution as it ended.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Ended {
+    #[serde(with = "wire::stored")]
+    pub execution: Arc<Execution>,
+}
+
+/// A durable entry of a log.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Entry {
+    pub partition: Partition,
+    pub id: EventId,
+    #[serde(with = "wire::stored")]
+    pub entry: LogEntry,
+}
+
+/// The next entries of a node's logs. Heads stand for entries that are only in the store.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Logged {
+    pub entries: Vec<Entry>,
+    pub heads: Vec<(Partition, EventId)>,
+}
+
+/// Encodes arguments or an outcome in their public form.
+pub(crate) fn to_json(value: &impl Serialize) -> EngineResult<Bytes> {
+    serde_json::to_vec(value).map(Bytes::from).map_err(|error| EngineError::invalid_input(error.to_string()))
+}
+
+/// Reads an outcome, ignoring unknown fields.
+pub(crate) fn outcome_from_json<T: DeserializeOwned>(bytes: &[u8]) -> EngineResult<T> {
+    serde_json::from_slice(bytes).map_err(|error| EngineError::corruption("answer", "json", &error.to_string()))
+}
+
+/// Reads arguments, refusing unknown fields.
+pub(crate) fn arguments_from_json<T: DeserializeOwned>(bytes: &[u8]) -> EngineResult<T> {
+    let mut unknown = None;
+    let mut reader = serde_json::Deserializer::from_slice(bytes);
+    let read = serde_ignored::deserialize(&mut reader, |path| unknown = Some(path.to_string()));
+    match unknown {
+        Some(field) => Err(EngineError::invalid_input(format!("{field}: the owner's program does not know it"))),
+        None => read.map_err(|error| EngineError::invalid_input(error.to_string())),
+    }
+}

@@ -1,0 +1,333 @@
+//! Keeps the directory current, buries dead nodes, takes free partitions and starts moves.
+//!
+//! A round reads the store only on a doubt or a change. An idle cluster therefore sends nothing but heartbeats.
+
+use super::card::{Card, Wishes};
+use super::directory::Moving;
+use super::member::Member;
+use super::peer::{Peer, Reach};
+use super::placement::{self, Seat, Table, Turn};
+use super::{lock, moves, news};
+use leasehold_backend::{NodeRow, Roster, Silence, StoreResult};
+use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
+use leasehold_link::Link;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio_util::task::AbortOnDropHandle;
+
+/// The times after which free partitions go to any node below its share, and to any node at all.
+const SHARE_AFTER: Duration = Duration::from_millis(500);
+const ALL_AFTER: Duration = Duration::from_secs(2);
+/// The pause after a failed round, and between two reads that only a doubt asks for.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The interval at which the roster is read while a doubtful peer owns partitions.
+const DOUBT_EVERY: Duration = Duration::from_millis(500);
+
+pub(super) struct Steward {
+    member: Arc<Member>,
+    /// The partitions of the life before. The node takes these first.
+    former: Option<BTreeSet<Partition>>,
+    /// The card in the store.
+    published: Option<Card>,
+    silence: Silence,
+    /// All times are monotonic.
+    began: Duration,
+    roster_sent: Duration,
+    owners_read: Option<Duration>,
+    /// The first moment at which another node's lease may have lapsed.
+    lapse_at: Option<Duration>,
+    free_since: Option<Duration>,
+    takes_again_at: Duration,
+    /// The time of the next round.
+    alarm: Option<Duration>,
+    seats: BTreeMap<NodeId, Seat>,
+    /// The members without a card: since when, or `None` once that is logged.
+    strangers: BTreeMap<NodeId, Option<Duration>>,
+    listeners: BTreeMap<NodeId, AbortOnDropHandle<()>>,
+    giver: Arc<moves::Giver>,
+}
+
+impl Steward {
+    pub fn new(member: Arc<Member>, former: Option<BTreeSet<Partition>>) -> Self {
+        let began = member.now();
+        Self {
+            member,
+            former,
+            published: None,
+            silence: Silence::default(),
+            began,
+            roster_sent: began,
+            owners_read: None,
+            lapse_at: Some(began),
+            free_since: None,
+            takes_again_at: began,
+            alarm: None,
+            seats: BTreeMap::new(),
+            strangers: BTreeMap::new(),
+            listeners: BTreeMap::new(),
+            giver: Arc::default(),
+        }
+    }
+
+    pub async fn run(mut self) {
+        let member = self.member.clone();
+        let (cluster, clock) = (&member.cluster, &member.env().clock);
+        loop {
+            self.alarm = None;
+            let round = self.round().await;
+            cluster.has_begun.cancel();
+            if let Err(error) = round {
+                member.env().trouble.note(&error);
+                // A call may have taken effect.
+                (self.lapse_at, self.owners_read) = (Some(member.now()), None);
+                clock.sleep(PAUSE).await;
+                continue;
+            }
+            tokio::select! {
+                biased;
+                () = cluster.wake.notified() => {}
+                Some(()) = futures::future::OptionFuture::from(self.alarm.map(|at| clock.sleep_until(at))) => {}
+            }
+        }
+    }
+
+    /// Returns true if a time has come. Otherwise arranges a round for it.
+    fn is_due(&mut self, at: Duration) -> bool {
+        let is_due = at <= self.member.now();
+        if !is_due {
+            self.alarm = Some(self.alarm.map_or(at, |alarm| alarm.min(at)));
+        }
+        is_due
+    }
+
+    async fn round(&mut self) -> StoreResult<()> {
+        let member = self.member.clone();
+        let cluster = &*member.cluster;
+        self.publish().await?;
+        self.read_roster().await?;
+        let doubts = cluster.doubts_owners.load(Ordering::Acquire);
+        if self.owners_read.is_none_or(|at| doubts && self.is_due(at + PAUSE)) {
+            cluster.doubts_owners.store(false, Ordering::Release);
+            cluster.learn(member.store().owners().await?);
+            self.owners_read = Some(member.now());
+            cluster.knows_owners.store(true, Ordering::Release);
+        }
+        let table = self.table();
+        self.take(&table).await?;
+        self.give(&table);
+        Ok(())
+    }
+
+    async fn publish(&mut self) -> StoreResult<()> {
+        let (cluster, env) = (&self.member.cluster, self.member.env());
+        if self.published.as_ref().is_some_and(|card| card.leaving == cluster.is_leaving()) {
+            return Ok(());
+        }
+        let (options, up) = (&cluster.options, self.member.now().saturating_sub(env.meters.started.0));
+        let card = Card {
+            process: cluster.process,
+            started_at: env.time.now().minus(up.as_millis() as u64),
+            address: options.address.clone(),
+            http_address: options.http_address.clone(),
+            label: options.label.clone(),
+            zone: options.zone.clone(),
+            weight: options.weight,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            protocol: leasehold_core::wire::PROTOCOL,
+            rule: placement::RULE,
+            record: leasehold_core::codec::RECORD_VERSION,
+            leaving: cluster.is_leaving(),
+        };
+        self.member.store().publish_card(self.member.life.node, &card.encode()).await?;
+        cluster.directory().members.insert(self.member.life.node, Some(card.clone()));
+        self.published = Some(card);
+        Ok(())
+    }
+
+    async fn read_roster(&mut self) -> StoreResult<()> {
+        let member = self.member.clone();
+        let cluster = &*member.cluster;
+        let heard = lock(&cluster.heard).take().filter(|(_, sent, _)| *sent > self.roster_sent);
+        if let Some((roster, sent, received)) = heard {
+            self.take_in(roster, sent, received).await?;
+        }
+        let waits_for_death = {
+            let directory = cluster.directory();
+            let mut doubtful = directory.peers.values().filter(|peer| matches!(peer.reach(), Reach::Doubtful(_)));
+            doubtful.any(|peer| directory.owned(peer.node).next().is_some())
+        };
+        // A new peer's partitions must be reached at once, so that doubt has no pause.
+        if cluster.doubts_roster.swap(false, Ordering::AcqRel)
+            || self.lapse_at.is_some_and(|at| self.is_due(at))
+            || waits_for_death && self.is_due(self.roster_sent + DOUBT_EVERY)
+        {
+            let sent = member.now();
+            let roster = member.store().roster().await?;
+            member.env().time.measured(sent, roster.now);
+            self.take_in(roster, sent, member.now()).await?;
+            // The next round sets the alarms that follow from this roster.
+            cluster.wake();
+        }
+        Ok(())
+    }
+
+    /// Buries the nodes whose lease has lapsed, and follows the others.
+    async fn take_in(&mut self, roster: Roster, sent: Duration, received: Duration) -> StoreResult<()> {
+        let member = self.member.clone();
+        let (env, own) = (member.env(), member.life.node);
+        let rows: Vec<NodeRow> = roster.members.iter().map(|one| one.row.clone()).collect();
+        let silent = self.silence.dead(&rows, roster.now, sent, env.options.node_lease);
+        let (mut members, mut lapse_at) = (BTreeMap::from([(own, self.published.clone())]), None::<Duration>);
+        for one in roster.members.into_iter().filter(|one| one.row.node != own) {
+            let (node, is_silent) = (one.row.node, silent.contains(&one.row.node));
+            if (is_silent || !one.row.lives_at(roster.now)) && env.backend.bury_node(node, is_silent).await? {
+                tracing::warn!(%node, "a node's lease has lapsed; its partitions are free");
+                continue;
+            }
+            let at = received + Duration::from_millis(one.row.expires_at.since(roster.now) + 1);
+            lapse_at = Some(lapse_at.map_or(at, |first| first.min(at)));
+            members.insert(node, one.card.as_deref().and_then(Card::decode));
+        }
+        (self.roster_sent, self.lapse_at) = (sent, lapse_at);
+        let wishes = Wishes::decode(roster.wishes.as_deref()).inspect_err(|error| env.trouble.note(error));
+        self.note_strangers(&members);
+        self.follow(members, wishes.unwrap_or_default());
+        Ok(())
+    }
+
+    fn note_strangers(&mut self, members: &BTreeMap<NodeId, Option<Card>>) {
+        let now = self.member.now();
+        self.strangers.retain(|node, _| members.get(node) == Some(&None));
+        for (node, _) in members.iter().filter(|(_, card)| card.is_none()) {
+            // A new node publishes its card just after it has registered.
+            if self.strangers.entry(*node).or_insert(Some(now)).take_if(|since| now >= *since + ALL_AFTER).is_some() {
+                tracing::warn!(
+                    %node,
+                    "a node on this store is outside the cluster, so its partitions cannot be reached from here; \
+                     it has no cluster.listen or an older program. Stop it, and start it as part of the cluster"
+                );
+            }
+        }
+    }
+
+    /// Replaces the members, and keeps one listener for each peer.
+    fn follow(&mut self, members: BTreeMap<NodeId, Option<Card>>, wishes: Wishes) {
+        let member = &self.member;
+        let mut directory = member.cluster.directory();
+        if !directory.members.keys().eq(members.keys()) {
+            self.owners_read = None;
+        }
+        let gone: Vec<_> = directory.peers.extract_if(.., |node, _| !members.contains_key(node)).collect();
+        for (node, card) in &members {
+            let is_new = *node != member.life.node && !directory.peers.contains_key(node);
+            let Some(card) = card.as_ref().filter(|_| is_new) else { continue };
+            let link =
+                Link::new(member.endpoint.clone(), *node, card.address.clone(), member.env().options.permit_wait);
+            let peer = Arc::new(Peer::new(*node, card.address.clone(), link));
+            directory.peers.insert(*node, peer.clone());
+            self.listeners.insert(*node, AbortOnDropHandle::new(member.spawn(news::listen(member.clone(), peer))));
+        }
+        (directory.members, directory.wishes) = (members, wishes);
+        drop(directory);
+        for (node, peer) in gone {
+            self.listeners.remove(&node);
+            peer.link.reset();
+            member.dispatcher.forget_needs(node);
+            member.cluster.changed.notify_waiters();
+        }
+    }
+
+    /// Returns the table of this moment. A change of any seat puts balancing off.
+    fn table(&mut self) -> Table {
+        let (cluster, now) = (&self.member.cluster, self.member.now());
+        let mut directory = cluster.directory();
+        directory.moving.retain(|_, stage| !matches!(stage, Moving::Awaited(until) if *until <= now));
+        let seats = directory.seats();
+        if seats != self.seats {
+            (self.seats, directory.settles_at) = (seats, now + cluster.options.settle);
+            cluster.changed.notify_waiters();
+        }
+        directory.table(&self.member.env().options.partitions)
+    }
+
+    /// Chooses among the free partitions.
+    fn free_to_take(&mut self, table: &Table) -> Vec<Partition> {
+        let (node, now) = (self.member.life.node, self.member.now());
+        if table.free().next().is_none() {
+            (self.free_since, self.former) = (None, None);
+            return Vec::new();
+        }
+        let since = *self.free_since.get_or_insert(now);
+        let is_cut_off = {
+            let directory = self.member.cluster.directory();
+            !directory.is_reached && !directory.peers.is_empty()
+        };
+        if self.is_due(since + ALL_AFTER) {
+            return table.to_take(node, Turn::All);
+        }
+        // After an outage of the store every process returns at about the same time, and takes what it had.
+        let is_returning = self.former.is_some() && !self.is_due(self.began + SHARE_AFTER);
+        if let Some(former) = self.former.as_ref().filter(|_| is_returning) {
+            return table.to_take(node, Turn::All).into_iter().filter(|at| former.contains(at)).collect();
+        }
+        if is_cut_off {
+            return Vec::new();
+        }
+        table.to_take(node, if self.is_due(since + SHARE_AFTER) { Turn::Share } else { Turn::Own })
+    }
+
+    /// Takes free partitions, and own ones that have no actor.
+    async fn take(&mut self, table: &Table) -> StoreResult<()> {
+        let member = self.member.clone();
+        let (cluster, env, node) = (&*member.cluster, member.env(), member.life.node);
+        let mut wanted = self.free_to_take(table);
+        wanted.extend(table.owned(node).filter(|at| member.engine.router.routes().get(*at).is_none()));
+        {
+            // A move may have ended since the table was made.
+            let directory = cluster.directory();
+            let is_of_peer =
+                |at| directory.owners.get(at).is_some_and(|owner| directory.peers.contains_key(&owner.node));
+            wanted = wanted.iter().filter(|at| !directory.is_moving(**at) && !is_of_peer(*at)).copied().collect();
+        }
+        if wanted.is_empty() || !self.is_due(self.takes_again_at) {
+            return Ok(());
+        }
+        let floor = u64::try_from(env.time.now().0).unwrap_or(0);
+        let taken = env.backend.take_partitions(node, member.life.nonce, &wanted, floor).await?;
+        crate::node::note_taken(env, &taken, env.time.now(), None);
+        let (own, free): (Vec<_>, Vec<_>) = taken.iter().partition(|one| one.previous_owner == Some(node));
+        member.serve(&own, "again").await;
+        member.serve(&free, "free").await;
+        // The pause also bounds the tries of a partition that cannot be loaded.
+        if taken.len() < wanted.len() || !own.is_empty() {
+            self.takes_again_at = member.now() + PAUSE;
+        }
+        if taken.len() < wanted.len() {
+            self.owners_read = None;
+            cluster.doubt_roster();
+        }
+        Ok(())
+    }
+
+    /// Starts the next move, unless one is under way.
+    fn give(&mut self, table: &Table) {
+        let member = self.member.clone();
+        let (settles_at, is_held) = {
+            let directory = member.cluster.directory();
+            (directory.settles_at, directory.wishes.hold.is_some())
+        };
+        let balances = !table.is_balanced() && !is_held && self.is_due(settles_at);
+        let Some(rests) = self.giver.rests() else { return };
+        let mut receivers = member.cluster.peers();
+        receivers.retain(|peer| rests.get(&peer.node).is_none_or(|until| self.is_due(*until)));
+        let gift = table.to_give(member.life.node, balances, |node| receivers.iter().any(|peer| peer.node == node));
+        if let Some(gift) = gift
+            && let Some(peer) = receivers.into_iter().find(|peer| peer.node == gift.to)
+        {
+            self.giver.start(&member, peer, gift);
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Renews the node's lease on a fixed schedule.
+//!
+//! The task runs on a runtime of its own where the environment has one, so that load cannot delay it. It stops
+//! renewing while the node's actor takes in no answers. A node that hangs therefore loses its partitions.
+
+use super::NodeMsg;
+use crate::env::Env;
+use leasehold_backend::StoreResult;
+use leasehold_core::ids::NodeId;
+use leasehold_core::time::TimestampMs;
+use ractor::ActorRef;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use tokio::task::AbortHandle;
+
+/// The interval at which a stopped heartbeat looks for a sign of life.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// The heartbeat of one life.
+pub(super) struct Heartbeat {
+    task: AbortHandle,
+    is_heard: Arc<AtomicBool>,
+}
+
+impl Heartbeat {
+    pub fn start(env: Arc<Env>, supervisor: ActorRef<NodeMsg>, node: NodeId) -> Self {
+        let runtime = env.heartbeat_runtime.clone().unwrap_or_else(tokio::runtime::Handle::current);
+        let is_heard = Arc::new(AtomicBool::new(true));
+        let began = env.clock.monotonic();
+        Self { task: runtime.spawn(run(env, supervisor, node, is_heard.clone(), began)).abort_handle(), is_heard }
+    }
+
+    /// Notes that the node's actor has taken in an answer.
+    pub fn heard(&self) {
+        self.is_heard.store(true, Ordering::Release);
+    }
+
+    pub fn stop(&self) {
+        self.task.abort();
+    }
+}
+
+async fn run(env: Arc<Env>, supervisor: ActorRef<NodeMsg>, node: NodeId, is_heard: Arc<AtomicBool>, began: Duration) {
+    let (clock, options) = (&env.clock, &env.options);
+    // The first answer that the actor has not taken in.
+    let (mut last, mut unheard_since) = (began, began);
+    loop {
+        clock.sleep_until(last + options.heartbeat_every).await;
+        while !is_heard.load(Ordering::Acquire) && clock.monotonic() > unheard_since + options.node_lease / 2 {
+            clock.sleep(LOOK_EVERY).await;
+        }
+        let sent = clock.uptime();
+        last = clock.monotonic();
+        let result = renew(&env, node, last).await;
+        let took = clock.monotonic().saturating_sub(last);
+        env.meters.totals().heartbeats.observe(&crate::meters::CALL, took.as_micros() as u64);
+        if let Ok(Some(store)) = result {
+            env.time.measured(last, store);
+        }
+        if is_heard.swap(false, Ordering::AcqRel) {
+            unheard_since = clock.monotonic();
+        }
+        if supervisor.cast(NodeMsg::Beat { node, sent, result: result.map(|renewed| renewed.is_some()) }).is_err() {
+            return;
+        }
+    }
+}
+
+async fn renew(env: &Env, node: NodeId, sent: Duration) -> StoreResult<Option<TimestampMs>> {
+    let ttl_ms = u64::try_from(env.options.node_lease.as_millis()).unwrap_or(u64::MAX);
+    let Some((cluster, store)) = env.cluster.as_ref().zip(env.backend.membership()) else {
+        return env.backend.heartbeat_node(node, ttl_ms).await;
+    };
+    let Some(roster) = store.heartbeat_member(node, ttl_ms).await? else { return Ok(None) };
+    let now = roster.now;
+    cluster.hear(roster, sent, env.clock.monotonic());
+    Ok(Some(now))
+}
