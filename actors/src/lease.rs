@@ -2,8 +2,12 @@
 
 use leasehold_backend::Clock;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
+use tokio::sync::Notify;
+
+/// A wall clock that gains more on uptime may belong to a virtual machine that was paused.
+const LEAP_MS: i64 = 1000;
 
 /// Until when this node may answer without asking the store.
 ///
@@ -12,6 +16,12 @@ use std::time::Duration;
 pub struct NodeLease {
     clock: Arc<dyn Clock>,
     valid_until_ms: AtomicU64,
+    /// In a cluster, the lead of the wall clock over uptime when the last answered heartbeat was sent.
+    trusted_lead_ms: Option<AtomicI64>,
+    /// The same of the last heartbeat sent.
+    sent_lead_ms: AtomicI64,
+    /// Asks for a heartbeat ahead of its time.
+    pub(crate) doubted: Notify,
 }
 
 fn ms(duration: Duration) -> u64 {
@@ -21,12 +31,36 @@ fn ms(duration: Duration) -> u64 {
 impl NodeLease {
     /// A lease that does not hold yet.
     pub fn new(clock: Arc<dyn Clock>) -> Self {
-        Self { clock, valid_until_ms: AtomicU64::new(0) }
+        Self {
+            clock,
+            valid_until_ms: AtomicU64::new(0),
+            trusted_lead_ms: None,
+            sent_lead_ms: AtomicI64::new(0),
+            doubted: Notify::new(),
+        }
+    }
+
+    /// Returns a lease that does not hold between a leap of the wall clock and the next heartbeat.
+    pub(crate) fn wary(clock: Arc<dyn Clock>) -> Self {
+        Self { trusted_lead_ms: Some(AtomicI64::new(0)), ..Self::new(clock) }
+    }
+
+    fn lead_ms(&self) -> i64 {
+        self.clock.now().0.saturating_sub_unsigned(ms(self.clock.uptime()))
+    }
+
+    /// Notes that a heartbeat or a registration is about to be sent. Returns the uptime.
+    pub(crate) fn sending(&self) -> Duration {
+        self.sent_lead_ms.store(self.lead_ms(), Ordering::Release);
+        self.clock.uptime()
     }
 
     /// A heartbeat sent at `sent` ([`Clock::uptime`]) was answered.
     pub fn extend(&self, sent: Duration, ttl: Duration) {
         self.valid_until_ms.fetch_max(ms(sent + ttl), Ordering::AcqRel);
+        if let Some(trusted) = &self.trusted_lead_ms {
+            trusted.store(self.sent_lead_ms.load(Ordering::Acquire), Ordering::Release);
+        }
     }
 
     /// The lease is lost.
@@ -36,6 +70,14 @@ impl NodeLease {
 
     /// Returns true if the lease is valid.
     pub fn holds(&self) -> bool {
+        if self
+            .trusted_lead_ms
+            .as_ref()
+            .is_some_and(|trusted| self.lead_ms() - trusted.load(Ordering::Acquire) > LEAP_MS)
+        {
+            self.doubted.notify_waiters();
+            return false;
+        }
         !self.left().is_zero()
     }
 

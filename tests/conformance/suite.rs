@@ -41,7 +41,7 @@ macro_rules! targets {
     };
     () => {
         crate::suite::targets!(in_process);
-        crate::suite::targets!(http = Http);
+        crate::suite::targets!(http = Http, forwarded = Forwarded);
     };
     ($($name:ident = $target:ident),+) => {
         $(#[test]

@@ -2,8 +2,8 @@
 
 use super::member::Member;
 use super::protocol::{
-    COMMANDS_ROUTE, Call, Claim, ClaimedBefore, Ended, FollowLog, Go, LeaseExpiry, Listen, Offer, OpenFeed, ReadHeads,
-    Reload, Report, Request, Want, Watch,
+    COMMANDS_ROUTE, Call, Claim, ClaimedBefore, Ended, FollowLog, Go, LeaseExpiry, Listen, Offer, OpenFeed, Ping,
+    PingData, ReadHeads, Reload, Report, Request, Want, Watch,
 };
 use super::{demand, moves, news, relay};
 use crate::engine::elsewhere;
@@ -63,6 +63,7 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
             Ok(Answer::One(decide.boxed()))
         }
         Listen::ROUTE => many(body, |Listen {}| news::tell(member, from)),
+        Ping::ROUTE | PingData::ROUTE => one(body, |Ping {}| ready(Ok(()))),
         Want::ROUTE => one(body, |Want { lanes }| {
             router.read_lanes(&lanes);
             ready(Ok(()))

@@ -40,6 +40,8 @@ pub struct Card {
     pub rule: u32,
     /// The newest version of records that it reads.
     pub record: u8,
+    /// The version of records that it writes. A node that cannot read it owns nothing.
+    pub writes: u8,
     /// True once the process is ending.
     pub leaving: bool,
 }

@@ -43,11 +43,18 @@ pub(super) struct Directory {
 }
 
 impl Directory {
+    /// Returns the newest version of records that a member writes.
+    pub fn written(&self) -> u8 {
+        self.members.values().flatten().map(|card| card.writes).max().unwrap_or(0)
+    }
+
     /// Returns the seats as this node sees them.
     pub fn seats(&self) -> BTreeMap<NodeId, Seat> {
+        let written = self.written();
         let seat = |node: NodeId, card: Option<&Card>| match self.peers.get(&node).map(|peer| peer.reach()) {
             Some(Reach::Doubtful(_)) => Seat::Fixed,
             Some(Reach::Up { is_leaving: true }) => Seat::Leaving,
+            _ if card.is_some_and(|card| card.record < written) => Seat::Leaving,
             _ => Seat::of(node, card, &self.wishes),
         };
         self.members.iter().map(|(node, card)| (*node, seat(*node, card.as_ref()))).collect()

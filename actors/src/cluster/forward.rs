@@ -171,7 +171,13 @@ impl Router {
         let commands: Vec<_> = submits.iter().map(|submit| &submit.command).collect();
         let renews = commands.iter().all(|command| matches!(command, Command::RenewLease(_)));
         let answer = match Commands::encode(env.time.now().plus(time_left.as_millis() as u64), &commands) {
-            Ok(body) => peer.link.call(if renews { Lane::Control } else { Lane::Data }, COMMANDS_ROUTE, body).await,
+            Ok(body) => tokio::select! {
+                biased;
+                answer = peer.link.call(if renews { Lane::Control } else { Lane::Data }, COMMANDS_ROUTE, body) => answer,
+                () = env.clock.sleep(time_left + Duration::from_millis(TOLERANCE_MS)) => {
+                    Err(Failure::Broken("the deadline has passed".to_owned()))
+                }
+            },
             Err(error) => Err(Failure::Refused(error.to_string())),
         };
         let outcomes = answer.and_then(|answer| match Outcome::decode_all(&answer) {

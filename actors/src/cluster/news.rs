@@ -1,8 +1,8 @@
-//! Sends this node's state to its peers, and listens to theirs. News also serves as the ping.
+//! Sends this node's state to its peers, and listens to theirs.
 
 use super::member::Member;
 use super::peer::{Peer, Reach, cut};
-use super::protocol::{Held, Listen, News, Want};
+use super::protocol::{Held, Listen, News, Ping, PingData, Request, Want};
 use super::relay;
 use futures::{Stream, stream};
 use leasehold_contract::{EngineError, EngineResult};
@@ -15,6 +15,8 @@ use std::time::Duration;
 const PING_EVERY: Duration = Duration::from_millis(500);
 /// A peer is doubtful after so many pings are missing.
 const MISSES_MAX: u32 = 3;
+/// The connection of payloads is pinged so many times more rarely, and may be so many times slower.
+const DATA_PATIENCE: u32 = 6;
 /// The pause before a doubtful peer is tried again.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
@@ -58,6 +60,8 @@ pub(super) async fn listen(member: Arc<Member>, peer: Arc<Peer>) {
         let Err(error) = tokio::select! {
             biased;
             ended = hear(&member, &peer) => ended,
+            ended = ping(&member, &peer, &Ping {}, 1) => ended,
+            ended = ping(&member, &peer, &PingData {}, DATA_PATIENCE) => ended,
             ended = spread_lanes(&member, &peer) => ended,
             ended = relay::follow(&member, &peer) => ended,
         };
@@ -76,22 +80,35 @@ pub(super) async fn listen(member: Arc<Member>, peer: Arc<Peer>) {
     }
 }
 
-/// Fails if the work outlasts three pings. They are counted one by one, so a stall of this node costs one.
-async fn in_time<T>(member: &Member, work: impl Future<Output = EngineResult<T>>) -> EngineResult<T> {
+/// Fails if the work outlasts three intervals. They are counted one by one, so a stall of this node costs one.
+async fn in_time<T>(member: &Member, every: Duration, work: impl Future<Output = EngineResult<T>>) -> EngineResult<T> {
     let mut work = pin!(work);
     for _ in 0..MISSES_MAX {
-        if let Some(done) = member.within(PING_EVERY, &mut work).await {
+        if let Some(done) = member.within(every, &mut work).await {
             return done;
         }
     }
-    Err(cut("it has not answered for 1.5 s; it is frozen or overloaded, or its cluster.advertise is blocked"))
+    let waited = every * MISSES_MAX;
+    Err(cut(format!(
+        "it has not answered for {waited:?}; it is frozen or overloaded, or its cluster.advertise is blocked"
+    )))
+}
+
+async fn ping(member: &Member, peer: &Peer, ping: &impl Request, patience: u32) -> EngineResult<Infallible> {
+    let every = PING_EVERY * patience;
+    loop {
+        let next = member.env().clock.sleep(every);
+        // A standing request takes no room, so a crowded link is still pinged.
+        in_time(member, every, async { peer.open(ping).await?.next().await }).await?;
+        next.await;
+    }
 }
 
 async fn hear(member: &Member, peer: &Peer) -> EngineResult<Infallible> {
     let cluster = &member.cluster;
-    let mut standing = in_time(member, peer.open(&Listen {})).await?;
+    let mut standing = in_time(member, PING_EVERY, peer.open(&Listen {})).await?;
     loop {
-        let News { is_leaving, owned, needs } = in_time(member, standing.next()).await?;
+        let News { is_leaving, owned, needs } = in_time(member, PING_EVERY, standing.next()).await?;
         cluster.learn(owned.into_iter().map(|held| held.by(peer.node)));
         let before = peer.set_reach(Reach::Up { is_leaving });
         if before != (Reach::Up { is_leaving }) {

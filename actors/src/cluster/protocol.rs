@@ -49,6 +49,10 @@ macro_rules! requests {
 requests! {
     /// Stands open. It is answered with each change and each ping.
     Control Listen("news") {} -> News;
+    /// Proves that requests arrive. News proves only the other direction.
+    Control Ping("ping") {} -> ();
+    /// The same for the connection of payloads.
+    Data PingData("ping-data") {} -> ();
     /// Has the queues of lanes read, because they have a worker.
     Control Want("want") { lanes: Vec<LaneId> } -> ();
     /// Proposes a move. The answer lists the accepted partitions.

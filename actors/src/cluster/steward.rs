@@ -8,7 +8,7 @@ use super::member::Member;
 use super::peer::{Peer, Reach};
 use super::placement::{self, Seat, Table, Turn};
 use super::{lock, moves, news};
-use leasehold_backend::{NodeRow, Roster, Silence, StoreResult};
+use leasehold_backend::{NodeRow, Roster, Silence, StoreError, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_link::Link;
@@ -139,6 +139,7 @@ impl Steward {
             protocol: leasehold_core::wire::PROTOCOL,
             rule: placement::RULE,
             record: leasehold_core::codec::RECORD_VERSION,
+            writes: leasehold_core::codec::RECORD_VERSION,
             leaving: cluster.is_leaving(),
         };
         self.member.store().publish_card(self.member.life.node, &card.encode()).await?;
@@ -178,6 +179,11 @@ impl Steward {
     async fn take_in(&mut self, roster: Roster, sent: Duration, received: Duration) -> StoreResult<()> {
         let member = self.member.clone();
         let (env, own) = (member.env(), member.life.node);
+        if !roster.members.iter().any(|one| one.row.node == own && one.row.lives_at(roster.now)) {
+            // The next heartbeat ends this life. Until then the node must bury nobody and take nothing.
+            member.engine.node.lease.iter().for_each(|lease| lease.doubted.notify_waiters());
+            return Err(StoreError::busy("the node's lease has lapsed"));
+        }
         let rows: Vec<NodeRow> = roster.members.iter().map(|one| one.row.clone()).collect();
         let silent = self.silence.dead(&rows, roster.now, sent, env.options.node_lease);
         let (mut members, mut lapse_at) = (BTreeMap::from([(own, self.published.clone())]), None::<Duration>);
@@ -230,7 +236,13 @@ impl Steward {
             directory.peers.insert(*node, peer.clone());
             self.listeners.insert(*node, AbortOnDropHandle::new(member.spawn(news::listen(member.clone(), peer))));
         }
+        let before = directory.written().max(leasehold_core::codec::RECORD_VERSION);
         (directory.members, directory.wishes) = (members, wishes);
+        if directory.written() > before {
+            tracing::error!(
+                "another node writes records that this program cannot read; this node gives its partitions up. Upgrade it"
+            );
+        }
         drop(directory);
         for (node, peer) in gone {
             self.listeners.remove(&node);

@@ -50,7 +50,7 @@ impl EngineHandle {
         let dispatcher = Arc::new(CurrentDispatcher::default());
         let identity = Arc::new(Identity::default());
         let router = Router::new(env.clone(), routes.clone());
-        let lease = Arc::new(NodeLease::new(env.clock.clone()));
+        let lease = Arc::new(if env.cluster.is_some() { NodeLease::wary } else { NodeLease::new }(env.clock.clone()));
         let args = NodeArgs {
             env: env.clone(),
             router: router.clone(),

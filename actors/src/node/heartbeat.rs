@@ -5,6 +5,7 @@
 
 use super::NodeMsg;
 use crate::env::Env;
+use crate::lease::NodeLease;
 use leasehold_backend::StoreResult;
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
@@ -24,11 +25,14 @@ pub(super) struct Heartbeat {
 }
 
 impl Heartbeat {
-    pub fn start(env: Arc<Env>, supervisor: ActorRef<NodeMsg>, node: NodeId) -> Self {
+    pub fn start(env: Arc<Env>, lease: Arc<NodeLease>, supervisor: ActorRef<NodeMsg>, node: NodeId) -> Self {
         let runtime = env.heartbeat_runtime.clone().unwrap_or_else(tokio::runtime::Handle::current);
         let is_heard = Arc::new(AtomicBool::new(true));
         let began = env.clock.monotonic();
-        Self { task: runtime.spawn(run(env, supervisor, node, is_heard.clone(), began)).abort_handle(), is_heard }
+        Self {
+            task: runtime.spawn(run(env, lease, supervisor, node, is_heard.clone(), began)).abort_handle(),
+            is_heard,
+        }
     }
 
     /// Notes that the node's actor has taken in an answer.
@@ -41,16 +45,28 @@ impl Heartbeat {
     }
 }
 
-async fn run(env: Arc<Env>, supervisor: ActorRef<NodeMsg>, node: NodeId, is_heard: Arc<AtomicBool>, began: Duration) {
+async fn run(
+    env: Arc<Env>,
+    lease: Arc<NodeLease>,
+    supervisor: ActorRef<NodeMsg>,
+    node: NodeId,
+    is_heard: Arc<AtomicBool>,
+    began: Duration,
+) {
     let (clock, options) = (&env.clock, &env.options);
     // The first answer that the actor has not taken in.
     let (mut last, mut unheard_since) = (began, began);
     loop {
-        clock.sleep_until(last + options.heartbeat_every).await;
+        tokio::select! {
+            biased;
+            () = clock.sleep_until(last + options.heartbeat_every) => {}
+            // A store that fails at once must not be called in a loop.
+            () = lease.doubted.notified() => clock.sleep_until(last + LOOK_EVERY).await,
+        }
         while !is_heard.load(Ordering::Acquire) && clock.monotonic() > unheard_since + options.node_lease / 2 {
             clock.sleep(LOOK_EVERY).await;
         }
-        let sent = clock.uptime();
+        let sent = lease.sending();
         last = clock.monotonic();
         let result = renew(&env, node, last).await;
         let took = clock.monotonic().saturating_sub(last);

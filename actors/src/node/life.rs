@@ -118,7 +118,7 @@ impl Life {
         };
         let committers = (0..args.env.backend.committers().max(1)).map(|_| commit(args, supervisor, node, nonce));
         let committers = committers.collect();
-        let heartbeat = Heartbeat::start(args.env.clone(), supervisor.clone(), node);
+        let heartbeat = Heartbeat::start(args.env.clone(), args.lease.clone(), supervisor.clone(), node);
         args.dispatcher.set(dispatcher.clone());
         Ok(Self {
             node,

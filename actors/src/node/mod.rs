@@ -263,11 +263,11 @@ impl NodeState {
     /// Registers under a new identity and takes what is free.
     fn begin(&mut self, myself: &ActorRef<NodeMsg>, port: Option<oneshot::Sender<StoreResult<()>>>) {
         let (env, myself, silence) = (self.args.env.clone(), myself.clone(), self.silence.clone());
-        let partitions = self.args.routes.partitions().to_vec();
+        let (partitions, lease) = (self.args.routes.partitions().to_vec(), self.args.lease.clone());
         tokio::spawn(async move {
             let node = NodeId::from_uuid(env.entropy.uuid());
             let nonce = env.entropy.next_u64();
-            let sent = env.clock.uptime();
+            let sent = lease.sending();
             let result = life::register(&env, &silence, node, nonce, &partitions).await;
             let result = result.map(|taken| (node, nonce, taken));
             drop(myself.cast(NodeMsg::Begun { result, sent, port }));

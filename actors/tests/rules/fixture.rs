@@ -23,7 +23,7 @@ pub struct Fixture {
     pub plan: FaultPlan,
     pub store: MemoryStore,
     pub entropy: Arc<dyn Entropy>,
-    options: EngineOptions,
+    pub options: EngineOptions,
 }
 
 /// Lets every task run until none can go on.

@@ -3,6 +3,7 @@
 mod bulk;
 mod bytes;
 mod clocks;
+mod cluster;
 mod commits;
 mod fixture;
 mod flows;

@@ -18,6 +18,7 @@
 //! read what it has left.
 
 pub mod act;
+mod door;
 mod entropy;
 mod http;
 mod inspect;
@@ -36,6 +37,7 @@ pub use target::Target;
 pub use waits::{Waiting, abandonment, by_name, keyed, resumption, seed};
 
 use crate::checker::{Assumptions, check_store_assuming};
+use door::Door;
 use entropy::Reseeded;
 use http::Http;
 use leasehold_actors::{EngineHandle, Env};
@@ -67,6 +69,8 @@ pub struct Harness {
     minted: AtomicU32,
     calls: Arc<Calls>,
     http: Option<Http>,
+    /// The node that forwards to `handle`.
+    door: Option<EngineHandle>,
 }
 
 impl std::fmt::Debug for Harness {
@@ -86,7 +90,7 @@ pub async fn start(target: Target, options: Options) -> Harness {
     let store = Store::new(target, &options).await;
     let backend = options.wrapped(store.open(&options, clock.clone()).await);
     let calls = Arc::new(Calls::default());
-    let handle = serve(&backend, &calls, clock.clone(), &entropy, &options).await;
+    let (handle, door) = serve(target, &backend, &calls, clock.clone(), &entropy, &options).await;
     let mut harness = Harness {
         engine: Arc::new(handle.clone()),
         handle,
@@ -100,22 +104,31 @@ pub async fn start(target: Target, options: Options) -> Harness {
         minted: AtomicU32::new(0),
         calls,
         http: None,
+        door,
     };
     harness.connect().await;
     harness
 }
 
+/// Returns the engine, and the node in front of it if the target has one.
 async fn serve(
+    target: Target,
     backend: &Arc<dyn Backend>,
     calls: &Arc<Calls>,
     clock: Arc<dyn Clock>,
     entropy: &Arc<Reseeded>,
     options: &Options,
-) -> EngineHandle {
+) -> (EngineHandle, Option<EngineHandle>) {
     let watched = Watched { store: LeftOpen(backend.clone()), calls: calls.clone() };
     let mut env = Env::new(Arc::new(watched), clock, entropy.clone(), options.engine.clone());
     env.auditor = options.auditor.map(|audit| Arc::new(audit) as _);
-    EngineHandle::start(env).await.expect("the engine starts over its own store")
+    if target != Target::Forwarded {
+        return (EngineHandle::start(env).await.expect("the engine starts over its own store"), None);
+    }
+    let door = Door::new(&**backend, env.clock.clone()).await;
+    let owner = EngineHandle::start(env.clustered(door.owner())).await.expect("the owner starts");
+    let door = door.open(backend, calls, &owner, options).await;
+    (owner, Some(door))
 }
 
 impl Harness {
@@ -162,13 +175,17 @@ impl Harness {
         self.backend = self.options.wrapped(self.store.open(&self.options, self.clock.clone()).await);
         // Calls of the life before may never end.
         self.calls = Arc::default();
-        self.handle = serve(&self.backend, &self.calls, self.clock.clone(), &self.entropy, &self.options).await;
+        if let Some(door) = self.door.take() {
+            door.crash().await;
+        }
+        (self.handle, self.door) =
+            serve(self.target, &self.backend, &self.calls, self.clock.clone(), &self.entropy, &self.options).await;
         self.connect().await;
     }
 
     /// Points `engine` at the running engine, through a server if the target asks for one.
     async fn connect(&mut self) {
-        self.engine = Arc::new(self.handle.clone());
+        self.engine = Arc::new(self.door.as_ref().unwrap_or(&self.handle).clone());
         if self.target == Target::Http {
             let options = HttpOptions::new(self.options.engine.partitions, self.entropy.clone());
             let http = self.http.insert(Http::start(self.engine.clone(), options).await);

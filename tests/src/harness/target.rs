@@ -26,10 +26,12 @@ pub enum Target {
     ValkeyCluster,
     /// The memory store behind a server, reached through the client.
     Http,
+    /// The memory store behind a cluster, reached through a node that owns nothing.
+    Forwarded,
 }
 
 impl Target {
-    /// The targets that differ by their store; all but [`Target::Http`].
+    /// The targets that differ by their store; all but [`Target::Http`] and [`Target::Forwarded`].
     pub const ALL: &'static [Self] =
         &[Self::Memory, Self::Sqlite, Self::Postgres, Self::Redis, Self::Valkey, Self::ValkeyCluster];
 
@@ -43,6 +45,7 @@ impl Target {
             Self::Valkey => "valkey",
             Self::ValkeyCluster => "valkey_cluster",
             Self::Http => "http",
+            Self::Forwarded => "forwarded",
         }
     }
 }
@@ -50,6 +53,7 @@ impl Target {
 /// The data itself, which outlives engines.
 pub(super) enum Store {
     Memory(MemoryStore),
+    Shared(MemoryStore),
     Sqlite(TempDir),
     Server(Space),
 }
@@ -59,6 +63,7 @@ impl Store {
     pub(super) async fn new(target: Target, options: &Options) -> Self {
         match target {
             Target::Memory | Target::Http => Self::Memory(MemoryStore::new()),
+            Target::Forwarded => Self::Shared(MemoryStore::new()),
             Target::Sqlite => Self::Sqlite(tempfile::tempdir().expect("a folder for the database")),
             Target::Postgres => Self::Server(Space::on_postgres(options.engine.partitions).await),
             Target::Redis => Self::Server(Space::on_redis(leasehold_services::REDIS_VARIABLE)),
@@ -73,6 +78,7 @@ impl Store {
     pub(super) async fn open(&self, _options: &Options, clock: Arc<dyn Clock>) -> Arc<dyn Backend> {
         match self {
             Self::Memory(store) => Arc::new(MemoryBackend::new(store.clone(), clock).exclusively()),
+            Self::Shared(store) => Arc::new(MemoryBackend::new(store.clone(), clock)),
             Self::Sqlite(folder) => {
                 let options = SqliteOptions {
                     readers: 2,
@@ -95,7 +101,7 @@ impl Store {
     /// Gives back what the data takes up.
     pub(super) async fn remove(self) {
         match self {
-            Self::Memory(_) | Self::Sqlite(_) => (),
+            Self::Memory(_) | Self::Shared(_) | Self::Sqlite(_) => (),
             Self::Server(space) => space.remove().await,
         }
     }

@@ -23,7 +23,7 @@ impl Record {
     pub fn excludes(&self, target: &str) -> bool {
         match self.mark.as_str() {
             "pure" => target != "memory",
-            "in_process" => target == "http",
+            "in_process" => matches!(target, "http" | "forwarded"),
             _ => false,
         }
     }

@@ -1,0 +1,86 @@
+//! A planned move fails no caller and loses nothing.
+
+use super::{ALL, Cluster, LEASE_MS};
+use crate::fixture::{settle, spawn};
+use leasehold_contract::{Executions, Reads, Work};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::state::PublicState;
+use leasehold_memory::CommitFault;
+use std::time::Duration;
+
+fn leave(cluster: &Cluster, node: usize) -> tokio::task::JoinHandle<leasehold_contract::EngineResult<()>> {
+    let engine = cluster.engine(node);
+    spawn(async move { engine.leave_cluster(Duration::from_secs(20)).await })
+}
+
+fn create(cluster: &Cluster, door: usize, id: ExecutionId) -> tokio::task::JoinHandle<Option<&'static str>> {
+    let (engine, args) = (cluster.engine(door), cluster.nodes[door].create_args(id));
+    spawn(async move { engine.create_execution(args).await.err().map(|error| error.code()) })
+}
+
+#[tokio::test]
+async fn the_consent_waits_for_the_last_commit_and_later_commands_follow_the_partition() {
+    let cluster = Cluster::of(2).await;
+    let ids = [(); 3].map(|()| cluster.id_at(1));
+    cluster.nodes[1].plan.next_commit(CommitFault::DelayBefore(500));
+    let staged = create(&cluster, 1, ids[0]);
+    settle().await;
+    let left = leave(&cluster, 1);
+    cluster.pass(100).await;
+    assert!(!cluster.serves(1, ids[0].home()) && !cluster.serves(0, ids[0].home()), "the partition is paused");
+    let held = [create(&cluster, 0, ids[1]), create(&cluster, 1, ids[2])];
+    cluster.pass(200).await;
+    assert!(!staged.is_finished() && !held.iter().any(tokio::task::JoinHandle::is_finished));
+
+    for call in held.into_iter().chain([staged]) {
+        assert_eq!(cluster.time(call).await.0.unwrap(), None);
+    }
+    cluster.time(left).await.0.unwrap().unwrap();
+    assert_eq!(cluster.served(), [ALL, 0]);
+    for id in ids {
+        assert!(cluster.engine(0).describe_execution(id).await.unwrap().is_some());
+    }
+}
+
+#[tokio::test]
+async fn a_lease_and_a_wait_outlast_a_move() {
+    let cluster = Cluster::of(3).await;
+    let id = cluster.create(0, 1).await;
+    let task = cluster.nodes[1].claim().await;
+    let waits = [0, 1].map(|door| {
+        let engine = cluster.engine(door);
+        spawn(async move { engine.wait_terminal(id, Duration::from_secs(60)).await })
+    });
+    cluster.pass(3000).await;
+    cluster.leave(1).await;
+    cluster.complete(1, &task).await.unwrap();
+    for wait in waits {
+        assert_eq!(cluster.time(wait).await.0.unwrap(), Ok(Some(PublicState::Completed)));
+    }
+}
+
+#[tokio::test]
+async fn a_giver_whose_receiver_hangs_serves_again_after_a_second() {
+    let cluster = Cluster::of(2).await;
+    let id = cluster.id_at(1);
+    cluster.nodes[0].backend.freeze();
+    let _left = leave(&cluster, 1);
+    settle().await;
+    assert!(!cluster.serves(1, id.home()));
+    let (failure, ms) = cluster.time(create(&cluster, 1, id)).await;
+    assert_eq!((failure.unwrap(), ms), (None, 1000));
+    // The receiver's late try names an epoch that no longer stands.
+    cluster.nodes[0].backend.thaw();
+    settle().await;
+    assert!(cluster.serves(1, id.home()) && !cluster.serves(0, id.home()));
+    cluster.pass(LEASE_MS).await;
+    assert_eq!(cluster.served(), [ALL, 0]);
+}
+
+#[tokio::test]
+async fn the_last_node_leaves_without_waiting() {
+    let cluster = Cluster::of(1).await;
+    assert_eq!(cluster.time(leave(&cluster, 0)).await.1, 0);
+    assert!(!cluster.report(0).is_ready);
+    cluster.create(0, 0).await;
+}

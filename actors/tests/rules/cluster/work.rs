@@ -1,0 +1,63 @@
+//! A worker at any node gets all work.
+
+use super::{Cluster, LEASE_MS};
+use crate::fixture::{settle, spawn};
+use leasehold_contract::{PollTasks, Work};
+use leasehold_core::ids::RequestId;
+
+#[tokio::test]
+async fn a_waiting_worker_gets_the_work_of_another_node_without_time_passing() {
+    let cluster = Cluster::of(3).await;
+    let (engine, poll) = (cluster.engine(0), cluster.nodes[0].poll(4, 30_000));
+    let polled = spawn(async move { engine.poll_tasks(poll).await });
+    settle().await;
+    let id = cluster.create(1, 2).await;
+    let (tasks, ms) = cluster.time(polled).await;
+    let tasks = tasks.unwrap().unwrap();
+    assert_eq!((tasks.len(), tasks[0].claimed.execution_id, &tasks[0].payload[..], ms), (1, id, &b"payload"[..], 0));
+    cluster.complete(0, &tasks[0]).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_poll_that_does_not_wait_finds_work_elsewhere_and_its_repeat_finds_the_same() {
+    let cluster = Cluster::of(2).await;
+    let first = cluster.create(0, 1).await;
+    cluster.pass(50).await;
+    cluster.create(0, 1).await;
+    let request_id = Some(RequestId::from_uuid(cluster.entropy.uuid()));
+    for door in [0, 0, 1] {
+        let tasks = cluster.engine(door).poll_tasks(PollTasks { request_id, ..cluster.nodes[0].poll(1, 0) }).await;
+        assert_eq!(Vec::from_iter(tasks.unwrap().iter().map(|task| task.claimed.execution_id)), [first]);
+    }
+}
+
+#[tokio::test]
+async fn work_at_home_comes_first_unless_work_elsewhere_is_a_second_older() {
+    for (age_ms, is_home_first) in [(500, true), (1500, false)] {
+        let cluster = Cluster::of(2).await;
+        let away = cluster.create(1, 1).await;
+        cluster.pass(age_ms).await;
+        let home = cluster.create(0, 0).await;
+        settle().await;
+        let tasks = cluster.engine(0).poll_tasks(cluster.nodes[0].poll(1, 0)).await.unwrap();
+        assert_eq!(tasks[0].claimed.execution_id, if is_home_first { home } else { away });
+    }
+}
+
+#[tokio::test]
+async fn a_task_that_was_on_its_way_when_its_node_died_is_offered_again_before_its_lease_lapses() {
+    let cluster = Cluster::of(2).await;
+    assert!(cluster.engine(0).poll_tasks(cluster.nodes[0].poll(1, 0)).await.unwrap().is_empty());
+    let id = cluster.create(1, 1).await;
+    settle().await;
+    cluster.pipes.cut("1", "0");
+    let (engine, poll) = (cluster.engine(0), PollTasks { lease_ttl_ms: 60_000, ..cluster.nodes[0].poll(1, 30_000) });
+    let polled = spawn(async move { engine.poll_tasks(poll).await });
+    settle().await;
+    assert!(cluster.engine(1).router().lease_expires_at(id).await.unwrap().is_some(), "it is claimed");
+    cluster.kill(1).await;
+    let (tasks, ms) = cluster.time(polled).await;
+    let task = tasks.unwrap().unwrap().remove(0);
+    assert_eq!((task.claimed.execution_id, task.lease_reclaim_count), (id, 0));
+    assert!(ms <= LEASE_MS + 600, "{ms}");
+}
