@@ -54,6 +54,9 @@ pub const PARTITION_MAX: usize = 256;
 /// Entries one page has at most.
 const PAGE: usize = 256;
 
+/// The time within which an entry is found without a word from its writer.
+const FOUND_WITHIN: Duration = Duration::from_secs(2);
+
 /// The most an entry that the store refuses for good is put off.
 const PUT_OFF_MAX: Duration = Duration::from_mins(1);
 
@@ -220,7 +223,9 @@ impl InboxState {
     /// Waits for a hint or the next tick.
     fn rest(&mut self) {
         self.stage = Stage::Resting;
-        if !self.env.options.automatic {
+        // The heartbeats of a cluster hint while the inbox has an entry.
+        let is_covered = self.env.cluster.is_some() && self.env.options.heartbeat_every <= FOUND_WITHIN;
+        if !self.env.options.automatic || is_covered {
             return;
         }
         let (sleep, myself) = (self.env.clock.sleep(self.env.options.inbox_sweep_every), self.myself.clone());

@@ -8,6 +8,7 @@
 ///     a_case_for_all_targets
 ///     #[pure] a_refusal_that_no_store_can_change
 ///     #[in_process] a_case_that_needs_the_engine_in_this_process
+///     #[one_node] a_case_of_one_node_or_of_days_that_a_cluster_would_fill_with_pings
 /// }
 /// ```
 ///
@@ -39,9 +40,13 @@ macro_rules! targets {
         crate::suite::targets!(memory = Memory, sqlite = Sqlite, postgres = Postgres);
         crate::suite::targets!(redis = Redis, valkey = Valkey, valkey_cluster = ValkeyCluster);
     };
-    () => {
+    (one_node) => {
         crate::suite::targets!(in_process);
-        crate::suite::targets!(http = Http, forwarded = Forwarded);
+        crate::suite::targets!(http = Http);
+    };
+    () => {
+        crate::suite::targets!(one_node);
+        crate::suite::targets!(forwarded = Forwarded);
     };
     ($($name:ident = $target:ident),+) => {
         $(#[test]

@@ -7,7 +7,7 @@ use super::member::Member;
 use super::peer::Peer;
 use super::protocol::{Claim, Claimed, ClaimedBefore, Leased, Needs};
 use crate::delivery::{PollInbox, give_back};
-use crate::dispatcher::{Fetch, WorkerKey, WorkerSpec};
+use crate::dispatcher::{Fetch, WorkerKey};
 use crate::engine::{CLAIMS_WAIT, EngineHandle, IMMEDIATE_CLAIMS_WAIT};
 use futures::future::join_all;
 use leasehold_contract::{CREDITS_MAX, EngineError, EngineResult, Task};
@@ -28,7 +28,9 @@ pub(super) async fn run(member: &Arc<Member>) {
         member.spawn(async move {
             let peer = owned.cluster.directory().peers.get(&node).filter(|peer| peer.is_up()).cloned();
             let fetched = match peer {
-                Some(peer) => fetch(&owned.engine, &peer, spec, credits, sink).await.ok(),
+                Some(peer) => {
+                    fetch(&owned.engine, &peer, Claim { worker: spec, credits, searches: false }, sink).await.ok()
+                }
                 None => None,
             };
             let (count, needs) = fetched.unzip();
@@ -46,14 +48,12 @@ pub(super) async fn run(member: &Arc<Member>) {
 async fn fetch(
     engine: &EngineHandle,
     peer: &Peer,
-    mut worker: WorkerSpec,
-    credits: u32,
+    mut claim: Claim,
     sink: mpsc::Sender<Vec<Task>>,
 ) -> EngineResult<(u32, Needs)> {
     // A worker that names its request repeats it itself.
-    let minted = worker.request_id.is_none().then(|| RequestId::from_uuid(engine.env.entropy.uuid()));
-    worker.request_id = worker.request_id.or(minted);
-    let claim = Claim { worker, credits };
+    let minted = claim.worker.request_id.is_none().then(|| RequestId::from_uuid(engine.env.entropy.uuid()));
+    claim.worker.request_id = claim.worker.request_id.or(minted);
     let Claimed { tasks, needs } = match peer.ask(&claim).await {
         Ok(claimed) => claimed,
         Err(error) => {
@@ -91,13 +91,13 @@ async fn seek(engine: EngineHandle, claim: Claim) {
 }
 
 /// Claims at one peer after another, until one has work. It serves callers that cannot wait for news.
-pub(crate) async fn claim_elsewhere(engine: &EngineHandle, worker: &WorkerSpec, credits: u32) -> Vec<Task> {
+pub(crate) async fn claim_elsewhere(engine: &EngineHandle, claim: Claim) -> Vec<Task> {
     for peer in engine.env.cluster.iter().flat_map(|cluster| cluster.peers()) {
         let (sink, tasks) = mpsc::channel(1);
         let mut inbox = PollInbox::new(engine.router.clone(), engine.node.dispatcher.get(), WorkerKey::NONE, tasks);
-        let (owned, worker) = (engine.clone(), worker.clone());
+        let (owned, claim) = (engine.clone(), claim.clone());
         // The task outlives a caller that hangs up, and then returns what it has claimed.
-        tokio::spawn(async move { fetch(&owned, &peer, worker, credits, sink).await });
+        tokio::spawn(async move { fetch(&owned, &peer, claim, sink).await });
         tokio::select! {
             biased;
             () = inbox.claimed() => {}
@@ -118,6 +118,11 @@ pub(super) async fn claim_here(member: Arc<Member>, claim: Claim) -> EngineResul
         return Err(EngineError::invalid_input(format!("credits: {}, 1 to {CREDITS_MAX}", claim.credits)));
     }
     router.admit_claims()?;
+    if claim.searches {
+        let start = member.env().entropy.next_u64() as u16;
+        let task = router.claim_one(start, claim.worker.request(None, 1)).await?;
+        return Ok(Claimed { tasks: Vec::from_iter(task), needs: dispatcher.needs() });
+    }
     router.read_lanes(&claim.worker.lanes).ended(clock).await;
     let (sink, tasks) = mpsc::channel(claim.credits as usize);
     let mut inbox = PollInbox::new(router.clone(), dispatcher.clone(), WorkerKey::NONE, tasks);

@@ -62,6 +62,9 @@ impl Member {
 
     /// Starts the actors of partitions that were taken, and then announces them.
     pub async fn serve(&self, taken: &[Taken], reason: &'static str) {
+        if taken.is_empty() {
+            return;
+        }
         let (node, (port, served)) = (self.life.node, oneshot::channel());
         let serve = NodeMsg::Serve { node, taken: taken.to_vec(), port };
         let is_sent = self.engine.node.actor.as_ref().is_some_and(|actor| actor.cast(serve).is_ok());

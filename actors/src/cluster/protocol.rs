@@ -35,7 +35,7 @@ pub(crate) trait Request: Serialize + DeserializeOwned + Send + Sync + 'static {
 macro_rules! requests {
     ($($(#[$doc:meta])* $lane:ident $name:ident($route:expr) { $($field:ident: $type:ty),* } -> $answer:ty;)*) => {$(
         $(#[$doc])*
-        #[derive(Debug, Serialize, Deserialize)]
+        #[derive(Clone, Debug, Serialize, Deserialize)]
         pub(crate) struct $name { $(pub $field: $type),* }
 
         impl Request for $name {
@@ -60,7 +60,9 @@ requests! {
     /// Gives the consent to a move. The answer lists the partitions taken, once they are loaded.
     Control Go("go") { given: Vec<Held> } -> Vec<Held>;
     /// Claims ready work for a worker of the sender, without waiting for more.
-    Data Claim("claim") { worker: WorkerSpec, credits: u32 } -> Claimed;
+    ///
+    /// With `searches` it tries each partition for one task, and passes over work that a limit holds back.
+    Data Claim("claim") { worker: WorkerSpec, credits: u32, searches: bool } -> Claimed;
     /// Finds the executions that a request has claimed.
     Control ClaimedBefore("claimed-before") { request_id: RequestId } -> Leased;
     /// Reads the promised expiry of a lease.

@@ -62,6 +62,25 @@ pub struct WorkerSpec {
     pub request_id: Option<RequestId>,
 }
 
+impl WorkerSpec {
+    /// Returns a claim of at most `max` executions for this worker.
+    pub(crate) fn request(&self, group: Option<Arc<ReadyGroup>>, max: u32) -> ClaimRequest {
+        let Self { lanes, worker_id, worker_instance_id, holder, capabilities, lease_ttl_ms, request_id } =
+            self.clone();
+        ClaimRequest {
+            lanes,
+            worker_id,
+            worker_instance_id,
+            holder,
+            capabilities,
+            lease_ttl_ms,
+            request_id,
+            max,
+            group,
+        }
+    }
+}
+
 /// Names a worker while it is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct WorkerKey(u64);

@@ -2,8 +2,9 @@
 
 use super::{EngineHandle, limits, rotation};
 use crate::cluster::demand;
+use crate::cluster::protocol::Claim;
 use crate::dispatcher::WorkerSpec;
-use crate::partition::ClaimRequest;
+
 use leasehold_contract::{ClaimPolicy, EngineResult, Handle, PollTasks, Work};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
@@ -35,7 +36,7 @@ impl EngineHandle {
             self.poll_tasks(poll).await?.into_iter().next()
         } else {
             self.asks_for_work(&policy.worker_instance_id, std::slice::from_ref(lane_id), capabilities);
-            let request = ClaimRequest {
+            let worker = WorkerSpec {
                 lanes: vec![lane_id.clone()],
                 worker_id: policy.worker_id.clone(),
                 worker_instance_id: policy.worker_instance_id.clone(),
@@ -43,8 +44,6 @@ impl EngineHandle {
                 capabilities: capabilities.clone(),
                 lease_ttl_ms,
                 request_id: policy.request_id,
-                max: 1,
-                group: None,
             };
             if let Some(request_id) = policy.request_id {
                 let worker = &policy.worker_instance_id;
@@ -53,20 +52,10 @@ impl EngineHandle {
                 }
             }
             let start = rotation::home(&policy.worker_instance_id, self.partition_count());
-            match self.router.claim_one(start, request.clone()).await? {
+            match self.router.claim_one(start, worker.request(None, 1)).await? {
                 None if self.env.cluster.is_some() => {
-                    let ClaimRequest { lanes, worker_id, worker_instance_id, holder, capabilities, request_id, .. } =
-                        request;
-                    let spec = WorkerSpec {
-                        lanes,
-                        worker_id,
-                        worker_instance_id,
-                        holder,
-                        capabilities,
-                        lease_ttl_ms,
-                        request_id,
-                    };
-                    Box::pin(demand::claim_elsewhere(self, &spec, 1)).await.pop()
+                    self.router.admit_claims()?;
+                    Box::pin(demand::claim_elsewhere(self, Claim { worker, credits: 1, searches: true })).await.pop()
                 }
                 task => task,
             }

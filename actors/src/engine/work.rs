@@ -3,6 +3,7 @@
 use super::EngineHandle;
 use super::reads::in_record;
 use crate::cluster::demand;
+use crate::cluster::protocol::Claim;
 use crate::delivery::{PollInbox, count_fitting};
 use crate::dispatcher::WorkerSpec;
 use crate::partition;
@@ -73,8 +74,8 @@ impl Work for EngineHandle {
         }
         match (inbox.take(), guest) {
             // The news of work that was answered before this poll may still be on its way.
-            (tasks, Some(spec)) if tasks.is_empty() => {
-                Ok(Box::pin(demand::claim_elsewhere(self, &spec, credits)).await)
+            (tasks, Some(worker)) if tasks.is_empty() => {
+                Ok(Box::pin(demand::claim_elsewhere(self, Claim { worker, credits, searches: false })).await)
             }
             (tasks, _) => Ok(tasks),
         }

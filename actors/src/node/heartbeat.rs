@@ -89,6 +89,9 @@ async fn renew(env: &Env, node: NodeId, sent: Duration) -> StoreResult<Option<Ti
         return env.backend.heartbeat_node(node, ttl_ms).await;
     };
     let Some(roster) = store.heartbeat_member(node, ttl_ms).await? else { return Ok(None) };
+    if roster.has_inbox {
+        env.announcements.hint();
+    }
     let now = roster.now;
     cluster.hear(roster, sent, env.clock.monotonic());
     Ok(Some(now))

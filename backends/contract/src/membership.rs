@@ -24,6 +24,8 @@ pub struct Roster {
     pub members: Vec<Member>,
     /// The value of [`Setting::Wishes`].
     pub wishes: Option<Vec<u8>>,
+    /// True if the inbox holds an entry. It spares an idle cluster the sweeps of the inbox.
+    pub has_inbox: bool,
 }
 
 /// The owner of a partition. The node may be dead.

@@ -10,7 +10,8 @@ use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
 
 fn roster(data: &Data, now: TimestampMs) -> Roster {
-    Roster { now, members: data.nodes.members(), wishes: data.settings.get(&Setting::Wishes).cloned() }
+    let has_inbox = data.inbox.as_ref().is_some_and(|inbox| !inbox.page(None, 1).is_empty());
+    Roster { now, has_inbox, members: data.nodes.members(), wishes: data.settings.get(&Setting::Wishes).cloned() }
 }
 
 fn owner((partition, stored): (&Partition, &PartitionData)) -> Option<Owner> {

@@ -50,7 +50,8 @@ pub(crate) const ALONE: &str = concat!(renew!(), " FROM renewed AS r");
 pub(crate) const WITH_ROSTER: &str = concat!(
     renew!(),
     ", l.node, CASE WHEN l.node = r.node THEN r.expires_at ELSE l.expires_at END, l.card, \
-        CASE WHEN row_number() OVER (ORDER BY l.node) = 1 THEN (SELECT value FROM @settings WHERE name = 'wishes') END \
+        CASE WHEN row_number() OVER (ORDER BY l.node) = 1 THEN (SELECT value FROM @settings WHERE name = 'wishes') END, \
+        EXISTS (SELECT FROM @inbox) \
     FROM renewed AS r CROSS JOIN @leases AS l ORDER BY l.node"
 );
 

@@ -19,7 +19,8 @@ const ROSTER: &str = concat!(
     "WITH t AS MATERIALIZED (SELECT ",
     now_ms!(),
     " AS now) SELECT t.now, NULL, l.node, l.expires_at, l.card, \
-        CASE WHEN row_number() OVER (ORDER BY l.node) = 1 THEN (SELECT value FROM @settings WHERE name = 'wishes') END \
+        CASE WHEN row_number() OVER (ORDER BY l.node) = 1 THEN (SELECT value FROM @settings WHERE name = 'wishes') END, \
+        EXISTS (SELECT FROM @inbox) \
     FROM t LEFT JOIN @leases AS l ON true ORDER BY l.node"
 );
 
@@ -49,7 +50,8 @@ impl Membership for PostgresBackend {
 
     async fn heartbeat_member(&self, node: NodeId, ttl_ms: u64) -> StoreResult<Option<Roster>> {
         let renewed = lease::send(self, lease::WITH_ROSTER, node, ttl_ms).await?;
-        renewed.map(|(now, rows)| roster(now, &rows)).transpose()
+        let roster = renewed.map(|(now, rows)| roster(now, &rows)).transpose()?;
+        Ok(roster.inspect(|roster| self.pools.watch.looked(roster.has_inbox)))
     }
 
     async fn roster(&self) -> StoreResult<Roster> {
@@ -109,6 +111,7 @@ fn roster(now: TimestampMs, rows: &[PgRow]) -> StoreResult<Roster> {
     let mut roster = Roster { now, ..Roster::default() };
     for row in rows {
         let column = Column::of(row, "leases", &"roster");
+        roster.has_inbox = column.bool(6, "has_inbox")?;
         if let Some(wishes) = column.maybe_bytes(5, "wishes")? {
             roster.wishes = Some(wishes.to_vec());
         }

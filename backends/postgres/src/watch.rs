@@ -32,6 +32,7 @@ use leasehold_backend::{Clock, Hinter, Hints, SystemClock};
 use sqlx::postgres::{PgListener, PgPoolOptions};
 use sqlx::{AssertSqlSafe, Executor};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
@@ -77,6 +78,10 @@ struct Shared {
     wanted: Notify,
     /// Something is to be told to others.
     news: Notify,
+    /// True once heartbeats look into the inbox.
+    is_covered: AtomicBool,
+    /// True if one of them has found an entry since the last probe.
+    was_needed: AtomicBool,
 }
 
 impl Watch {
@@ -93,6 +98,12 @@ impl Watch {
         }
         self.shared.wanted.notify_one();
         self.shared.hinter.hints()
+    }
+
+    /// Notes that a heartbeat has looked into the inbox. While heartbeats find nothing, silence needs no probe.
+    pub(crate) fn looked(&self, has_entries: bool) {
+        self.shared.is_covered.store(true, Relaxed);
+        self.shared.was_needed.fetch_or(has_entries, Relaxed);
     }
 
     pub(crate) fn announce(&self) {
@@ -176,6 +187,7 @@ async fn listen(ear: &Ear, shared: &Shared, stood: &mut bool) -> Result<std::con
             }
             Next::Heard(Ok(None)) => return Err(sqlx::Error::WorkerCrashed),
             Next::Heard(Err(error)) => return Err(error),
+            Next::Silence if shared.is_covered.load(Relaxed) && !shared.was_needed.swap(false, Relaxed) => continue,
             Next::Silence => "SELECT 1".to_owned(),
             Next::News => notify(&ear.channel),
         };

@@ -98,5 +98,5 @@ fn roster(answer: Value) -> StoreResult<Roster> {
         members.push(Member { row, card: place.maybe_bytes(card)? });
     }
     members.sort_by_key(|member| member.row.node);
-    Ok(Roster { now, members, wishes })
+    Ok(Roster { now, members, wishes, has_inbox: false })
 }

@@ -136,7 +136,7 @@ pub async fn the_roster_holds_unburied_nodes_with_their_latest_cards<P: Place>()
         member(other_node(), START.plus(1), None),
     ];
     members.sort_by_key(|member| member.row.node);
-    let roster = Roster { now, members, wishes: Some(b"hold".to_vec()) };
+    let roster = Roster { now, members, wishes: Some(b"hold".to_vec()), has_inbox: false };
     assert_eq!(store.heartbeat_member(first.node, TTL_MS).await.unwrap().as_ref(), Some(&roster));
     assert_eq!(store.roster().await.unwrap(), roster);
 }

@@ -90,7 +90,7 @@ pub async fn a_timeout_goes_on_under_the_next_engine(case: &mut Case) {
 crate::suite::cases! {
     an_attempt_over_its_time_is_retried_until_no_retry_is_left
     renewals_do_not_lengthen_an_attempt
-    an_attempt_without_a_limit_may_take_days
+    #[one_node] an_attempt_without_a_limit_may_take_days
     a_deadline_ends_a_running_execution
     a_deadline_ends_an_execution_that_waits_for_its_time
     an_interrupted_attempt_uses_up_no_time

@@ -184,5 +184,5 @@ crate::suite::cases! {
     the_executions_deadline_ends_it_while_it_is_suspended
     the_attempts_time_stands_still_while_it_is_suspended
     a_storm_of_deadlines_leaves_nobody_behind
-    nothing_happens_while_nothing_is_due
+    #[one_node] nothing_happens_while_nothing_is_due
 }

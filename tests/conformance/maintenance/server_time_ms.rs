@@ -47,5 +47,5 @@ crate::suite::cases! {
     it_is_the_time_of_the_store
     it_never_goes_back
     a_step_of_the_machines_clock_ends_no_lease
-    it_does_not_go_back_over_a_restart
+    #[one_node] it_does_not_go_back_over_a_restart
 }

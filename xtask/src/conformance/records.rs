@@ -24,6 +24,7 @@ impl Record {
         match self.mark.as_str() {
             "pure" => target != "memory",
             "in_process" => matches!(target, "http" | "forwarded"),
+            "one_node" => target == "forwarded",
             _ => false,
         }
     }

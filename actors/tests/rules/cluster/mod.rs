@@ -38,7 +38,7 @@ impl Cluster {
     fn new() -> Self {
         let clock = Arc::new(ManualClock::new(START));
         let (pipes, entropy) = (Pipes::new(clock.clone()), Arc::new(SeededEntropy::new(1)));
-        Self { clock, store: MemoryStore::new(), entropy, pipes, nodes: Vec::new() }
+        Self { clock, store: MemoryStore::new().with_outside_writers(), entropy, pipes, nodes: Vec::new() }
     }
 
     /// Returns nodes that all have their shares.

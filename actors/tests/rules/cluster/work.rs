@@ -61,3 +61,11 @@ async fn a_task_that_was_on_its_way_when_its_node_died_is_offered_again_before_i
     assert_eq!((task.claimed.execution_id, task.lease_reclaim_count), (id, 0));
     assert!(ms <= LEASE_MS + 600, "{ms}");
 }
+
+#[tokio::test]
+async fn a_create_in_the_inbox_is_found_with_the_next_heartbeat() {
+    let cluster = Cluster::of(2).await;
+    let id = leasehold_memory::inbox::create(&cluster.store, &cluster.nodes[0].create_args(cluster.id_at(1))).unwrap();
+    let (tasks, ms) = cluster.time(cluster.engine(0).poll_tasks(cluster.nodes[0].poll(1, 30_000))).await;
+    assert_eq!((tasks.unwrap()[0].claimed.execution_id, ms <= 2000), (id, true));
+}

@@ -33,6 +33,7 @@ async fn an_entry_is_there_exactly_if_its_transaction_commits() {
         }
         let entry = engine.store.inbox_of(id).await.unwrap();
         assert_eq!(entry.is_some(), commits);
+        assert_eq!(leasehold_backend::Membership::roster(&*engine.store).await.unwrap().has_inbox, commits);
         assert_eq!(left(&engine).await, entry.map(|entry| entry.execution).into_iter().collect::<Vec<_>>());
     }
     let orders = connection.fetch_one("SELECT count(*) FROM orders").await.unwrap();
