@@ -230,7 +230,7 @@ impl HttpClient {
     }
 
     pub(crate) fn into_engine(self) -> leasehold_client::HttpEngine {
-        leasehold_client::HttpEngine::new(self.client)
+        leasehold_client::HttpEngine::new(self.client).patience(std::time::Duration::ZERO)
     }
 
     /// Reads the server's clock, in unix milliseconds.

@@ -22,6 +22,8 @@ pub struct Call {
     pub(crate) optional: bool,
     /// Goes to the first address only.
     pub(crate) is_for_one_node: bool,
+    /// Shortens the time that one address has.
+    pub(crate) deadline: Option<Duration>,
     method: Method,
     path: String,
     body: Option<Bytes>,
@@ -66,6 +68,7 @@ impl Call {
             repeatable: false,
             optional: false,
             is_for_one_node: false,
+            deadline: None,
             method,
             path,
             body: None,
@@ -113,6 +116,10 @@ impl Call {
         Self { is_for_one_node: true, ..self }
     }
 
+    pub(crate) fn within(self, deadline: Option<Duration>) -> Self {
+        Self { deadline, ..self }
+    }
+
     /// Returns the request for [`Client::send`](crate::Client::send), or refuses arguments that cannot be sent.
     pub fn request(&self, deadline: Duration) -> EngineResult<Request<'_>> {
         if let Some(fault) = &self.fault {
@@ -122,7 +129,7 @@ impl Call {
             method: self.method.clone(),
             path: &self.path,
             json: self.body.clone(),
-            deadline: deadline.saturating_add(self.wait),
+            deadline: self.deadline.map_or(deadline, |own| own.min(deadline)).saturating_add(self.wait),
         })
     }
 }

@@ -18,8 +18,12 @@ use std::time::Duration;
 /// The time limit for a TCP connection.
 const CONNECT_MAX: Duration = Duration::from_secs(5);
 
-/// Stays below the server's limit for idle connections, so that no request meets one that is closing.
-const IDLE_MAX: Duration = Duration::from_secs(20);
+/// A node that stops answers with `Connection: close` for 5 s first. A connection whose last answer is more recent
+/// than this cannot be closing, so no write gets an unknown outcome from a planned stop.
+const IDLE_MAX: Duration = Duration::from_secs(3);
+
+/// The silence after which TCP probes a connection.
+const KEEPALIVE: Duration = Duration::from_secs(20);
 
 /// The largest read buffer of a connection, and so the largest head of an answer. A feed keeps its buffer while it waits.
 const BUFFER_BYTES_MAX: usize = 64 << 10;
@@ -87,7 +91,7 @@ fn pool(authority: &Authority) -> Result<Arc<Pool>, Error> {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_connect_timeout(Some(CONNECT_MAX));
-    tcp.set_keepalive(Some(IDLE_MAX));
+    tcp.set_keepalive(Some(KEEPALIVE));
     tcp.set_nodelay(true);
     let connector = HttpsConnector::from((tcp, authority.config()?));
     let mut builder = legacy::Client::builder(TokioExecutor::new());

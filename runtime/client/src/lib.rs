@@ -23,6 +23,7 @@ mod client;
 mod engine;
 mod error;
 mod message;
+mod rounds;
 mod servers;
 mod tls;
 

@@ -4,6 +4,7 @@ use crate::call::Call;
 use crate::client::Client;
 use crate::error::Error;
 use crate::message::{Download, Request, Response};
+use crate::rounds::Rounds;
 use bytes::Bytes;
 use hyper::StatusCode;
 use leasehold_contract::{EngineError, EngineResult};
@@ -12,6 +13,15 @@ use leasehold_wire::Envelope;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+
+/// The limits of a call.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Times {
+    /// The time that one address has to answer.
+    pub deadline: Duration,
+    /// The time within which further rounds may begin.
+    pub patience: Duration,
+}
 
 /// The cause of a failed request, in the terms of HTTP.
 #[derive(Clone, Copy, Debug)]
@@ -54,34 +64,41 @@ impl Servers {
     }
 
     /// Returns the body of the answer, or `None` if the server has nothing.
-    pub async fn send(&self, call: &Call, deadline: Duration, map: &ErrorMap) -> EngineResult<Option<Bytes>> {
-        let answer = self.ask(call, deadline, map, false).await?;
+    pub async fn send(&self, call: &Call, times: Times, map: &ErrorMap) -> EngineResult<Option<Bytes>> {
+        let answer = self.ask(call, times, map, false).await?;
         Ok(if let Some(Answer::Whole(response)) = answer { Some(response.bytes) } else { None })
     }
 
     /// Returns the answer as soon as its headers have arrived.
-    pub async fn open(&self, call: &Call, deadline: Duration, map: &ErrorMap) -> EngineResult<Option<Download>> {
-        let answer = self.ask(call, deadline, map, true).await?;
+    pub async fn open(&self, call: &Call, times: Times, map: &ErrorMap) -> EngineResult<Option<Download>> {
+        let answer = self.ask(call, times, map, true).await?;
         Ok(if let Some(Answer::Open(download)) = answer { Some(download) } else { None })
     }
 
-    /// Tries each address at most once.
+    /// Tries each address once in a round. Further rounds follow while a node names a time to come back.
     async fn ask(
         &self,
         call: &Call,
-        deadline: Duration,
+        times: Times,
         ErrorMap(map): &ErrorMap,
         streams: bool,
     ) -> EngineResult<Option<Answer>> {
         let _in_flight = self.in_flight.clone();
         let first = if call.is_for_one_node { 0 } else { self.preferred.load(Ordering::Relaxed) };
-        let (mut index, mut unknown) = (first, None);
+        let (mut index, mut unknown, mut rounds) = (first, None, Rounds::new(times.patience.min(times.deadline)));
         loop {
             let client = &self.clients[index];
-            let (error, was_sent) = match exchange(client, call.request(deadline)?, streams).await {
+            let (error, may_have_run) = match exchange(client, call.request(times.deadline)?, streams).await {
                 Ok(open @ Answer::Open(_)) => return Ok(Some(open)),
                 Ok(Answer::Whole(response)) => match read(call, response, &**map) {
-                    Err(error) if is_of_the_address(&error) => (error, true),
+                    Err(error) if is_a_move(&error) => {
+                        rounds.come_back_after(error.retry_after_ms());
+                        (error, false)
+                    }
+                    Err(error) if is_of_the_address(&error) => {
+                        let is_refusal = matches!(error.root(), EngineError::ResourceExhausted { .. });
+                        (error, !is_refusal)
+                    }
                     // This address did not judge the call, so an earlier try may still have taken effect.
                     Err(error) if error.is_retryable() || matches!(error.code(), "unauthorized" | "unavailable") => {
                         return Err(unknown.unwrap_or(error));
@@ -90,6 +107,9 @@ impl Servers {
                 },
                 Err(error @ Error::Url { .. }) => return Err(EngineError::invalid_input(error.to_string())),
                 Err(cause) => {
+                    if matches!(cause, Error::Broken(_)) {
+                        rounds.connection_broke();
+                    }
                     let (error, was_sent) = unanswered(call, client, &cause);
                     (map(call.name, Cause::Unanswered(&cause), error), was_sent)
                 }
@@ -97,9 +117,11 @@ impl Servers {
             if matches!(error, EngineError::OutcomeUnknown { .. }) {
                 unknown = Some(error.clone());
             }
+            let failed = index;
             index = (index + 1) % self.clients.len();
-            self.preferred.store(index, Ordering::Relaxed);
-            if index == first || call.is_for_one_node || (was_sent && !call.repeatable) {
+            // A call that fails late must not undo the choice of those that have moved on.
+            self.preferred.compare_exchange(failed, index, Ordering::Relaxed, Ordering::Relaxed).unwrap_or_default();
+            if call.is_for_one_node || (may_have_run && !call.repeatable) || (index == first && !rounds.next().await) {
                 return Err(unknown.unwrap_or(error));
             }
         }
@@ -129,8 +151,15 @@ fn is_of_the_address(error: &EngineError) -> bool {
         error.root(),
         EngineError::Transport { .. }
             | EngineError::OutcomeUnknown { .. }
-            | EngineError::PartitionUnavailable { .. }
-            | EngineError::ResourceExhausted { pool: "draining" | "server", .. }
+            | EngineError::ResourceExhausted { pool: "server", .. }
+    )
+}
+
+/// Returns true if a node did nothing because its work is moving to another.
+fn is_a_move(error: &EngineError) -> bool {
+    matches!(
+        error.root(),
+        EngineError::PartitionUnavailable { .. } | EngineError::ResourceExhausted { pool: "draining", .. }
     )
 }
 

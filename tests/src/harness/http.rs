@@ -30,6 +30,8 @@ impl Http {
         let url = format!("http://{}", listener.local_addr().expect("the listener has an address"));
         let server = tokio::spawn(leasehold_http::serve(listener, router, std::future::pending()));
         let client = HttpEngine::new(Client::new(&url, None).expect("the address is valid"));
+        // The cases check the engine's refusals, which further rounds would delay or hide.
+        let client = client.patience(std::time::Duration::ZERO);
         client.connect().await.expect("the server answers");
         Self { client, handlers, server }
     }

@@ -22,6 +22,9 @@ const REQUESTS_MAX: usize = 4;
 /// The longest that calls wait for a free request, so that silent connections do not block renewals.
 const GATHER_MAX: Duration = Duration::from_millis(20);
 
+/// The time that a server gives the claims of a poll. Giving up earlier would lose its tasks.
+const POLL_TIME: Duration = Duration::from_secs(1);
+
 /// The time without batches after one was refused.
 const REFUSED_PAUSE: Duration = Duration::from_mins(1);
 
@@ -82,7 +85,12 @@ impl Batcher {
         if ports.len() == 1 {
             return drop(ports.remove(0).send(Sent::Alone(permit)));
         }
+        let renews = items.iter().any(|item| matches!(item, BatchCall::Renew(_)));
+        // All other calls of a batch carry a fence.
+        let polls = items.iter().any(|item| matches!(item, BatchCall::PollTasks(_)));
         let call = Call::route("batch", Method::POST, BATCH_PATH, &[]).json(&BatchRequest { items });
+        let call = call.repeatable(!polls).within(engine.renewal_deadline.filter(|_| renews));
+        let call = call.waiting(if polls { POLL_TIME } else { Duration::ZERO });
         let answers = match engine.call::<BatchAnswer>(call).await {
             Ok(answer) if answer.items.len() == ports.len() => answer.items.into_iter().map(Ok).collect(),
             Ok(_) => vec![Err(unreadable("not one answer for each call of a batch")); ports.len()],

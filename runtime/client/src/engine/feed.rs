@@ -50,7 +50,7 @@ impl HttpEngine {
     }
 
     async fn open(&self, call: Call) -> EngineResult<Events> {
-        let download = self.servers.open(&call, self.deadline, &self.error_map).await?.filter(|download| {
+        let download = self.servers.open(&call, self.times, &self.error_map).await?.filter(|download| {
             download
                 .0
                 .headers()

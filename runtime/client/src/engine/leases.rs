@@ -95,7 +95,7 @@ impl Leases for HttpEngine {
     async fn renew(&self, handle: &Handle) -> EngineResult<Renewed> {
         let (id, handle) = held(handle)?;
         let request = RenewRequest { handle, ..RenewRequest::default() };
-        self.call::<RenewAnswer>(call!(renew, id).json(&request)).await.map(Into::into)
+        self.call::<RenewAnswer>(call!(renew, id).within(self.renewal_deadline).json(&request)).await.map(Into::into)
     }
 
     async fn renew_lease(&self, args: RenewLease) -> EngineResult<Renewed> {
@@ -103,7 +103,7 @@ impl Leases for HttpEngine {
         let request = || RenewRequest { execution_id: Some(args.execution_id.to_string()), ..args.clone().into() };
         let pick = |outcome| if let BatchOutcome::Renewed(answer) = outcome { Some(answer) } else { None };
         let alone = async {
-            let call = call!(renew_lease, args.execution_id);
+            let call = call!(renew_lease, args.execution_id).within(self.renewal_deadline);
             self.call::<RenewAnswer>(call.json(&request())).await.map(Into::into)
         };
         self.batched("renew_lease", bytes, || BatchCall::Renew(request()), pick, alone).await

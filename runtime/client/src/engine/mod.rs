@@ -21,7 +21,7 @@ mod work;
 
 use crate::call::Call;
 use crate::client::Client;
-use crate::servers::{Cause, ErrorMap, Servers};
+use crate::servers::{Cause, ErrorMap, Servers, Times};
 use leasehold_contract::{Capabilities, EngineError, EngineResult, Handle, Identity, Supports, Version};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::{Partition, PartitionFamily};
@@ -32,10 +32,13 @@ use std::time::Duration;
 
 const DEADLINE: Duration = Duration::from_secs(30);
 
+/// Outlasts the takeover after a crash in a cluster.
+const PATIENCE: Duration = Duration::from_secs(10);
+
 /// The engine of a server. Clones share their connections.
 ///
-/// A call goes on to the next address if nothing was sent, or if the call is safe to repeat.
-/// It tries each address once and never pauses; further retries are the caller's.
+/// A call goes on to the next address if it certainly did nothing, or if it is safe to repeat.
+/// It tries all addresses again while partitions move; see [`Self::patience`]. Further retries are the caller's.
 ///
 /// # Errors
 ///
@@ -51,7 +54,8 @@ const DEADLINE: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug)]
 pub struct HttpEngine {
     servers: Arc<Servers>,
-    deadline: Duration,
+    times: Times,
+    renewal_deadline: Option<Duration>,
     error_map: ErrorMap,
     batcher: Option<Arc<batch::Batcher>>,
     /// Serves the two methods of the contract that cannot wait for an answer.
@@ -65,7 +69,8 @@ impl HttpEngine {
         let known = Arc::new(Mutex::new(Capabilities { identity, supports: Supports::new() }));
         Self {
             servers: Arc::new(Servers::new(vec![client])),
-            deadline: DEADLINE,
+            times: Times { deadline: DEADLINE, patience: PATIENCE },
+            renewal_deadline: None,
             error_map: ErrorMap(Arc::new(|_, _, error| error)),
             batcher: None,
             known,
@@ -80,7 +85,20 @@ impl HttpEngine {
 
     /// Sets the time that one address has to answer; 30 s by default. The wait that a call asks for is added.
     pub fn deadline(self, deadline: Duration) -> Self {
-        Self { deadline, ..self }
+        Self { times: Times { deadline, ..self.times }, ..self }
+    }
+
+    /// Sets a shorter deadline for renewals, so that a silent address leaves time to try the next.
+    pub fn renewal_deadline(self, deadline: Duration) -> Self {
+        Self { renewal_deadline: Some(deadline), ..self }
+    }
+
+    /// Sets the time within which a call tries all addresses again; 10 s by default, and at most the deadline.
+    ///
+    /// It does so after the pause that a node advises with `partition_unavailable` or while it drains.
+    /// A repeatable call also does so once after a broken connection. With zero, each address is tried once.
+    pub fn patience(self, patience: Duration) -> Self {
+        Self { times: Times { patience, ..self.times }, ..self }
     }
 
     /// Passes the error of each failed request through `map`, with the operation's name and the cause.
@@ -99,7 +117,7 @@ impl HttpEngine {
 
     /// Sends a call and reads its answer. An answer without content reads as `null`.
     pub async fn call<A: DeserializeOwned>(&self, call: Call) -> EngineResult<A> {
-        let body = self.servers.send(&call, self.deadline, &self.error_map).await?;
+        let body = self.servers.send(&call, self.times, &self.error_map).await?;
         // The parser's message would repeat values, and an answer may hold tokens.
         serde_json::from_slice(body.as_deref().unwrap_or(b"null"))
             .map_err(|error| unreadable(format!("not an answer of {} at column {}", call.name, error.column())))

@@ -105,7 +105,7 @@ async fn a_standby_is_passed_and_does_not_hide_an_unknown_outcome() {
     let standby = answering(Refusal::from(EngineError::PartitionUnavailable { partition: 0, retry_after_ms: 1 })).await;
     before(&api, standby.clone()).await.prepare().await.unwrap();
     for second in [standby, closed, answering(StatusCode::UNAUTHORIZED).await] {
-        let engine = HttpEngine::new(losing_answers(&api).await).or(second);
+        let engine = HttpEngine::new(losing_answers(&api).await).or(second).patience(Duration::from_millis(200));
         assert_eq!(engine.prepare().await.unwrap_err().code(), "outcome_unknown");
     }
 }

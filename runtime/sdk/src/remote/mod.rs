@@ -41,7 +41,10 @@ use tokio_util::sync::CancellationToken;
 
 /// A worker that reaches its engine by HTTP.
 pub struct RemoteWorker {
-    client: Client,
+    /// At least one.
+    clients: Vec<Client>,
+    token: Option<String>,
+    authority: Option<Authority>,
     worker_id: String,
     instance_id: Option<String>,
     lanes: Vec<String>,
@@ -63,7 +66,9 @@ impl RemoteWorker {
     /// [`RemoteError::Address`].
     pub fn new(url: &str, token: Option<&str>) -> Result<Self, RemoteError> {
         Ok(Self {
-            client: Client::new(url, token).map_err(|error| RemoteError::unanswered(&error))?,
+            clients: vec![Client::new(url, token).map_err(|error| RemoteError::unanswered(&error))?],
+            token: token.map(str::to_owned),
+            authority: None,
             worker_id: "worker".to_owned(),
             instance_id: None,
             version: None,
@@ -76,14 +81,33 @@ impl RemoteWorker {
         })
     }
 
+    /// Adds the address of another node of the same cluster, with the same token and authorities.
+    ///
+    /// The worker stays with one address until it fails.
+    ///
+    /// # Errors
+    ///
+    /// [`RemoteError::Address`].
+    pub fn or(mut self, url: &str) -> Result<Self, RemoteError> {
+        let client = Client::new(url, self.token.as_deref()).and_then(|client| match &self.authority {
+            Some(authority) => client.trusting(authority),
+            None => Ok(client),
+        });
+        self.clients.push(client.map_err(|error| RemoteError::unanswered(&error))?);
+        Ok(self)
+    }
+
     /// Trusts the certificate authorities in this PEM file instead of the system's.
     ///
     /// # Errors
     ///
     /// [`RemoteError::Address`] if the file is unreadable or holds no certificate.
     pub fn ca_file(mut self, path: impl AsRef<std::path::Path>) -> Result<Self, RemoteError> {
-        let client = Authority::from_file(path.as_ref()).and_then(|authority| self.client.trusting(&authority));
-        self.client = client.map_err(|error| RemoteError::unanswered(&error))?;
+        let authority = Authority::from_file(path.as_ref()).map_err(|error| RemoteError::unanswered(&error))?;
+        for client in &mut self.clients {
+            *client = client.trusting(&authority).map_err(|error| RemoteError::unanswered(&error))?;
+        }
+        self.authority = Some(authority);
         Ok(self)
     }
 
@@ -168,7 +192,7 @@ impl RemoteWorker {
         if stop.is_cancelled() {
             return Ok(());
         }
-        let server = Server::new(self.client.clone());
+        let server = Server::new(&self.clients, self.lease_ttl);
         let shared = server.shared.clone();
         let _dropped = shared.dropped.drop_guard_ref();
         let fleet = self.start(server).await.map_err(RemoteError::invalid).inspect_err(|_| stop.cancel())?;

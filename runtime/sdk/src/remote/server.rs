@@ -27,6 +27,9 @@ const POLL_WAIT: Duration = Duration::from_secs(2);
 /// The pause after a poll that was not answered.
 const PAUSE: Duration = Duration::from_millis(500);
 
+/// The least time that one address has for a renewal.
+const RENEWAL_DEADLINE_MIN: Duration = Duration::from_secs(1);
+
 /// The server of one worker. Clones share their state.
 #[derive(Clone)]
 pub(super) struct Server {
@@ -65,11 +68,13 @@ impl Shared {
 }
 
 impl Server {
-    pub fn new(client: Client) -> Self {
+    pub fn new(clients: &[Client], lease_ttl: Duration) -> Self {
         let shared = Arc::new(Shared::default());
         let noting = shared.clone();
-        let engine =
-            HttpEngine::new(client).map_errors(move |operation, cause, error| noting.explain(operation, cause, error));
+        let engine = clients[1..].iter().cloned().fold(HttpEngine::new(clients[0].clone()), HttpEngine::or);
+        // The fleet repeats calls itself, for as long as their lease lasts.
+        let engine = engine.patience(Duration::ZERO).renewal_deadline((lease_ttl / 6).max(RENEWAL_DEADLINE_MIN));
+        let engine = engine.map_errors(move |operation, cause, error| noting.explain(operation, cause, error));
         Self { engine: engine.batching(), shared }
     }
 

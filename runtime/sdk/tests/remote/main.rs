@@ -1,5 +1,6 @@
 //! Remote workers against a server on a real socket.
 
+mod addresses;
 mod proxy;
 mod traces;
 

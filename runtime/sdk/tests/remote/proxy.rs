@@ -11,10 +11,10 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 /// Stands for the answer of a proxy that only counts.
-const PASS: &str = "pass";
+pub const PASS: &str = "pass";
 
 /// Stands for a proxy that forwards the request and hangs up at its answer.
-const LOSE: &str = "lose";
+pub const LOSE: &str = "lose";
 
 /// Answers the first request for `route` itself, and counts all of them.
 async fn proxy(rig: &Rig, route: &'static str, answer: &'static str) -> (RemoteWorker, watch::Receiver<u32>) {
@@ -22,7 +22,7 @@ async fn proxy(rig: &Rig, route: &'static str, answer: &'static str) -> (RemoteW
     (RemoteWorker::new(&url, None).unwrap(), counted)
 }
 
-async fn listen(rig: &Rig, route: &'static str, answer: &'static str) -> (String, watch::Receiver<u32>) {
+pub async fn listen(rig: &Rig, route: &'static str, answer: &'static str) -> (String, watch::Receiver<u32>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let (to, (count, counted)) = (rig.url.replace("http://", ""), watch::channel(0));

@@ -1,0 +1,41 @@
+//! Decides if a call tries all addresses again, and pauses before it does.
+
+use std::time::Duration;
+use tokio::time::{Instant, sleep_until};
+
+const PAUSE_MIN: Duration = Duration::from_millis(50);
+
+/// The rounds of one call.
+pub(crate) struct Rounds {
+    began: Instant,
+    patience: Duration,
+    /// The pause that a node has last advised.
+    pause: Option<Duration>,
+    has_broken: bool,
+    is_first: bool,
+}
+
+impl Rounds {
+    pub fn new(patience: Duration) -> Self {
+        Self { began: Instant::now(), patience, pause: None, has_broken: false, is_first: true }
+    }
+
+    /// Notes that a node expects the call to succeed later.
+    pub fn come_back_after(&mut self, ms: Option<u64>) {
+        self.pause = Some(Duration::from_millis(ms.unwrap_or(0)).max(PAUSE_MIN));
+    }
+
+    /// Notes a broken connection. Behind a load balancer, the next one may reach another node.
+    pub fn connection_broke(&mut self) {
+        self.has_broken = true;
+    }
+
+    /// Waits for the next round. Returns false if there is none.
+    pub async fn next(&mut self) -> bool {
+        let at_once = (std::mem::take(&mut self.is_first) && self.has_broken).then_some(Duration::ZERO);
+        let fits = |pause: &Duration| *pause < self.patience.saturating_sub(self.began.elapsed());
+        let Some(pause) = self.pause.or(at_once).filter(fits) else { return false };
+        sleep_until(Instant::now() + pause).await;
+        true
+    }
+}
