@@ -103,6 +103,9 @@ impl Host for EngineHandle {
         }
         self.requeue_stranded(&fleet.options().capabilities);
         self.node.fleets.add(fleet);
+        if fleet.is_on_standby() {
+            tokio::spawn(crate::fleet_control::follow_name(self.clone(), fleet.clone()));
+        }
         Ok(())
     }
 

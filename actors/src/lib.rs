@@ -26,7 +26,8 @@
 //! A fleet survives that and registers with the new dispatcher. It stops with its node. Stopping a fleet
 //! stops nothing else.
 //!
-//! In a [`cluster`] the router carries a command to the node that owns its partition.
+//! In a [`cluster`] the router carries a command to the node that owns its partition. The application's
+//! [`keyed`] actors run on the owner of their key.
 
 mod admission;
 mod cache;
@@ -38,9 +39,11 @@ pub mod engine;
 pub mod env;
 pub mod events;
 pub mod fleet;
+pub mod fleet_control;
 pub mod identity;
 pub mod inbox;
 mod journal;
+pub mod keyed;
 mod last_suspension;
 pub mod lease;
 mod log;
@@ -59,6 +62,7 @@ pub mod slot;
 mod staffing;
 mod store_error;
 mod tails;
+mod tenure;
 pub mod time;
 mod trouble;
 

@@ -158,6 +158,8 @@ pub enum PartitionMsg {
     Advertise,
     /// The stored index was mended.
     Reload,
+    /// Requests the tenure. The port is dropped if there is none.
+    Tenure(oneshot::Sender<crate::tenure::Tenure>),
     /// Hand the partition over. The port receives its epoch once all changes are durable.
     Give(oneshot::Sender<u64>),
     /// Panic inside the actor, so that a test sees it recover.

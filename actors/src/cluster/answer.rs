@@ -2,8 +2,8 @@
 
 use super::member::Member;
 use super::protocol::{
-    COMMANDS_ROUTE, Call, Claim, ClaimedBefore, Ended, FollowLog, Go, LeaseExpiry, Listen, Offer, OpenFeed, Ping,
-    PingData, ReadHeads, Reload, Report, Request, Want, Watch,
+    COMMANDS_ROUTE, Call, Claim, ClaimedBefore, Ended, FollowLog, Go, LeaseExpiry, Listen, Offer, OpenFeed,
+    OrderFleets, Ping, PingData, ReadHeads, Reload, Report, Request, ToActor, Want, Watch,
 };
 use super::{demand, moves, news, relay};
 use crate::engine::elsewhere;
@@ -87,6 +87,10 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
         FollowLog::ROUTE => many(body, |FollowLog {}| relay::tell(member)),
         Call::ROUTE => one(body, |call: Call| elsewhere::answer(engine.clone(), call)),
         OpenFeed::ROUTE => many(body, |open: OpenFeed| elsewhere::feed(engine.clone(), open).try_flatten_stream()),
+        ToActor::ROUTE => one(body, |request: ToActor| crate::keyed::answer(engine.clone(), request)),
+        OrderFleets::ROUTE => {
+            one(body, |request: OrderFleets| async move { crate::fleet_control::obey(&member.engine, &request).await })
+        }
         Report::ROUTE => {
             one(body, |Report {}| ready(engine.cluster_report().ok_or(EngineError::Unavailable { op: "report" })))
         }

@@ -2,14 +2,18 @@
 
 use super::Cluster;
 use super::card::{Card, Wishes};
-use super::peer::{Peer, Reach};
+use super::peer::{Peer, Reach, cut};
 use super::placement::{self, Seat, Table};
 use leasehold_backend::Owner;
+use leasehold_contract::EngineResult;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// Another member, its address, and the way to it or the cause for which there is none.
+type Other = (NodeId, String, EngineResult<Arc<Peer>>);
 
 /// The stage of a move on this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +110,22 @@ impl Cluster {
     pub(crate) fn way_to(&self, partition: Partition) -> Option<Arc<Peer>> {
         let directory = self.directory();
         directory.peers.get(&directory.owners.get(&partition)?.node).filter(|peer| peer.is_up()).cloned()
+    }
+
+    /// Lists all other members. Fails while this node has not read the roster in its present life.
+    pub(crate) fn others(&self) -> EngineResult<Vec<Other>> {
+        let directory = self.directory();
+        if directory.members.is_empty() {
+            return Err(cut("this node has not read the members of its cluster; it has lost its lease or its store"));
+        }
+        let other = |node: &NodeId| match directory.peers.get(node) {
+            Some(peer) => match peer.reach() {
+                Reach::Doubtful(cause) => (*node, peer.address.clone(), Err(cut(cause))),
+                _ => (*node, peer.address.clone(), Ok(peer.clone())),
+            },
+            None => (*node, String::new(), Err(cut("it has no address in the cluster"))),
+        };
+        Ok(directory.members.keys().filter(|node| Some(**node) != directory.node).map(other).collect())
     }
 
     /// Returns the peers that can be reached.

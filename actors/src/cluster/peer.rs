@@ -78,6 +78,20 @@ impl Peer {
         wire::decode_answer(&answer.map_err(unanswered)?)?
     }
 
+    /// Sends a request that must not run twice. [`Self::has_missed`] is true of its error only if it never ran.
+    ///
+    /// It counts as a standing request, so a slow application takes no room from commands.
+    pub async fn ask_once<R: Request>(&self, op: &'static str, request: &R) -> EngineResult<R::Answer> {
+        let unknown = EngineError::OutcomeUnknown { op };
+        let mut answers = match self.link.open(R::LANE, R::ROUTE, wire::encode(request)?).await {
+            Ok(answers) => answers,
+            Err(Failure::Broken(_)) => return Err(unknown),
+            Err(failure) => return Err(unanswered(failure)),
+        };
+        let answer = answers.next().await.and_then(Result::ok);
+        answer.and_then(|answer| wire::decode_answer(&answer).ok()).unwrap_or(Err(unknown))
+    }
+
     /// Opens a standing request.
     pub async fn open<R: Request>(&self, request: &R) -> EngineResult<Standing<R::Answer>> {
         let answers = self.link.open(R::LANE, R::ROUTE, wire::encode(request)?).await.map_err(unanswered)?;

@@ -4,12 +4,13 @@
 //! is therefore optional, and is sent only once the cards of all members name a protocol that has it.
 
 use crate::dispatcher::WorkerSpec;
+use crate::fleet_control::{FleetOrder, FleetView};
 use bytes::Bytes;
 use leasehold_backend::Owner;
 use leasehold_contract::{EngineError, EngineResult, Task};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::event::EventId;
-use leasehold_core::ids::{ExecutionId, LaneId, NodeId, RequestId};
+use leasehold_core::ids::{ExecutionId, LaneId, NodeId, RequestId, WorkerId};
 use leasehold_core::log::LogEntry;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
@@ -79,6 +80,10 @@ requests! {
     Data Call("call") { name: String, arguments: Bytes } -> Bytes;
     /// The same for an operation that waits, or yields items over time.
     Data OpenFeed("feed") { name: String, arguments: Bytes } -> Bytes;
+    /// Delivers a message to a keyed actor. The answer to an ask holds the reply.
+    Data ToActor("actor") { kind: String, key: String, message: Bytes, is_ask: bool } -> Option<Bytes>;
+    /// Lists or changes the receiver's fleets of one name, or all.
+    Control OrderFleets("fleets") { worker_id: Option<WorkerId>, order: FleetOrder } -> Vec<FleetView>;
     /// Reads the receiver's view of the cluster.
     Control Report(REPORT_ROUTE) {} -> super::ClusterReport;
 }

@@ -43,6 +43,7 @@ mod stats;
 mod stranded;
 mod streams;
 mod suspension;
+mod tenure;
 mod upkeep;
 mod views;
 mod work;

@@ -26,6 +26,8 @@ pub struct Node {
     pub(crate) lease: Option<Arc<NodeLease>>,
     pub(crate) events: Option<EventHub>,
     pub(crate) fleets: Arc<Fleets>,
+    pub(crate) kinds: Arc<crate::keyed::Kinds>,
+    pub(crate) tenures: Arc<crate::tenure::Tenures>,
     /// Cancelled when the node ends.
     pub(crate) stopped: CancellationToken,
 }
@@ -79,6 +81,7 @@ impl EngineHandle {
     /// is closed. Call `shutdown_prepare` first to let work end.
     pub async fn shutdown(&self) {
         self.node.stopped.cancel();
+        self.node.kinds.clear();
         if let Some(actor) = &self.node.actor {
             let (port, done) = oneshot::channel();
             if actor.cast(NodeMsg::Shutdown(port)).is_ok() {
@@ -93,6 +96,7 @@ impl EngineHandle {
     /// the store is left as it is. For tests of recovery.
     pub async fn crash(&self) {
         self.node.stopped.cancel();
+        self.node.kinds.clear();
         if let Some(actor) = &self.node.actor {
             actor.kill();
             let mut waited = 0;

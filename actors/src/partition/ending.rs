@@ -108,6 +108,7 @@ impl State {
 
     /// The actor stops.
     pub(super) fn end(&mut self) {
+        self.tenure = None;
         self.slot.poison();
         self.fail_everything();
         if let Some((_, alarm)) = self.alarm.take() {

@@ -39,6 +39,7 @@ mod retention;
 mod scans;
 mod state;
 mod sweep;
+mod tenure;
 mod timers;
 mod watchdog;
 mod window;

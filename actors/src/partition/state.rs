@@ -59,6 +59,8 @@ pub struct State {
     pub(super) handover: super::handover::Handover,
     /// The life that ends for a reload once its changes are durable.
     pub(super) closing_life: u64,
+    /// Is issued at the first request.
+    pub(super) tenure: Option<crate::tenure::Issued>,
     /// A new epoch has to be taken before this life begins.
     pub(super) retake: bool,
     pub(super) first_life_is_empty: bool,
@@ -143,6 +145,7 @@ impl State {
             lost: false,
             reload_asked: false,
             handover: super::handover::Handover::default(),
+            tenure: None,
             closing_life: 0,
             retake: false,
             first_life_is_empty: args.taken.previous_owner.is_none(),
@@ -205,6 +208,7 @@ impl State {
             PartitionMsg::ReadLanes(tickets) => tickets.into_iter().for_each(|ticket| self.read_lane(ticket)),
             PartitionMsg::Routed => self.open_wanted(),
             PartitionMsg::Give(port) => self.handover.port = Some(port),
+            PartitionMsg::Tenure(port) => self.issue_tenure(port),
             PartitionMsg::Reload => self.reload_asked = true,
             PartitionMsg::Census { page, is_last, port } => {
                 self.ledger.page(page, is_last);
@@ -234,6 +238,7 @@ impl State {
             PartitionMsg::Panic => panic!("asked to"),
         }
         loop {
+            self.review_tenure();
             self.hand_over();
             self.reload_if_asked();
             self.sweep();

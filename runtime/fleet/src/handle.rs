@@ -147,8 +147,34 @@ impl FleetHandle {
         Ok(())
     }
 
-    /// Claims again after the fleet has become unhealthy.
+    /// Claims nothing until [`Self::resume`]. Running handlers go on.
+    pub fn pause(&self) {
+        self.pool.halt(|halts| halts.is_paused = true);
+    }
+
+    /// Returns true between [`Self::pause`] and [`Self::resume`].
+    pub fn is_paused(&self) -> bool {
+        self.pool.halts().is_paused
+    }
+
+    /// Stops or allows the claims of a single fleet, apart from any pause. Its host calls this.
+    pub fn set_standby(&self, is_on_standby: bool) {
+        self.pool.halt(|halts| halts.is_on_standby = is_on_standby);
+    }
+
+    /// Returns true while a single fleet leaves the claims to another node.
+    pub fn is_on_standby(&self) -> bool {
+        self.pool.halts().is_on_standby
+    }
+
+    /// Waits until the fleet has stopped.
+    pub async fn stopped(&self) {
+        self.pool.over.cancelled().await;
+    }
+
+    /// Claims again after the fleet was paused or has become unhealthy.
     pub fn resume(&self) {
+        self.pool.halt(|halts| halts.is_paused = false);
         self.pool.resume();
     }
 

@@ -80,7 +80,7 @@ impl FleetOptions {
     }
 }
 
-/// The facts that the registry shows beside a fleet's options.
+/// The facts about a fleet beside its options.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct FleetProfile {
@@ -88,6 +88,8 @@ pub struct FleetProfile {
     pub kinds: Vec<String>,
     /// The version of its program.
     pub version: Option<String>,
+    /// True if it claims on one node only. It starts on standby, and its host ends that.
+    pub is_single: bool,
 }
 
 impl FleetProfile {
@@ -95,7 +97,7 @@ impl FleetProfile {
     pub fn new(kinds: impl IntoIterator<Item = impl AsRef<str>>, version: Option<&str>) -> Self {
         let mut kinds: Vec<_> = kinds.into_iter().map(|kind| kind.as_ref().to_owned()).collect();
         kinds.sort_unstable();
-        Self { kinds, version: version.map(|version| version.trim().to_owned()) }
+        Self { kinds, version: version.map(|version| version.trim().to_owned()), is_single: false }
     }
 }
 

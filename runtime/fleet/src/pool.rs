@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 /// The health of a fleet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FleetHealth {
-    /// It claims.
+    /// It claims, unless it is paused or on standby.
     Claiming,
     /// Its handlers, or its own loops, have failed too often; it claims
     /// nothing until it is told to resume.
@@ -58,8 +58,16 @@ pub(crate) enum Wanted {
 /// Starts the handler of a task.
 type Start = Box<dyn Fn(Task, Arc<Pool>, Arc<Lease>) -> BoxFuture<'static, HandlerOutcome> + Send + Sync>;
 
+/// The reasons for which a healthy fleet claims nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Halts {
+    pub is_paused: bool,
+    pub is_on_standby: bool,
+}
+
 struct State {
     health: FleetHealth,
+    halts: Halts,
     slots: u32,
     /// Credits at the intake and tasks on their way.
     offered: u32,
@@ -79,7 +87,7 @@ pub(crate) struct Pool {
     pub(crate) handler: Start,
     pub(crate) options: FleetOptions,
     profile: FleetProfile,
-    /// The number of slots has changed.
+    /// The number of slots or a halt has changed.
     pub(crate) resized: Notify,
     /// Cancelled when the fleet is to leave the registry.
     pub(crate) leaving: CancellationToken,
@@ -103,6 +111,7 @@ impl Pool {
     pub(crate) fn new(host: Arc<dyn Host>, options: FleetOptions, profile: FleetProfile, handler: Start) -> Self {
         let state = State {
             health: FleetHealth::Claiming,
+            halts: Halts { is_paused: false, is_on_standby: profile.is_single },
             slots: options.slots,
             offered: 0,
             intake: None,
@@ -112,6 +121,7 @@ impl Pool {
             panics: Intensity::new(options.panics_max, options.panics_window),
             openings: 0,
         };
+        let wanted = watch::Sender::new(if state.claims() { Wanted::Claim(0) } else { Wanted::Rest });
         Self {
             host,
             handler,
@@ -123,7 +133,7 @@ impl Pool {
             abandon: CancellationToken::new(),
             busy: Notify::new(),
             idle: Notify::new(),
-            wanted: watch::Sender::new(Wanted::Claim(0)),
+            wanted,
             state: Mutex::new(state),
             panics: AtomicU64::new(0),
             given_back: AtomicU64::new(0),
@@ -159,7 +169,7 @@ impl Pool {
             kinds: if profile.kinds.len() > WORKER_KINDS_MAX { Vec::new() } else { profile.kinds.clone() },
             slots: Some(status.slots),
             version: profile.version.clone(),
-            resting: status.health != FleetHealth::Claiming,
+            resting: !self.takes_tasks(),
             ..RegisterWorker::new(options.worker_id.clone(), options.worker_instance_id.clone(), options.lanes.clone())
         }
     }
@@ -241,9 +251,29 @@ impl Pool {
     }
 
     fn open_anew(&self, state: &mut State) {
-        if state.health == FleetHealth::Claiming {
+        if state.claims() {
             state.openings += 1;
             self.wanted.send_replace(Wanted::Claim(state.openings));
+        }
+    }
+
+    pub(crate) fn halts(&self) -> Halts {
+        self.lock().halts
+    }
+
+    /// Changes the halts, and stops or begins claiming as they demand.
+    pub(crate) fn halt(&self, change: impl FnOnce(&mut Halts)) {
+        let mut state = self.lock();
+        let claimed = state.claims();
+        change(&mut state.halts);
+        if state.claims() == claimed || self.is_over() {
+            return;
+        }
+        self.resized.notify_one();
+        if claimed {
+            self.wanted.send_replace(Wanted::Rest);
+        } else {
+            self.open_anew(&mut state);
         }
     }
 
@@ -290,7 +320,7 @@ impl Pool {
 
     /// Returns true if tasks that arrive now may still start.
     pub(crate) fn takes_tasks(&self) -> bool {
-        self.lock().health == FleetHealth::Claiming && !self.is_over()
+        self.lock().claims() && !self.is_over()
     }
 
     /// Ends when no handler runs and no task can come.
@@ -364,6 +394,10 @@ impl Pool {
 }
 
 impl State {
+    fn claims(&self) -> bool {
+        self.health == FleetHealth::Claiming && self.halts == Halts::default()
+    }
+
     fn is_quiet(&self) -> bool {
         self.leases.is_empty() && !self.taking
     }

@@ -219,6 +219,11 @@ impl Node {
         WorkerRuntime::builder(self.engine.clone()).worker_id(name)
     }
 
+    /// Returns the registry of this node's keyed actors.
+    pub fn actors(&self) -> leasehold_sdk::Actors {
+        leasehold_sdk::Actors::new(self.engine.clone())
+    }
+
     /// Says that a transactional create has been committed, so that it starts
     /// at once. Without a word it is found within two seconds.
     pub fn announce(&self) {

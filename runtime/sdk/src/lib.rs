@@ -50,6 +50,10 @@ pub use waits::{Answer, Halt, How, Issued, Resumed, Wait, Waits};
 pub use leasehold_actors::events::{Received, Subscription};
 #[cfg(feature = "engine")]
 pub use leasehold_actors::fleet::HandlerContext;
+#[cfg(feature = "engine")]
+pub use leasehold_actors::fleet_control::{FleetControl, FleetReport, FleetState, FleetView, SilentNode};
+#[cfg(feature = "engine")]
+pub use leasehold_actors::keyed::{ActorAddress, ActorContext, ActorMessage, ActorOptions, Actors, KeyedActor};
 pub use leasehold_contract::Task;
 pub use leasehold_contract::{CursorTooOld, EventCursor, EventFamily, EventStream, EventView, Notice, Subscribe};
 pub use leasehold_contract::{FollowItem, Frame};

@@ -1,5 +1,6 @@
 //! A client of an engine in the same process.
 
+mod actors;
 mod events;
 mod flow;
 mod follow;
@@ -245,8 +246,9 @@ impl Client {
         self.inner.engine.router().tell(operation.into_command()).await
     }
 
-    /// Events of this node as they become durable, from now on. A subscriber
-    /// that is too slow is told how many it lost.
+    /// Events as they become durable, from now on. A subscriber that is too slow is told how many it lost.
+    ///
+    /// Those of another node arrive only while it can be reached. [`Self::events`] has no gaps.
     ///
     /// # Errors
     ///

@@ -26,7 +26,7 @@ impl WorkerRuntime {
         let instance_id =
             WorkerInstanceId::try_new(format!("worker-{instance}")).unwrap_or_else(|_| WorkerInstanceId::new("worker"));
         let options = FleetOptions::new(worker_id, instance_id, vec![LaneId::new(crate::client::DEFAULT_LANE)]);
-        WorkerBuilder { engine, options, handlers: Handlers::default(), version: None, refused: None }
+        WorkerBuilder { engine, options, handlers: Handlers::default(), version: None, is_single: false, refused: None }
     }
 }
 
@@ -36,6 +36,7 @@ pub struct WorkerBuilder {
     options: FleetOptions,
     handlers: Handlers,
     version: Option<String>,
+    is_single: bool,
     /// The first refused argument; told by [`Self::start`].
     refused: Option<EngineError>,
 }
@@ -76,6 +77,15 @@ impl WorkerBuilder {
     #[must_use]
     pub fn version(mut self, version: impl Into<String>) -> Self {
         self.version = Some(version.into());
+        self
+    }
+
+    /// Claims only while this node owns the partition of the worker's name. Start such a worker on every node.
+    ///
+    /// Handlers that run when the partition moves go on to their end, beside those of the next owner.
+    #[must_use]
+    pub fn single(mut self) -> Self {
+        self.is_single = true;
         self
     }
 
@@ -141,7 +151,8 @@ impl WorkerBuilder {
         if let Some(error) = self.refused {
             return Err(error);
         }
-        let profile = leasehold_fleet::FleetProfile::new(self.handlers.by_kind.keys(), self.version.as_deref());
+        let mut profile = leasehold_fleet::FleetProfile::new(self.handlers.by_kind.keys(), self.version.as_deref());
+        profile.is_single = self.is_single;
         let handler = move |task, context| self.handlers.run(task, Origin::Local(context));
         let fleet = FleetHandle::start_as(self.engine, self.options, profile, Arc::new(handler)).await?;
         Ok(Worker { fleet })
@@ -174,7 +185,12 @@ impl Worker {
         self.fleet.resize(slots)
     }
 
-    /// Claims again after the worker has become unhealthy.
+    /// Claims nothing until [`Self::resume`]. Running handlers go on.
+    pub fn pause(&self) {
+        self.fleet.pause();
+    }
+
+    /// Claims again after the worker was paused or has become unhealthy.
     pub fn resume(&self) {
         self.fleet.resume();
     }

@@ -1,0 +1,56 @@
+//! Gives the application a typed address of a keyed actor.
+
+use super::ActorMessage;
+use super::delivery::{ASK, Target};
+use super::parcel::unpack;
+use crate::engine::EngineHandle;
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::wire;
+use std::marker::PhantomData;
+use std::time::Duration;
+
+/// The address of a keyed actor, wherever it runs. Making one starts nothing.
+pub struct ActorAddress<M> {
+    engine: EngineHandle,
+    target: Target,
+    message: PhantomData<fn(M)>,
+}
+
+impl<M: ActorMessage> ActorAddress<M> {
+    /// Names an actor. Kind and key have 1 to 256 bytes; `ask` and `tell` check that.
+    pub fn new(engine: EngineHandle, kind: &str, key: &str) -> Self {
+        Self { engine, target: Target { kind: kind.into(), key: key.into() }, message: PhantomData }
+    }
+
+    /// Sends a message and waits for its reply. A message that still waits at the timeout is dropped.
+    ///
+    /// # Errors
+    ///
+    /// The message has not started after `invalid_input`, `resource_exhausted` and `partition_unavailable`.
+    /// It may have run after `timeout` and `outcome_unknown`. A panic of the actor is an [`EngineError::Bug`].
+    pub async fn ask(&self, message: M, timeout: Duration) -> EngineResult<M::Reply> {
+        let reply = self.target.send(&self.engine, Box::new(message), true, timeout).await?;
+        unpack(reply.ok_or(EngineError::OutcomeUnknown { op: ASK })?, wire::decode_answer).map(|reply| *reply)
+    }
+
+    /// Sends a message and waits until it lies in the actor's mailbox. It is lost if that node crashes.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Self::ask`], without the panic. The timeout is the engine's `command_deadline`.
+    pub async fn tell(&self, message: M) -> EngineResult<()> {
+        self.target.tell(&self.engine, Box::new(message)).await
+    }
+}
+
+impl<M> Clone for ActorAddress<M> {
+    fn clone(&self) -> Self {
+        Self { engine: self.engine.clone(), target: self.target.clone(), message: PhantomData }
+    }
+}
+
+impl<M> std::fmt::Debug for ActorAddress<M> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ActorAddress").field("target", &self.target).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,17 @@
+//! Reaches the application's keyed actors and fleets, on whichever node they run.
+
+use super::Client;
+use leasehold_actors::fleet_control::FleetControl;
+use leasehold_actors::keyed::{ActorAddress, ActorMessage};
+
+impl Client {
+    /// Returns the address of the actor of a kind and a key. Its first message starts it.
+    pub fn actor<M: ActorMessage>(&self, kind: &str, key: &str) -> ActorAddress<M> {
+        ActorAddress::new(self.engine().clone(), kind, key)
+    }
+
+    /// Returns the control of the fleets on all nodes.
+    pub fn fleets(&self) -> FleetControl {
+        FleetControl::new(self.engine().clone())
+    }
+}

@@ -1,0 +1,8 @@
+//! Keyed actors, fleets and events on nodes that share a memory store and are joined by pipes.
+
+mod cart;
+mod events;
+mod fleets;
+mod keyed;
+mod keyed_alone;
+mod rig;
