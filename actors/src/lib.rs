@@ -61,6 +61,7 @@ mod store_error;
 mod tails;
 pub mod time;
 mod trouble;
+mod watched;
 
 pub use engine::EngineHandle;
 #[cfg(any(test, feature = "chaos"))]

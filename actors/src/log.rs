@@ -1,5 +1,6 @@
 //! Tracks the durable end of each partition's log, and pushes new entries to subscribers.
 
+use crate::watched::Watched;
 use leasehold_backend::{LoggedEvent, Part, Taken};
 use leasehold_contract::SUBSCRIPTIONS_MAX;
 use leasehold_core::event::EventId;
@@ -152,32 +153,32 @@ fn lock(tip: &Mutex<Tip>) -> MutexGuard<'_, Tip> {
 
 /// Counts subscribers.
 #[derive(Default)]
-pub(crate) struct Audience(watch::Sender<usize>);
+pub(crate) struct Audience(Watched<usize>);
 
 /// Counts as one subscriber while it lives.
 #[derive(Debug)]
-pub(crate) struct Attending(watch::Sender<usize>);
+pub(crate) struct Attending(Watched<usize>);
 
 impl Audience {
     pub fn attend(&self) -> Attending {
-        self.0.send_modify(|count| *count += 1);
+        self.0.change(|count| *count += 1);
         Attending(self.0.clone())
     }
 
     /// Waits until there is a subscriber.
     pub async fn present(&self) {
-        drop(self.0.subscribe().wait_for(|count| *count > 0).await);
+        self.0.until(|count| (*count > 0).then_some(())).await;
     }
 
     /// Waits until there is none.
     pub async fn absent(&self) {
-        drop(self.0.subscribe().wait_for(|count| *count == 0).await);
+        self.0.until(|count| (*count == 0).then_some(())).await;
     }
 }
 
 impl Drop for Attending {
     fn drop(&mut self) {
-        self.0.send_modify(|count| *count -= 1);
+        self.0.change(|count| *count -= 1);
     }
 }
 

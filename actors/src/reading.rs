@@ -3,6 +3,7 @@
 //! A partition first reads its *head*: leases, unfinished flows and lane names. It reads the queue of a lane
 //! only once that lane has a worker. Both reads pass a [`Gate`], unless a caller is waiting for them.
 
+use crate::watched::Watched;
 use leasehold_backend::Clock;
 use leasehold_core::ids::LaneId;
 use std::collections::HashMap;
@@ -10,7 +11,7 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::Semaphore;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Reads that a gate lets run at once: half the readers of a default store.
@@ -113,7 +114,7 @@ pub(crate) struct Reading {
     pub(crate) queues: Gate,
     wanted: Mutex<HashMap<LaneId, LaneRead>>,
     /// The wanted lanes, oldest first.
-    lanes: watch::Sender<Vec<LaneId>>,
+    lanes: Watched<Vec<LaneId>>,
     loading: Arc<AtomicUsize>,
 }
 
@@ -124,7 +125,7 @@ impl Reading {
             heads: gate(),
             queues: gate(),
             wanted: Mutex::default(),
-            lanes: watch::Sender::default(),
+            lanes: Watched::default(),
             loading: Arc::default(),
         }
     }
@@ -141,7 +142,7 @@ impl Reading {
             if wanted.len() < LANES_MAX && !wanted.contains_key(lane) {
                 let done = CancellationToken::new();
                 wanted.insert(lane.clone(), LaneRead { asked_at: self.queues.clock.monotonic(), done: done.clone() });
-                self.lanes.send_modify(|lanes| lanes.push(lane.clone()));
+                self.lanes.change(|lanes| lanes.push(lane.clone()));
                 let lane = (wanted.len() < LANES_MAX).then(|| lane.clone());
                 tickets.push(LaneTicket { lane, _done: Arc::new(done.drop_guard()) });
             }
@@ -150,9 +151,9 @@ impl Reading {
         (LaneReads(reads), tickets)
     }
 
-    /// Returns the wanted lanes, which only grow.
-    pub(crate) fn lanes(&self) -> watch::Receiver<Vec<LaneId>> {
-        self.lanes.subscribe()
+    /// Waits until more than `known` lanes are wanted, and returns the further ones.
+    pub(crate) async fn lanes_after(&self, known: usize) -> Vec<LaneId> {
+        self.lanes.until(|lanes| (lanes.len() > known).then(|| lanes[known..].to_vec())).await
     }
 
     /// Returns true once a worker has wanted the lane.

@@ -94,7 +94,7 @@ impl Cluster {
         if let Some(node) = directory.node.filter(|_| is_own) {
             let own = directory.owned(node).map(|owner| owner.partition);
             self.homes.set(own.filter(|at| at.holds_executions()).map(|at| at.index).collect());
-            self.news.send_replace(());
+            self.news.note();
         }
         if has_changed {
             self.changed.notify_waiters();

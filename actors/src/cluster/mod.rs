@@ -41,6 +41,7 @@ pub(crate) use peer::Peer;
 pub use protocol::REPORT_ROUTE;
 pub use report::{ClusterReport, LinkReport};
 
+use crate::watched::Changes;
 use directory::Directory;
 use leasehold_backend::Roster;
 use leasehold_core::ids::{Homes, NodeId};
@@ -120,7 +121,7 @@ pub(crate) struct Cluster {
     /// Wakes the steward.
     wake: Notify,
     /// Wakes the streams of news.
-    pub news: watch::Sender<()>,
+    pub news: Changes,
     /// The last heartbeat's roster, with the monotonic times of request and answer.
     heard: Mutex<Option<(Roster, Duration, Duration)>>,
     /// True if the steward is to read the roster, or the owners.
@@ -151,7 +152,7 @@ impl Cluster {
             directory: Mutex::default(),
             changed: Notify::new(),
             wake: Notify::new(),
-            news: watch::Sender::new(()),
+            news: Changes::default(),
             heard: Mutex::default(),
             doubts_roster: AtomicBool::new(false),
             doubts_owners: AtomicBool::new(false),

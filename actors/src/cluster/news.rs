@@ -31,23 +31,24 @@ pub(super) fn tell(member: Arc<Member>, to: NodeId) -> impl Stream<Item = Engine
         cluster.doubt_roster();
     }
     drop(directory);
-    let changes = cluster.news.subscribe();
-    stream::unfold((member, changes, None), |(member, mut changes, mut told)| async move {
+    let seen = cluster.news.count();
+    stream::unfold((member, seen, None), |(member, mut seen, mut told)| async move {
         let (cluster, mut ping) = (&member.cluster, member.env().clock.sleep(PING_EVERY));
         loop {
             let is_ping = told.is_none()
                 || tokio::select! {
                     biased;
                     () = &mut ping => true,
-                    _ = changes.changed() => false,
+                    () = cluster.news.after(seen) => false,
                 };
+            seen = cluster.news.count();
             let (needs, is_leaving) = (member.dispatcher.needs(), cluster.is_leaving());
             let directory = cluster.directory();
             let has_changed = told.replace((directory.gains, is_leaving)) != told;
             let owned = directory.owned(member.life.node).take_while(|_| has_changed).map(Held::of).collect();
             drop(directory);
             if is_ping || has_changed || !needs.groups.is_empty() {
-                return Some((Ok(News { is_leaving, owned, needs }), (member, changes, told)));
+                return Some((Ok(News { is_leaving, owned, needs }), (member, seen, told)));
             }
         }
     })
@@ -122,10 +123,9 @@ async fn hear(member: &Member, peer: &Peer) -> EngineResult<Infallible> {
 
 /// Names the lanes that have workers, because a node reads a queue only then.
 async fn spread_lanes(member: &Member, peer: &Peer) -> EngineResult<Infallible> {
-    let (mut wanted, mut sent) = (member.env().reading.lanes(), 0);
+    let mut sent = 0;
     loop {
-        let grown = wanted.wait_for(|lanes| lanes.len() > sent).await;
-        let lanes = grown.map(|lanes| lanes[sent..].to_vec()).map_err(|_| cut("this node has ended"))?;
+        let lanes = member.env().reading.lanes_after(sent).await;
         sent += lanes.len();
         peer.ask(&Want { lanes }).await?;
     }

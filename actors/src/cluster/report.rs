@@ -120,7 +120,7 @@ impl EngineHandle {
     pub async fn leave_cluster(&self, grace: Duration) -> EngineResult<()> {
         let Some(cluster) = &self.env.cluster else { return Ok(()) };
         cluster.is_leaving.store(true, Ordering::Release);
-        cluster.news.send_replace(());
+        cluster.news.note();
         // A node that has just started may be missing in the last roster.
         cluster.doubt_roster();
         let mut over = self.env.clock.sleep(grace);

@@ -2,10 +2,11 @@
 
 use super::{WorkerKey, WorkerSpec};
 use crate::cluster::protocol::{Need, Needs};
+use crate::watched::Changes;
 use leasehold_contract::Task;
 use leasehold_core::ids::NodeId;
 use std::collections::BTreeMap;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
 /// The most credits of one claim at another node.
 const FETCH_MAX: u32 = 128;
@@ -29,7 +30,7 @@ pub(super) struct Away {
     /// It holds at most one entry for each credit.
     pub fetches: mpsc::UnboundedSender<Fetch>,
     /// Wakes the streams of news.
-    pub news: watch::Sender<()>,
+    pub news: Changes,
 }
 
 impl Away {

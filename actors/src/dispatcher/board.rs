@@ -73,7 +73,7 @@ impl Board {
         if let Some(away) = &self.away
             && self.heads.announce()
         {
-            away.news.send_replace(());
+            away.news.note();
         }
     }
 

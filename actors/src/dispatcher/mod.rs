@@ -28,6 +28,7 @@ use crate::cluster::protocol::Needs;
 use crate::messages::{ClaimRequest, ClaimSink, PartitionMsg};
 use crate::router::Router;
 use crate::routes::Routes;
+use crate::watched::Changes;
 pub(crate) use away::Fetch;
 use board::{Board, Match};
 pub use current::CurrentDispatcher;
@@ -41,7 +42,7 @@ use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::mpsc;
 
 /// A worker as the dispatcher sees it.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
@@ -225,7 +226,7 @@ impl DispatcherHandle {
     }
 
     /// Makes the board part of a cluster. Returns the claims that are to go to other nodes.
-    pub(crate) fn join(&self, news: watch::Sender<()>) -> mpsc::UnboundedReceiver<Fetch> {
+    pub(crate) fn join(&self, news: Changes) -> mpsc::UnboundedReceiver<Fetch> {
         let (fetches, receiver) = mpsc::unbounded_channel();
         let mut board = self.board();
         let serial = board.away.as_ref().map_or(0, |away| away.serial);

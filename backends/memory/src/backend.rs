@@ -19,7 +19,7 @@ use leasehold_core::time::TimestampMs;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use tokio::sync::watch;
+use tokio::sync::Notify;
 use uuid::Uuid;
 
 /// One node's connection to a [`MemoryStore`].
@@ -30,7 +30,9 @@ pub struct MemoryBackend {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) faults: FaultPlan,
     pub(crate) crashed: AtomicBool,
-    pub(crate) frozen: watch::Sender<bool>,
+    pub(crate) frozen: AtomicBool,
+    /// Wakes the held calls in their order, which a seed repeats.
+    pub(crate) thawed: Notify,
     pub(crate) requests: AtomicU64,
     pub(crate) reads: AtomicU64,
     pub(crate) entries_read: AtomicU64,
@@ -50,7 +52,8 @@ impl MemoryBackend {
             clock,
             faults,
             crashed: AtomicBool::new(false),
-            frozen: watch::Sender::new(false),
+            frozen: AtomicBool::new(false),
+            thawed: Notify::new(),
             requests: AtomicU64::new(0),
             reads: AtomicU64::new(0),
             entries_read: AtomicU64::new(0),
@@ -66,12 +69,13 @@ impl MemoryBackend {
 
     /// Holds back all calls and answers on this connection until [`Self::thaw`].
     pub fn freeze(&self) {
-        self.frozen.send_replace(true);
+        self.frozen.store(true, Ordering::SeqCst);
     }
 
     /// Releases the calls and answers that [`Self::freeze`] held back.
     pub fn thaw(&self) {
-        self.frozen.send_replace(false);
+        self.frozen.store(false, Ordering::SeqCst);
+        self.thawed.notify_waiters();
     }
 
     /// Counts the calls on this connection that reached the store.

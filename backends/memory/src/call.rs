@@ -12,9 +12,11 @@ use std::time::Duration;
 impl MemoryBackend {
     /// Waits while the connection is frozen. Never returns once the node has crashed.
     async fn unless_crashed(&self) {
-        if *self.frozen.borrow() {
-            // The sender lives in `self`, so the wait cannot fail.
-            drop(self.frozen.subscribe().wait_for(|frozen| !frozen).await);
+        while self.frozen.load(Ordering::SeqCst) {
+            let thawed = self.thawed.notified();
+            if self.frozen.load(Ordering::SeqCst) {
+                thawed.await;
+            }
         }
         if self.crashed.load(Ordering::SeqCst) {
             std::future::pending::<()>().await;
