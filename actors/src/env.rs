@@ -193,6 +193,9 @@ pub struct Env {
     /// A callback that receives every decision.
     #[cfg(any(test, feature = "chaos"))]
     pub auditor: Option<Auditor>,
+    /// A callback that receives epochs and the steps of moves.
+    #[cfg(any(test, feature = "chaos"))]
+    pub observer: Option<crate::sighting::Observer>,
 }
 
 impl Env {
@@ -233,6 +236,8 @@ impl Env {
             cluster: None,
             #[cfg(any(test, feature = "chaos"))]
             auditor: None,
+            #[cfg(any(test, feature = "chaos"))]
+            observer: None,
         }
     }
 

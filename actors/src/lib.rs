@@ -55,6 +55,8 @@ mod reading;
 mod retention;
 pub mod router;
 pub mod routes;
+#[cfg(any(test, feature = "chaos"))]
+pub mod sighting;
 pub mod slot;
 mod staffing;
 mod store_error;

@@ -17,6 +17,8 @@ use super::peer::Peer;
 use super::placement::{Gift, Seat};
 use super::protocol::{Go, Held, Offer};
 use crate::messages::PartitionMsg;
+#[cfg(any(test, feature = "chaos"))]
+use crate::sighting::{MoveStep, Sighting};
 use futures::future::join_all;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BugKind;
@@ -111,13 +113,29 @@ async fn give(member: &Member, peer: &Peer, gift: Gift) -> EngineResult<usize> {
     let has_system = gift.partitions.contains(&Partition::SYSTEM);
     let _plan = if has_system { Some(member.env().retention.plan.lock().await) } else { None };
     let offer = Offer { partitions: gift.partitions, is_needed: gift.is_needed };
+    #[cfg(any(test, feature = "chaos"))]
+    {
+        member.env().sight(|| Sighting::Planned(offer.partitions.clone(), !offer.is_needed));
+        member.env().sight_move(MoveStep::Offering, [member.life.node, peer.node], offer.partitions.iter().copied());
+    }
     let mut accepted = member.within(STEP_MAX, peer.ask(&offer)).await.ok_or(late("offer"))??;
     accepted.retain(|at| offer.partitions.contains(at));
     let (marked, began) = (Marked::new(member, accepted, Moving::Out), member.now());
+    #[cfg(any(test, feature = "chaos"))]
+    member.env().sight_move(MoveStep::Accepted, [member.life.node, peer.node], marked.1.iter().copied());
     let given = join_all(marked.1.iter().map(|at| release(member, *at))).await;
     let go = Go { given: given.into_iter().flatten().collect() };
     if go.given.is_empty() {
         return Ok(0);
+    }
+    #[cfg(any(test, feature = "chaos"))]
+    {
+        go.given.iter().for_each(|held| member.env().sight(|| Sighting::GaveUp(held.partition, held.epoch)));
+        member.env().sight_move(
+            MoveStep::Released,
+            [member.life.node, peer.node],
+            go.given.iter().map(|held| held.partition),
+        );
     }
     let taken = member.within(STEP_MAX, peer.ask(&go)).await.ok_or(late("go"))??;
     member.cluster.learn(taken.iter().map(|held| held.by(peer.node)));
@@ -174,6 +192,8 @@ async fn take(member: &Member, giver: NodeId, go: Go) -> EngineResult<Vec<Held>>
     let (env, life) = (member.env(), &member.life);
     let _marked = Marked::new(member, go.given.iter().map(|held| held.partition).collect(), Moving::In);
     let given: Vec<_> = go.given.iter().map(|held| held.by(giver)).collect();
+    #[cfg(any(test, feature = "chaos"))]
+    env.sight_move(MoveStep::Consented, [giver, life.node], given.iter().map(|one| one.partition));
     let floor = u64::try_from(env.time.now().0).unwrap_or(0);
     let taken = member.store().take_given(life.node, life.nonce, &given, floor).await.map_err(|error| {
         env.trouble.note(&error);
@@ -181,8 +201,12 @@ async fn take(member: &Member, giver: NodeId, go: Go) -> EngineResult<Vec<Held>>
         member.cluster.doubt_owners();
         crate::store_error::engine_error("go", env.backend.tag(), error)
     })?;
+    #[cfg(any(test, feature = "chaos"))]
+    env.sight_move(MoveStep::Taken, [giver, life.node], taken.iter().map(|one| one.partition));
     crate::node::note_taken(env, &taken, env.time.now(), None);
     member.serve(&taken, "given").await;
     join_all(taken.iter().map(|one| member.engine.router.loaded(one.partition))).await;
+    #[cfg(any(test, feature = "chaos"))]
+    env.sight_move(MoveStep::Loaded, [giver, life.node], taken.iter().map(|one| one.partition));
     Ok(taken.iter().map(|one| Held { partition: one.partition, epoch: one.epoch }).collect())
 }

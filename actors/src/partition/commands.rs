@@ -266,6 +266,8 @@ impl State {
                 if let Some(audit) = &self.env.auditor {
                     audit(command, &decision, now);
                 }
+                #[cfg(any(test, feature = "chaos"))]
+                self.env.sight(|| crate::sighting::Sighting::Decided(self.node, self.partition, self.slot.epoch()));
                 let Decision { changes, outcome, touched } = decision;
                 (changes, outcome, touched)
             }

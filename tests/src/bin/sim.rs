@@ -1,11 +1,13 @@
-//! `sim --seeds N [--from S] [--trace]`: runs seeds of the simulation.
+//! `sim --seeds N [--from S] [--cluster | --alone] [--trace]`: runs seeds of the simulation.
+//!
+//! One seed in two has several nodes. `--cluster` gives every seed several, and `--alone` one.
 //!
 //! Prints commands by operation and faults by kind, fails on a violation and
 //! on a kind of fault that never occurred, and prints the command that
 //! repeats a failing seed. Every tenth seed runs twice and must give the same
 //! trace.
 
-use leasehold_tests::sim::{self, COMMANDS_MIN, LIVES_MIN};
+use leasehold_tests::sim::{self, CLUSTER_FAULTS, COMMANDS_MIN, LIVES_MIN};
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
@@ -40,8 +42,11 @@ const KINDS: &[&str] = &[
     "worker_death",
 ];
 
-/// So many seeds meet every kind of fault.
+/// So many seeds with one node meet every kind of fault.
 const SEEDS_FOR_ALL: u64 = 150;
+
+/// So many seeds with several nodes meet every fault of a cluster.
+const SEEDS_FOR_CLUSTER: u64 = 50;
 
 /// One in so many seeds runs twice.
 const TWICE_EVERY: u64 = 10;
@@ -51,13 +56,20 @@ fn argument(args: &[String], name: &str) -> Option<u64> {
     args.get(at + 1)?.parse().ok()
 }
 
+/// Lists the kinds of fault that so many seeds with one and with several nodes should have met, and have not.
+fn missing(faults: &BTreeMap<&'static str, u64>, alone: u64, clustered: u64) -> Vec<&'static str> {
+    let kinds = KINDS.iter().filter(|_| alone >= SEEDS_FOR_ALL);
+    let kinds = kinds.chain(CLUSTER_FAULTS.iter().filter(|_| clustered >= SEEDS_FOR_CLUSTER));
+    kinds.copied().filter(|kind| !faults.contains_key(kind)).collect()
+}
+
 #[expect(clippy::print_stdout, reason = "the report is what this program is for")]
 fn main() -> ExitCode {
     // Actors are made to panic; their supervisors report it.
     std::panic::set_hook(Box::new(|_| {}));
     let args: Vec<String> = std::env::args().collect();
     let Some(seeds) = argument(&args, "--seeds") else {
-        println!("usage: sim --seeds N [--from S] [--trace] [--limited EXECUTIONS]");
+        println!("usage: sim --seeds N [--from S] [--cluster | --alone] [--trace] [--limited EXECUTIONS]");
         return ExitCode::from(2);
     };
     let from = argument(&args, "--from").unwrap_or(0);
@@ -72,25 +84,26 @@ fn main() -> ExitCode {
         println!("{seeds} seeds of {count} executions under limits, {found} violations");
         return ExitCode::from(u8::from(found > 0));
     }
-    let show_trace = args.iter().any(|arg| arg == "--trace");
+    let has = |flag| args.iter().any(|arg| arg == flag);
+    let is_clustered = |seed| has("--cluster") || !has("--alone") && sim::is_clustered(seed);
     let mut commands: BTreeMap<&'static str, u64> = BTreeMap::new();
     let mut faults: BTreeMap<&'static str, u64> = BTreeMap::new();
     let mut errors: BTreeMap<&'static str, u64> = BTreeMap::new();
     let mut judged = sim::Judged::default();
     let (mut executions, mut lives, mut failed, mut twice) = (0, 0, Vec::new(), 0);
     for seed in from..from + seeds {
-        let outcome = sim::run(seed);
-        if show_trace {
+        let outcome = sim::run(seed, is_clustered(seed));
+        if has("--trace") {
             println!("{}", outcome.trace);
         }
         let mut violations = outcome.violations;
         let ran: u64 = outcome.commands.values().sum();
-        if (ran as usize) < COMMANDS_MIN || outcome.lives < LIVES_MIN {
+        if violations.is_empty() && ((ran as usize) < COMMANDS_MIN || outcome.lives < LIVES_MIN) {
             violations.push(format!("only {ran} commands over {} lives", outcome.lives));
         }
         if seed % TWICE_EVERY == 0 {
             twice += 1;
-            let again = sim::run(seed);
+            let again = sim::run(seed, is_clustered(seed));
             if again.trace != outcome.trace {
                 let at = outcome.trace.lines().zip(again.trace.lines()).position(|(one, two)| one != two);
                 violations.push(format!("a second run gives another trace, from line {at:?} on"));
@@ -107,7 +120,8 @@ fn main() -> ExitCode {
         executions += outcome.executions;
         lives += outcome.lives;
         if !violations.is_empty() {
-            println!("seed {seed} FAILED; repeat with: cargo xtask sim --seeds 1 --from {seed}");
+            let nodes = if is_clustered(seed) { "--cluster" } else { "--alone" };
+            println!("seed {seed} FAILED; repeat with: cargo xtask sim {nodes} --seeds 1 --from {seed}");
             for violation in &violations {
                 println!("  {violation}");
             }
@@ -120,7 +134,8 @@ fn main() -> ExitCode {
             println!("  {name:<32} {count}");
         }
     }
-    let missing: Vec<_> = KINDS.iter().filter(|kind| seeds >= SEEDS_FOR_ALL && !faults.contains_key(**kind)).collect();
+    let clustered = (from..from + seeds).filter(|seed| is_clustered(*seed)).count() as u64;
+    let missing = missing(&faults, seeds - clustered, clustered);
     println!(
         "{} flows with {} dependencies; {} joins worked out anew, {} ends shown to the interpreter; {} suspensions",
         judged.flows, judged.edges, judged.by_force, judged.by_heart, judged.heard

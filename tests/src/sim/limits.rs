@@ -2,6 +2,7 @@
 //!
 //! One budget counts each execution once. The other is small, resets, and suspends those that breach it.
 
+use super::cluster::Door;
 use super::kept;
 use super::world::{PARTITION_CONFIG, PARTITIONS, START, World, settle};
 use crate::checker::{self, limits::all};
@@ -17,7 +18,7 @@ use leasehold_core::ids::{BudgetId, LaneId, QuotaPolicyId, WorkerId, WorkerInsta
 use leasehold_core::partition::PartitionFamily;
 use leasehold_core::record::limits::{Amounts, Budget, Intent, Quota};
 use leasehold_core::state::PublicState;
-use leasehold_programs::{Dice, arguments};
+use leasehold_programs::{Dice, Reply, arguments};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use uuid::Uuid;
@@ -68,7 +69,7 @@ async fn work(engine: EngineHandle, held: ClaimedExecution, dies: bool) -> Engin
 }
 
 /// Polls once. A poll that fails has no tasks.
-async fn poll(engine: EngineHandle) -> Vec<ClaimedExecution> {
+async fn poll(door: Door) -> Vec<ClaimedExecution> {
     let poll = PollTasks {
         lanes: vec![LaneId::new("limited")],
         worker_id: WorkerId::new("worker"),
@@ -79,7 +80,10 @@ async fn poll(engine: EngineHandle) -> Vec<ClaimedExecution> {
         max_wait: Duration::from_secs(2),
         request_id: None,
     };
-    engine.poll_tasks(poll).await.into_iter().flatten().map(|task| task.claimed).collect()
+    match door.call(poll.into()).await {
+        Some(Ok(Reply::PollTasks(tasks))) => tasks.into_iter().map(|task| task.claimed).collect(),
+        _ => Vec::new(),
+    }
 }
 
 async fn leases(store: &dyn Backend) -> usize {
@@ -92,8 +96,8 @@ async fn leases(store: &dyn Backend) -> usize {
 }
 
 /// Plays the act with so many executions, and returns the violations.
-pub(super) async fn play(seed: u64, count: u64) -> Vec<String> {
-    let (mut world, dice) = (World::new(seed).await, Dice::new(seed ^ 0x11a1));
+pub(super) async fn play(mut world: World, seed: u64, count: u64) -> Vec<String> {
+    let dice = Dice::new(seed ^ 0x11a1);
     world.calm().await;
     fill(&world.engine().expect("a calm world has a node"), &dice, count).await.expect("nothing goes wrong here");
     world.disturb(seed);
@@ -109,16 +113,16 @@ pub(super) async fn play(seed: u64, count: u64) -> Vec<String> {
         }
         if world.engine().is_none() {
             polls.drain(..).for_each(|poll| poll.abort());
-            world.advance(15_000).await;
+            world.advance(world.outage_ms().min(15_000)).await;
             world.revive().await;
         }
-        let Some(engine) = world.engine() else { continue };
+        let Some(door) = world.door() else { continue };
         for ended in polls.extract_if(.., |poll| poll.is_finished()).collect::<Vec<_>>() {
             for held in ended.await.expect("a poll does not panic") {
-                tokio::spawn(work(engine.clone(), held, dice.one_in(25)));
+                tokio::spawn(work(door.engine.clone(), held, dice.one_in(25)));
             }
         }
-        polls.resize_with(12, || tokio::spawn(poll(engine.clone())));
+        polls.resize_with(12, || tokio::spawn(poll(door.clone())));
         settle().await;
         most = most.max(leases(&store).await);
         world.advance(200).await;
@@ -145,7 +149,7 @@ pub(super) async fn play(seed: u64, count: u64) -> Vec<String> {
     }
     found.extend(checker::limits::check(&store, PARTITION_CONFIG).await);
     found.extend(checker::check_store(&store, PARTITIONS).await.violations.iter().map(ToString::to_string));
-    found.extend(world.audit().found());
+    found.extend(world.found());
     world.end().await;
     found
 }
@@ -153,5 +157,7 @@ pub(super) async fn play(seed: u64, count: u64) -> Vec<String> {
 /// Runs this act alone for one seed.
 pub fn run(seed: u64, count: u64) -> Vec<String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build();
-    runtime.expect("a runtime on the current thread").block_on(play(seed, count))
+    runtime
+        .expect("a runtime on the current thread")
+        .block_on(async { play(World::new(seed).await, seed, count).await })
 }

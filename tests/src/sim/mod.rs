@@ -10,9 +10,12 @@
 //! acknowledged, the last phase, without faults, must bring every execution to
 //! its end, and the [`judge`] of flows works out anew how each of them must have
 //! come out. A second act, [`clocks`], judges timers under a clock that jumps.
+//!
+//! One seed in two plays the program on a [`cluster`], after an act with fleets that has exact accounts.
 
 mod audit;
 mod clocks;
+mod cluster;
 mod ending;
 mod judge;
 pub(crate) mod kept;
@@ -24,12 +27,15 @@ mod subscriber;
 mod world;
 
 use crate::checker::{self, Assumptions};
+pub use cluster::CLUSTER_FAULTS;
+use cluster::Invariant;
 pub use judge::Judged;
 use oracle::Oracle;
 use program::Program;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use world::World;
+use std::time::Duration;
+use world::{CLUSTER_CONFIG, World};
 
 /// The fewest commands a seed runs.
 pub const COMMANDS_MIN: usize = 400;
@@ -60,59 +66,103 @@ pub struct Outcome {
     pub violations: Vec<String>,
 }
 
-/// Runs one seed.
+impl Outcome {
+    /// Takes in the faults and the cluster's trace of a world whose act is over.
+    fn absorb(&mut self, world: &World) {
+        for (kind, count) in world.faults() {
+            *self.faults.entry(kind).or_default() += count;
+        }
+        self.trace.extend(world.cluster().map(|cluster| cluster.take_trace()));
+    }
+}
+
+/// Returns true for the seeds that have several nodes: one of each pair, unrelated to their other traits.
+pub const fn is_clustered(seed: u64) -> bool {
+    seed.count_ones() % 2 == 1
+}
+
+/// Runs one seed, on one node or on a cluster.
 ///
 /// # Panics
 ///
 /// When the runtime cannot be built.
-pub fn run(seed: u64) -> Outcome {
+pub fn run(seed: u64, is_clustered: bool) -> Outcome {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
         .build()
         .expect("a runtime on the current thread");
-    runtime.block_on(simulate(seed))
+    let mut outcome = Outcome { seed, ..Outcome::default() };
+    let played = runtime.block_on(async {
+        // Paused time passes only at barriers, and at once when all tasks wait for each other.
+        tokio::time::timeout(Duration::from_hours(1), Box::pin(simulate(&mut outcome, is_clustered))).await
+    });
+    outcome.violations.extend(played.err().map(|_| "the seed does not end".to_owned()));
+    outcome
 }
 
-async fn simulate(seed: u64) -> Outcome {
-    let mut world = World::new(seed).await;
+async fn simulate(outcome: &mut Outcome, is_clustered: bool) {
+    let seed = outcome.seed;
+    if !is_clustered {
+        Box::pin(play(World::new(seed).await, outcome)).await;
+        clocks::play(outcome).await;
+        if seed % 4 == 1 {
+            outcome.violations.extend(Box::pin(limits::play(World::new(seed).await, seed, 40)).await);
+        }
+        return;
+    }
+    Box::pin(cluster::service::play(outcome)).await;
+    if outcome.violations.is_empty() {
+        let world = World::clustered(seed, CLUSTER_CONFIG).await;
+        world.disturb(seed);
+        Box::pin(play(world, outcome)).await;
+    }
+    if seed % 8 == 1 && outcome.violations.is_empty() {
+        let world = World::clustered(seed, CLUSTER_CONFIG).await;
+        outcome.violations.extend(Box::pin(limits::play(world, seed, 40)).await);
+    }
+}
+
+/// Plays the program, and then the act of retention.
+async fn play(mut world: World, outcome: &mut Outcome) {
+    let (seed, is_clustered) = (outcome.seed, world.cluster().is_some());
+    let named = |invariant: Invariant, found: String| if is_clustered { invariant.broken(&found) } else { found };
     let mut oracle = Oracle::default();
-    let mut program = Program::new(seed);
-    let mut outcome = Outcome { seed, ..Outcome::default() };
+    let mut program = Program::new(seed, &world);
     let mut subscriber = subscriber::Subscriber::new(seed);
     while !program.has_run(COMMANDS_MIN) || world.lives() < LIVES_MIN {
         program.step(&mut world, &mut oracle).await;
         subscriber.step(&world);
     }
     world.calm().await;
+    if let Some(cluster) = world.cluster() {
+        // The last phase is long, and pings grow with the square of the nodes.
+        cluster.shrink().await;
+    }
     if let Err(stuck) = program.finish(&mut world, &mut oracle).await {
         outcome.violations.push(stuck);
     }
-    outcome.violations.extend(subscriber.judge(&mut world).await);
-    outcome.violations.extend(world.audit().found());
+    outcome.violations.extend(subscriber.judge(&mut world).await.map(|found| named(Invariant::NothingMissed, found)));
+    outcome.violations.extend(world.found());
     let backend = world.inspector();
     let assumptions = Assumptions { clock_stepped_back: world.audit().has_stepped_back(), ..Assumptions::default() };
     let report = checker::check_store_assuming(&backend, world::PARTITIONS, assumptions).await;
     outcome.violations.extend(report.violations.iter().map(ToString::to_string));
-    outcome.violations.extend(oracle.judge(&backend, world.cascades_fit(), &mut outcome.judged).await);
+    let lost = oracle.judge(&backend, world.cascades_fit(), &mut outcome.judged).await;
+    outcome.violations.extend(lost.into_iter().map(|found| named(Invariant::NothingLost, found)));
     outcome.violations.extend(checker::limits::check(&backend, world::PARTITION_CONFIG).await);
     outcome.executions = report.executions;
     outcome.commands = program.by_operation().clone();
     outcome.errors = program.errors().clone();
     outcome.lives = world.lives();
-    outcome.faults = world.faults();
-    outcome.trace = program.take_trace();
+    outcome.trace += &program.take_trace();
     for (execution, state) in oracle::final_states(&backend).await {
         writeln!(outcome.trace, "end {execution} {state}").expect("writing to a string");
     }
-    if outcome.violations.is_empty() {
+    if outcome.violations.is_empty() && !(is_clustered && seed % 4 < 3) {
         outcome.violations.extend(Box::pin(retention::play(&mut world, seed, assumptions)).await.err());
-        outcome.violations.extend(world.audit().found());
+        outcome.violations.extend(world.found());
     }
+    outcome.absorb(&world);
     world.end().await;
-    clocks::play(&mut outcome).await;
-    if seed % 4 == 1 {
-        outcome.violations.extend(Box::pin(limits::play(seed, 40)).await);
-    }
-    outcome
 }

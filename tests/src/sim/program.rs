@@ -1,6 +1,7 @@
 //! The program of a seed: what clients, workers and operators do, and when
 //! things break.
 
+use super::cluster::Door;
 use super::ending;
 use super::oracle::Oracle;
 use super::world::{PARTITION_CONFIG, PARTITIONS, World, settle};
@@ -67,7 +68,7 @@ pub struct Program {
 
 impl Program {
     /// The program of a seed.
-    pub fn new(seed: u64) -> Self {
+    pub fn new(seed: u64, world: &World) -> Self {
         let (waits, flows) = FOCI[(seed % FOCI.len() as u64) as usize];
         Self {
             dice: Dice::new(seed),
@@ -75,7 +76,7 @@ impl Program {
             model: Model::default(),
             // The judges could not follow a call that overrules another and loses its result.
             profile: Profile {
-                partitions: PARTITION_CONFIG,
+                partitions: world.partitions(),
                 waits,
                 flows,
                 large_flows: 100,
@@ -84,7 +85,8 @@ impl Program {
                 batches: Batches::Any,
                 overrules: false,
             },
-            steps_back: seed.is_multiple_of(STEPS_BACK_EVERY),
+            // A step back stretches the lease of a dead node, and with it the time until a cluster serves again.
+            steps_back: seed.is_multiple_of(STEPS_BACK_EVERY) && world.cluster().is_none(),
             commands: 0,
             by_operation: BTreeMap::new(),
             errors: BTreeMap::new(),
@@ -137,7 +139,7 @@ impl Program {
                 }
             }
             70..=89 => {
-                let ms = if self.below(10) == 0 { self.below(20_000) } else { self.below(800) };
+                let ms = if self.below(10) == 0 { self.below(world.outage_ms()) } else { self.below(800) };
                 world.advance(ms + 1).await;
             }
             90 => {
@@ -166,14 +168,16 @@ impl Program {
             _ => {}
         }
         settle().await;
-        if world.halves().await.contains(&"death_in_cascade") && self.below(4) == 0 {
+        // In a cluster a cascade also stands still for many steps while its owner is away.
+        let kills_one_in = if world.cluster().is_some() { 40 } else { 4 };
+        if world.halves().await.contains(&"death_in_cascade") && self.below(kills_one_in) == 0 {
             self.kill(world, oracle).await;
         }
         world.notice_crashes().await;
         if world.engine().is_none() {
             self.note(format_args!("node crashed"));
-            self.abandon(oracle).await;
-            world.advance(self.below(20_000)).await;
+            self.abandon(world, oracle).await;
+            world.advance(self.below(world.outage_ms())).await;
             world.revive().await;
         }
         self.collect(oracle).await;
@@ -184,8 +188,8 @@ impl Program {
         world.kill().await;
         world.count("node_kill");
         self.note(format_args!("node killed"));
-        self.abandon(oracle).await;
-        world.advance(self.below(20_000)).await;
+        self.abandon(world, oracle).await;
+        world.advance(self.below(world.outage_ms())).await;
         world.revive().await;
     }
 
@@ -204,19 +208,19 @@ impl Program {
             world.count("outside_create");
         }
         if self.below(2) == 0 {
-            inbox::announce(world.store());
+            world.announce();
         }
     }
 
     /// Many senders signal one waitpoint at once.
     fn storm(&mut self, world: &mut World, oracle: &mut Oracle) {
-        let Some(engine) = world.engine() else { return };
-        let signals = self.chooser(&engine).storm();
+        let Some(door) = world.door() else { return };
+        let signals = self.chooser(&door.engine).storm();
         if !signals.is_empty() {
             world.count("signal_storm");
         }
         for signal in signals {
-            self.spawn(engine.clone(), vec![signal], oracle);
+            self.spawn(door.clone(), vec![signal], oracle);
         }
     }
 
@@ -224,23 +228,23 @@ impl Program {
         if self.under_way.len() >= UNDER_WAY_MAX {
             return;
         }
-        let Some(engine) = world.engine() else { return };
-        let calls = self.chooser(&engine).choose();
-        self.spawn(engine, calls, oracle);
+        let Some(door) = world.door() else { return };
+        let calls = self.chooser(&door.engine).choose();
+        self.spawn(door, calls, oracle);
     }
 
-    fn spawn(&mut self, engine: EngineHandle, calls: Vec<Call>, oracle: &mut Oracle) {
+    fn spawn(&mut self, door: Door, calls: Vec<Call>, oracle: &mut Oracle) {
         let number = self.commands;
         self.commands += 1;
         let mut repeats = Vec::new();
         for call in &calls {
-            repeats.push(oracle.sent(call, engine.router().partition_time()));
+            repeats.push(oracle.sent(call, door.engine.router().partition_time()));
             self.note(format_args!("{number} {call:?}"));
         }
         let (send, results) = channel();
         let task = tokio::spawn(async move {
             for (call, repeat) in calls.into_iter().zip(repeats) {
-                let result = call.clone().run(&engine).await;
+                let Some(result) = door.call(call.clone()).await else { return };
                 let failed = result.is_err();
                 if send.send((call, repeat, result)).is_err() || failed {
                     return;
@@ -250,9 +254,12 @@ impl Program {
         self.under_way.push(Caller { number, task, results });
     }
 
-    /// The node has died, and whoever called it in its process with it.
-    async fn abandon(&mut self, oracle: &mut Oracle) {
+    /// The node has died, and whoever called it in its process with it. In a cluster their doors end them.
+    async fn abandon(&mut self, world: &World, oracle: &mut Oracle) {
         self.collect(oracle).await;
+        if world.cluster().is_some() {
+            return;
+        }
         for Caller { number, task, .. } in std::mem::take(&mut self.under_way) {
             task.abort();
             writeln!(self.trace, "{number} -> abandoned").expect("writing to a string");
@@ -294,20 +301,20 @@ impl Program {
             world.notice_crashes().await;
             world.revive().await;
             self.collect(oracle).await;
-            let Some(engine) = world.engine() else { continue };
+            let Some(door) = world.door() else { continue };
             for call in ending::help(&world.inspector(), &self.model).await {
-                self.spawn(engine.clone(), vec![call], oracle);
+                self.spawn(door.clone(), vec![call], oracle);
             }
-            self.spawn(engine.clone(), vec![take_all(&self.dice)], oracle);
+            self.spawn(door.clone(), vec![take_all(&self.dice)], oracle);
             settle().await;
             world.advance(1000).await;
             self.collect(oracle).await;
             for held in std::mem::take(&mut self.model.held) {
-                self.spawn(engine.clone(), vec![complete(&self.dice, held)], oracle);
+                self.spawn(door.clone(), vec![complete(&self.dice, held)], oracle);
             }
             settle().await;
             self.collect(oracle).await;
-            let counted = crate::checker::counts::check(&engine, &world.inspector(), 0).await.is_ok();
+            let counted = crate::checker::counts::check(&door.engine, &world.inspector(), 0).await.is_ok();
             if counted && self.under_way.is_empty() && ending::is_over(&world.inspector()).await {
                 return self.violations.first().map_or(Ok(()), |violation| Err(violation.clone()));
             }

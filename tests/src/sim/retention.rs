@@ -71,7 +71,7 @@ pub async fn play(world: &mut World, seed: u64, assumptions: Assumptions) -> Res
         world.advance(dice.below(300)).await;
         if dice.one_in(8) || world.engine().is_none() {
             world.kill().await;
-            world.advance(20_000).await;
+            world.advance(world.outage_ms()).await;
         }
     }
     world.calm().await;

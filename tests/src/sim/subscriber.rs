@@ -1,6 +1,6 @@
 //! A subscriber that dies now and then and follows the log through every life of the node.
 
-use super::world::{PARTITION_CONFIG, World};
+use super::world::World;
 use crate::checker::log::undelivered;
 use leasehold_contract::{EngineResult, EventCursor, EventFamily, EventItem, EventKey, Events, Subscribe};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -14,6 +14,7 @@ pub(super) struct Subscriber {
     received: Vec<EventKey>,
     running: Option<(JoinHandle<EngineResult<()>>, Receiver<EventItem>)>,
     age: u32,
+    lifetime: u32,
 }
 
 impl Subscriber {
@@ -25,7 +26,13 @@ impl Subscriber {
             received: Vec::new(),
             running: None,
             age: 0,
+            lifetime: LIFETIME,
         }
+    }
+
+    /// Returns a subscriber of everything that subscribes again only if its subscription ends.
+    pub fn lasting() -> Self {
+        Self { lifetime: u32::MAX, ..Self::new(0) }
     }
 
     /// Takes what has arrived, and subscribes again if the subscription has ended.
@@ -37,7 +44,7 @@ impl Subscriber {
                 self.received.push(event.id);
             }
         }
-        if let Some((task, _)) = self.running.take_if(|(task, _)| task.is_finished() || self.age > LIFETIME) {
+        if let Some((task, _)) = self.running.take_if(|(task, _)| task.is_finished() || self.age > self.lifetime) {
             task.abort();
         }
         if let (None, Some(engine)) = (&self.running, world.engine()) {
@@ -53,7 +60,7 @@ impl Subscriber {
             world.advance(1000).await;
             self.step(world);
         }
-        undelivered(&world.inspector(), PARTITION_CONFIG, self.args.family, self.received)
+        undelivered(&world.inspector(), world.partitions(), self.args.family, self.received)
             .await
             .expect("nothing goes wrong here")
     }

@@ -1,7 +1,8 @@
 //! The world of a seed: the store, its faults, the clock, and the lives of
-//! the node.
+//! the node. A world with a [`Cluster`] leaves its nodes to that.
 
 use super::audit::Audit;
+use super::cluster::{Cluster, Door};
 use super::kept;
 use leasehold_actors::partition::PartitionMsg;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
@@ -22,6 +23,10 @@ pub const PARTITIONS: u16 = 3;
 pub const PARTITION_CONFIG: PartitionConfig =
     PartitionConfig { num_flow_partitions: PARTITIONS, num_budget_partitions: 32, num_quota_partitions: 32 };
 
+/// The partitions of a cluster. Each move costs time, so there are few.
+pub const CLUSTER_CONFIG: PartitionConfig =
+    PartitionConfig { num_flow_partitions: PARTITIONS, num_budget_partitions: 2, num_quota_partitions: 2 };
+
 /// When a simulation begins.
 pub const START: TimestampMs = TimestampMs(1_700_000_000_000);
 
@@ -41,6 +46,9 @@ const RATES: Rates = Rates {
     delay_ms_max: 400,
     late_calls_max: 6,
 };
+
+/// The same in a cluster, whose nodes beat more often and have more ways to die.
+const CLUSTER_RATES: Rates = Rates { commit_crash: 0.002, heartbeat_lost: 0.005, commit_delay: 0.06, ..RATES };
 
 /// Returns the limits of one step of a flow. In two seeds of three, a cascade takes many commits, between which the
 /// node may die.
@@ -66,6 +74,8 @@ pub struct World {
     plan: FaultPlan,
     entropy: Arc<dyn Entropy>,
     node: Option<(EngineHandle, Arc<MemoryBackend>)>,
+    cluster: Option<Arc<Cluster>>,
+    partitions: PartitionConfig,
     step_limits: Limits,
     lives: usize,
     own_faults: BTreeMap<&'static str, u64>,
@@ -79,25 +89,76 @@ pub async fn settle() {
     tokio::time::sleep(Duration::from_millis(1)).await; // tidy: sleep because paused time is the barrier
 }
 
+/// Lets time pass up to the next timer, and `most_ms` at most. Returns the time that has passed.
+pub async fn pass(clock: &ManualClock, most_ms: u64) -> u64 {
+    let until_wake = clock.next_wake().map_or(most_ms, |wake| {
+        u64::try_from(wake.saturating_sub(clock.monotonic()).as_millis()).unwrap_or(most_ms).max(1)
+    });
+    let step = most_ms.min(until_wake);
+    clock.advance(step);
+    settle().await;
+    step
+}
+
 impl World {
-    /// A world with one node, which serves.
-    pub async fn new(seed: u64) -> Self {
-        let clock = Arc::new(ManualClock::new(START));
-        let plan = FaultPlan::new();
-        let mut world = Self {
-            clock,
+    fn empty(seed: u64, partitions: PartitionConfig) -> Self {
+        Self {
+            clock: Arc::new(ManualClock::new(START)),
             store: MemoryStore::new().with_outside_writers(),
-            plan: plan.clone(),
+            plan: FaultPlan::new(),
             entropy: Arc::new(SeededEntropy::new(seed ^ 0x5eed)),
             node: None,
+            cluster: None,
+            partitions,
             step_limits: step_limits(seed),
             lives: 0,
             own_faults: BTreeMap::new(),
             audit: Audit::default(),
-        };
+        }
+    }
+
+    /// A world with one node, which serves.
+    pub async fn new(seed: u64) -> Self {
+        let mut world = Self::empty(seed, PARTITION_CONFIG);
         world.start().await;
-        plan.random(rates(world.step_limits), Arc::new(SeededEntropy::new(seed ^ 0xfa17)));
+        world.plan.random(rates(world.step_limits), Arc::new(SeededEntropy::new(seed ^ 0xfa17)));
         world
+    }
+
+    /// A world with two to five nodes. It has no faults until [`Self::disturb`].
+    pub async fn clustered(seed: u64, partitions: PartitionConfig) -> Self {
+        let mut world = Self::empty(seed, partitions);
+        let (clock, store) = (world.clock.clone(), world.store.clone());
+        world.cluster = Some(Cluster::new(seed, clock, store, world.options(), world.audit.clone()));
+        world.revive().await;
+        world
+    }
+
+    /// Returns the cluster, if there is one.
+    pub const fn cluster(&self) -> Option<&Arc<Cluster>> {
+        self.cluster.as_ref()
+    }
+
+    /// Returns the partitions of the store.
+    pub const fn partitions(&self) -> PartitionConfig {
+        self.partitions
+    }
+
+    /// Returns a time that outlasts the lease of a node.
+    pub const fn outage_ms(&self) -> u64 {
+        if self.cluster.is_some() { 3500 } else { 20_000 }
+    }
+
+    fn options(&self) -> EngineOptions {
+        EngineOptions {
+            partitions: self.partitions,
+            ready_window: 8,
+            due_window: 8,
+            due_turn: 3,
+            cache_bytes: 0,
+            step_limits: self.step_limits,
+            ..EngineOptions::default()
+        }
     }
 
     /// Notes a fault that the program causes itself.
@@ -108,15 +169,21 @@ impl World {
     /// Faults by kind.
     pub fn faults(&self) -> BTreeMap<&'static str, u64> {
         let mut all = self.plan.injected();
-        for (kind, count) in &self.own_faults {
+        for (kind, count) in self.own_faults.clone().into_iter().chain(self.cluster.iter().flat_map(|all| all.faults()))
+        {
             *all.entry(kind).or_default() += count;
         }
         all
     }
 
     /// Lives of the node so far.
-    pub const fn lives(&self) -> usize {
-        self.lives
+    pub fn lives(&self) -> usize {
+        self.cluster.as_ref().map_or(self.lives, |cluster| cluster.lives())
+    }
+
+    /// Returns the violations that the audit and the cluster have found so far.
+    pub fn found(&self) -> Vec<String> {
+        self.audit.found().into_iter().chain(self.cluster.iter().flat_map(|cluster| cluster.found())).collect()
     }
 
     /// Returns the audit that checks every decision, across restarts.
@@ -129,24 +196,32 @@ impl World {
         &self.store
     }
 
-    /// The engine of the present life.
+    /// Returns the way to the node, or to any node of the cluster that takes calls.
+    pub fn door(&self) -> Option<Door> {
+        match &self.cluster {
+            Some(cluster) => cluster.door(),
+            None => self.node.as_ref().map(|(engine, _)| Door::alone(engine.clone())),
+        }
+    }
+
+    /// Returns the engine behind [`Self::door`].
     pub fn engine(&self) -> Option<EngineHandle> {
-        self.node.as_ref().map(|(engine, _)| engine.clone())
+        self.door().map(|door| door.engine)
+    }
+
+    /// Gives the nodes a hint that something is in the inbox.
+    pub fn announce(&self) {
+        match &self.cluster {
+            // The store's hint wakes several nodes in a random order.
+            Some(cluster) => cluster.engines().iter().for_each(|engine| engine.env().announcements.hint()),
+            None => leasehold_memory::inbox::announce(&self.store),
+        }
     }
 
     /// Starts a node over the store. The old one, if any, is dead.
     async fn start(&mut self) {
         let backend = Arc::new(MemoryBackend::with_faults(self.store.clone(), self.clock.clone(), self.plan.clone()));
-        let options = EngineOptions {
-            partitions: PARTITION_CONFIG,
-            ready_window: 8,
-            due_window: 8,
-            due_turn: 3,
-            cache_bytes: 0,
-            step_limits: self.step_limits,
-            ..EngineOptions::default()
-        };
-        let mut env = Env::new(backend.clone(), self.clock.clone(), self.entropy.clone(), options);
+        let mut env = Env::new(backend.clone(), self.clock.clone(), self.entropy.clone(), self.options());
         env.auditor = Some(self.audit.auditor());
         let starting = tokio::spawn(EngineHandle::start(env));
         for _ in 0..200 {
@@ -192,21 +267,26 @@ impl World {
         found
     }
 
-    /// Kills the node, if one lives.
+    /// Kills a node, if one lives.
     pub async fn kill(&mut self) {
         if let Some((engine, backend)) = self.node.take() {
             backend.crash();
             engine.crash().await;
-            settle().await;
-            for fault in self.halves().await {
-                self.count(fault);
-            }
+        } else if !self.cluster.as_ref().is_some_and(|cluster| cluster.crash_any()) {
+            return;
+        }
+        settle().await;
+        for fault in self.halves().await {
+            self.count(fault);
         }
     }
 
-    /// Starts a node, if none lives.
+    /// Starts the nodes that are missing.
     pub async fn revive(&mut self) {
-        if self.node.is_none() {
+        if let Some(cluster) = &self.cluster {
+            cluster.revive();
+            settle().await;
+        } else if self.node.is_none() {
             self.start().await;
         }
     }
@@ -224,8 +304,8 @@ impl World {
 
     /// Makes a partition's actor panic.
     pub async fn panic_partition(&mut self, partition: u16) {
-        if let Some((engine, _)) = &self.node
-            && let Some(handle) = engine.router().routes().get(Partition::flow(partition))
+        let engines = self.cluster.as_ref().map_or_else(|| Vec::from_iter(self.engine()), |cluster| cluster.engines());
+        if let Some(handle) = engines.iter().find_map(|engine| engine.router().routes().get(Partition::flow(partition)))
             && handle.send(PartitionMsg::Panic).is_ok()
         {
             self.count("actor_panic");
@@ -237,24 +317,24 @@ impl World {
     pub async fn advance(&mut self, ms: u64) {
         let mut left = ms;
         while left > 0 {
-            let until_wake = self.clock.next_wake().map_or(left, |wake| {
-                u64::try_from(wake.saturating_sub(self.clock.monotonic()).as_millis()).unwrap_or(left).max(1)
-            });
-            let step = left.min(until_wake);
-            self.clock.advance(step);
-            left -= step;
-            settle().await;
+            left -= pass(&self.clock, left).await;
             self.notice_crashes().await;
         }
     }
 
     /// Lets the store fail again.
     pub fn disturb(&self, seed: u64) {
+        if let Some(cluster) = &self.cluster {
+            return cluster.storm(CLUSTER_RATES);
+        }
         self.plan.random(rates(self.step_limits), Arc::new(SeededEntropy::new(seed ^ 0xa6a1)));
     }
 
     /// Ends all faults and brings a node back that serves every partition.
     pub async fn calm(&mut self) {
+        if let Some(cluster) = &self.cluster {
+            return cluster.calm().await;
+        }
         self.plan.calm();
         self.notice_crashes().await;
         for _ in 0..100 {
@@ -278,8 +358,9 @@ impl World {
         MemoryBackend::new(self.store.clone(), self.clock.clone())
     }
 
-    /// Ends the node.
+    /// Ends all nodes.
     pub async fn end(&mut self) {
+        self.cluster.iter().for_each(|cluster| cluster.end_all());
         self.kill().await;
     }
 }

@@ -1,0 +1,65 @@
+//! Shows decisions and the steps of moves to a simulation.
+
+use crate::env::Env;
+use leasehold_core::ids::NodeId;
+use leasehold_core::partition::Partition;
+use std::sync::Arc;
+
+/// Receives each [`Sighting`] of a node before the node goes on.
+pub type Observer = Arc<dyn Fn(Sighting) + Send + Sync>;
+
+/// A step of a move. The giver reports the first three, the receiver the others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MoveStep {
+    /// The offer is about to be sent.
+    Offering,
+    /// The receiver has agreed, and the actors still run.
+    Accepted,
+    /// The actors have stopped, and the consent is about to be sent.
+    Released,
+    /// The consent has arrived.
+    Consented,
+    /// The store names the receiver.
+    Taken,
+    /// The partitions are announced and loaded, and the giver has no answer yet.
+    Loaded,
+}
+
+/// An act of a node.
+#[derive(Clone, Debug)]
+pub enum Sighting {
+    /// It has decided a command in a partition, under an epoch.
+    Decided(NodeId, Partition, u64),
+    /// It has given up an epoch of a partition.
+    GaveUp(Partition, u64),
+    /// It plans to give partitions away. True if that only balances.
+    Planned(Vec<Partition>, bool),
+    /// It has reached a step of a move.
+    Moving {
+        /// The step.
+        step: MoveStep,
+        /// The owner before the move.
+        giver: NodeId,
+        /// The owner after the move.
+        receiver: NodeId,
+        /// The partitions that have come so far.
+        partitions: Vec<Partition>,
+    },
+}
+
+impl Env {
+    pub(crate) fn sight(&self, sighting: impl FnOnce() -> Sighting) {
+        if let Some(observer) = &self.observer {
+            observer(sighting());
+        }
+    }
+
+    pub(crate) fn sight_move(
+        &self,
+        step: MoveStep,
+        [giver, receiver]: [NodeId; 2],
+        partitions: impl Iterator<Item = Partition>,
+    ) {
+        self.sight(|| Sighting::Moving { step, giver, receiver, partitions: partitions.collect() });
+    }
+}

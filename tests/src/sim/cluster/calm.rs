@@ -1,0 +1,105 @@
+//! Ends a storm, and judges how soon the cluster serves and is balanced again.
+
+use super::{Cluster, Invariant, NEWS_TIME, NODE_LEASE, NODES_MIN, lock};
+use crate::sim::world::{pass, settle};
+use leasehold_backend::Membership;
+use leasehold_memory::Rates;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The time from the end of all faults until every partition is served.
+const AFTER_CALM: Duration = Duration::from_secs(2);
+
+/// The same from the lapse of a crashed node's lease.
+pub(super) const AFTER_LAPSE: Duration = Duration::from_millis(600);
+
+/// The time until all is balanced. A receiver rests for up to 10 s after moves that failed.
+const BALANCED_WITHIN: Duration = Duration::from_secs(15);
+
+/// The interval at which the judges look.
+pub(super) const LOOK_MS: u64 = 100;
+
+impl Cluster {
+    /// Ends all faults, and waits until the wanted nodes serve their shares.
+    pub async fn calm(self: &Arc<Self>) {
+        self.trace(format_args!("calm"));
+        {
+            let mut weather = lock(&self.weather);
+            std::mem::take(&mut weather.over).cancel();
+            (weather.rates, weather.trap) = (Rates::NONE, None);
+        }
+        self.apply_rates();
+        settle().await;
+        self.revive();
+        settle().await;
+        self.unsettle(NODE_LEASE + NEWS_TIME);
+        lock(&self.weather).is_stormy = false;
+        let after_crash = lock(&self.ledger).crashed_at.map(|at| at + NODE_LEASE + AFTER_LAPSE);
+        let due = after_crash.unwrap_or_default().max(self.now() + AFTER_CALM);
+        while let Some(ms) = self.awaits_service(due).await {
+            pass(&self.clock, ms).await;
+        }
+        self.balance().await;
+    }
+
+    /// Lets all nodes but two leave.
+    pub async fn shrink(self: &Arc<Self>) {
+        lock(&self.nodes).wanted = NODES_MIN;
+        self.open().into_iter().skip(NODES_MIN).for_each(|process| self.leave(process));
+        settle().await;
+        self.balance().await;
+    }
+
+    /// Returns the milliseconds to the next look while a partition is not served and `due` has not come.
+    pub(super) async fn awaits_service(&self, due: Duration) -> Option<u64> {
+        let unserved = self.unserved().await?;
+        if self.now() >= due {
+            self.violate(Invariant::ServedSoon, &unserved);
+            return None;
+        }
+        Some(LOOK_MS.min(due.saturating_sub(self.now()).as_millis() as u64))
+    }
+
+    /// Describes a partition that has no actor at its owner, or a node that cannot reach some owner.
+    async fn unserved(&self) -> Option<String> {
+        let owners = self.inspector.owners().await.expect("nothing goes wrong here");
+        for partition in self.options.partitions.all() {
+            let owner = owners.iter().find(|owner| owner.partition == partition);
+            let process = owner.and_then(|owner| self.process_of(owner.node));
+            let engine = process.as_ref().and_then(|process| process.engine.get());
+            let Some(engine) = engine.filter(|engine| engine.router().routes().get(partition).is_some()) else {
+                return Some(format!("{partition} has no actor at {:?}", process.map(|at| at.address.clone())));
+            };
+            if !engine.status().await.is_some_and(|status| status.lease_holds) {
+                return Some(format!("the owner of {partition} has no lease"));
+            }
+        }
+        self.open().iter().find_map(|process| {
+            let report = process.engine.get()?.cluster_report()?;
+            let reaches_all = report.node.is_some() && report.free + report.unreachable == 0;
+            (!reaches_all).then(|| format!("{} sees {report:?}", process.address))
+        })
+    }
+
+    /// Waits until no process is starting or leaving, and each sees all others at their shares.
+    async fn balance(self: &Arc<Self>) {
+        let due = self.now() + BALANCED_WITHIN;
+        loop {
+            self.revive();
+            let living = self.living();
+            let unbalanced = living.iter().find_map(|process| {
+                let report = process.engine.get().and_then(leasehold_actors::EngineHandle::cluster_report);
+                let is_balanced = report.as_ref().is_some_and(|report| {
+                    let links_up = report.links.iter().filter(|link| link.is_up).count();
+                    report.is_ready && report.is_balanced && [links_up, report.links.len()] == [living.len() - 1; 2]
+                });
+                (!is_balanced).then_some((&process.address, report))
+            });
+            let Some((address, report)) = unbalanced else { return };
+            if self.now() >= due {
+                return self.violate(Invariant::MovesOnce, &format!("{address} still sees {report:?}"));
+            }
+            pass(&self.clock, LOOK_MS).await;
+        }
+    }
+}
