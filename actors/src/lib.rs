@@ -58,6 +58,8 @@ mod reading;
 mod retention;
 pub mod router;
 pub mod routes;
+#[cfg(any(test, feature = "chaos"))]
+pub mod sighting;
 pub mod slot;
 mod staffing;
 mod store_error;
@@ -65,6 +67,7 @@ mod tails;
 mod tenure;
 pub mod time;
 mod trouble;
+mod watched;
 
 pub use engine::EngineHandle;
 #[cfg(any(test, feature = "chaos"))]
