@@ -104,6 +104,17 @@ impl EngineHandle {
         }
     }
 
+    /// Returns a future that ends when the node has ended. It does not keep the engine alive.
+    pub fn ended(&self) -> impl Future<Output = ()> + Send + use<> {
+        let actor = self.node.actor.clone();
+        async move {
+            if let Some(actor) = actor {
+                // Without a time limit the wait cannot fail.
+                let _ = actor.wait(None).await;
+            }
+        }
+    }
+
     /// Returns the node's status, or `None` if it has stopped.
     pub async fn status(&self) -> Option<NodeStatus> {
         let (port, status) = oneshot::channel();
