@@ -45,13 +45,17 @@ pub(crate) struct Shared {
 
 impl Api {
     pub fn new(engine: Arc<dyn Engine>, options: &HttpOptions, extras: Extras, endpoints: Vec<Endpoint>) -> Self {
+        let runs = || match &extras.homes {
+            Some(homes) => Runs::near(options.partitions, homes.clone()),
+            None => Runs::new(options.partitions),
+        };
         Self(Arc::new(Shared {
             engine,
             limits: options.limits,
             partitions: options.partitions,
             entropy: options.entropy.clone(),
-            new_flows: Runs::new(options.partitions),
-            new_executions: Runs::new(options.partitions),
+            new_flows: runs(),
+            new_executions: runs(),
             health: options.health.clone(),
             hmac_grace_ms: options.hmac_grace_ms,
             token: options.token.clone(),

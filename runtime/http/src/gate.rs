@@ -1,4 +1,4 @@
-//! Runs the checks that all routes but `/healthz` share, and reports failures of the server.
+//! Runs the checks that all routes but `/healthz` and the probes share, and reports failures of the server.
 //!
 //! They form one layer, because each layer costs every request several allocations.
 

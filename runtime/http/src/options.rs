@@ -7,6 +7,7 @@ use crate::secret::Secret;
 use futures::future::BoxFuture;
 use leasehold_backend::Entropy;
 use leasehold_core::error::EngineError;
+use leasehold_core::ids::Homes;
 use leasehold_core::partition::PartitionConfig;
 use serde_json::{Map, Value};
 use std::fmt;
@@ -114,6 +115,10 @@ pub struct Extras {
     pub store_trouble: Option<StoreTrouble>,
     /// Supplies `/metrics`. Without it the router leaves that path to the application.
     pub metrics: Option<Arc<dyn Metrics>>,
+    /// Supplies `/readyz`, and adds `/livez`. Without it the router leaves both paths to the application.
+    pub readiness: Option<HealthCheck>,
+    /// The partitions in which new ids are placed. Without it they are spread over all.
+    pub homes: Option<Arc<Homes>>,
 }
 
 impl Default for Extras {
@@ -125,6 +130,8 @@ impl Default for Extras {
             health_details: None,
             store_trouble: None,
             metrics: None,
+            readiness: None,
+            homes: None,
         }
     }
 }

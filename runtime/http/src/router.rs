@@ -6,7 +6,7 @@ use crate::error::Refusal;
 use crate::options::{Extras, HttpOptions};
 use crate::routes::Routes;
 use crate::signature::Signature as _;
-use crate::{batch, cors, fallback, gate, health, maintenance, metrics, suspension, work};
+use crate::{batch, cors, fallback, gate, health, maintenance, metrics, probes, suspension, work};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
@@ -33,8 +33,11 @@ pub fn router_with(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extras
         .method_not_allowed_fallback(fallback::no_method)
         .layer(middleware::from_fn_with_state(api.clone(), gate::apply));
     let policy = Policy { cors: options.cors, token: options.token.is_some() };
-    let open = Router::new().route("/healthz", get(health::handle)).method_not_allowed_fallback(fallback::no_method);
-    let router = routes.merge(open).with_state(api);
+    let mut open = Router::new().route("/healthz", get(health::handle));
+    if api.extras.readiness.is_some() {
+        open = open.route("/livez", get(probes::live)).route("/readyz", get(probes::ready));
+    }
+    let router = routes.merge(open.method_not_allowed_fallback(fallback::no_method)).with_state(api);
     if policy.cors == Cors::Off {
         return router;
     }
@@ -80,6 +83,8 @@ fn routes() -> Routes {
 pub(crate) fn document() -> Result<serde_json::Value, String> {
     let mut endpoints = routes().endpoints;
     endpoints.push(health::handle.described(Endpoint::new("maintenance", "health", "GET", "/healthz")));
+    endpoints.push(probes::live.described(Endpoint::new("maintenance", "liveness", "GET", "/livez")));
+    endpoints.push(probes::ready.described(Endpoint::new("maintenance", "readiness", "GET", "/readyz")));
     endpoints.push(metrics::endpoint());
     leasehold_wire::openapi::document(&endpoints)
 }

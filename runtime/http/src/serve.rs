@@ -14,13 +14,17 @@ use axum::{Extension, Router};
 use rustix::process::{Resource, getrlimit};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, sleep_until};
 
 /// Time that requests may still take after the server is stopped.
 const DRAIN: Duration = Duration::from_secs(10);
+
+/// Time that the open connections of a lingering server have to begin their last request.
+const LAST_CALL: Duration = Duration::from_millis(500);
 
 /// Connections accepted beyond the limit.
 const SPARES: usize = 32;
@@ -42,11 +46,13 @@ pub struct ConnectionLimits {
     pub max_connections: Option<usize>,
     /// Time a client has to send the headers of its next request, or to read more of an answer.
     pub idle_timeout: Duration,
+    /// The age from which the next answer closes a connection. It varies by 20 % between connections.
+    pub max_age: Option<Duration>,
 }
 
 impl Default for ConnectionLimits {
     fn default() -> Self {
-        Self { max_connections: None, idle_timeout: Duration::from_secs(30) }
+        Self { max_connections: None, idle_timeout: Duration::from_secs(30), max_age: None }
     }
 }
 
@@ -84,7 +90,13 @@ struct Shared {
     router: Router,
     listening: Listening,
     closing: Closing,
+    /// Turns true with `closing`, or earlier on a lingering server.
+    leaving: watch::Receiver<bool>,
+    last_call: Option<Duration>,
     idle_timeout: Duration,
+    max_age: Option<Duration>,
+    /// Counts the connections, to vary their age.
+    opened: AtomicU32,
     max_connections: usize,
     spares: Arc<Semaphore>,
 }
@@ -115,7 +127,35 @@ pub async fn serve_with(
     limits: ConnectionLimits,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
-    let (close, closing) = watch::channel(false);
+    run(listener, router, limits, shutdown, None::<std::future::Ready<()>>).await
+}
+
+/// Serves like [`serve_with`], but goes on accepting after `shutdown` until `linger` has ended too.
+///
+/// `linger` starts when `shutdown` ends. Requests that wait at that moment are answered, and every later answer
+/// closes its connection. Clients of a load balancer therefore move to other servers before this one stops.
+///
+/// # Errors
+///
+/// The listener has no address.
+pub async fn serve_lingering(
+    listener: TcpListener,
+    router: Router,
+    limits: ConnectionLimits,
+    shutdown: impl Future<Output = ()>,
+    linger: impl Future<Output = ()>,
+) -> io::Result<()> {
+    run(listener, router, limits, shutdown, Some(linger)).await
+}
+
+async fn run(
+    listener: TcpListener,
+    router: Router,
+    limits: ConnectionLimits,
+    shutdown: impl Future<Output = ()>,
+    linger: Option<impl Future<Output = ()>>,
+) -> io::Result<()> {
+    let ((close, closing), (leave, leaving)) = (watch::channel(false), watch::channel(false));
     let max_connections = limits.connections(getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX));
     // Feeds leave a quarter of the connections to workers and other callers.
     let feeds = Arc::new(Semaphore::new(max_connections - max_connections / 4));
@@ -124,14 +164,32 @@ pub async fn serve_with(
         router: router.with_state(()),
         listening: Listening(listener.local_addr()?.ip()),
         closing: Closing(closing, Some(feeds)),
+        leaving,
+        last_call: linger.is_some().then_some(LAST_CALL),
         idle_timeout: limits.idle_timeout,
+        max_age: limits.max_age,
+        opened: AtomicU32::new(0),
         max_connections,
         spares: Arc::new(Semaphore::new(SPARES)),
     });
+    let stopped = async {
+        shutdown.await;
+        if let Some(linger) = linger {
+            // Started first, so that a client that sees the first `Connection: close` also sees its effects.
+            let mut linger = std::pin::pin!(linger);
+            let is_over = futures::FutureExt::now_or_never(&mut linger).is_some();
+            leave.send_replace(true);
+            if !is_over {
+                linger.await;
+            }
+        }
+    };
     tokio::select! {
-        () = accept(listener, shared) => {}
-        () = shutdown => {}
+        () = accept(&listener, &shared) => {}
+        () = stopped => {}
     }
+    close_listener(listener, shared);
+    leave.send_replace(true);
     close.send_replace(true);
     // The last connection drops the last receiver.
     if tokio::time::timeout(DRAIN, close.closed()).await.is_err() {
@@ -140,7 +198,18 @@ pub async fn serve_with(
     Ok(())
 }
 
-async fn accept(listener: TcpListener, shared: Arc<Shared>) {
+/// Closes the listener. A lingering server first takes the queued connections, which the close would reset.
+fn close_listener(listener: TcpListener, shared: Arc<Shared>) {
+    let Some(listener) = shared.last_call.and_then(|_| listener.into_std().ok()) else { return };
+    for stream in listener.incoming().map_while(Result::ok).take(shared.max_connections) {
+        if let Ok(stream) = stream.set_nonblocking(true).and_then(|()| TcpStream::from_std(stream)) {
+            let shared = shared.clone();
+            tokio::spawn(async move { connection::answer(stream, &shared, false).await });
+        }
+    }
+}
+
+async fn accept(listener: &TcpListener, shared: &Arc<Shared>) {
     let regular = Arc::new(Semaphore::new(shared.max_connections));
     let warnings = Throttle::default();
     loop {

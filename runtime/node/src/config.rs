@@ -5,9 +5,11 @@
 //! them. What is wrong is named by file and line, or by variable.
 
 mod address;
+mod cluster;
 mod variables;
 
 pub use address::server_address;
+pub use cluster::Cluster;
 
 use leasehold_core::token::Keyring;
 use serde::{Deserialize, Serialize};
@@ -37,6 +39,7 @@ pub struct Config {
     pub waitpoints: Waitpoints,
     pub http: Http,
     pub node: Engine,
+    pub cluster: Cluster,
     pub metrics: Metrics,
     pub log: Log,
 }
@@ -386,8 +389,9 @@ impl Config {
             reason: error.message().trim_end().replace('\n', ", "),
         };
         let config: Self = toml::from_str(text).map_err(|error| at(&error))?;
-        let table: Table = toml::from_str(text).map_err(|error| at(&error))?;
-        let config = variables::apply(config, table, variables)?;
+        let mut table: Table = toml::from_str(text).map_err(|error| at(&error))?;
+        let mut config = variables::apply(config, &mut table, variables)?;
+        cluster::shorten_lease(&mut config, &table);
         config.check().map_err(ConfigError::Together)?;
         Ok(config)
     }
@@ -403,6 +407,7 @@ impl Config {
         if self.store.kind == StoreKind::Sqlite && self.store.path.as_os_str().is_empty() {
             return Err("store.path: empty".to_owned());
         }
+        self.cluster.check(self)?;
         self.waitpoints.check()
     }
 }

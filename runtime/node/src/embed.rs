@@ -1,5 +1,6 @@
 //! A node inside a program: open it on a store, give it workers, drain it.
 
+use crate::heartbeat::HeartbeatThread;
 use leasehold_actors::cluster::ClusterOptions;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Backend, Clock, Entropy, StoreError, SystemClock, SystemEntropy};
@@ -8,6 +9,9 @@ use leasehold_core::error::{BackendErrorKind, EngineError};
 use leasehold_sdk::{Client, DrainReport, WorkerBuilder, WorkerRuntime};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// The largest offset between this machine's clock and the store's that is not logged.
+const CLOCK_OFF_MS: u64 = 2_000;
 
 /// Which store a node is opened on.
 enum Store {
@@ -20,6 +24,19 @@ enum Store {
     #[cfg(feature = "memory")]
     Memory(leasehold_memory::MemoryStore),
     Backend(Arc<dyn Backend>),
+}
+
+impl Store {
+    /// Returns the URL of a store on a server.
+    fn url(&self) -> Option<String> {
+        match self {
+            #[cfg(feature = "postgres")]
+            Self::Postgres(options) => Some(options.url.clone()),
+            #[cfg(feature = "redis")]
+            Self::Redis(options) => options.urls.first().cloned(),
+            _ => None,
+        }
+    }
 }
 
 /// A node that is not open yet.
@@ -109,7 +126,7 @@ impl NodeBuilder {
         self
     }
 
-    /// Makes the node a member of the cluster on its store.
+    /// Makes the node a member of the cluster on its store. See [`crate::cluster`].
     #[must_use]
     pub fn cluster(mut self, options: ClusterOptions) -> Self {
         self.cluster = Some(options);
@@ -124,6 +141,9 @@ impl NodeBuilder {
     /// `invalid_input` without a store; `transport` for what the store
     /// refuses, such as a file that another process has open.
     pub async fn open(self) -> EngineResult<Node> {
+        let url = self.store.as_ref().and_then(Store::url);
+        // A given clock may belong to the caller's runtime.
+        let beats_apart = url.is_some() && self.clock.is_none();
         let clock = self.clock.unwrap_or_else(|| Arc::new(SystemClock::default()));
         let entropy = self.entropy.unwrap_or_else(|| Arc::new(SystemEntropy::default()));
         #[cfg(feature = "sqlite")]
@@ -161,13 +181,10 @@ impl NodeBuilder {
             }
         };
         let env = Env::new(backend.clone(), clock, entropy, self.options);
-        let env = match self.cluster {
-            Some(cluster) => env.clustered(cluster),
-            None => env,
-        };
-        match EngineHandle::start(env).await {
-            Ok(engine) => Ok(Node {
+        match start(env, self.cluster, url, beats_apart).await {
+            Ok((engine, cluster_address)) => Ok(Node {
                 engine,
+                cluster_address,
                 #[cfg(feature = "sqlite")]
                 sqlite,
             }),
@@ -178,6 +195,38 @@ impl NodeBuilder {
             }
         }
     }
+}
+
+/// Starts the engine, and returns it with its address in the cluster.
+async fn start(
+    mut env: Env,
+    cluster: Option<ClusterOptions>,
+    store_url: Option<String>,
+    beats_apart: bool,
+) -> Result<(EngineHandle, Option<String>), StoreError> {
+    let mut address = None;
+    if let Some(cluster) = cluster {
+        let cluster = crate::cluster::complete(cluster, store_url).await?;
+        address = Some(cluster.address.clone());
+        env = env.clustered(cluster);
+    }
+    let no_thread = |error| StoreError::refused(format!("The thread of the heartbeats cannot be started: {error}."));
+    let thread = if beats_apart { Some(HeartbeatThread::start().await.map_err(no_thread)?) } else { None };
+    env.heartbeat_runtime = thread.as_ref().map(|thread| thread.runtime.clone());
+    let engine = EngineHandle::start(env).await?;
+    if let Some(thread) = thread {
+        thread.follow(&engine);
+    }
+    let offset_ms = engine.env().time.offset_ms();
+    if offset_ms.unsigned_abs() > CLOCK_OFF_MS {
+        tracing::warn!(
+            "this machine's clock is {} s {} the store's. Leases, delays and deadlines follow the store's clock, so \
+             work is safe, but the times in this log differ from them. Let both machines follow the same time",
+            (offset_ms.unsigned_abs() + 500) / 1000,
+            if offset_ms > 0 { "behind" } else { "ahead of" }
+        );
+    }
+    Ok((engine, address))
 }
 
 impl std::fmt::Debug for NodeBuilder {
@@ -199,6 +248,7 @@ fn refused(backend: &'static str, error: StoreError) -> EngineError {
 #[derive(Clone, Debug)]
 pub struct Node {
     engine: EngineHandle,
+    cluster_address: Option<String>,
     #[cfg(feature = "sqlite")]
     sqlite: Option<Arc<leasehold_sqlite::SqliteBackend>>,
 }
@@ -228,6 +278,11 @@ impl Node {
     /// The engine, for every operation there is.
     pub fn engine(&self) -> &EngineHandle {
         &self.engine
+    }
+
+    /// Returns the address at which other nodes reach this one, or `None` without a cluster.
+    pub fn cluster_address(&self) -> Option<&str> {
+        self.cluster_address.as_deref()
     }
 
     /// Writes a verified copy of the SQLite store to a new file, while work goes

@@ -5,9 +5,12 @@ use leasehold_actors::EngineHandle;
 use leasehold_actors::fleet::FleetHealth;
 use leasehold_http::{Extras, HealthCheck};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A check that a node serves all of its partitions under a lease that holds,
 /// and that none of its worker fleets has given up.
+///
+/// In a cluster every partition must have a live owner, which may be another node.
 pub fn health_check(engine: EngineHandle) -> HealthCheck {
     Arc::new(move || {
         let engine = engine.clone();
@@ -15,16 +18,40 @@ pub fn health_check(engine: EngineHandle) -> HealthCheck {
     })
 }
 
+/// Returns the value for [`Extras::readiness`], which adds `/livez` and `/readyz` to the router.
+///
+/// A node of a cluster is ready from the moment that it has reached an owner until it leaves. A later outage of the
+/// store or a peer changes nothing, or it would remove all nodes from their load balancer. Any other node is ready
+/// while [`health_check`] passes.
+pub fn readiness_check(engine: EngineHandle) -> HealthCheck {
+    let has_reached = AtomicBool::new(false);
+    let alone = health_check(engine.clone());
+    Arc::new(move || {
+        let Some(report) = engine.cluster_report() else { return alone() };
+        let reaches = report.served > 0 || report.links.iter().any(|link| link.is_up);
+        let verdict = if report.is_leaving {
+            Err("the node is leaving its cluster")
+        } else if report.is_ready && (has_reached.fetch_or(reaches, Ordering::Relaxed) || reaches) {
+            Ok(())
+        } else {
+            Err("the node has reached no owner of partitions yet; `leasehold cluster why` names the cause")
+        };
+        Box::pin(std::future::ready(verdict.map_err(str::to_owned)))
+    })
+}
+
 /// Returns the hooks of a node for [`leasehold_http::router_with`].
 pub fn http_extras(node: &Node) -> Extras {
     let mut extras = Extras::default();
+    extras.homes = node.engine().homes();
     let engine = node.engine().clone();
     extras.store_trouble = Some(Arc::new(move || engine.store_trouble()));
     let engine = node.engine().clone();
     extras.health_details = Some(Arc::new(move || {
-        let loading = Some(engine.loading_partitions()).filter(|count| *count > 0);
-        let detail = loading.map(|count| ("loading_partitions".to_owned(), count.into()));
-        Box::pin(std::future::ready(detail.into_iter().collect()))
+        let unreachable = engine.cluster_report().map_or(0, |report| report.unreachable);
+        let counts = [("loading_partitions", engine.loading_partitions()), ("unreachable_partitions", unreachable)];
+        let details = counts.into_iter().filter(|(_, count)| *count > 0);
+        Box::pin(std::future::ready(details.map(|(name, count)| (name.to_owned(), count.into())).collect()))
     }));
     #[cfg(feature = "sqlite")]
     {
@@ -45,7 +72,11 @@ async fn check(engine: &EngineHandle) -> Result<(), String> {
     if !status.lease_holds {
         return Err("the node's lease does not hold".to_owned());
     }
-    if status.served != status.partitions {
+    if let Some(report) = engine.cluster_report() {
+        if report.free > 0 {
+            return Err(format!("{} partitions have no live owner", report.free));
+        }
+    } else if status.served != status.partitions {
         return Err(format!("{} of {} partitions are served", status.served, status.partitions));
     }
     let unwell = |fleet: &leasehold_actors::fleet::FleetHandle| fleet.status().health == FleetHealth::Unhealthy;

@@ -26,16 +26,18 @@
 //! panic hook or signal handler and registers nothing under a global name, so
 //! that several nodes fit in one process.
 
+pub mod cluster;
 pub mod embed;
 #[cfg(feature = "http")]
 mod health;
+mod heartbeat;
 #[cfg(feature = "http")]
 mod metrics;
 mod runtime;
 
 pub use embed::{Node, NodeBuilder};
 #[cfg(feature = "http")]
-pub use health::{health_check, http_extras};
+pub use health::{health_check, http_extras, readiness_check};
 pub use leasehold_actors::{EngineHandle, EngineOptions, WaitpointKey};
 pub use leasehold_contract as contract;
 pub use leasehold_contract::EngineError;

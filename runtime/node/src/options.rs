@@ -1,6 +1,7 @@
 //! Turns the configuration into the options of the stores, the engine and HTTP.
 
-use crate::config::{Config, Durability, Http, StoreKind, Synchronous, Waitpoints};
+use crate::config::{Cluster, Config, Durability, Http, StoreKind, Synchronous, Waitpoints};
+use leasehold::cluster::Tls;
 use leasehold::{EngineOptions, Node, NodeBuilder, PostgresOptions, RedisOptions, SqliteOptions, WaitpointKey};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::token::SecretHex;
@@ -34,6 +35,12 @@ pub fn guards(http: &Http) -> Result<Guards, String> {
         cors: cors.map_err(|error| format!("http.cors_origins: {error}"))?,
         hosts: hosts.map_err(|error| format!("http.hosts: {error}"))?,
     })
+}
+
+/// Reads the files for TLS between nodes.
+pub fn cluster_tls(cluster: &Cluster) -> Result<Option<Tls>, String> {
+    let read = || Tls::from_files(&cluster.tls_cert, &cluster.tls_key, &cluster.tls_ca);
+    (!cluster.tls_cert.is_empty()).then(read).transpose().map_err(|error| format!("cluster.tls_*: {error}"))
 }
 
 pub fn connection_limits(http: &Http) -> ConnectionLimits {

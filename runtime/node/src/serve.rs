@@ -1,16 +1,17 @@
 //! `leasehold serve`: configuration, store, engine, HTTP; then, when told to
 //! stop, the same in reverse order. Told a second time, it ends at once.
 
+mod cluster;
 mod process;
 
 use crate::config::{Config, ConfigError, StoreKind};
 use crate::options::{self, Guards, NoAddress, ms};
-use leasehold::{Node, health_check, http_extras};
+use leasehold::{Node, NodeBuilder, health_check, http_extras, readiness_check};
 use leasehold_backend::{Clock, SystemClock, SystemEntropy};
 use leasehold_cli::{ServeArgs, output};
 use leasehold_contract::{EngineError, Maintenance};
 use leasehold_core::error::BackendErrorKind;
-use leasehold_http::{HttpOptions, InsecureListener, check_listener, router_with, serve_with};
+use leasehold_http::{HttpOptions, InsecureListener, check_listener, router_with, serve_lingering, serve_with};
 use process::Stop;
 use std::io;
 use std::net::SocketAddr;
@@ -97,11 +98,12 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     let mut extras = http_extras(&node);
     node.engine().label_namespaces(config.metrics.namespaces.clone());
     extras.metrics = Some(leasehold::http_metrics(node.engine().clone()));
+    extras.readiness = Some(readiness_check(node.engine().clone()));
     extras.hosts = hosts;
     extras.body_timeout = ms(config.http.body_timeout_ms);
     let router = router_with(Arc::new(node.engine().clone()), http, extras);
-    log_start(&config, address, file_handles);
-    tell(args, address);
+    log_start(&config, address, node.cluster_address(), file_handles);
+    tell(args, address, node.cluster_address());
     let (running, stopped) = oneshot::channel::<()>();
     let signals = async {
         let signal = stop.next().await;
@@ -111,7 +113,13 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     };
     let work = async {
         let stopped = async move { drop(stopped.await) };
-        let served = serve_with(listener, router, options::connection_limits(&config.http), stopped).await;
+        let mut limits = options::connection_limits(&config.http);
+        let served = if node.cluster_address().is_some() {
+            limits.max_age = Some(cluster::CONNECTION_AGE);
+            serve_lingering(listener, router, limits, stopped, cluster::leave(&node, &config.cluster)).await
+        } else {
+            serve_with(listener, router, limits, stopped).await
+        };
         end(&node, ms(config.node.shutdown_ms)).await;
         served
     };
@@ -130,8 +138,11 @@ async fn open(config: &Config, stop: &mut Stop) -> Result<Option<(TcpListener, N
     let mut logged = String::new();
     let cannot_listen = |error| ServeError::Listen(listen, error);
     let socket = reserve(listen).map_err(cannot_listen)?;
+    let http = socket.local_addr().map_err(cannot_listen)?;
+    let cluster = cluster::listen(&config.cluster, http).await.map_err(ServeError::Setting)?;
     loop {
-        let mut opening = Box::pin(options::builder(config)?.open());
+        let builder = cluster.clone().into_iter().fold(options::builder(config)?, NodeBuilder::cluster);
+        let mut opening = Box::pin(builder.open());
         let opened = tokio::select! {
             opened = &mut opening => opened,
             signal = stop.next() => {
@@ -145,11 +156,12 @@ async fn open(config: &Config, stop: &mut Stop) -> Result<Option<(TcpListener, N
         };
         let cause = match opened {
             Ok(node) => {
-                return match socket.listen(BACKLOG) {
+                let is_welcome = cluster::refuse_outsider(&node).await.map_err(ServeError::Setting);
+                return match is_welcome.and_then(|()| socket.listen(BACKLOG).map_err(cannot_listen)) {
                     Ok(listener) => Ok(Some((listener, node))),
                     Err(error) => {
                         node.shutdown().await;
-                        Err(cannot_listen(error))
+                        Err(error)
                     }
                 };
             }
@@ -179,7 +191,7 @@ fn reserve(address: SocketAddr) -> io::Result<TcpSocket> {
     Ok(socket)
 }
 
-fn log_start(config: &Config, listen: SocketAddr, file_handles: Option<u64>) {
+fn log_start(config: &Config, listen: SocketAddr, cluster: Option<&str>, file_handles: Option<u64>) {
     let store = &config.store;
     // A URL may hold a password.
     let store = match store.kind {
@@ -190,7 +202,7 @@ fn log_start(config: &Config, listen: SocketAddr, file_handles: Option<u64>) {
     };
     let (version, pid, token_required) =
         (env!("CARGO_PKG_VERSION"), std::process::id(), !config.http.token.0.is_empty());
-    tracing::info!(version, pid, store, %listen, token_required, file_handles, "started");
+    tracing::info!(version, pid, store, %listen, cluster, token_required, file_handles, "started");
     if !token_required && !listen.ip().to_canonical().is_loopback() {
         tracing::warn!(%listen, "other machines can reach this server and no token is set");
     }
@@ -201,10 +213,14 @@ fn log_start(config: &Config, listen: SocketAddr, file_handles: Option<u64>) {
 
 /// Says where the server listens, which a program that started it with port 0
 /// cannot know.
-fn tell(args: &ServeArgs, address: SocketAddr) {
+fn tell(args: &ServeArgs, address: SocketAddr, cluster: Option<&str>) {
     let url = format!("http://{address}");
     if args.json {
-        output::json(&serde_json::json!({ "url": url }));
+        let mut told = serde_json::json!({ "url": url });
+        if let Some(cluster) = cluster {
+            told["cluster"] = cluster.into();
+        }
+        output::json(&told);
     } else {
         output::data(&format!("listening on {url}"));
     }

@@ -15,6 +15,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep_until};
@@ -48,15 +49,23 @@ async fn converse(stream: TcpStream, shared: &Shared, exchange: &Arc<Exchange>, 
         tracing::debug!(%error, "a connection keeps delaying small writes");
     }
     let mut socket = Socket::new(stream, shared.idle_timeout);
+    let spread = |age| varied(age, shared.opened.fetch_add(1, Ordering::Relaxed));
+    let retires_at = shared.max_age.and_then(|age| Instant::now().checked_add(spread(age)));
+    let closed = async {
+        Closing::closed(Some(Extension(shared.closing.clone()))).await;
+        if let Some(last_call) = shared.last_call {
+            sleep_until(Instant::now() + last_call).await;
+        }
+    };
     let ended = {
-        let service = service_fn(|request| respond(request, shared, exchange, is_spare));
+        let service = service_fn(|request| respond(request, shared, exchange, is_spare, retires_at));
         let mut builder = http1::Builder::new();
         builder.timer(TokioTimer::new()).header_read_timeout(shared.idle_timeout);
         let mut connection = pin!(builder.serve_connection(TokioIo::new(&mut socket), service));
         tokio::select! {
             biased;
             ended = connection.as_mut() => ended,
-            () = Closing::closed(Some(Extension(shared.closing.clone()))) => {
+            () = closed => {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
@@ -70,6 +79,11 @@ async fn converse(stream: TcpStream, shared: &Shared, exchange: &Arc<Exchange>, 
     }
 }
 
+/// Returns 80 % to 120 % of an age. Connections that opened together get ages far apart.
+fn varied(age: Duration, number: u32) -> Duration {
+    (age / 1000).saturating_mul(800 + number % 401 * 248 % 401)
+}
+
 /// Recognizes the routes that hold a connection until something happens.
 fn may_wait(path: &str) -> bool {
     path.contains("/v1/workers/") || path.ends_with("/wait")
@@ -80,10 +94,13 @@ async fn respond(
     shared: &Shared,
     exchange: &Arc<Exchange>,
     is_spare: bool,
+    retires_at: Option<Instant>,
 ) -> Result<Response, Infallible> {
     let awaits_consent = request.headers().contains_key(EXPECT);
     let mut request = request.map(|body| exchange.begin(body));
-    request.extensions_mut().insert(Closing(shared.closing.0.clone(), shared.closing.1.clone().filter(|_| !is_spare)));
+    // A request that comes while the server lingers may wait until it stops. An answer at once would make workers spin.
+    let interruption = if *shared.leaving.borrow() { &shared.closing.0 } else { &shared.leaving };
+    request.extensions_mut().insert(Closing(interruption.clone(), shared.closing.1.clone().filter(|_| !is_spare)));
     request.extensions_mut().insert(shared.listening);
     let mut response = if is_spare && (may_wait(request.uri().path()) || super::blocks(request.uri())) {
         drop(request);
@@ -93,8 +110,20 @@ async fn respond(
     };
     // Reading would invite a client that sent `Expect: 100-continue` to send the refused body.
     let is_reusable = exchange.end(!awaits_consent && !is_spare).await;
-    if is_spare || !is_reusable || *shared.closing.0.borrow() {
+    if is_spare || !is_reusable || *shared.leaving.borrow() || retires_at.is_some_and(|at| at <= Instant::now()) {
         response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     }
     Ok(response)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ages_spread_over_a_fifth_either_way() {
+        let ages: Vec<_> = (0..401).map(|number| varied(Duration::from_secs(600), number).as_secs()).collect();
+        assert_eq!((ages.iter().min(), ages.iter().max()), (Some(&480), Some(&720)));
+        assert!(ages.windows(2).all(|pair| pair[0].abs_diff(pair[1]) > 60));
+    }
 }

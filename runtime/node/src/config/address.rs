@@ -7,14 +7,19 @@ use std::path::Path;
 
 /// Reads `http.listen`.
 pub fn listen<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SocketAddr, D::Error> {
-    let text = match toml::Value::deserialize(deserializer)? {
-        toml::Value::String(text) => text,
-        other => other.to_string(),
-    };
+    let text = text(deserializer)?;
     parse(&text).map_err(|why| serde::de::Error::custom(format!("{text:?} {why}; write host:port, as 127.0.0.1:7420")))
 }
 
-fn parse(text: &str) -> Result<SocketAddr, String> {
+/// Reads an address as text. A bare port is a number in the file.
+pub fn text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    Ok(match toml::Value::deserialize(deserializer)? {
+        toml::Value::String(text) => text,
+        other => other.to_string(),
+    })
+}
+
+pub fn parse(text: &str) -> Result<SocketAddr, String> {
     let text = text.trim().trim_start_matches("http://").trim_end_matches('/');
     if let Ok(address) = text.parse() {
         return Ok(address);

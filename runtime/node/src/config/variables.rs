@@ -37,7 +37,7 @@ type Settings = BTreeMap<String, Value>;
 /// Applies the variables to a file, given both as a configuration and as a table.
 pub fn apply(
     mut config: Config,
-    mut table: Table,
+    table: &mut Table,
     variables: impl IntoIterator<Item = (OsString, OsString)>,
 ) -> Result<Config, ConfigError> {
     let settings = settings()?;
@@ -71,7 +71,7 @@ pub fn apply(
             )));
         }
         let value = read_as(key, &settings[key], text).map_err(refused)?;
-        set(&mut table, key, value).map_err(refused)?;
+        set(table, key, value).map_err(refused)?;
         config = table.clone().try_into().map_err(|error: toml::de::Error| refused(error.message().to_owned()))?;
     }
     config.store.path = path;
@@ -108,6 +108,8 @@ fn key_of<'a>(name: &str, settings: &'a Settings) -> Result<Option<&'a str>, Str
     if rest.starts_with("TEST_") || !has_section && (name.contains("_SERVICE_") || name.contains("_PORT")) {
         return Ok(None);
     }
+    // Names such as LEASEHOLD_TLS_CERT may belong to a proxy beside a single node.
+    let keys = || keys().filter(|key| name.contains(SEPARATOR) || !key.starts_with("cluster."));
     let synonym = SYNONYMS.iter().find(|(synonym, _)| *synonym == flat).map(|(_, key)| *key);
     match synonym.or_else(|| keys().find(|key| is_shortened(&flat, key))).or_else(|| mistyped(name, keys())) {
         Some(key) => Err(format!("unknown key; did you mean {PREFIX}{}?", spelled(key, SEPARATOR))),
@@ -173,6 +175,7 @@ fn read_as(key: &str, default: &Value, text: &str) -> Result<Value, String> {
     let lower = text.to_ascii_lowercase();
     Ok(match default {
         Value::Integer(_) => Value::Integer(text.parse().map_err(|_| format!("{text:?} is not a whole number"))?),
+        Value::Float(_) => Value::Float(text.parse().map_err(|_| format!("{text:?} is not a number, as 0.5"))?),
         Value::Boolean(_) => Value::Boolean(lower.parse().map_err(|_| format!("{text:?} is neither true nor false"))?),
         // A list may also be written as in the file.
         Value::Array(_) => text.parse().ok().filter(Value::is_array).unwrap_or_else(|| {

@@ -1,0 +1,103 @@
+//! Joins an embedded node to the cluster on its store.
+//!
+//! ```no_run
+//! # #[cfg(feature = "postgres")]
+//! # async fn example() -> Result<(), Box<dyn std::error::Error>> {
+//! use leasehold::{Node, PostgresOptions, cluster};
+//! use std::time::Duration;
+//!
+//! let node = Node::builder()
+//!     .postgres(PostgresOptions::new("postgres://leasehold@db/work"))
+//!     .cluster(cluster::listen("0.0.0.0:7421".parse()?, None).await?)
+//!     .open()
+//!     .await?;
+//! // At the end of the program:
+//! node.engine().leave_cluster(Duration::from_secs(10)).await?;
+//! node.drain(Duration::from_secs(15)).await?;
+//! node.shutdown().await;
+//! # Ok(())
+//! # }
+//! ```
+
+pub use leasehold_actors::cluster::{ClusterOptions, ClusterReport, LinkReport};
+pub use leasehold_link::{Network, Pipes, Tcp, Tls};
+
+use leasehold_backend::{StoreError, StoreResult};
+use leasehold_link::local_address_towards;
+use std::io;
+use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
+use std::sync::Arc;
+
+/// Listens for other nodes, and returns the settings for [`NodeBuilder::cluster`](crate::NodeBuilder::cluster).
+///
+/// Port 0 takes a free port. A node that listens on all interfaces advertises the local address of its route to
+/// the store. Set [`ClusterOptions::address`] to advertise another one.
+///
+/// # Errors
+///
+/// The address cannot be bound.
+pub async fn listen(address: SocketAddr, tls: Option<Tls>) -> io::Result<ClusterOptions> {
+    let tcp = Tcp::bind(address, tls).await?;
+    let bound = tcp.local_addr()?;
+    Ok(ClusterOptions::new(Arc::new(tcp), bound.to_string()))
+}
+
+/// Replaces "all interfaces" in a node's addresses by a host that others can call.
+pub(crate) async fn complete(mut options: ClusterOptions, store_url: Option<String>) -> StoreResult<ClusterOptions> {
+    let anywhere = |text: &str| text.parse::<SocketAddr>().ok().filter(|address| address.ip().is_unspecified());
+    if let Some(bound) = anywhere(&options.address) {
+        let find = move || route_to(store_url.as_deref().and_then(host_of)?, bound);
+        let Ok(Some(ip)) = tokio::task::spawn_blocking(find).await else {
+            return Err(StoreError::refused(format!(
+                "The node listens for other nodes on {bound}, and no route to the store shows its own address. Set \
+                 cluster.advertise to the address that other nodes call."
+            )));
+        };
+        let address = SocketAddr::new(ip, bound.port()).to_string();
+        if ip.is_loopback() {
+            tracing::warn!(address, "only nodes on this machine can reach this one; for others, set cluster.advertise");
+        }
+        if options.label == options.address {
+            options.label.clone_from(&address);
+        }
+        options.address = address;
+    }
+    if let Some(http) = options.http_address.strip_prefix("http://").and_then(anywhere)
+        && let Some((host, _)) = options.address.rsplit_once(':')
+    {
+        options.http_address = format!("http://{host}:{}", http.port());
+    }
+    Ok(options)
+}
+
+/// Returns the first host of a store's URL.
+fn host_of(url: &str) -> Option<&str> {
+    let hosts = url.split_once("://")?.1.split(['/', '?']).next()?.rsplit('@').next()?;
+    let first = hosts.split(',').next()?;
+    let host = first.strip_prefix('[').map_or_else(|| first.split(':').next(), |rest| rest.split(']').next());
+    host.filter(|host| !host.is_empty())
+}
+
+/// Returns the local address of a route to `host` that the listener at `bound` covers.
+fn route_to(host: &str, bound: SocketAddr) -> Option<IpAddr> {
+    // The port plays no part in the route.
+    let mut targets = (host, bound.port()).to_socket_addrs().ok()?.filter(|to| to.is_ipv4() || bound.is_ipv6());
+    targets.find_map(|target| local_address_towards(&target.to_string()).ok())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_host_is_found_in_every_form_of_url() {
+        for (url, host) in [
+            ("postgres://u:p@a:5432,b:5432/db?user=x@y", Some("a")),
+            ("redis://:p@[::1]:6379", Some("::1")),
+            ("rediss://db.internal?x=1", Some("db.internal")),
+            ("postgres:///db?host=/run/postgresql", None),
+        ] {
+            assert_eq!(host_of(url), host);
+        }
+    }
+}
