@@ -4,6 +4,9 @@
 //! engine, and hands its findings over; this asks the server.
 
 mod deep;
+mod leases;
+
+pub use leases::worker_leases;
 
 use crate::connection::DEFAULT_URL;
 use crate::http_client::{ClientError, HttpClient};

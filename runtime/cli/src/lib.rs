@@ -1,7 +1,7 @@
 //! The command line of `leasehold`: one file per subcommand.
 //!
 //! Most subcommands are a client of a running server ([`http_client`]) and
-//! [`run`] carries them out. `serve`, `demo`, `migrate` and the part of `doctor`
+//! [`run`] carries them out. `serve`, `demo`, `migrate`, `cluster` and the part of `doctor`
 //! that looks at the store need the engine; the binary carries those out, and
 //! here are only their arguments.
 //!
@@ -15,6 +15,7 @@ mod backup;
 mod bulk;
 mod call;
 mod cancel;
+mod cluster;
 mod connection;
 mod demo;
 mod derived;
@@ -56,6 +57,7 @@ pub use approve::ApproveArgs;
 pub use backup::BackupArgs;
 pub use bulk::BulkArgs;
 pub use cancel::CancelArgs;
+pub use cluster::{ClusterArgs, ClusterCommand};
 pub use connection::{Configured, Connection, DEFAULT_URL};
 pub use demo::{DemoArgs, DemoWorkerArgs};
 pub use derived::DerivedCommand;
@@ -77,13 +79,14 @@ pub use stats::StatsArgs;
 pub use submit::SubmitArgs;
 pub use table::Table;
 pub use tail::TailArgs;
+pub use time::age;
 pub use wait::WaitArgs;
 pub use waits::{
     CloseWaitpointArgs, ExpireSuspensionArgs, ResumeArgs, SuspendedArgs, WaitpointTokenArgs, WaitpointsArgs,
 };
 pub use workers::WorkersArgs;
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Parser, Subcommand};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -99,9 +102,34 @@ pub struct Cli {
 impl Cli {
     /// Parses the process's arguments, and exits on wrong usage. An empty variable counts as not set.
     pub fn read() -> Self {
-        Self::from_arg_matches(&with_clean_variables(Self::command()).get_matches())
-            .unwrap_or_else(|error| error.exit())
+        read()
     }
+}
+
+/// Durable executions: submit work, run it somewhere, lose none of it.
+#[derive(Debug, Parser)]
+#[command(name = "leasehold", version, arg_required_else_help = true)]
+#[expect(clippy::large_enum_variant, reason = "a process holds one")]
+#[non_exhaustive]
+// Released programs match `Command` exhaustively, so new subcommands that need the engine stand here.
+pub enum Program {
+    /// A subcommand of [`Cli`].
+    #[command(flatten)]
+    Common(Command),
+    /// Show the nodes of a cluster, and steer where its partitions go.
+    #[command(display_order = 4)]
+    Cluster(ClusterArgs),
+}
+
+impl Program {
+    /// Acts as [`Cli::read`], with all subcommands of the binary.
+    pub fn read() -> Self {
+        read()
+    }
+}
+
+fn read<T: Parser>() -> T {
+    T::from_arg_matches(&with_clean_variables(T::command()).get_matches()).unwrap_or_else(|error| error.exit())
 }
 
 /// Removes the blanks, line ends and quotes that `.env` files leave around values, as the server does.

@@ -35,7 +35,7 @@ pub(crate) fn lost(cause: &dyn std::error::Error) {
 }
 
 /// Returns true once the standard output takes no more. A command that follows a feed ends then.
-pub(crate) fn is_closed() -> bool {
+pub fn is_closed() -> bool {
     CLOSED.load(Ordering::Relaxed) || DATA_LOST.load(Ordering::Relaxed)
 }
 

@@ -10,7 +10,7 @@ pub(crate) fn utc(ms: i64) -> String {
 }
 
 /// Formats a span of milliseconds in its largest unit.
-pub(crate) fn age(ms: i64) -> String {
+pub fn age(ms: i64) -> String {
     match ms.max(0) / 1000 {
         seconds @ ..60 => format!("{seconds}s"),
         seconds @ 60..3600 => format!("{}m", seconds / 60),

@@ -10,8 +10,9 @@ mod log;
 mod migrate;
 mod options;
 mod serve;
+mod steer;
 
-use leasehold_cli::{Cli, Command, output};
+use leasehold_cli::{Command, Program, output};
 use std::process::ExitCode;
 
 /// A commit takes some thousand small allocations on one thread that others
@@ -21,7 +22,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let cli = Cli::read();
+    let program = Program::read();
     let runtime = match leasehold::runtime() {
         Ok(runtime) => runtime,
         Err(error) => {
@@ -29,10 +30,15 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
     };
-    output::exit_code(runtime.block_on(dispatch(cli.command)))
+    output::exit_code(runtime.block_on(dispatch(program)))
 }
 
-async fn dispatch(command: Command) -> ExitCode {
+async fn dispatch(program: Program) -> ExitCode {
+    let command = match program {
+        Program::Common(command) => command,
+        Program::Cluster(args) => return steer::run(args).await,
+        _ => unreachable!("the binary and its command line have one version"),
+    };
     match command {
         Command::Serve(args) => serve::run(args).await,
         Command::Demo(args) => demo::run(args).await,

@@ -1,6 +1,7 @@
 //! The part of `leasehold doctor` that looks at the configuration and at the
 //! store, whether a file or a server. Nothing is altered.
 
+mod cluster;
 mod ownership;
 mod postgres;
 mod redis;
@@ -10,7 +11,7 @@ use crate::config::{Config, DEFAULT_FILE, StoreKind};
 use crate::options::{NoAddress, guards, partitions, postgres_options, redis_options};
 use leasehold_backend::{ClockReading, Obstacle, StoreError};
 use leasehold_cli::DoctorArgs;
-use leasehold_cli::doctor::{self, Finding};
+use leasehold_cli::doctor::{self, Finding, Verdict};
 use leasehold_cli::output::{note, printable};
 use leasehold_core::partition::PartitionConfig;
 use std::path::Path;
@@ -40,11 +41,20 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
                 Err(error) => Finding::failure("config", error, "mend it; the server refuses to start"),
             });
             let limit = if args.keys { GIVE_UP_COUNTING_AFTER } else { GIVE_UP_AFTER };
-            findings.extend(within(limit, Box::pin(store(&config, args.keys))).await);
+            let of_store = within(limit, Box::pin(store(&config, args.keys))).await;
+            let store_answers = of_store.iter().all(|found| found.check != "store" || found.verdict == Verdict::Ok);
+            findings.extend(of_store);
             findings.extend(listener(&config));
             let (url, token) = config.http.address();
             args.url = args.url.or(Some(url));
             args.token = args.token.or(token);
+            if let Some(listen) = config.cluster.listen {
+                findings.push(cluster::listener(&config.cluster, listen));
+                if store_answers {
+                    findings.extend(Box::pin(cluster::members(&config)).await);
+                    findings.push(Box::pin(doctor::worker_leases(&args, config.node.lease_ms.get().into())).await);
+                }
+            }
         }
         Err(error) => {
             let remedy = "mend it; cluster.toml of the distribution has every key with its default";
@@ -151,7 +161,6 @@ fn counts(of: PartitionConfig) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use leasehold_cli::doctor::Verdict;
     use leasehold_core::time::TimestampMs;
 
     #[tokio::test(start_paused = true)]

@@ -2,6 +2,7 @@
 //! of them, and how it brings them up to date. Each test has servers of its
 //! own.
 
+mod cluster;
 mod deep;
 mod fixtures;
 mod impostor;

@@ -1,0 +1,43 @@
+//! Compares the leases of workers with the lease of a node in a cluster.
+
+use super::{DoctorArgs, Finding};
+use crate::connection::DEFAULT_URL;
+use crate::http_client::HttpClient;
+use leasehold_contract::{ListWorkers, Reads, WorkerEntry, Workers};
+use std::time::Duration;
+
+const CHECK: &str = "worker leases";
+
+/// The workers whose lease is read.
+const SAMPLE: usize = 32;
+
+const DEADLINE: Duration = Duration::from_secs(3);
+
+/// Warns of a worker whose lease may lapse while the partitions of a crashed node have no owner.
+///
+/// A lease shows only while its worker runs an execution.
+pub async fn worker_leases(args: &DoctorArgs, node_lease_ms: u64) -> Finding {
+    let least_ms = node_lease_ms.saturating_mul(3);
+    let rule = format!("at least {least_ms} ms, 3 times node.lease_ms");
+    match tokio::time::timeout(DEADLINE, shortest(args)).await.ok().flatten() {
+        Some((ms, worker)) if ms < least_ms => Finding::warning(
+            CHECK,
+            format!("worker {worker} has a lease of about {ms} ms, so a node's crash can repeat its executions"),
+            format!("give workers a lease of {rule}, or shorten that"),
+        ),
+        Some((ms, _)) => Finding::ok(CHECK, format!("the shortest seen is about {ms} ms; they should be {rule}")),
+        None => Finding::ok(CHECK, format!("none seen; they should be {rule}")),
+    }
+}
+
+async fn shortest(args: &DoctorArgs) -> Option<(u64, String)> {
+    let client = HttpClient::new(args.url.as_deref().unwrap_or(DEFAULT_URL), args.token.as_deref()).ok()?;
+    let engine = &client.trusting(args.ca_file.as_deref()).ok()?.into_engine();
+    let workers = engine.list_workers(ListWorkers { namespace: None, lane_id: None, cursor: None, limit: None });
+    let lease_of = |worker: WorkerEntry| async move {
+        let lease = engine.describe_execution(*worker.running.last()?).await.ok()??.current_lease?;
+        Some((lease.expires_at.since(lease.last_heartbeat_at?), worker.worker_id.to_string()))
+    };
+    let busy = workers.await.ok()?.items.into_iter().filter(|worker| !worker.running.is_empty());
+    futures::future::join_all(busy.take(SAMPLE).map(lease_of)).await.into_iter().flatten().min()
+}

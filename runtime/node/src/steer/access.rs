@@ -1,0 +1,137 @@
+//! Opens the store of a cluster without creating or upgrading it, and calls its nodes.
+
+use super::SteerError;
+use crate::config::{Config, StoreKind};
+use crate::options::{cluster_tls, partitions, postgres_options, redis_options};
+use leasehold::cluster::{ClusterReport, Tcp};
+use leasehold_actors::cluster::REPORT_ROUTE;
+use leasehold_backend::{Backend, Entropy, Membership, Obstacle, Setting, StoreError, SystemClock, SystemEntropy};
+use leasehold_contract::EngineResult;
+use leasehold_core::ids::NodeId;
+use leasehold_core::partition::PartitionConfig;
+use leasehold_core::wire;
+use leasehold_link::{Endpoint, Lane, Link};
+use leasehold_postgres::{PostgresBackend, inspect as postgres};
+use leasehold_redis::{RedisBackend, inspect as redis};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+const STORE_PATIENCE: Duration = Duration::from_secs(8);
+
+/// Exceeds the time that a link has to connect, whose error names the cause.
+const NODE_PATIENCE: Duration = Duration::from_millis(2500);
+
+/// An open store, with all that a call to its nodes needs.
+pub struct Access {
+    backend: Box<dyn Backend>,
+    /// The store's counts, whatever the configuration has.
+    pub partitions: PartitionConfig,
+    /// Its secret is empty if the store's applies.
+    endpoint: Endpoint,
+}
+
+/// Bounds calls to the store.
+pub async fn in_time<T, E: Into<SteerError>>(calls: impl Future<Output = Result<T, E>>) -> Result<T, SteerError> {
+    let late = |_| StoreError::busy(format!("the store has not answered within {} s", STORE_PATIENCE.as_secs()));
+    timeout(STORE_PATIENCE, calls).await.map_err(late)?.map_err(Into::into)
+}
+
+fn unusable(obstacle: Option<Obstacle>) -> SteerError {
+    let missing = "the configured store is not set up, so it has no cluster; give this command the settings of a node";
+    obstacle.map_or_else(|| SteerError::Refused(missing.to_owned()), |obstacle| StoreError::from(obstacle).into())
+}
+
+fn outdated() -> SteerError {
+    SteerError::Refused(
+        "the store is older than this program, and this command upgrades nothing; use the nodes' program, or run \
+         `leasehold migrate`"
+            .to_owned(),
+    )
+}
+
+impl Access {
+    pub async fn open(config: &Config) -> Result<Self, SteerError> {
+        in_time(Box::pin(Self::connect(config))).await
+    }
+
+    async fn connect(config: &Config) -> Result<Self, SteerError> {
+        let tls = cluster_tls(&config.cluster).map_err(SteerError::Refused)?;
+        let asked = partitions(config);
+        let (backend, store, partitions): (Box<dyn Backend>, _, _) = match config.store.kind {
+            StoreKind::Postgres => {
+                let options = postgres_options(config)?;
+                let report = postgres::inspect(options.clone()).await?;
+                let postgres::Contents::Store { store_id, partitions, .. } = report.contents else {
+                    return Err(unusable(report.obstacle(&asked)));
+                };
+                if report.upgrade.is_some() {
+                    return Err(outdated());
+                }
+                (Box::new(PostgresBackend::open(options).await?), store_id, partitions)
+            }
+            StoreKind::Redis => {
+                let options = redis_options(config)?;
+                let report = redis::inspect(options.clone(), &asked, false).await?;
+                let redis::Contents::Store { store_id, partitions, .. } = report.contents else {
+                    return Err(unusable(report.obstacle(&asked)));
+                };
+                if report.upgrade.is_some() || report.functions.iter().any(|found| found.own == redis::Own::Missing) {
+                    return Err(outdated());
+                }
+                let backend: Box<dyn Backend> = Box::new(RedisBackend::open(options).await?);
+                // The store and its library are current, so this only reads.
+                backend.prepare(&partitions).await?;
+                (backend, store_id, partitions)
+            }
+            StoreKind::Sqlite | StoreKind::Memory => {
+                return Err(SteerError::Refused(
+                    "store.kind: only \"postgres\" and \"redis\" have a cluster; give this command the settings of a \
+                     node, with --config or its variables"
+                        .to_owned(),
+                ));
+            }
+        };
+        let entropy = Arc::new(SystemEntropy::default());
+        let endpoint = Endpoint {
+            network: Arc::new(Tcp::outbound(tls)),
+            clock: Arc::new(SystemClock::default()),
+            node: entropy.uuid().into(),
+            entropy,
+            store,
+            secret: config.cluster.secret.0.as_bytes().into(),
+        };
+        Ok(Self { backend, partitions, endpoint })
+    }
+
+    pub fn store(&self) -> &dyn Membership {
+        self.backend.membership().expect("a store on a server has a membership")
+    }
+
+    /// Returns this command's end of links.
+    pub async fn endpoint(&self) -> Result<Endpoint, SteerError> {
+        let mut endpoint = self.endpoint.clone();
+        if endpoint.secret.is_empty() {
+            endpoint.secret = in_time(self.store().read_setting(Setting::Secret)).await?.unwrap_or_default().into();
+        }
+        Ok(endpoint)
+    }
+
+    pub async fn close(self) {
+        drop(timeout(STORE_PATIENCE, self.backend.close()).await);
+    }
+}
+
+/// Returns a link to a node.
+pub fn link(endpoint: &Endpoint, node: NodeId, address: &str) -> Link {
+    Link::new(endpoint.clone(), node, address.to_owned(), NODE_PATIENCE)
+}
+
+/// Returns a node's report, or the cause of its silence.
+pub async fn report(link: &Link) -> Result<ClusterReport, String> {
+    let request = wire::encode(&BTreeMap::<u8, u8>::new()).map_err(|error| error.to_string())?;
+    let answer = timeout(NODE_PATIENCE, link.call(Lane::Control, REPORT_ROUTE, request)).await;
+    let answer = answer.map_err(|_| "it is frozen or overloaded")?.map_err(|failure| failure.to_string())?;
+    wire::decode_answer::<EngineResult<ClusterReport>>(&answer).and_then(|it| it).map_err(|error| error.to_string())
+}

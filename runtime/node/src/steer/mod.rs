@@ -1,0 +1,120 @@
+//! `leasehold cluster`: shows a cluster and stores its operators' wishes.
+//!
+//! The store names the members, the owners and the wishes. Each node adds its own report over the link, if it
+//! answers. A wish takes effect with the nodes' next heartbeat.
+
+mod access;
+mod show;
+mod view;
+mod why;
+mod wish;
+
+pub use access::Access;
+pub use view::{Asking, View};
+pub use why::troubles;
+
+use crate::config::{Config, ConfigError};
+use crate::options::NoAddress;
+use leasehold_backend::{Clock, StoreError, SystemClock};
+use leasehold_cli::{ClusterArgs, ClusterCommand, output};
+use serde_json::{Value, json};
+use std::io::IsTerminal;
+use std::process::ExitCode;
+use std::time::Duration;
+use thiserror::Error;
+
+const WATCH_EVERY: Duration = Duration::from_secs(2);
+
+/// Moves the cursor home and clears the terminal.
+const CLEAR: &str = "\x1b[H\x1b[2J";
+
+/// The cause of a failed command.
+#[derive(Debug, Error)]
+pub enum SteerError {
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error(transparent)]
+    NoAddress(#[from] NoAddress),
+    #[error("{}", crate::doctor::cause(.0))]
+    Store(#[from] StoreError),
+    #[error("{0}")]
+    Refused(String),
+    #[error("{0}")]
+    Usage(&'static str),
+    #[error("{0}")]
+    GivenUp(String),
+}
+
+/// A result in its form for people and for programs. The text is safe for a terminal.
+struct Shown {
+    text: String,
+    json: Value,
+}
+
+impl Shown {
+    fn print(&self, as_json: bool) {
+        if as_json { output::json(&self.json) } else { output::data(&self.text) }
+    }
+}
+
+impl SteerError {
+    fn print(&self, as_json: bool) {
+        let text = self.to_string();
+        output::note(&if as_json {
+            json!({ "error": text }).to_string()
+        } else {
+            format!("error: {}", output::printable(&text))
+        });
+    }
+}
+
+/// Carries a subcommand out.
+pub async fn run(args: ClusterArgs) -> ExitCode {
+    let Err(error) = Box::pin(steer(&args)).await else { return ExitCode::SUCCESS };
+    error.print(args.json);
+    match error {
+        SteerError::Usage(_) => 2.into(),
+        SteerError::GivenUp(_) => 3.into(),
+        _ => ExitCode::FAILURE,
+    }
+}
+
+type Layout = fn(&View) -> Shown;
+
+async fn steer(args: &ClusterArgs) -> Result<(), SteerError> {
+    let command = args.command.as_ref().unwrap_or(&ClusterCommand::Nodes);
+    let look: Option<(Asking, Layout)> = match command {
+        ClusterCommand::Nodes => Some((Asking::Rates, show::nodes)),
+        ClusterCommand::Partitions => Some((Asking::Nobody, show::partitions)),
+        ClusterCommand::Why => Some((Asking::Reports, why::why)),
+        _ if args.watch => return Err(SteerError::Usage("--watch goes with nodes, partitions and why")),
+        _ => None,
+    };
+    let config = Config::load(args.config.as_deref(), std::env::vars_os())?;
+    let access = Access::open(&config).await?;
+    let ended = match look {
+        Some((asking, layout)) if args.watch => {
+            watch(&access, asking, layout, args.json).await;
+            Ok(())
+        }
+        Some((asking, layout)) => View::read(&access, asking).await.map(|view| layout(&view).print(args.json)),
+        None => wish::store(&access, command).await.map(|shown| shown.print(args.json)),
+    };
+    access.close().await;
+    ended
+}
+
+/// Repeats a view until the output is closed. It outlasts an outage of the store.
+async fn watch(access: &Access, asking: Asking, layout: Layout, as_json: bool) {
+    let (clock, is_terminal) = (SystemClock::default(), std::io::stdout().is_terminal());
+    while !output::is_closed() {
+        let next = clock.monotonic() + WATCH_EVERY;
+        match View::read(access, asking).await.map(|view| layout(&view)) {
+            Ok(Shown { text, json }) => {
+                Shown { text: format!("{}{text}\n", if is_terminal { CLEAR } else { "" }), json }.print(as_json);
+            }
+            Err(error) => error.print(as_json),
+        }
+        clock.sleep_until(next).await;
+    }
+}

@@ -1,0 +1,135 @@
+//! Lays out the nodes and the partitions of a cluster.
+
+use super::Shown;
+use super::view::{Member, View, short, spelled};
+use leasehold::cluster::ClusterReport;
+use leasehold_cli::output::printable;
+use leasehold_cli::{Table, age};
+use serde_json::{Value, json};
+
+const HEADINGS: [&str; 14] = [
+    "NODE",
+    "LABEL",
+    "ADDRESS",
+    "ZONE",
+    "UP",
+    "STATE",
+    "LEASE",
+    "PARTS",
+    "SHARE",
+    "MOVING",
+    "ROWS/S",
+    "COMMIT p99",
+    "FORWARDED/S",
+    "VERSION",
+];
+
+fn add_row(table: &mut Table, cells: &[Option<String>]) {
+    table.row(cells.iter().map(|cell| cell.as_deref().filter(|text| !text.is_empty()).unwrap_or("-")));
+}
+
+/// Formats thousandths with one decimal.
+pub fn tenths(thousandths: u64, unit: &str) -> String {
+    format!("{}.{} {unit}", thousandths / 1000, thousandths % 1000 / 100)
+}
+
+pub(super) fn nodes(view: &View) -> Shown {
+    let mut table = Table::new(HEADINGS);
+    for member in &view.members {
+        add_row(&mut table, &cells(view, member));
+    }
+    let (total, free) = (view.config.all().count(), view.table.free().count());
+    let moving = view.reports().map(|report| report.moving_out).sum::<usize>().min(total - free);
+    let served = total - free - moving;
+    let cards = view.members.iter().filter_map(Member::live_card);
+    let (links, record) = (cards.clone().count() * cards.clone().count().saturating_sub(1), cards.map(|it| it.record));
+    let is_live = |node| view.member(node).is_some_and(|member| member.live_card().is_some());
+    let up = view.reports().flat_map(|report| &report.links).filter(|link| link.is_up && is_live(link.node)).count();
+    let record = record.min();
+
+    let mut summary = vec![format!("partitions  {total}: {served} served, {moving} moving, {free} free")];
+    summary.push(format!("links  {up} of {links}"));
+    summary.extend(record.map(|version| format!("all read record version {version}")));
+    let mut lines = vec![if view.members.is_empty() { "no node runs".to_owned() } else { table.to_string() }];
+    lines.push(summary.join("    "));
+    lines.extend(view.wishes.hold.iter().map(|hold| printable(&format!("held by {}: \"{}\"", hold.by, hold.reason))));
+    if !super::troubles(view).is_empty() {
+        lines.push("something is wrong; `leasehold cluster why` names it".to_owned());
+    }
+    let json = json!({
+        "nodes": view.members.iter().map(|member| fields(view, member)).collect::<Vec<_>>(),
+        "partitions": { "total": total, "served": served, "moving": moving, "free": free },
+        "links": { "up": up, "total": links },
+        "balanced": free == 0 && view.table.is_balanced(),
+        "record_version": record,
+        "hold": view.wishes.hold,
+    });
+    Shown { text: lines.join("\n"), json }
+}
+
+fn moving(report: &ClusterReport) -> String {
+    let ways = [(report.moving_in, "in"), (report.moving_out, "out")].into_iter().filter(|(count, _)| *count > 0);
+    ways.map(|(count, way)| format!("{count} {way}")).collect::<Vec<_>>().join(", ")
+}
+
+fn cells(view: &View, member: &Member) -> [Option<String>; HEADINGS.len()] {
+    let (card, report) = (member.card.as_ref(), member.report.as_ref());
+    [
+        Some(short(member.node)),
+        card.map(|card| card.label.clone()),
+        card.map(|card| card.address.clone()),
+        card.map(|card| card.zone.clone()),
+        card.map(|card| age(view.now.0.saturating_sub(card.started_at.0))),
+        Some(view.state(member).to_owned()),
+        Some(tenths(member.lease_ms, "s")),
+        Some(view.owned(member.node).to_string()),
+        Some(view.table.share(member.node).to_string()),
+        report.map(moving),
+        member.rates.map(|[rows, _]| rows.to_string()),
+        report.and_then(|report| report.commit_p99_us).map(|us| tenths(us, "ms")),
+        member.rates.map(|[_, forwarded]| forwarded.to_string()),
+        card.map(|card| card.version.clone()),
+    ]
+}
+
+fn fields(view: &View, member: &Member) -> Value {
+    let (card, report) = (member.card.as_ref(), member.report.as_ref());
+    json!({
+        "node": member.node,
+        "label": card.map(|card| &card.label),
+        "address": card.map(|card| &card.address),
+        "http_address": card.map(|card| &card.http_address),
+        "zone": card.map(|card| &card.zone),
+        "weight": card.map(|card| card.weight),
+        "version": card.map(|card| &card.version),
+        "up_ms": card.map(|card| view.now.since(card.started_at)),
+        "state": view.state(member),
+        "lease_ms": member.lease_ms,
+        "partitions": view.owned(member.node),
+        "share": view.table.share(member.node),
+        "moving_in": report.map(|report| report.moving_in),
+        "moving_out": report.map(|report| report.moving_out),
+        "rows_per_s": member.rates.map(|[rows, _]| rows),
+        "forwarded_per_s": member.rates.map(|[_, forwarded]| forwarded),
+        "commit_p99_us": report.and_then(|report| report.commit_p99_us),
+        "settles_in_ms": report.map(|report| report.settles_in_ms),
+        "links": report.map(|report| &report.links),
+        "trouble": member.silence,
+    })
+}
+
+pub(super) fn partitions(view: &View) -> Shown {
+    let (mut table, mut items) = (Table::new(["PARTITION", "STATE", "NODE", "LABEL", "EPOCH", "PIN"]), Vec::new());
+    for partition in view.config.all() {
+        let owner = view.owners.get(&partition);
+        let member = owner.and_then(|owner| view.member(owner.node)).filter(|member| member.lease_ms > 0);
+        let (node, label) = (member.map(|it| it.node), member.and_then(Member::live_card).map(|card| &card.label));
+        let (name, state) = (spelled(partition), if member.is_some() { "owned" } else { "free" });
+        let (epoch, pin) = (owner.map(|owner| owner.epoch), view.wishes.pins.get(&partition.number()));
+        items
+            .push(json!({"partition": name, "state": state, "node": node, "label": label, "epoch": epoch, "pin": pin}));
+        let epoch = epoch.map(|epoch| epoch.to_string());
+        add_row(&mut table, &[Some(name), Some(state.into()), node.map(short), label.cloned(), epoch, pin.cloned()]);
+    }
+    Shown { text: table.to_string(), json: json!({ "partitions": items }) }
+}

@@ -1,0 +1,174 @@
+//! Reads the state of a cluster at one moment.
+
+use super::SteerError;
+use super::access::{Access, in_time, link, report};
+use leasehold::cluster::ClusterReport;
+use leasehold_actors::cluster::placement::{self, Seat, Table};
+use leasehold_actors::cluster::{Card, Wishes};
+use leasehold_backend::Owner;
+use leasehold_core::ids::NodeId;
+use leasehold_core::partition::{Partition, PartitionConfig};
+use leasehold_core::time::TimestampMs;
+use leasehold_link::Endpoint;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The time between the two reports that give a node's rates.
+const RATE_WINDOW: Duration = Duration::from_millis(500);
+
+/// The digits of a node's id that are shown.
+const SHORT_DIGITS: usize = 8;
+
+/// The part that the nodes add to a view.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Asking {
+    Nobody,
+    Reports,
+    Rates,
+}
+
+/// A node that is not buried.
+pub struct Member {
+    pub node: NodeId,
+    pub card: Option<Card>,
+    /// The rest of its lease; 0 once that has lapsed.
+    pub lease_ms: u64,
+    pub report: Option<ClusterReport>,
+    /// The cause if it was asked and has not answered.
+    pub silence: Option<String>,
+    /// Its committed rows and forwarded commands per second.
+    pub rates: Option<[u64; 2]>,
+}
+
+/// A cluster at one moment.
+pub struct View {
+    pub now: TimestampMs,
+    pub config: PartitionConfig,
+    /// The oldest first.
+    pub members: Vec<Member>,
+    pub owners: BTreeMap<Partition, Owner>,
+    pub wishes: Wishes,
+    /// The placement among the live members.
+    pub table: Table,
+}
+
+pub fn short(node: NodeId) -> String {
+    node.to_string().chars().take(SHORT_DIGITS).collect()
+}
+
+/// Returns a partition as the commands take it.
+pub fn spelled(partition: Partition) -> String {
+    format!("{}:{}", partition.family.prefix(), partition.index)
+}
+
+impl Member {
+    /// Returns its card while its lease holds.
+    pub fn live_card(&self) -> Option<&Card> {
+        self.card.as_ref().filter(|_| self.lease_ms > 0)
+    }
+
+    /// Returns its name in a sentence.
+    pub fn name(&self) -> String {
+        let id = short(self.node);
+        self.card.as_ref().map_or_else(|| format!("node {id}"), |card| format!("node {id} ({})", card.label))
+    }
+
+    async fn ask(&mut self, endpoint: &Endpoint, asking: Asking) {
+        let Some(card) = self.live_card() else { return };
+        let (link, clock) = (link(endpoint, self.node, &card.address), &endpoint.clock);
+        let mut answer = report(&link).await;
+        if let (Ok(first), Asking::Rates) = (answer.clone(), asking) {
+            let began = clock.monotonic();
+            clock.sleep(RATE_WINDOW).await;
+            answer = report(&link).await;
+            let ms = (clock.monotonic().saturating_sub(began).as_millis() as u64).max(1);
+            let rate = |from: u64, to: u64| to.saturating_sub(from) * 1000 / ms;
+            let rates = |last: &ClusterReport| [rate(first.rows, last.rows), rate(first.forwarded, last.forwarded)];
+            self.rates = answer.as_ref().ok().map(rates);
+        }
+        self.silence = answer.as_ref().err().cloned();
+        self.report = answer.ok();
+    }
+}
+
+impl View {
+    pub async fn read(access: &Access, asking: Asking) -> Result<Self, SteerError> {
+        // In this order an owner is missing in the roster only if it is gone.
+        let owners = in_time(access.store().owners()).await?;
+        let roster = in_time(access.store().roster()).await?;
+        let owners: BTreeMap<_, _> = owners.into_iter().map(|owner| (owner.partition, owner)).collect();
+        // The nodes ignore unreadable wishes too, and the next change replaces them.
+        let wishes = Wishes::decode(roster.wishes.as_deref()).unwrap_or_default();
+        let member = |one: &leasehold_backend::Member| Member {
+            node: one.row.node,
+            card: one.card.as_deref().and_then(Card::decode),
+            lease_ms: one.row.expires_at.since(roster.now),
+            report: None,
+            silence: None,
+            rates: None,
+        };
+        let mut members: Vec<_> = roster.members.iter().map(member).collect();
+        let live = members.iter().filter(|one| one.lease_ms > 0);
+        let seats = live.map(|one| (one.node, Seat::of(one.node, one.card.as_ref(), &wishes))).collect();
+        let pins = placement::pins(&wishes, members.iter().filter_map(|one| Some((one.node, one.live_card()?))));
+        let table = Table::new(&access.partitions, seats, |at| owners.get(&at).map(|owner| owner.node), pins);
+        members.sort_by_key(|one| one.card.as_ref().map(|card| card.started_at));
+        if asking != Asking::Nobody {
+            let endpoint = access.endpoint().await?;
+            futures::future::join_all(members.iter_mut().map(|one| one.ask(&endpoint, asking))).await;
+        }
+        Ok(Self { now: roster.now, config: access.partitions, members, owners, wishes, table })
+    }
+
+    pub fn member(&self, node: NodeId) -> Option<&Member> {
+        self.members.iter().find(|one| one.node == node)
+    }
+
+    /// Counts the partitions that the store lists for a node.
+    pub fn owned(&self, node: NodeId) -> usize {
+        self.owners.values().filter(|owner| owner.node == node).count()
+    }
+
+    pub fn is_sharing(&self, node: NodeId) -> bool {
+        matches!(self.table.seat(node), Some(Seat::Sharing(_)))
+    }
+
+    pub fn reports(&self) -> impl Iterator<Item = &ClusterReport> {
+        self.members.iter().filter_map(|one| one.report.as_ref())
+    }
+
+    /// Returns the word for a member's state.
+    pub fn state(&self, member: &Member) -> &'static str {
+        let is_drained = self.wishes.drained.contains(&member.node);
+        match &member.card {
+            _ if member.lease_ms == 0 => "lapsed",
+            None => "outside",
+            Some(card) if card.leaving => "leaving",
+            Some(_) if is_drained && self.owned(member.node) > 0 => "draining",
+            Some(_) if is_drained => "drained",
+            Some(_) if member.silence.is_some() => "silent",
+            Some(card) if card.weight <= 0.0 => "forwarding",
+            Some(_) => "serving",
+        }
+    }
+
+    /// Finds the live member with this label, address or start of an id.
+    pub fn find(&self, name: &str) -> Result<(&Member, &Card), SteerError> {
+        let live = self.members.iter().filter_map(|one| Some((one, one.live_card()?)));
+        let (name, start) = (name.trim(), name.trim().to_ascii_lowercase());
+        let mut found: Vec<_> = live.clone().filter(|(_, card)| card.label == name || card.address == name).collect();
+        if found.is_empty() && !start.is_empty() {
+            found.extend(live.filter(|(one, _)| one.node.to_string().starts_with(&start)));
+        }
+        match found[..] {
+            [one] => Ok(one),
+            [] => Err(SteerError::Refused(format!(
+                "no live node has the label, address or id {name:?}; `leasehold cluster` lists them"
+            ))),
+            _ => {
+                let ids: Vec<_> = found.iter().map(|(one, _)| short(one.node)).collect();
+                Err(SteerError::Refused(format!("{name:?} names several nodes; give one id: {}", ids.join(", "))))
+            }
+        }
+    }
+}

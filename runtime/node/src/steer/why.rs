@@ -1,0 +1,84 @@
+//! Names all that keeps a cluster from being balanced and connected.
+
+use super::Shown;
+use super::show::tenths;
+use super::view::{Member, View, spelled};
+use leasehold_cli::output::printable;
+use leasehold_core::partition::Partition;
+use serde_json::json;
+
+/// One cause: a word for programs and a sentence for people.
+type Reason = (&'static str, String);
+
+/// Returns the causes that are faults.
+pub fn troubles(view: &View) -> Vec<Reason> {
+    let mut reasons = Vec::new();
+    let free = view.table.free().count();
+    if free > 0 {
+        let next = if view.members.iter().any(|member| view.is_sharing(member.node)) {
+            "live nodes take them within 2 s"
+        } else {
+            "no node can take them; start one with cluster.listen and a weight above 0, or undo a drain"
+        };
+        reasons.push(("free", format!("{free} partitions have no live owner: {next}")));
+    }
+    for member in &view.members {
+        let name = member.name();
+        if member.lease_ms == 0 {
+            reasons.push(("lapsed", format!("the lease of {name} has lapsed: it has crashed or lost the store")));
+        } else if member.card.is_none() {
+            let cause = "it has no cluster.listen, or an older program. Others cannot reach its partitions";
+            reasons.push(("outside", format!("{name} is outside the cluster: {cause}")));
+        }
+        let silence = member.silence.iter();
+        reasons.extend(silence.map(|cause| ("silent", format!("{name} does not answer this command: {cause}"))));
+        for link in member.report.iter().flat_map(|report| &report.links) {
+            if let Some((peer, cause)) = view.member(link.node).zip(link.trouble.as_ref()) {
+                reasons.push(("link", format!("{name} cannot reach {}: {cause}", peer.name())));
+            }
+        }
+    }
+    reasons
+}
+
+/// Returns the causes that operators have chosen, or that pass by themselves.
+fn waits(view: &View) -> Vec<Reason> {
+    let hold = view.wishes.hold.iter();
+    let mut reasons: Vec<_> = hold.map(|hold| ("held", format!("held by {}: \"{}\"", hold.by, hold.reason))).collect();
+    let has_heir = view.members.iter().any(|member| view.is_sharing(member.node));
+    for member in view.members.iter().filter(|member| member.live_card().is_some() && !view.is_sharing(member.node)) {
+        let (owned, state) = (view.owned(member.node), view.state(member));
+        let stuck = if has_heir || owned == 0 { "" } else { ", which no node can take" };
+        reasons.push(("no_share", format!("{} is {state} and has {owned} partitions{stuck}", member.name())));
+    }
+    for (number, label) in &view.wishes.pins {
+        let Some(partition) = Partition::from_number((*number).into()) else { continue };
+        let has_label = |member: &&Member| member.live_card().is_some_and(|card| card.label == *label);
+        if !view.members.iter().filter(has_label).any(|member| view.is_sharing(member.node)) {
+            let name = spelled(partition);
+            reasons.push(("pin", format!("the pin of {name} waits for a node with the label {label} and a share")));
+        }
+    }
+    let settles_in_ms = view.reports().map(|report| report.settles_in_ms).max().unwrap_or(0);
+    if settles_in_ms > 0 && !view.table.is_balanced() {
+        let time = tenths(settles_in_ms, "s");
+        reasons.push(("settling", format!("settling for {time}: a node came or went (cluster.settle_ms)")));
+    }
+    let moving: usize = view.reports().map(|report| report.moving_out).sum();
+    if moving > 0 {
+        reasons.push(("moving", format!("{moving} partitions are moving")));
+    }
+    reasons
+}
+
+pub(super) fn why(view: &View) -> Shown {
+    let is_balanced = view.table.is_balanced() && view.table.free().next().is_none();
+    let mut reasons = [troubles(view), waits(view)].concat();
+    if reasons.is_empty() && !is_balanced {
+        reasons.push(("moving", "nothing is in the way; moves begin with the next heartbeat".to_owned()));
+    }
+    let mut lines = vec![if is_balanced { "balanced" } else { "not balanced" }.to_owned()];
+    lines.extend(reasons.iter().map(|(_, text)| format!("  {}", printable(text))));
+    let reasons: Vec<_> = reasons.iter().map(|(kind, text)| json!({ "kind": kind, "text": text })).collect();
+    Shown { text: lines.join("\n"), json: json!({ "balanced": is_balanced, "reasons": reasons }) }
+}
