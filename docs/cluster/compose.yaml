@@ -1,0 +1,43 @@
+# Three nodes on one PostgreSQL server. docs/cluster.md explains the image.
+#
+#   export TOKEN=$(openssl rand -hex 16) PASSWORD=$(openssl rand -hex 16)
+#   docker compose up -d
+#   docker compose exec node1 leasehold cluster
+
+x-node: &node
+  image: leasehold
+  command: [leasehold, serve]
+  restart: unless-stopped
+  depends_on: [postgres]
+  stop_grace_period: 40s
+  environment:
+    LEASEHOLD_STORE__KIND: "postgres"
+    LEASEHOLD_STORE__POSTGRES__URL: "postgres://leasehold:${PASSWORD:?}@postgres:5432/leasehold"
+    LEASEHOLD_HTTP__LISTEN: "0.0.0.0:7420"
+    LEASEHOLD_HTTP__TOKEN: "${TOKEN:?}"
+    LEASEHOLD_CLUSTER__LISTEN: "0.0.0.0:7421"
+
+services:
+  # The host's name is the node's label.
+  node1:
+    <<: *node
+    hostname: node1
+    ports: ["127.0.0.1:7431:7420"]
+  node2:
+    <<: *node
+    hostname: node2
+    ports: ["127.0.0.1:7432:7420"]
+  node3:
+    <<: *node
+    hostname: node3
+    ports: ["127.0.0.1:7433:7420"]
+  postgres:
+    image: postgres:17
+    restart: unless-stopped
+    environment:
+      POSTGRES_USER: leasehold
+      POSTGRES_PASSWORD: "${PASSWORD:?}"
+    volumes: ["store:/var/lib/postgresql/data"]
+
+volumes:
+  store:
