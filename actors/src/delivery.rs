@@ -10,10 +10,17 @@ use leasehold_contract::{EngineResult, Task};
 use leasehold_core::command::{CommandSource, Delay};
 use leasehold_core::error::EngineError;
 use leasehold_core::partition::Partition;
+use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
 /// Bytes of payloads, tags and suspensions in the answer to one poll.
 const POLL_BYTES_MAX: usize = 16 << 20;
+
+/// Maximum time that received tasks wait for claims still in flight.
+pub(crate) const CLAIMS_WAIT: Duration = Duration::from_millis(100);
+
+/// The same for a poll that does not wait for work. All of its claims are still in flight at that point.
+pub(crate) const IMMEDIATE_CLAIMS_WAIT: Duration = Duration::from_secs(1);
 
 /// Counts the leading tasks that fit into the answer to one poll.
 pub(crate) fn count_fitting(tasks: &[Task]) -> usize {

@@ -6,7 +6,7 @@ use super::protocol::{
     OrderFleets, Ping, PingData, ReadHeads, Reload, Report, Request, ToActor, Want, Watch,
 };
 use super::{demand, moves, news, relay};
-use crate::engine::elsewhere;
+use crate::engine::for_peers;
 use crate::messages::PartitionMsg;
 use bytes::Bytes;
 use futures::future::ready;
@@ -85,8 +85,8 @@ fn answer(member: Arc<Member>, from: NodeId, route: &str, body: &[u8]) -> Engine
         }),
         ReadHeads::ROUTE => one(body, |ReadHeads {}| ready(Ok(engine.env.log.own_heads()))),
         FollowLog::ROUTE => many(body, |FollowLog {}| relay::tell(member)),
-        Call::ROUTE => one(body, |call: Call| elsewhere::answer(engine.clone(), call)),
-        OpenFeed::ROUTE => many(body, |open: OpenFeed| elsewhere::feed(engine.clone(), open).try_flatten_stream()),
+        Call::ROUTE => one(body, |call: Call| for_peers::answer(engine.clone(), call)),
+        OpenFeed::ROUTE => many(body, |open: OpenFeed| for_peers::feed(engine.clone(), open).try_flatten_stream()),
         ToActor::ROUTE => one(body, |request: ToActor| crate::keyed::answer(engine.clone(), request)),
         OrderFleets::ROUTE => {
             one(body, |request: OrderFleets| async move { crate::fleet_control::obey(&member.engine, &request).await })

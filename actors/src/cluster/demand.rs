@@ -5,10 +5,10 @@
 
 use super::member::Member;
 use super::peer::Peer;
-use super::protocol::{Claim, Claimed, ClaimedBefore, Leased, Needs};
-use crate::delivery::{PollInbox, give_back};
-use crate::dispatcher::{Fetch, WorkerKey};
-use crate::engine::{CLAIMS_WAIT, EngineHandle, IMMEDIATE_CLAIMS_WAIT};
+use super::protocol::{Claim, Claimed, ClaimedBefore, Leased};
+use crate::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, give_back};
+use crate::dispatcher::{Fetch, Needs, WorkerKey};
+use crate::engine::EngineHandle;
 use futures::future::join_all;
 use leasehold_contract::{CREDITS_MAX, EngineError, EngineResult, Task};
 use leasehold_core::ids::RequestId;

@@ -1,19 +1,28 @@
 //! Sends requests to another node, and holds whether it answers.
 
 use super::lock;
-use super::protocol::Request;
+
 use futures::stream::{self, BoxStream, StreamExt};
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BackendErrorKind;
 use leasehold_core::ids::NodeId;
 use leasehold_core::wire;
-use leasehold_link::{Failure, Link};
+use leasehold_link::{Failure, Lane, Link};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::sync::Mutex;
 
 /// The calls that a link holds for each lane.
 const CALLS_MAX: u64 = 1024;
 /// The label of errors of a link.
 const BACKEND: &str = "cluster";
+
+/// A request, with its route and the type of its answers.
+pub(crate) trait Request: Serialize + DeserializeOwned + Send + Sync + 'static {
+    const ROUTE: &'static str;
+    const LANE: Lane;
+    type Answer: Serialize + DeserializeOwned + Send + 'static;
+}
 
 /// The state of the way to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]

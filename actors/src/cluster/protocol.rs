@@ -3,12 +3,14 @@
 //! A request with an unknown field is refused whole, and unknown fields of an answer are ignored. A new field
 //! is therefore optional, and is sent only once the cards of all members name a protocol that has it.
 
-use crate::dispatcher::WorkerSpec;
+pub(crate) use super::peer::Request;
+
+use crate::dispatcher::{Needs, WorkerSpec};
 use crate::fleet_control::{FleetOrder, FleetView};
 use bytes::Bytes;
 use leasehold_backend::Owner;
 use leasehold_contract::{EngineError, EngineResult, Task};
-use leasehold_core::capability::CapabilitySet;
+
 use leasehold_core::event::EventId;
 use leasehold_core::ids::{ExecutionId, LaneId, NodeId, RequestId, WorkerId};
 use leasehold_core::log::LogEntry;
@@ -26,25 +28,24 @@ pub(super) const COMMANDS_ROUTE: &str = "commands";
 /// The route at which a node answers an empty map with an encoded `Result` of its [`super::ClusterReport`].
 pub const REPORT_ROUTE: &str = "report";
 
-/// A request, with its route and the type of its answers.
-pub(crate) trait Request: Serialize + DeserializeOwned + Send + Sync + 'static {
-    const ROUTE: &'static str;
-    const LANE: Lane;
-    type Answer: Serialize + DeserializeOwned + Send + 'static;
-}
-
 macro_rules! requests {
-    ($($(#[$doc:meta])* $lane:ident $name:ident($route:expr) { $($field:ident: $type:ty),* } -> $answer:ty;)*) => {$(
-        $(#[$doc])*
-        #[derive(Clone, Debug, Serialize, Deserialize)]
-        pub(crate) struct $name { $(pub $field: $type),* }
+    ($($(#[$doc:meta])* $lane:ident $name:ident($route:expr) { $($field:ident: $type:ty),* } -> $answer:ty;)*) => {
+        $(
+            $(#[$doc])*
+            #[derive(Clone, Debug, Serialize, Deserialize)]
+            pub(crate) struct $name { $(pub $field: $type),* }
 
-        impl Request for $name {
-            const ROUTE: &'static str = $route;
-            const LANE: Lane = Lane::$lane;
-            type Answer = $answer;
-        }
-    )*};
+            impl Request for $name {
+                const ROUTE: &'static str = $route;
+                const LANE: Lane = Lane::$lane;
+                type Answer = $answer;
+            }
+        )*
+
+        /// Each route, with a function that decodes its request and its answer and encodes them again.
+        #[cfg(test)]
+        const ROUTES: &[(&str, tests::Recode)] = &[$(($route, tests::recode::<$name>)),*];
+    };
 }
 
 requests! {
@@ -103,23 +104,6 @@ impl Held {
     pub const fn by(self, node: NodeId) -> Owner {
         Owner { partition: self.partition, node, epoch: self.epoch }
     }
-}
-
-/// Ready work of one group that no worker of its node has taken.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Need {
-    pub lane_id: LaneId,
-    pub requirements: CapabilitySet,
-    /// The best rank.
-    pub rank: i64,
-    pub count: u32,
-}
-
-/// All needs of a node. The list with the higher serial is newer.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Needs {
-    pub serial: u64,
-    pub groups: Vec<Need>,
 }
 
 /// The state of a node.
@@ -187,5 +171,43 @@ pub(crate) fn arguments_from_json<T: DeserializeOwned>(bytes: &[u8]) -> EngineRe
     match unknown {
         Some(field) => Err(EngineError::invalid_input(format!("{field}: the owner's program does not know it"))),
         None => read.map_err(|error| EngineError::invalid_input(error.to_string())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    pub type Recode = fn([Vec<u8>; 2]) -> EngineResult<[Bytes; 2]>;
+
+    pub fn recode<R: Request>([request, answer]: [Vec<u8>; 2]) -> EngineResult<[Bytes; 2]> {
+        let answer: R::Answer = wire::decode_answer::<EngineResult<_>>(&answer)??;
+        Ok([wire::encode(&wire::decode_request::<R>(&request)?)?, wire::encode(&EngineResult::Ok(answer))?])
+    }
+
+    fn bytes(hex: &str) -> Vec<u8> {
+        (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
+    }
+
+    /// A line holds a route, a request and its answer in hexadecimal digits. A new route adds one, and none changes.
+    #[test]
+    fn the_kept_messages_of_every_route_are_read_and_written_as_before() {
+        let kept = std::fs::read_to_string("tests/protocols/1.txt").unwrap();
+        let mut routes = std::collections::BTreeSet::new();
+        for line in kept.lines() {
+            let [route, request, answer] = line.split(' ').collect::<Vec<_>>()[..] else { panic!("{line}") };
+            let (_, recode) = ROUTES.iter().find(|(known, _)| *known == route).expect(route);
+            let messages = [request, answer].map(bytes);
+            assert_eq!(recode(messages.clone()), Ok(messages.map(Bytes::from)), "{route}");
+            routes.insert(route);
+        }
+        assert_eq!(routes, ROUTES.iter().map(|(route, _)| *route).collect());
+    }
+
+    #[test]
+    fn arguments_with_an_unknown_field_are_refused() {
+        let refusal =
+            arguments_from_json::<leasehold_contract::TrimRetention>(br#"{"limit":1,"lanes":[]}"#).unwrap_err();
+        assert!(refusal.to_string().contains("lanes"), "{refusal}");
     }
 }

@@ -1,15 +1,7 @@
-//! Shows a node's view of its cluster, and lets the node leave.
+//! Defines a node's view of its cluster, as operators see it.
 
-use super::directory::Moving;
-use super::peer::Reach;
-use super::placement::Seat;
-use crate::engine::EngineHandle;
-use leasehold_contract::{EngineError, EngineResult};
-use leasehold_core::ids::{Homes, NodeId};
+use leasehold_core::ids::NodeId;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 /// The way from a node to one of its peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,89 +52,4 @@ pub struct ClusterReport {
     pub moved: u64,
     /// The upper bound of the bucket that holds the 99th percentile of its commits.
     pub commit_p99_us: Option<u64>,
-}
-
-impl EngineHandle {
-    /// Returns this node's view of its cluster, or `None` without one. It never waits for the store or a peer.
-    pub fn cluster_report(&self) -> Option<ClusterReport> {
-        let (cluster, config) = (self.env.cluster.as_ref()?, &self.env.options.partitions);
-        let (rows, commit_p99_us) = {
-            let totals = self.env.meters.totals();
-            (totals.commit_rows.sum, totals.commit_p99_us())
-        };
-        let (forwarded, moved) = {
-            let meters = cluster.meters();
-            (meters.forwarded_total(), meters.moved_total())
-        };
-        let directory = cluster.directory();
-        let table = directory.table(config);
-        let moving_out = directory.moving.values().filter(|stage| **stage == Moving::Out).count();
-        let is_out_of_reach = |node: &&NodeId| {
-            Some(**node) != directory.node && directory.peers.get(node).is_none_or(|peer| !peer.is_up())
-        };
-        let link = |(node, reach): (NodeId, Reach)| LinkReport {
-            node,
-            is_up: matches!(reach, Reach::Up { .. }),
-            trouble: if let Reach::Doubtful(cause) = reach { Some(cause) } else { None },
-        };
-        Some(ClusterReport {
-            node: directory.node,
-            is_ready: cluster.knows_owners.load(Ordering::Acquire) && !cluster.is_leaving(),
-            is_leaving: cluster.is_leaving(),
-            served: self.router.routes().served().len(),
-            share: directory.node.map_or(0, |node| table.share(node)),
-            moving_in: directory.moving.len() - moving_out,
-            moving_out,
-            free: table.free().count(),
-            unreachable: directory.members.keys().filter(is_out_of_reach).map(|node| table.owned(*node).count()).sum(),
-            is_balanced: table.is_balanced(),
-            settles_in_ms: directory.settles_at.saturating_sub(self.env.clock.monotonic()).as_millis() as u64,
-            links: directory.peers.values().map(|peer| link((peer.node, peer.reach()))).collect(),
-            rows,
-            forwarded,
-            moved,
-            commit_p99_us,
-        })
-    }
-
-    /// Returns the flow partitions in which this node places new ids, or `None` without a cluster.
-    pub fn homes(&self) -> Option<Arc<Homes>> {
-        self.env.cluster.as_ref().map(|cluster| cluster.homes.clone())
-    }
-
-    /// Hands all partitions over to other nodes, and takes no more. The node goes on forwarding calls.
-    ///
-    /// Returns at once without a cluster, and as soon as no other node can take anything.
-    ///
-    /// # Errors
-    ///
-    /// `timeout` if partitions are still here after `grace`.
-    pub async fn leave_cluster(&self, grace: Duration) -> EngineResult<()> {
-        let Some(cluster) = &self.env.cluster else { return Ok(()) };
-        cluster.is_leaving.store(true, Ordering::Release);
-        cluster.news.note();
-        // A node that has just started may be missing in the last roster.
-        cluster.doubt_roster();
-        let mut over = self.env.clock.sleep(grace);
-        loop {
-            let changed = cluster.changed.notified();
-            {
-                let directory = cluster.directory();
-                let Some(own) = directory.node else { return Ok(()) };
-                let seats = directory.seats();
-                let has_heir = seats.values().any(|seat| matches!(seat, Seat::Sharing(_)));
-                let is_empty = directory.owned(own).next().is_none() && directory.moving.is_empty();
-                if seats.get(&own) == Some(&Seat::Leaving) && (is_empty || !has_heir) {
-                    return Ok(());
-                }
-            }
-            tokio::select! {
-                biased;
-                () = changed => {}
-                () = &mut over => {
-                    return Err(EngineError::Timeout { op: "leave_cluster", elapsed_ms: grace.as_millis() as u64 });
-                }
-            }
-        }
-    }
 }

@@ -1,7 +1,7 @@
 //! Holds the ready work of other nodes, and spends credits on it.
 
+use super::needs::{Need, Needs};
 use super::{WorkerKey, WorkerSpec};
-use crate::cluster::protocol::{Need, Needs};
 use crate::watched::Changes;
 use leasehold_contract::Task;
 use leasehold_core::ids::NodeId;

@@ -1,6 +1,6 @@
 //! Orders the ready work that partitions advertise, best rank first, and lets lanes take turns.
 
-use crate::cluster::protocol::Need;
+use super::needs::Need;
 use crate::staffing::URGENT_TURNS;
 use leasehold_backend::ReadyGroup;
 use leasehold_core::capability::CapabilitySet;

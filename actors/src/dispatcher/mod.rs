@@ -23,8 +23,8 @@ mod away;
 mod board;
 mod current;
 mod heads;
+mod needs;
 
-use crate::cluster::protocol::Needs;
 use crate::messages::{ClaimRequest, ClaimSink, PartitionMsg};
 use crate::router::Router;
 use crate::routes::Routes;
@@ -38,6 +38,7 @@ use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, NodeId, RequestId, WorkerId, WorkerInstanceId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Holder;
+pub(crate) use needs::Needs;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -12,12 +12,13 @@ mod claim;
 mod controls;
 mod derived;
 mod duties;
-pub(crate) mod elsewhere;
+mod elsewhere;
 mod events;
 mod executions;
 mod expired;
 mod fields;
 mod flows;
+pub(crate) mod for_peers;
 mod grants;
 mod inbox;
 mod lane_orders;
@@ -30,6 +31,7 @@ mod metrics;
 mod named;
 mod operator;
 mod paging;
+mod parts;
 mod quotas;
 mod reads;
 mod reasons;
@@ -66,11 +68,11 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, Execution, RecordKey};
 use leasehold_core::state::OwnershipState;
 use leasehold_core::time::TimestampMs;
+pub use parts::Node;
 use rotation::Rotation;
-pub use start::Node;
 use std::sync::Arc;
 use tracing::Instrument;
-pub(crate) use work::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, worker_spec};
+pub(crate) use work::worker_spec;
 
 /// A running engine. Clones are cheap and mean the same engine.
 #[derive(Clone)]

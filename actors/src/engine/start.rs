@@ -1,6 +1,6 @@
 //! Starts and stops an engine.
 
-use super::EngineHandle;
+use super::{EngineHandle, Node};
 use crate::dispatcher::CurrentDispatcher;
 use crate::env::Env;
 use crate::events::{EventHub, Subscription};
@@ -11,26 +11,10 @@ use crate::router::Router;
 use crate::routes::Routes;
 use leasehold_backend::StoreResult;
 use leasehold_core::ids::NodeId;
-use leasehold_fleet::{FleetHandle, Fleets};
-use ractor::ActorRef;
+use leasehold_fleet::FleetHandle;
+
 use std::sync::Arc;
 use tokio::sync::oneshot;
-use tokio_util::sync::CancellationToken;
-
-/// The parts of a node that the engine's handle uses.
-#[derive(Clone, Default)]
-pub struct Node {
-    pub(crate) actor: Option<ActorRef<NodeMsg>>,
-    pub(crate) dispatcher: Arc<CurrentDispatcher>,
-    pub(crate) identity: Arc<Identity>,
-    pub(crate) lease: Option<Arc<NodeLease>>,
-    pub(crate) events: Option<EventHub>,
-    pub(crate) fleets: Arc<Fleets>,
-    pub(crate) kinds: Arc<crate::keyed::Kinds>,
-    pub(crate) tenures: Arc<crate::tenure::Tenures>,
-    /// Cancelled when the node ends.
-    pub(crate) stopped: CancellationToken,
-}
 
 impl EngineHandle {
     /// Prepares the store, registers a node, takes every free partition and

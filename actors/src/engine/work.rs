@@ -4,7 +4,7 @@ use super::EngineHandle;
 use super::reads::in_record;
 use crate::cluster::demand;
 use crate::cluster::protocol::Claim;
-use crate::delivery::{PollInbox, count_fitting};
+use crate::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, count_fitting};
 use crate::dispatcher::WorkerSpec;
 use crate::partition;
 use async_trait::async_trait;
@@ -19,12 +19,6 @@ use leasehold_core::state::{AttemptType, PublicState};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
-
-/// Maximum time that received tasks wait for claims still in flight.
-pub(crate) const CLAIMS_WAIT: Duration = Duration::from_millis(100);
-
-/// The same for a poll that does not wait for work. All of its claims are still in flight at that point.
-pub(crate) const IMMEDIATE_CLAIMS_WAIT: Duration = Duration::from_secs(1);
 
 /// Describes the sender of a poll to the dispatcher.
 pub(crate) fn worker_spec(poll: PollTasks, holder: Holder) -> WorkerSpec {

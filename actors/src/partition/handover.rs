@@ -5,17 +5,6 @@
 
 use super::parked::{Alone, Parked};
 use super::state::State;
-use tokio::sync::oneshot;
-
-/// The stage of a handover.
-#[derive(Default)]
-pub(super) struct Handover {
-    /// Receives the epoch.
-    pub port: Option<oneshot::Sender<u64>>,
-    /// The life that has stopped deciding. After a failed commit the next life must stop again.
-    closed_life: Option<u64>,
-    pub is_given: bool,
-}
 
 impl State {
     /// Takes the handover as far as it can go.

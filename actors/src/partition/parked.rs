@@ -1,4 +1,4 @@
-//! Defines the states of work that waits for records or for a commit of its own.
+//! Defines the states of work that waits for records, for a commit of its own, or for a handover.
 
 use crate::messages::{ClaimRequest, ClaimSink, Submit, Watcher};
 use leasehold_contract::EngineResult;
@@ -40,4 +40,14 @@ pub(super) enum Alone {
     Loading,
     /// It waits for this commit.
     Committing(u64),
+}
+
+/// The stage of a handover.
+#[derive(Default)]
+pub(super) struct Handover {
+    /// Receives the epoch.
+    pub port: Option<oneshot::Sender<u64>>,
+    /// The life that has stopped deciding. After a failed commit the next life must stop again.
+    pub closed_life: Option<u64>,
+    pub is_given: bool,
 }

@@ -5,7 +5,7 @@ use super::flows_left::FlowsLeft;
 use super::hot::Hot;
 use super::leases::LeaseTable;
 use super::ledger::Ledger;
-use super::parked::{Alone, Parked};
+use super::parked::{Alone, Handover, Parked};
 use super::release::{Release, Waiting};
 use super::retention::Unreported;
 use super::sweep::Rebasing;
@@ -56,7 +56,7 @@ pub struct State {
     pub(super) recovered: bool,
     pub(super) lost: bool,
     pub(super) reload_asked: bool,
-    pub(super) handover: super::handover::Handover,
+    pub(super) handover: Handover,
     /// The life that ends for a reload once its changes are durable.
     pub(super) closing_life: u64,
     /// Is issued at the first request.
@@ -144,7 +144,7 @@ impl State {
             recovered: false,
             lost: false,
             reload_asked: false,
-            handover: super::handover::Handover::default(),
+            handover: Handover::default(),
             tenure: None,
             closing_life: 0,
             retake: false,

@@ -1,0 +1,22 @@
+//! Defines the form in which a node names its ready work to other nodes.
+
+use leasehold_core::capability::CapabilitySet;
+use leasehold_core::ids::LaneId;
+use serde::{Deserialize, Serialize};
+
+/// Ready work of one group that no worker of its node has taken.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct Need {
+    pub lane_id: LaneId,
+    pub requirements: CapabilitySet,
+    /// The best rank.
+    pub rank: i64,
+    pub count: u32,
+}
+
+/// All needs of a node. The list with the higher serial is newer.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Needs {
+    pub serial: u64,
+    pub groups: Vec<Need>,
+}

@@ -1,0 +1,26 @@
+//! Lists the parts of a running node.
+
+use crate::dispatcher::CurrentDispatcher;
+use crate::events::EventHub;
+use crate::identity::Identity;
+use crate::lease::NodeLease;
+use crate::node::NodeMsg;
+use leasehold_fleet::Fleets;
+use ractor::ActorRef;
+use std::sync::Arc;
+use tokio_util::sync::CancellationToken;
+
+/// The parts of a node that the engine's handle uses.
+#[derive(Clone, Default)]
+pub struct Node {
+    pub(crate) actor: Option<ActorRef<NodeMsg>>,
+    pub(crate) dispatcher: Arc<CurrentDispatcher>,
+    pub(crate) identity: Arc<Identity>,
+    pub(crate) lease: Option<Arc<NodeLease>>,
+    pub(crate) events: Option<EventHub>,
+    pub(crate) fleets: Arc<Fleets>,
+    pub(crate) kinds: Arc<crate::keyed::Kinds>,
+    pub(crate) tenures: Arc<crate::tenure::Tenures>,
+    /// Cancelled when the node ends.
+    pub(crate) stopped: CancellationToken,
+}
