@@ -1,7 +1,7 @@
 //! Lays out the nodes and the partitions of a cluster.
 
 use super::Shown;
-use super::view::{Member, View, short, spelled};
+use super::view::{Member, View, short, spelled, tenths};
 use leasehold::cluster::ClusterReport;
 use leasehold_cli::output::printable;
 use leasehold_cli::{Table, age};
@@ -26,11 +26,6 @@ const HEADINGS: [&str; 14] = [
 
 fn add_row(table: &mut Table, cells: &[Option<String>]) {
     table.row(cells.iter().map(|cell| cell.as_deref().filter(|text| !text.is_empty()).unwrap_or("-")));
-}
-
-/// Formats thousandths with one decimal.
-pub fn tenths(thousandths: u64, unit: &str) -> String {
-    format!("{}.{} {unit}", thousandths / 1000, thousandths % 1000 / 100)
 }
 
 pub(super) fn nodes(view: &View) -> Shown {

@@ -61,6 +61,11 @@ pub fn spelled(partition: Partition) -> String {
     format!("{}:{}", partition.family.prefix(), partition.index)
 }
 
+/// Formats thousandths with one decimal.
+pub fn tenths(thousandths: u64, unit: &str) -> String {
+    format!("{}.{} {unit}", thousandths / 1000, thousandths % 1000 / 100)
+}
+
 impl Member {
     /// Returns its card while its lease holds.
     pub fn live_card(&self) -> Option<&Card> {

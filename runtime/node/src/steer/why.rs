@@ -1,8 +1,7 @@
 //! Names all that keeps a cluster from being balanced and connected.
 
 use super::Shown;
-use super::show::tenths;
-use super::view::{Member, View, spelled};
+use super::view::{Member, View, spelled, tenths};
 use leasehold_cli::output::printable;
 use leasehold_core::partition::Partition;
 use serde_json::json;

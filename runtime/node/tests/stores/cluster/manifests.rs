@@ -39,7 +39,7 @@ async fn the_manifests_start_a_node_and_fit_its_ports_probes_and_times() {
                     ports.push(address.strip_prefix("0.0.0.0:").unwrap());
                     "127.0.0.1:0".to_owned()
                 }
-                (_, value) => value.unwrap_or("a secret of the operator").to_owned(),
+                (_, value) => value.unwrap_or("hunter2").to_owned(),
             };
             store = store.with(name, &value);
         }

@@ -2,11 +2,17 @@
 
 use super::{Member, PARTITIONS, balanced, owners, postgres, steer, valkey};
 use crate::{PATIENCE, assert_found};
+use leasehold::{Node, RedisOptions};
+use leasehold_backend::SystemEntropy;
+use leasehold_core::partition::PartitionConfig;
+use leasehold_http::{ConnectionLimits, HttpOptions, router_with, serve_with};
 use leasehold_services::Authority;
 use serde_json::json;
 use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
 fn poll(lane: &str) -> serde_json::Value {
@@ -42,6 +48,8 @@ async fn over_tls_work_submitted_at_one_node_reaches_a_worker_at_the_other() {
     assert_found(&store.diagnosis("cluster", &[]).await, "ok", "members: 2");
     let open = plain.with("CLUSTER__LISTEN", ":7421");
     assert_found(&open.diagnosis("cluster listener", &[]).await, "warning", "has no TLS");
+    let worker = json!({"worker_id": "w", "worker_instance_id": "w1", "lanes": ["l"], "liveness_ttl_ms": 60_000});
+    b.client.post("/v1/workers", &worker).await.unwrap();
     let report = store.run(&["doctor", "--url", a.client.url()]).await.data;
     assert!(report.contains("worker w has a lease of about 6") && report.contains("at least 90000 ms"), "{report}");
 }
@@ -91,4 +99,30 @@ async fn a_stopped_node_hands_over_and_forwards_while_it_is_not_ready() {
     // The last node has no heir, and does not wait for one.
     crate::fixtures::terminate(&mut b.child).await;
     assert!(b.logged("left the cluster").await.contains("kept=8"));
+}
+
+#[tokio::test]
+async fn an_old_connection_is_closed_and_a_programs_router_keeps_its_probe_paths() {
+    let node = Box::pin(Node::builder().memory().open()).await.unwrap();
+    let options = HttpOptions::new(PartitionConfig::default(), Arc::new(SystemEntropy::default()));
+    let router = router_with(Arc::new(node.engine().clone()), options, leasehold::http_extras(&node));
+    let (listener, mut limits) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), ConnectionLimits::default());
+    limits.max_age = Some(Duration::ZERO);
+    let mut stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+    tokio::spawn(serve_with(listener, router, limits, std::future::pending()));
+    stream.write_all(b"GET /readyz HTTP/1.1\r\nhost: localhost\r\n\r\n").await.unwrap();
+    let answer = rest(stream).await;
+    assert!(answer.starts_with("HTTP/1.1 404") && answer.contains("connection: close"), "{answer}");
+}
+
+#[tokio::test]
+async fn heartbeats_have_a_thread_that_ends_with_the_node() {
+    let (server, _) = valkey();
+    let node = Box::pin(Node::builder().redis(RedisOptions::new(server.url())).open()).await.unwrap();
+    let runtime = node.engine().env().heartbeat_runtime.clone().unwrap();
+    let name = runtime.spawn(async { std::thread::current().name().map(str::to_owned) });
+    assert_eq!(name.await.unwrap().as_deref(), Some("heartbeat"));
+    let endless = runtime.spawn(std::future::pending::<()>());
+    node.engine().shutdown().await;
+    assert!(timeout(PATIENCE, endless).await.unwrap().unwrap_err().is_cancelled());
 }
