@@ -208,3 +208,112 @@ impl Board {
         true
     }
 }
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use leasehold_core::capability::CapabilitySet;
+    use leasehold_core::ids::{NodeId, WorkerId, WorkerInstanceId};
+    use leasehold_core::record::Holder;
+    use uuid::Uuid;
+
+    type Sink = mpsc::Receiver<Vec<Task>>;
+
+    fn group() -> ReadyGroup {
+        ReadyGroup { lane_id: LaneId::new("lane"), requirements: CapabilitySet::EMPTY }
+    }
+
+    pub(in super::super) fn worker() -> WorkerSpec {
+        WorkerSpec {
+            lanes: vec![LaneId::new("lane")],
+            worker_id: WorkerId::try_new("worker").unwrap(),
+            worker_instance_id: WorkerInstanceId::try_new("worker-1").unwrap(),
+            holder: Holder::Node(NodeId::from_uuid(Uuid::nil())),
+            capabilities: CapabilitySet::EMPTY,
+            lease_ttl_ms: 1000,
+            request_id: None,
+        }
+    }
+
+    fn open(board: &mut Board, key: u64, credits: u32) -> Sink {
+        let (sender, receiver) = mpsc::channel(1);
+        board.open(WorkerKey(key), Box::new(worker()), sender, credits);
+        receiver
+    }
+
+    /// Returns the worker, partition and task count of each match.
+    fn matched(board: &mut Board, claim_batch: u32) -> Vec<(u64, u16, u32)> {
+        let matches = board.match_all(claim_batch);
+        matches.iter().map(|found| (found.worker.0, found.partition.index, found.request.max)).collect()
+    }
+
+    #[test]
+    fn credits_that_have_gathered_become_few_claims() {
+        let mut board = Board::default();
+        let _sink = open(&mut board, 1, 0);
+        board.set_head(Partition::flow(3), group(), Some((0, 20)));
+        assert!(!board.is_open());
+        for _ in 0..18 {
+            board.credit(WorkerKey(1), 1);
+        }
+        assert!(board.is_open());
+        assert_eq!(matched(&mut board, 16), [(1, 3, 16), (1, 3, 2)]);
+        assert!(!board.is_open(), "the credits are spent");
+        board.credit(WorkerKey(1), 5);
+        assert_eq!(matched(&mut board, 16), [(1, 3, 2)], "what was asked for is not offered again");
+        assert!(!board.is_open(), "nobody has anything");
+    }
+
+    #[test]
+    fn a_lane_is_open_while_one_of_its_workers_can_take_more() {
+        let mut board = Board::default();
+        let _sinks = [open(&mut board, 1, 1), open(&mut board, 2, 1), open(&mut board, 3, 0)];
+        let is_open = |board: &Board| board.is_lane_open(&LaneId::new("lane"));
+        assert!(is_open(&board) && !board.is_lane_open(&LaneId::new("other")));
+        board.set_head(Partition::flow(0), group(), Some((0, 1)));
+        assert_eq!(matched(&mut board, 16).len(), 1);
+        assert!(is_open(&board), "the second still waits");
+        board.close(WorkerKey(2));
+        assert!(!is_open(&board));
+        board.credit(WorkerKey(3), 2);
+        board.credit(WorkerKey(3), 2);
+        assert!(is_open(&board));
+        board.close(WorkerKey(3));
+        assert!(!is_open(&board) && !board.is_open());
+    }
+
+    #[test]
+    fn no_worker_is_always_first() {
+        let mut board = Board::default();
+        let _sinks = [open(&mut board, 1, 2), open(&mut board, 2, 2)];
+        let mut first = Vec::new();
+        for _ in 0..2 {
+            board.set_head(Partition::flow(0), group(), Some((0, 1)));
+            first.extend(matched(&mut board, 16));
+        }
+        assert_eq!(first, [(1, 0, 1), (2, 0, 1)]);
+    }
+
+    #[test]
+    fn a_worker_that_has_gone_takes_its_credits_along() {
+        let mut board = Board::default();
+        drop(open(&mut board, 1, 4));
+        let _sink = open(&mut board, 2, 4);
+        board.set_head(Partition::flow(0), group(), Some((0, 9)));
+        assert_eq!(matched(&mut board, 16), [(2, 0, 4)]);
+        board.credit(WorkerKey(1), 4);
+        assert!(!board.is_open());
+    }
+
+    #[test]
+    fn a_board_that_is_over_lets_everybody_go_and_takes_nobody() {
+        let mut board = Board::default();
+        let mut before = open(&mut board, 1, 1);
+        board.end();
+        let mut after = open(&mut board, 2, 1);
+        board.set_head(Partition::flow(0), group(), Some((0, 1)));
+        assert_eq!(matched(&mut board, 16), []);
+        let gone = mpsc::error::TryRecvError::Disconnected;
+        assert_eq!([before.try_recv().unwrap_err(), after.try_recv().unwrap_err()], [gone, gone]);
+    }
+}
