@@ -2,6 +2,7 @@
 
 use leasehold_services::{Kind, Services};
 
+use crate::cluster;
 use crate::failure::{During, Failure, Outcome};
 use crate::workspace::Workspace;
 
@@ -27,6 +28,9 @@ const NAMES: [&str; 18] = [
     "waiting",
 ];
 
+/// The benches of a cluster. They need a store on a server.
+const OF_CLUSTERS: [&str; 7] = ["moves", "rolling", "forward", "elsewhere", "scale", "alone", "idle-cluster"];
+
 /// Those that measure what not every store has, with the stores that do.
 const NOT_EVERYWHERE: [(&str, &[&str]); 3] =
     [("inbox", &["sqlite", "postgres"]), ("suspended", &["sqlite"]), ("waiting", &["sqlite"])];
@@ -35,8 +39,12 @@ const NOT_EVERYWHERE: [(&str, &[&str]); 3] =
 /// has, with the arguments that follow the name. A bench on a server starts its own.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let Some((name, rest)) = args.split_first() else {
-        return Err(Failure::usage(&format!("bench NAME|all [args...]; names: {}", NAMES.join(", "))));
+        let names = [&NAMES[..], &OF_CLUSTERS].concat().join(", ");
+        return Err(Failure::usage(&format!("bench NAME|all [args...]; names: {names}")));
     };
+    if OF_CLUSTERS.contains(&name.as_str()) {
+        return cluster::run_mode(workspace, name, rest);
+    }
     let backend = backend(rest);
     let server = match backend {
         "postgres" => Some(Kind::Postgres),
@@ -57,6 +65,14 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         let mut args = vec![name.to_owned()];
         args.extend_from_slice(rest);
         workspace.run_release("bench", &args)?;
+    }
+    if server.is_some() {
+        // The other arguments are those of the benches above.
+        let mut args = vec!["--backend".to_owned(), backend.to_owned()];
+        args.extend(rest.iter().find(|word| *word == "--json").cloned());
+        for name in OF_CLUSTERS {
+            cluster::run_mode(workspace, name, &args)?;
+        }
     }
     Ok(())
 }

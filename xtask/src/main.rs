@@ -8,6 +8,7 @@
 
 mod bench;
 mod ci;
+mod cluster;
 mod conformance;
 mod differential;
 mod failure;
@@ -25,6 +26,7 @@ mod table;
 mod test;
 mod tidy;
 mod tools;
+mod upgrade;
 mod workspace;
 
 use std::env;
@@ -46,6 +48,10 @@ usage: cargo xtask <command>
   kills --rounds N           kill -9 of a node under load, and the account afterwards
   faults --rounds N [--only NAME] [--seed S] [--json]
                              stores that die, hang, fill up and forget under a node with a load
+  cluster [--nodes N] [--backend postgres|redis|valkey-cluster] [--minutes M] [--rounds N] [--debug]
+                             node processes that are killed, frozen and restarted under a load
+  upgrade [--older PATH] [--debug]
+                             a rolling upgrade from the commit in tests/older-program, and back
   bench NAME|all [--backend sqlite|postgres|redis] [args...]
                              one benchmark, or each in turn
   mutants [--list] [NAME..]  apply each patch of tests/mutants and see the tests notice
@@ -57,7 +63,7 @@ usage: cargo xtask <command>
   openapi                    writes docs/openapi.json
   monitoring                 writes docs/monitoring: alerts, dashboard and the table of metrics
   package                    packs the crates; runs the README's program on them and on a git address
-  nightly                    long simulation, many kills and faults, all benchmarks, all mutants";
+  nightly                    long simulation, many kills and faults, clusters, all benchmarks, all mutants";
 
 fn main() -> ExitCode {
     let args: Vec<String> = env::args().skip(1).collect();
@@ -88,6 +94,8 @@ fn dispatch(args: &[String]) -> Outcome {
         "sim" => sim::run(&workspace, rest),
         "kills" => kills::run(&workspace, rest),
         "faults" => faults::run(&workspace, rest),
+        "cluster" => cluster::run(&workspace, rest),
+        "upgrade" => upgrade::run(&workspace, rest),
         "bench" => bench::run(&workspace, rest),
         "mutants" => mutants::run(&workspace, rest),
         "services" => services::run(&workspace, rest),

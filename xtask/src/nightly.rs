@@ -3,13 +3,13 @@
 use crate::failure::{Failure, Outcome};
 use crate::steps::{self, OnFailure, Step};
 use crate::workspace::Workspace;
-use crate::{bench, conformance, faults, kills, mutants, services, sim};
+use crate::{bench, cluster, conformance, faults, kills, mutants, services, sim, upgrade};
 
 const SIM_SEEDS: &str = "2000";
 const KILL_ROUNDS: &str = "50";
 const FAULT_ROUNDS: &str = "20";
 
-/// Runs the long simulation, many kills and faults, conformance over TLS, all benchmarks and all mutants.
+/// Runs the long simulation, many kills and faults, clusters, conformance over TLS, all benchmarks and all mutants.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     if !args.is_empty() {
         return Err(Failure::usage("nightly"));
@@ -20,13 +20,26 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         Step::new("sim of limits", || sim::run(workspace, &["--seeds", "200", "--limited", "5000"].map(Into::into))),
         Step::new("kills", || kills::run(workspace, &["--rounds".into(), KILL_ROUNDS.into()])),
         Step::new("faults", || faults::run(workspace, &["--rounds".into(), FAULT_ROUNDS.into()])),
+        Step::new("cluster postgres", || cluster_rounds(workspace, "postgres")),
+        Step::new("cluster redis", || cluster_rounds(workspace, "redis")),
+        Step::new("cluster valkey-cluster", || cluster_rounds(workspace, "valkey-cluster")),
+        Step::new("upgrade", || upgrade::run(workspace, &[])),
         Step::new("conformance over TLS", || conformance_over_tls(workspace)),
         Step::new("bench sqlite", || bench_all(workspace, "sqlite")),
         Step::new("bench postgres", || bench_all(workspace, "postgres")),
         Step::new("bench redis", || bench_all(workspace, "redis")),
+        Step::new("bench scale in memory", || bench::run(workspace, &["scale".into()])),
         Step::new("mutants", || mutants::run(workspace, &[])),
     ];
     steps::run("nightly", steps, OnFailure::GoOn)
+}
+
+/// Runs four rounds of two minutes and one of ten on three nodes, and one of two minutes on five.
+fn cluster_rounds(workspace: &Workspace, backend: &str) -> Outcome {
+    for [option, value] in [["--rounds", "4"], ["--minutes", "10"], ["--nodes", "5"]] {
+        cluster::run(workspace, &["--backend", backend, option, value].map(Into::into))?;
+    }
+    Ok(())
 }
 
 fn conformance_over_tls(workspace: &Workspace) -> Outcome {

@@ -14,6 +14,10 @@ const DIFFERENTIAL_PROGRAMS: &str = "50";
 const SIM_SEEDS: &str = "100";
 const KILL_ROUNDS: &str = "3";
 
+/// Each fault once, on all stores side by side.
+const CLUSTER_ROUND: &str =
+    "cluster --backend postgres,redis,valkey-cluster --minutes 0 --partitions 16 --lease-ms 3000 --rate 10";
+
 /// Runs all tests.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     if !args.is_empty() {
@@ -40,6 +44,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         Step::new("doc tests", || cargo(&["test", "--doc", "--workspace"])),
         Step::new("sim", || workspace.run_debug("sim", &["--seeds", SIM_SEEDS])),
         Step::new("kills", || workspace.run_debug("kills", &["--rounds", KILL_ROUNDS])),
+        Step::new("cluster", || workspace.run_debug("bench", &CLUSTER_ROUND.split(' ').collect::<Vec<_>>())),
         Step::new("conformance", || conformance::check_workspace(workspace)),
     ];
     steps::run("test", steps, OnFailure::Stop)

@@ -87,7 +87,8 @@ impl Workspace {
         self.run_binary("debug", name, args)
     }
 
-    fn run_binary(&self, profile: &str, name: &str, args: &[impl AsRef<OsStr>]) -> Outcome {
+    /// Runs a binary that a build with this profile has left.
+    pub fn run_binary(&self, profile: &str, name: &str, args: &[impl AsRef<OsStr>]) -> Outcome {
         let program = self.target.join(profile).join(name);
         if !program.is_file() {
             return Err(Failure::new(format!(

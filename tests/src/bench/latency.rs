@@ -9,7 +9,7 @@ use super::report::Report;
 use super::rig::{self, KIND, Rig, ms};
 use super::summary::{median, percentile};
 use super::{BenchResult, machine, stores};
-use leasehold::PayloadBytes;
+use leasehold::{Client, PayloadBytes, Worker};
 use serde_json::json;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -32,34 +32,18 @@ pub(super) async fn run(args: &Latency) -> BenchResult<()> {
     report.note(&format!("load {}", machine::load()));
     let mut raw = place.raw_commits().await?;
     let rig = Rig::fresh(&*place).await?;
-    let (sender, mut started) = mpsc::unbounded_channel();
-    let clock = rig.clock.clone();
-    let handler = move |payload: PayloadBytes| {
-        let told = sender.send(clock.monotonic()).is_ok();
-        debug_assert!(told, "the bench waits for every start");
-        std::future::ready(rig::check(&payload.0))
-    };
-    let worker = rig.worker(16).on(KIND, handler).start().await?;
-    let client = rig.node.client();
+    let mut timer = Timer::start(&rig).await?;
     let (mut starts, mut results, mut commits) = (Vec::new(), Vec::new(), Vec::new());
     for number in 0..WARM_UP + args.executions {
-        let payload = rig::payload(&*rig.entropy);
-        let began = rig.elapsed();
-        let id = client.submit(KIND, payload).await?.execution_id;
-        let outcome = client.wait(id, MOST).await?;
-        let ended = rig.elapsed();
-        let start = started.recv().await.ok_or("the handler has gone")?;
-        if outcome.result.is_none_or(|result| result.len() != 16) {
-            return Err(format!("{id} ended without its result").into());
-        }
+        let (start, result) = timer.time(&rig).await?;
         let commit = raw.times(1).await?;
         if number >= WARM_UP {
-            starts.push(ms(start.saturating_sub(began)));
-            results.push(ms(ended.saturating_sub(began)));
+            starts.push(start);
+            results.push(result);
             commits.extend(commit);
         }
     }
-    worker.drain(MOST).await;
+    timer.stop().await;
     rig.remove().await?;
     raw.close().await?;
     let parameters = [("executions", json!(args.executions)), ("workers", json!(16))];
@@ -72,4 +56,42 @@ pub(super) async fn run(args: &Latency) -> BenchResult<()> {
     report.add("start_by_commit", median(&starts) / median(&commits), "ratio", &parameters);
     report.print();
     Ok(())
+}
+
+/// A worker that notes the start of each handler.
+pub(super) struct Timer {
+    worker: Worker,
+    client: Client,
+    started: mpsc::UnboundedReceiver<Duration>,
+}
+
+impl Timer {
+    pub(super) async fn start(rig: &Rig) -> BenchResult<Self> {
+        let (sender, started) = mpsc::unbounded_channel();
+        let clock = rig.clock.clone();
+        let handler = move |payload: PayloadBytes| {
+            let told = sender.send(clock.monotonic()).is_ok();
+            debug_assert!(told, "the bench waits for every start");
+            std::future::ready(rig::check(&payload.0))
+        };
+        Ok(Self { worker: rig.worker(16).on(KIND, handler).start().await?, client: rig.node.client(), started })
+    }
+
+    /// Runs one execution. Returns the milliseconds to its start and to its result.
+    pub(super) async fn time(&mut self, rig: &Rig) -> BenchResult<(f64, f64)> {
+        let payload = rig::payload(&*rig.entropy);
+        let began = rig.elapsed();
+        let id = self.client.submit(KIND, payload).await?.execution_id;
+        let outcome = self.client.wait(id, MOST).await?;
+        let ended = rig.elapsed();
+        let start = self.started.recv().await.ok_or("the handler has gone")?;
+        if outcome.result.is_none_or(|result| result.len() != 16) {
+            return Err(format!("{id} ended without its result").into());
+        }
+        Ok((ms(start.saturating_sub(began)), ms(ended.saturating_sub(began))))
+    }
+
+    pub(super) async fn stop(self) {
+        self.worker.drain(MOST).await;
+    }
 }

@@ -8,6 +8,7 @@
 
 mod admission;
 mod cancel;
+mod cluster;
 mod fill;
 mod flow;
 mod history;
@@ -70,6 +71,7 @@ pub async fn run(options: Options) -> BenchResult<()> {
         Command::Suspend(args) => suspend::run(args).await,
         Command::Suspended(args) => suspended::run(args),
         Command::SuspendedNode(args) => suspended::node(args).await,
+        Command::Cluster(command) => Box::pin(cluster::run(command)).await,
         Command::Waiting(args) => waiting::run(args),
         Command::WaitingNode(args) => waiting::node(args).await,
     }

@@ -56,6 +56,8 @@ pub(super) enum Command {
     /// One process of `waiting`.
     #[command(hide = true)]
     WaitingNode(WaitingNode),
+    #[command(flatten)]
+    Cluster(super::cluster::Command),
 }
 
 /// Which store.

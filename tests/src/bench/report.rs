@@ -14,7 +14,7 @@ pub(super) struct Report {
 
 #[derive(Debug)]
 struct Row {
-    metric: &'static str,
+    metric: String,
     value: f64,
     unit: &'static str,
     parameters: Vec<(&'static str, Value)>,
@@ -23,18 +23,17 @@ struct Row {
 impl Report {
     /// Nothing yet.
     pub(super) fn new(bench: &'static str, common: &Common) -> Self {
-        Self { bench, backend: common.backend.as_str(), json: common.json, rows: Vec::new() }
+        Self::on(bench, common.backend.as_str(), common.json)
+    }
+
+    /// Begins a report on a store of any name.
+    pub(super) fn on(bench: &'static str, backend: &'static str, json: bool) -> Self {
+        Self { bench, backend, json, rows: Vec::new() }
     }
 
     /// Adds a metric with the parameters it was measured under.
-    pub(super) fn add(
-        &mut self,
-        metric: &'static str,
-        value: f64,
-        unit: &'static str,
-        parameters: &[(&'static str, Value)],
-    ) {
-        self.rows.push(Row { metric, value, unit, parameters: parameters.to_vec() });
+    pub(super) fn add(&mut self, metric: &str, value: f64, unit: &'static str, parameters: &[(&'static str, Value)]) {
+        self.rows.push(Row { metric: metric.to_owned(), value, unit, parameters: parameters.to_vec() });
     }
 
     /// Says something for people while the bench runs.
@@ -82,7 +81,8 @@ fn number(value: f64) -> String {
     }
 }
 
+/// Prints a line.
 #[expect(clippy::print_stdout, reason = "the report is what a bench is for")]
-fn line(text: &str) {
+pub(super) fn line(text: &str) {
     println!("{text}");
 }

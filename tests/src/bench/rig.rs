@@ -4,6 +4,7 @@ use super::stores::{Place, Store};
 use super::{BenchError, BenchResult};
 use bytes::Bytes;
 use leasehold::{Client, Node, PayloadBytes, WorkerBuilder};
+use leasehold_actors::cluster::ClusterOptions;
 use leasehold_backend::{Backend, Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_contract::EngineResult;
 use leasehold_core::partition::fnv1a64;
@@ -60,11 +61,17 @@ impl Rig {
     /// # Errors
     ///
     /// Fails on a store error.
-    pub(super) async fn open(mut store: Box<dyn Store>) -> BenchResult<Self> {
+    pub(super) async fn open(store: Box<dyn Store>) -> BenchResult<Self> {
+        Self::open_as(store, None).await
+    }
+
+    /// Opens a node on a store, as the member of a cluster if there are settings for one.
+    pub(super) async fn open_as(mut store: Box<dyn Store>, cluster: Option<ClusterOptions>) -> BenchResult<Self> {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
         let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy::default());
         let backend = store.open(clock.clone()).await?;
         let node = Node::builder().backend(backend.clone()).clock(clock.clone()).entropy(entropy.clone());
+        let node = if let Some(cluster) = cluster { node.cluster(cluster) } else { node };
         let node = node.open().await?;
         Ok(Self { node, store, backend, clock, entropy })
     }
