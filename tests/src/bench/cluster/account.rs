@@ -8,7 +8,7 @@ use leasehold_backend::{Backend, PAGE_MAX};
 use leasehold_core::event::{Fact, LeaseFact};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::{Partition, PartitionConfig};
-use leasehold_core::record::{BlobKey, BlobKind, Execution};
+use leasehold_core::record::{Execution, ResultRef};
 use leasehold_core::state::PublicState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -152,19 +152,17 @@ async fn list(store: &dyn Backend, partition: Partition) -> BenchResult<Vec<Arc<
 }
 
 async fn read(store: &dyn Backend, partition: Partition) -> BenchResult<Vec<(ExecutionId, Found)>> {
-    let (log, mut found) = (read_log(store, partition).await?, Vec::new());
-    for executions in list(store, partition).await?.chunks(PAGE_MAX) {
-        let keys: Vec<_> = executions
-            .iter()
-            .map(|execution| BlobKey { execution: execution.id.uuid(), kind: BlobKind::Result })
-            .collect();
-        for (execution, result) in executions.iter().zip(store.load(partition, &[], &keys).await?.blobs) {
-            let result = result.map(|blob| String::from_utf8_lossy(&blob).into_owned());
-            let logged = log.get(&execution.id).copied().unwrap_or_default();
-            found.push((execution.id, Found { state: execution.vector().public_state(), result, logged }));
-        }
-    }
-    Ok(found)
+    let log = read_log(store, partition).await?;
+    let found = |execution: Arc<Execution>| {
+        // The results of the load are short enough for the record.
+        let result = execution.result.as_ref().map(|result| match result {
+            ResultRef::Inline(bytes) => String::from_utf8_lossy(bytes).into_owned(),
+            ResultRef::Stored(bytes) => format!("a blob of {bytes} bytes"),
+        });
+        let logged = log.get(&execution.id).copied().unwrap_or_default();
+        (execution.id, Found { state: execution.vector().public_state(), result, logged })
+    };
+    Ok(list(store, partition).await?.into_iter().map(found).collect())
 }
 
 async fn read_log(store: &dyn Backend, partition: Partition) -> BenchResult<BTreeMap<ExecutionId, Logged>> {

@@ -1,8 +1,8 @@
-//! Sends the same seeded calls over HTTP to a cluster and to one lone node on the memory store, and compares the answers.
+//! Sends the same seeded calls over HTTP to a cluster and to a lone node in memory, and compares the answers.
 //!
 //! The calls are those that [`leasehold_programs`] draws, without the ones whose answer depends on a real clock or on a
 //! race. Policies are removed, leases last an hour, and all dates lie a day ahead. Generated ids are compared by
-//! their order of appearance. Times and waitpoint tokens are not compared.
+//! their order of appearance. Times are not compared, and waitpoint tokens never appear in the text.
 
 use super::nodes::{Nodes, Seat};
 use super::time;
