@@ -214,7 +214,7 @@ pub(in crate::bench) struct Alone {
 pub(in crate::bench) struct Idle {
     #[command(flatten)]
     pub bench: Bench,
-    /// Duration of the measurement.
-    #[arg(long, default_value = "20")]
+    /// Duration of the measurement. Some duties of a node run once a minute.
+    #[arg(long, default_value = "60")]
     pub seconds: NonZeroU32,
 }

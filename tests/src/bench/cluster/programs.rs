@@ -10,12 +10,13 @@ use crate::bench::BenchResult;
 use crate::differential::answer::describe;
 use crate::differential::transcript::{Transcript, compare};
 use leasehold_client::HttpEngine;
-use leasehold_contract::{CreateExecution, IssueGrantAndClaim};
+use leasehold_contract::{CreateExecution, IssueGrantAndClaim, SeedHmacSecret, Suspension};
 use leasehold_core::command::DEFAULT_SIGNAL_DEDUP_TTL_MS;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::time::TimestampMs;
+use leasehold_core::token::SecretHex;
 use leasehold_programs::{Batches, Call, Chooser, Dice, Model, Profile, State};
 use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
@@ -166,6 +167,11 @@ impl Comparison {
     pub async fn start(program: &Path, nodes: &Nodes, seed: u64) -> BenchResult<Self> {
         let mut lone = Seat::new(program, nodes.config, vec![("STORE__KIND", "memory".to_owned())]);
         lone.start().await?;
+        // Otherwise the load's waits would give keys to partitions of the cluster only, which changes refusals.
+        for seat in [&lone, &nodes.seats[0]] {
+            let key = SeedHmacSecret { kid: "test".to_owned(), secret_hex: SecretHex::new("5a".repeat(32)) };
+            seat.engine()?.seed_waitpoint_hmac_secret(key).await?;
+        }
         Ok(Self {
             lone,
             reference: Side::new(BackendTag::Memory, seed),
