@@ -11,7 +11,7 @@ use leasehold_actors::EngineHandle;
 use leasehold_backend::{Backend, PAGE_MAX};
 use leasehold_contract::{
     Budgets, ClaimedExecution, CreateBudget, CreateExecution, CreateQuotaPolicy, EngineResult, Executions, Leases,
-    PollTasks, Quotas, ReportUsage, ReserveBudget, StopWork, Work,
+    PollTasks, Quotas, ReportUsage, ReserveBudget, StopWork,
 };
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{BudgetId, LaneId, QuotaPolicyId, WorkerId, WorkerInstanceId};
