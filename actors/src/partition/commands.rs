@@ -129,6 +129,7 @@ impl State {
         }
         self.loading.0.clear();
         self.loading.1.clear();
+        self.failed_loads = if result.is_ok() { 0 } else { self.failed_loads.saturating_add(1) };
         match result {
             Ok(loaded) => {
                 for (key, record) in keys.into_iter().zip(loaded.records) {
@@ -173,7 +174,7 @@ impl State {
                 Parked::Command(submit) => answer(*submit, Err(error.clone())),
                 Parked::Claim(_, sink, candidates) => {
                     self.unreserve(&candidates);
-                    sink(Err(error.clone()));
+                    self.fail_claim(sink, error.clone());
                 }
                 Parked::Due(ids) => {
                     for id in ids {

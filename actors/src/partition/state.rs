@@ -84,6 +84,8 @@ pub struct State {
     /// Decisions that were begun and miss records. What they have come across
     /// stays in memory until they are through, or they might never be.
     pub(super) walks: usize,
+    /// The loads that have failed in a row.
+    pub(super) failed_loads: u32,
 
     pub(super) ready: BTreeMap<ReadyGroup, Window<(i64, Uuid)>>,
     /// Groups with stored work that nobody has wanted yet. They have no window.
@@ -161,6 +163,7 @@ impl State {
             wanted: (BTreeSet::new(), BTreeSet::new()),
             loading: (BTreeSet::new(), BTreeSet::new()),
             walks: 0,
+            failed_loads: 0,
             ready: BTreeMap::new(),
             unread: BTreeSet::new(),
             tickets: BTreeMap::new(),
