@@ -19,7 +19,7 @@ use leasehold_core::error::EngineError;
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
 use leasehold_core::retention::{Horizon, Keep, RetentionRules};
-use leasehold_core::time::Rfc3339;
+use leasehold_core::time::{Rfc3339, TimestampMs};
 use std::sync::Arc;
 
 /// The most entries that one call of `trim_retention` looks at.
@@ -123,6 +123,11 @@ pub(super) async fn trim_here(engine: &EngineHandle, args: TrimRetention) -> Eng
     }
     let (shared, mut work, mut trimmed) =
         (&engine.env.retention, removal::Work::default(), RetentionTrimmed::default());
+    if engine.env.cluster.is_some() {
+        // The reports of other nodes may be seconds late.
+        shared.reports().inherited = true;
+        engine.env.options.partitions.flows().for_each(|home| shared.report_reminder(home, TimestampMs(0)));
+    }
     shared.plan.lock().await.abandon();
     let (mut sweeps, mut logs) = (true, true);
     while (sweeps || logs) && work.entries < limit as usize {
