@@ -116,6 +116,16 @@ pub(super) async fn trim_retention(engine: &EngineHandle, args: TrimRetention) -
     engine.router.at_owner(Partition::SYSTEM, trim).await
 }
 
+/// Has the sweep look for ends and reminders that other nodes report only seconds later. False without a cluster.
+fn assume_reports(engine: &EngineHandle) -> bool {
+    let env = &engine.env;
+    if env.cluster.is_some() {
+        env.retention.reports().inherited = true;
+        env.options.partitions.flows().for_each(|home| env.retention.report_reminder(home, TimestampMs(0)));
+    }
+    env.cluster.is_some()
+}
+
 pub(super) async fn trim_here(engine: &EngineHandle, args: TrimRetention) -> EngineResult<RetentionTrimmed> {
     let limit = args.limit.unwrap_or(TRIM_MAX);
     if !(1..=TRIM_MAX).contains(&limit) {
@@ -123,13 +133,9 @@ pub(super) async fn trim_here(engine: &EngineHandle, args: TrimRetention) -> Eng
     }
     let (shared, mut work, mut trimmed) =
         (&engine.env.retention, removal::Work::default(), RetentionTrimmed::default());
-    if engine.env.cluster.is_some() {
-        // The reports of other nodes may be seconds late.
-        shared.reports().inherited = true;
-        engine.env.options.partitions.flows().for_each(|home| shared.report_reminder(home, TimestampMs(0)));
-    }
+    assume_reports(engine);
     shared.plan.lock().await.abandon();
-    let (mut sweeps, mut logs) = (true, true);
+    let (mut sweeps, mut logs, mut removed) = (true, true, 0);
     while (sweeps || logs) && work.entries < limit as usize {
         let mut plan = shared.plan.lock().await;
         let rules = sweep::rules(engine, &mut plan).await?;
@@ -137,6 +143,10 @@ pub(super) async fn trim_here(engine: &EngineHandle, args: TrimRetention) -> Eng
         shared.wake.notify_one();
         if sweeps {
             sweeps = sweep::turn(engine, &mut plan, &rules, &mut work).await?;
+            // A removal leaves reminders of what remains.
+            if !sweeps && removed < work.executions + work.flows {
+                (removed, sweeps) = (work.executions + work.flows, assume_reports(engine));
+            }
         } else {
             let log = engine.trim_log(rules.events.max_age_ms, rules.events.max_count).await?;
             work.entries += 1 + log.removed as usize;
