@@ -5,6 +5,8 @@ use crate::cluster::{Cluster, ClusterOptions};
 use crate::journal::Journal;
 use crate::meters::Meters;
 use crate::reading::Reading;
+#[cfg(any(test, feature = "chaos"))]
+use crate::sighting::{MoveStep, Observer, Sighting};
 use crate::time::PartitionClock;
 use crate::trouble::Trouble;
 use leasehold_backend::{Backend, Clock, Entropy, Hinter};
@@ -14,7 +16,7 @@ use leasehold_core::ids::Runs;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::token::SecretHex;
 #[cfg(any(test, feature = "chaos"))]
-use leasehold_core::{command::Command, decision::Decision, time::TimestampMs};
+use leasehold_core::{command::Command, decision::Decision, ids::NodeId, partition::Partition, time::TimestampMs};
 use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
@@ -195,7 +197,7 @@ pub struct Env {
     pub auditor: Option<Auditor>,
     /// A callback that receives epochs and the steps of moves.
     #[cfg(any(test, feature = "chaos"))]
-    pub observer: Option<crate::sighting::Observer>,
+    pub observer: Option<Observer>,
 }
 
 impl Env {
@@ -250,6 +252,24 @@ impl Env {
         self.meters.count_only_own();
         self.cluster = Some(Arc::new(cluster));
         self
+    }
+}
+
+#[cfg(any(test, feature = "chaos"))]
+impl Env {
+    pub(crate) fn sight(&self, sighting: impl FnOnce() -> Sighting) {
+        if let Some(observer) = &self.observer {
+            observer(sighting());
+        }
+    }
+
+    pub(crate) fn sight_move(
+        &self,
+        step: MoveStep,
+        [giver, receiver]: [NodeId; 2],
+        partitions: impl Iterator<Item = Partition>,
+    ) {
+        self.sight(|| Sighting::Moving { step, giver, receiver, partitions: partitions.collect() });
     }
 }
 

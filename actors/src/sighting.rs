@@ -1,6 +1,5 @@
 //! Shows decisions and the steps of moves to a simulation.
 
-use crate::env::Env;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use std::sync::Arc;
@@ -45,21 +44,4 @@ pub enum Sighting {
         /// The partitions that have come so far.
         partitions: Vec<Partition>,
     },
-}
-
-impl Env {
-    pub(crate) fn sight(&self, sighting: impl FnOnce() -> Sighting) {
-        if let Some(observer) = &self.observer {
-            observer(sighting());
-        }
-    }
-
-    pub(crate) fn sight_move(
-        &self,
-        step: MoveStep,
-        [giver, receiver]: [NodeId; 2],
-        partitions: impl Iterator<Item = Partition>,
-    ) {
-        self.sight(|| Sighting::Moving { step, giver, receiver, partitions: partitions.collect() });
-    }
 }

@@ -1,5 +1,6 @@
 //! A subscriber that dies now and then and follows the log through every life of the node.
 
+use super::cluster::Door;
 use super::world::World;
 use crate::checker::log::undelivered;
 use leasehold_contract::{EngineResult, EventCursor, EventFamily, EventItem, EventKey, Events, Subscribe};
@@ -12,7 +13,7 @@ const LIFETIME: u32 = 61;
 pub(super) struct Subscriber {
     args: Subscribe,
     received: Vec<EventKey>,
-    running: Option<(JoinHandle<EngineResult<()>>, Receiver<EventItem>)>,
+    running: Option<(JoinHandle<Option<EngineResult<()>>>, Receiver<EventItem>)>,
     age: u32,
     lifetime: u32,
 }
@@ -47,9 +48,9 @@ impl Subscriber {
         if let Some((task, _)) = self.running.take_if(|(task, _)| task.is_finished() || self.age > self.lifetime) {
             task.abort();
         }
-        if let (None, Some(engine)) = (&self.running, world.engine()) {
+        if let (None, Some(door)) = (&self.running, world.door()) {
             let (sender, items) = channel();
-            (self.running, self.age) = (Some((tokio::spawn(forward(engine, self.args.clone(), sender)), items)), 0);
+            (self.running, self.age) = (Some((tokio::spawn(forward(door, self.args.clone(), sender)), items)), 0);
         }
     }
 
@@ -66,8 +67,11 @@ impl Subscriber {
     }
 }
 
-async fn forward(engine: impl Events, args: Subscribe, sender: Sender<EventItem>) -> EngineResult<()> {
-    let mut feed = engine.subscribe_events(args).await?;
-    while feed.next().await.transpose()?.is_some_and(|item| sender.send(item).is_ok()) {}
-    Ok(())
+async fn forward(door: Door, args: Subscribe, sender: Sender<EventItem>) -> Option<EngineResult<()>> {
+    let forward = async {
+        let mut feed = door.engine.subscribe_events(args).await?;
+        while feed.next().await.transpose()?.is_some_and(|item| sender.send(item).is_ok()) {}
+        Ok(())
+    };
+    door.stand(forward).await
 }

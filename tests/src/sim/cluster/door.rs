@@ -49,7 +49,7 @@ impl Door {
     }
 
     /// Runs work that has no deadline. Returns `None` if the process ends first.
-    pub(super) async fn stand<T>(&self, work: impl Future<Output = T>) -> Option<T> {
+    pub async fn stand<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let Some((_, process)) = &self.place else { return Some(work.await) };
         tokio::select! {
             biased;

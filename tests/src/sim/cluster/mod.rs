@@ -248,7 +248,7 @@ impl Cluster {
             if let Err(error) = engine.leave_cluster(NODE_LEASE).await {
                 cluster.planned_error(Invariant::NoErrors, began, "leave_cluster", &error);
             }
-            process.clock.sleep(LINGER).await;
+            process.clock.sleep(LINGER).await; // tidy: sleep because time is virtual
             join_all(engine.fleets().iter().map(|fleet| fleet.drain(Duration::ZERO))).await;
             if let Err(error) = engine.shutdown_prepare(NODE_LEASE).await {
                 cluster.planned_error(Invariant::NoErrors, began, "shutdown_prepare", &error);

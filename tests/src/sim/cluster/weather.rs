@@ -77,7 +77,8 @@ impl Cluster {
         (weather.rates, weather.is_stormy) = (rates, true);
         tokio::spawn(weather.over.clone().run_until_cancelled_owned(async move {
             while !lock(&cluster.weather).over.is_cancelled() {
-                cluster.clock.sleep(Duration::from_millis(200 + cluster.below(3000))).await;
+                let pause = Duration::from_millis(200 + cluster.below(3000));
+                cluster.clock.sleep(pause).await; // tidy: sleep because time is virtual
                 cluster.revive();
                 cluster.stir();
             }
@@ -105,7 +106,7 @@ impl Cluster {
     /// Ends a fault after a time, or with the storm.
     fn later(self: &Arc<Self>, ms: u64, end: impl FnOnce(&Self) + Send + 'static) {
         let (cluster, over) = (self.clone(), lock(&self.weather).over.clone());
-        let time = self.clock.sleep(Duration::from_millis(ms));
+        let time = self.clock.sleep(Duration::from_millis(ms)); // tidy: sleep because time is virtual
         tokio::spawn(async move {
             over.run_until_cancelled(time).await;
             end(&cluster);

@@ -105,7 +105,8 @@ impl Callers {
     }
 
     async fn pause(&self, ms: Option<u64>) {
-        self.cluster.clock.sleep(Duration::from_millis(ms.unwrap_or(PAUSE_MS))).await;
+        let pause = Duration::from_millis(ms.unwrap_or(PAUSE_MS));
+        self.cluster.clock.sleep(pause).await; // tidy: sleep because time is virtual
     }
 
     async fn door(&self) -> Door {

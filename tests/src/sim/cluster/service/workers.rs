@@ -133,7 +133,8 @@ impl Workers {
             if *task.execution_kind == *LASTING {
                 self.released(fleet.lane).cancelled().await;
             }
-            process.clock.sleep(Duration::from_millis(cluster.below(150))).await;
+            let work = Duration::from_millis(cluster.below(150));
+            process.clock.sleep(work).await; // tidy: sleep because time is virtual
             self.append(&task, &context).await;
         };
         let is_done = context.token().run_until_cancelled(work).await.is_some();
