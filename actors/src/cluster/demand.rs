@@ -41,7 +41,7 @@ pub(super) async fn run(member: &Arc<Member>) {
             owned.dispatcher.credit(worker, credits.saturating_sub(count.unwrap_or(0)));
         });
     }
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }
 
 /// Claims at a peer and delivers the tasks. Returns their number, and the peer's remaining needs.

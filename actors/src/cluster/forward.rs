@@ -135,7 +135,9 @@ impl Router {
             Ok(Some((handle, permit))) => {
                 submits[0].permit = permit;
                 let mut returned = handle.hand(submits).err().unwrap_or_default();
-                returned.iter_mut().for_each(|submit| submit.permit = None);
+                for submit in &mut returned {
+                    submit.permit = None;
+                }
                 returned
             }
             Ok(None) => submits,

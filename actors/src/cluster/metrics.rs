@@ -20,7 +20,9 @@ impl EngineHandle {
         sheet.count(Metric::HeldCallers, &[], cluster.held.load(Ordering::Relaxed) as u64);
         let meters = cluster.meters();
         for (metric, counts) in [(Metric::Moves, &meters.moves), (Metric::Forwarded, &meters.forwarded)] {
-            counts.iter().for_each(|(labels, count)| sheet.count(metric, labels, *count));
+            for (labels, count) in counts {
+                sheet.count(metric, labels, *count);
+            }
         }
         meters.takeovers.iter().for_each(|(reason, count)| sheet.count(Metric::TakeoverReasons, &[reason], *count));
         sheet.histogram(Metric::ForwardTime, &[], &meters.forward);

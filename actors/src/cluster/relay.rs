@@ -77,7 +77,8 @@ pub(super) async fn follow(member: &Member, peer: &Peer) -> EngineResult<Infalli
 pub(crate) async fn learn_heads(engine: &EngineHandle) -> EngineResult<()> {
     let env = &*engine.env;
     let Some(cluster) = env.cluster.as_deref() else { return Ok(()) };
-    let (mut holding, mut missing) = (Holding::new(cluster, env), BTreeSet::from_iter(env.options.partitions.all()));
+    let (mut holding, mut missing) =
+        (Holding::new(cluster, env), env.options.partitions.all().collect::<BTreeSet<_>>());
     loop {
         let (changed, peers) = (cluster.changed.notified(), cluster.peers());
         let answers = join_all(peers.iter().map(|peer| peer.ask(&ReadHeads {}))).await;

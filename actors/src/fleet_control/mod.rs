@@ -96,7 +96,7 @@ pub(crate) async fn obey(engine: &EngineHandle, request: &OrderFleets) -> Engine
             FleetOrder::Resume => fleet.resume(),
             FleetOrder::Resize { slots } => fleet.resize(slots)?,
             FleetOrder::Drain { grace_ms } => {
-                given_back = fleet.drain(Duration::from_millis(grace_ms)).await.given_back
+                given_back = fleet.drain(Duration::from_millis(grace_ms)).await.given_back;
             }
         }
         EngineResult::Ok(view(engine, &fleet, given_back))

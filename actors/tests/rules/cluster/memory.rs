@@ -30,7 +30,7 @@ async fn counts_cover_all_nodes_and_are_not_exact_while_one_is_missing() {
     let (engine, args) = (cluster.engine(0), ReadStats { limit: Some(2), wait_ms: Some(1000), ..ReadStats::default() });
     let stats = cluster.time(engine.read_stats(args.clone())).await.0.unwrap();
     assert_eq!((stats.exact, stats.total.runnable, stats.next), (true, 5, Some(LaneId::new("b"))));
-    assert_eq!(Vec::from_iter(stats.items.iter().map(|lane| lane.runnable)), [3, 1]);
+    assert_eq!(stats.items.iter().map(|lane| lane.runnable).collect::<Vec<_>>(), [3, 1]);
     let demand = || engine.read_lane_demand(ReadLaneDemand::new(LaneId::new("a")));
     assert_eq!(demand().await.unwrap().demand, 3);
     cluster.kill(2).await;

@@ -71,7 +71,8 @@ async fn a_cut_between_nodes_moves_nothing_and_heals() {
 
 #[tokio::test]
 async fn a_node_with_a_wrong_secret_or_address_gets_nothing_and_the_others_share_all() {
-    let wrong: [(fn(&mut ClusterOptions), &str); 2] = [
+    type Change = fn(&mut ClusterOptions);
+    let wrong: [(Change, &str); 2] = [
         (|options| options.secret = Some(b"another secret".to_vec()), "secret"),
         (|options| options.address = "nowhere".to_owned(), "nowhere"),
     ];
@@ -126,7 +127,7 @@ async fn new_ids_lie_in_partitions_of_their_node() {
     let cluster = Cluster::of(3).await;
     let (engine, namespace) = (cluster.engine(1), Namespace::try_new("test").unwrap());
     let mint = |_| engine.env().new_executions.execution_id(&namespace, None, cluster.entropy.uuid()).home();
-    let homes = std::collections::BTreeSet::from_iter((0..400).map(mint));
+    let homes: std::collections::BTreeSet<_> = (0..400).map(mint).collect();
     assert_eq!(Vec::from_iter(homes), flows(&cluster, 1));
 }
 

@@ -27,7 +27,7 @@ async fn a_poll_that_does_not_wait_finds_work_elsewhere_and_its_repeat_finds_the
     let request_id = Some(RequestId::from_uuid(cluster.entropy.uuid()));
     for door in [0, 0, 1] {
         let tasks = cluster.engine(door).poll_tasks(PollTasks { request_id, ..cluster.nodes[0].poll(1, 0) }).await;
-        assert_eq!(Vec::from_iter(tasks.unwrap().iter().map(|task| task.claimed.execution_id)), [first]);
+        assert_eq!(tasks.unwrap().iter().map(|task| task.claimed.execution_id).collect::<Vec<_>>(), [first]);
     }
 }
 

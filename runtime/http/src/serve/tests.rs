@@ -99,7 +99,8 @@ const HEALTH: &str = "GET /healthz HTTP/1.1\r\nconnection: close\r\n\r\n";
 const BRIEF: Duration = Duration::from_millis(20);
 
 /// Limits under which no connection of a test times out.
-const PATIENT: ConnectionLimits = ConnectionLimits { max_connections: None, idle_timeout: Duration::from_hours(1) };
+const PATIENT: ConnectionLimits =
+    ConnectionLimits { max_connections: None, idle_timeout: Duration::from_hours(1), max_age: None };
 
 async fn send(address: std::net::SocketAddr, request: &str) -> TcpStream {
     let mut stream = TcpStream::connect(address).await.unwrap();

@@ -17,8 +17,8 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
-/// Time for the work of the start to finish. A duty that met a moving partition tries again after 10 s.
-const SETTLE: Duration = Duration::from_secs(15);
+/// Time for the work of the start to finish. Retention reads inherited partitions once, a minute after the start.
+const SETTLE: Duration = Duration::from_secs(75);
 
 /// The characters of a statement that name its kind.
 const KIND_CHARS: usize = 100;
