@@ -2,7 +2,6 @@
 
 use super::parked::{Parked, Tried};
 use super::release::Release;
-use super::scans::RETRY_PAUSE;
 use super::state::{State, group_of};
 use super::{ClaimRequest, ClaimSink};
 use crate::dispatcher::Head;
@@ -10,7 +9,6 @@ use crate::last_suspension;
 use leasehold_backend::ReadyGroup;
 use leasehold_contract::Task;
 use leasehold_core::command::{Claim, ClaimOutcome, ClaimedExecution, CommandSource, Delay, Operation, Reply};
-use leasehold_core::error::EngineError;
 use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::{AttemptId, ExecutionId, LeaseId, RequestId};
 use leasehold_core::index::queue;
@@ -19,9 +17,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 use uuid::Uuid;
-
-/// The loads that may fail in a row before claims pause.
-const LOADS_UNPAUSED: u32 = 2;
 
 /// The result of claiming one candidate.
 enum One {
@@ -230,20 +225,6 @@ impl State {
             };
             self.act(give_back.into_command());
         }
-    }
-
-    /// Fails a claim whose records could not be loaded. Its credits cause the next claim at once, so they return
-    /// after a pause while the store keeps failing.
-    pub(super) fn fail_claim(&self, sink: ClaimSink, error: EngineError) {
-        if self.failed_loads <= LOADS_UNPAUSED {
-            sink(Err(error));
-            return;
-        }
-        let pause = self.env.clock.sleep(RETRY_PAUSE);
-        tokio::spawn(async move {
-            pause.await;
-            sink(Err(error));
-        });
     }
 
     /// Lets candidates be chosen again.

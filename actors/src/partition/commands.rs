@@ -6,6 +6,7 @@
 use super::leases::MemoryRenewal;
 use super::parked::{Alone, Parked, Tried};
 use super::release::{Release, answer};
+use super::scans::RETRY_PAUSE;
 use super::state::State;
 use super::{PartitionMsg, Submit, Watcher};
 use crate::store_error;
@@ -35,6 +36,9 @@ fn first<T: Ord>(set: &mut BTreeSet<T>, count: usize) -> BTreeSet<T> {
     }
     taken
 }
+
+/// The loads that may fail in a row without a pause.
+const LOADS_UNPAUSED: u32 = 2;
 
 impl State {
     /// Takes a command in. While commands go one by one, it queues behind
@@ -114,7 +118,12 @@ impl State {
         let keys: Vec<_> = self.loading.0.iter().cloned().collect();
         let blobs: Vec<_> = self.loading.1.iter().copied().collect();
         let (env, myself, partition, life) = (self.env.clone(), self.myself.clone(), self.partition, self.life);
+        // Claims and steps of flows ask again at once, and a store that is down may refuse at once.
+        let pause = (self.failed_loads > LOADS_UNPAUSED).then(|| self.env.clock.sleep(RETRY_PAUSE));
         tokio::spawn(async move {
+            if let Some(pause) = pause {
+                pause.await;
+            }
             let result = env.backend.load(partition, &keys, &blobs).await;
             if myself.cast(PartitionMsg::Loaded { keys, blobs, result, life }).is_err() {
                 tracing::debug!(%partition, "a load ended after its partition's actor did");
@@ -174,7 +183,7 @@ impl State {
                 Parked::Command(submit) => answer(*submit, Err(error.clone())),
                 Parked::Claim(_, sink, candidates) => {
                     self.unreserve(&candidates);
-                    self.fail_claim(sink, error.clone());
+                    sink(Err(error.clone()));
                 }
                 Parked::Due(ids) => {
                     for id in ids {
