@@ -263,6 +263,8 @@ impl Router {
             if env.clock.monotonic() > began + HOLD_MAX {
                 // A standing request was served until now.
                 holding = Holding::new(cluster, env);
+            } else if let Some(until) = &mut holding.until {
+                *until += env.clock.monotonic().saturating_sub(began);
             }
             if !holding.wait(changed, partition).await {
                 return Err(unavailable(partition));
