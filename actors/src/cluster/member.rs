@@ -14,6 +14,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
+/// The lead of a taken partition's time beyond which the store's clock is read.
+const AHEAD_MAX_MS: u64 = 100;
+
 /// One life of a node in its cluster.
 pub(super) struct Member {
     pub engine: EngineHandle,
@@ -55,6 +58,20 @@ impl Member {
                 () = task => {}
             }
         })
+    }
+
+    /// Advances partition time to that of partitions just taken.
+    pub async fn note_taken(&self, taken: &[Taken]) {
+        let env = self.env();
+        // The former owner may have seen a step of the store's clock before this node's next heartbeat.
+        if taken.iter().any(|one| one.time > env.time.now().plus(AHEAD_MAX_MS)) {
+            let sent = self.now();
+            match env.backend.now().await {
+                Ok(now) => env.time.measured(sent, now),
+                Err(error) => env.trouble.note(&error),
+            }
+        }
+        crate::node::note_taken(env, taken, env.time.now(), None);
     }
 
     /// Starts the actors of partitions that were taken, and then announces them.

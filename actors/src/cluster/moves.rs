@@ -203,7 +203,7 @@ async fn take(member: &Member, giver: NodeId, go: Go) -> EngineResult<Vec<Held>>
     })?;
     #[cfg(any(test, feature = "chaos"))]
     env.sight_move(MoveStep::Taken, [giver, life.node], taken.iter().map(|one| one.partition));
-    crate::node::note_taken(env, &taken, env.time.now(), None);
+    member.note_taken(&taken).await;
     member.serve(&taken, "given").await;
     join_all(taken.iter().map(|one| member.engine.router.loaded(one.partition))).await;
     #[cfg(any(test, feature = "chaos"))]

@@ -309,7 +309,7 @@ impl Steward {
         }
         let floor = u64::try_from(env.time.now().0).unwrap_or(0);
         let taken = env.backend.take_partitions(node, member.life.nonce, &wanted, floor).await?;
-        crate::node::note_taken(env, &taken, env.time.now(), None);
+        member.note_taken(&taken).await;
         let (own, free): (Vec<_>, Vec<_>) = taken.iter().partition(|one| one.previous_owner == Some(node));
         member.serve(&own, "again").await;
         member.serve(&free, "free").await;
