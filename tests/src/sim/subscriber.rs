@@ -10,10 +10,13 @@ use tokio::task::JoinHandle;
 /// The steps of a program that one subscription lasts at most.
 const LIFETIME: u32 = 61;
 
+/// The task of one subscription. It yields nothing if its process dies.
+type Reader = JoinHandle<Option<EngineResult<()>>>;
+
 pub(super) struct Subscriber {
     args: Subscribe,
     received: Vec<EventKey>,
-    running: Option<(JoinHandle<Option<EngineResult<()>>>, Receiver<EventItem>)>,
+    running: Option<(Reader, Receiver<EventItem>)>,
     age: u32,
     lifetime: u32,
 }

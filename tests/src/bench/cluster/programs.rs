@@ -121,7 +121,7 @@ impl Side {
             Call::CreateWaitpoint(_, _, expires_in_ms) => *expires_in_ms = HOUR_MS,
             Call::Suspend(_, args) => args.resume_policy.resume_delay_ms = None,
             Call::DeliverSignal(signal) => {
-                (signal.resume_delay_ms, signal.dedup_ttl_ms) = (0, DEFAULT_SIGNAL_DEDUP_TTL_MS)
+                (signal.resume_delay_ms, signal.dedup_ttl_ms) = (0, DEFAULT_SIGNAL_DEDUP_TTL_MS);
             }
             other if AS_DRAWN.contains(&other.name()) => {}
             _ => return None,

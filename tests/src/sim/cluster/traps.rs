@@ -37,9 +37,9 @@ impl Cluster {
     pub(super) fn disturb_move(self: &Arc<Self>) {
         let (any_step, _) = STEPS[self.below(6) as usize];
         if self.below(2) == 0 {
-            self.set_trap(MoveStep::Consented, Trap::Stall)
+            self.set_trap(MoveStep::Consented, Trap::Stall);
         } else {
-            self.set_trap(any_step, Trap::Sever)
+            self.set_trap(any_step, Trap::Sever);
         }
     }
 

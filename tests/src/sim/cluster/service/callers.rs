@@ -169,7 +169,7 @@ impl Callers {
                     args.cursor = Some(followed.cursor);
                     match followed.item {
                         FollowItem::Frame(frame) => {
-                            self.note(id, |job| job.frames.push((frame.attempt_index, frame.id)))
+                            self.note(id, |job| job.frames.push((frame.attempt_index, frame.id)));
                         }
                         FollowItem::Ended(end) => self.note(id, |job| job.followed = Some(end.public_state)),
                         _ => {}

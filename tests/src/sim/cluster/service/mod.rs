@@ -145,7 +145,9 @@ impl Act {
     async fn write_unheard(&mut self) {
         let living = self.cluster.living();
         for from in &living {
-            living.iter().for_each(|to| self.cluster.pipes.cut(&from.address, &to.address));
+            for to in &living {
+                self.cluster.pipes.cut(&from.address, &to.address);
+            }
         }
         self.cluster.unsettle(NODE_LEASE);
         for engine in self.cluster.engines() {
