@@ -19,6 +19,8 @@ use tokio::sync::mpsc;
 
 /// The interval at which the tasks of an unanswered claim are sought.
 const SEEK_EVERY: Duration = Duration::from_millis(500);
+/// After this long they are left to the lapse of their leases.
+const SEEK_MAX: Duration = Duration::from_secs(60);
 
 /// Sends the claims that the dispatcher has matched with the needs of peers.
 pub(super) async fn run(member: &Arc<Member>) {
@@ -76,7 +78,7 @@ async fn fetch(
 /// Returns the tasks of an unanswered claim to their queue, so that they need not wait for their leases to lapse.
 async fn seek(engine: EngineHandle, claim: Claim) {
     let (Some(request_id), clock) = (claim.worker.request_id, &engine.env.clock) else { return };
-    let until = clock.monotonic() + Duration::from_millis(claim.worker.lease_ttl_ms);
+    let until = clock.monotonic() + Duration::from_millis(claim.worker.lease_ttl_ms).min(SEEK_MAX);
     while engine.runs() && clock.monotonic() < until {
         clock.sleep(SEEK_EVERY).await;
         let leased = leased_anywhere(&engine, request_id).await;

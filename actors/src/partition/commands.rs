@@ -219,9 +219,9 @@ impl State {
             answer(submit, Err(store_error::full()));
             return;
         }
-        if let Some(renewed) = self.renew_from_memory(&submit.command) {
-            self.alone_decided(0);
-            self.hold(submit, Ok(renewed), 0);
+        if let Some((renewed, commit)) = self.renew_from_memory(&submit.command) {
+            self.alone_decided(commit);
+            self.hold(submit, Ok(renewed), commit);
             return;
         }
         if submit.command.mints() {
@@ -273,7 +273,10 @@ impl State {
         let (changes, outcome, touched) = match self.verdict(command, now, random) {
             Ok(Verdict::Decided(decision)) => {
                 #[cfg(any(test, feature = "chaos"))]
-                if let Some(audit) = &self.env.auditor {
+                // A replaced owner may mix its memory with its successor's records. The store refuses its commit.
+                if let Some(audit) = &self.env.auditor
+                    && (self.env.cluster.is_none() || !self.node_lease.left().is_zero())
+                {
                     audit(command, &decision, now);
                 }
                 #[cfg(any(test, feature = "chaos"))]
@@ -348,8 +351,8 @@ impl State {
     }
 
     /// A renewal that needs no commit, where the node's own lease allows to
-    /// answer from memory.
-    fn renew_from_memory(&mut self, command: &Command) -> Option<Reply> {
+    /// answer from memory. It comes with the commit of the expiry that it rests on.
+    fn renew_from_memory(&mut self, command: &Command) -> Option<(Reply, u64)> {
         let Command::RenewLease(args) = command else { return None };
         let fence = args.fence.shape().ok().flatten()?;
         let id = args.execution_id.uuid();
@@ -363,9 +366,10 @@ impl State {
             return None;
         }
         match self.leases.renew(id, &fence, args.lease_ttl_ms, moment.now) {
-            MemoryRenewal::Promised(expires_at) => {
-                Some(Reply::RenewLease(Renewed { expires_at, lease_epoch: fence.lease_epoch }))
-            }
+            MemoryRenewal::Promised(expires_at) => Some((
+                Reply::RenewLease(Renewed { expires_at, lease_epoch: fence.lease_epoch }),
+                self.leases.get(id)?.stored_in,
+            )),
             MemoryRenewal::MustCommit => None,
         }
     }

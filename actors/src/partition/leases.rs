@@ -30,6 +30,8 @@ pub struct LeaseEntry {
     pub promised_until: TimestampMs,
     /// When a renewal answered from memory is stored at the latest.
     pub flush_at: Option<TimestampMs>,
+    /// The commit that stores this expiry. A promise that rests on it waits for that commit.
+    pub stored_in: u64,
 }
 
 /// Live leases of a partition, by what is due next.
@@ -78,10 +80,21 @@ impl LeaseTable {
                         durable_renewed_at: lease.last_renewed_at,
                         promised_until,
                         flush_at,
+                        stored_in: self.entries.get(&id).map_or(0, |entry| entry.stored_in),
                     },
                 );
             }
             None => self.drop_entry(id),
+        }
+    }
+
+    /// The same, and notes the commit if the change moves the expiry.
+    pub fn follow_staged(&mut self, execution: &Execution, commit: u64) {
+        let id = execution.id.uuid();
+        let before = self.entries.get(&id).map(|entry| entry.durable_expires_at);
+        self.follow(execution);
+        if let Some(entry) = self.entries.get_mut(&id).filter(|entry| Some(entry.durable_expires_at) != before) {
+            entry.stored_in = commit;
         }
     }
 

@@ -366,7 +366,7 @@ impl State {
         if let Some(execution) = new {
             self.follow_reclaimable(execution, true);
             self.follow_claimed(execution, true);
-            self.leases.follow(execution);
+            self.leases.follow_staged(execution, commit);
             self.rebasing.follow(execution.id.uuid());
             if old.is_some_and(|old| journal::is_mishap(old, execution)) {
                 self.waiting.add(commit, Release::Mishap(Arc::clone(execution)));

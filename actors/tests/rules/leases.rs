@@ -68,6 +68,20 @@ async fn a_renewed_lease_outlives_its_first_ttl_and_lapses_after_the_last_promis
     assert_eq!(fixture.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Active));
 }
 
+#[tokio::test]
+async fn a_renewal_from_memory_fails_with_the_commit_of_the_expiry_that_it_rests_on() {
+    let fixture = Fixture::new().await;
+    fixture.create().await;
+    let task = fixture.claim().await;
+    fixture.plan.next_commit(leasehold_memory::CommitFault::Late(leasehold_memory::LateAfter::Ms(60_000)));
+    // The first changes the ttl and must be stored. The second has the staged ttl.
+    let renewals = [(); 2].map(|()| fixture.engine.renew_lease(renew(&task, 600_000)));
+    for renewed in futures::future::join_all(renewals).await {
+        assert_eq!(renewed.unwrap_err().code(), "outcome_unknown");
+    }
+    assert_eq!(stored_expiry(&fixture, &task).await, 9000);
+}
+
 trait Nothing {
     async fn claim_nothing(&self, fixture: &Fixture) -> usize;
 }
