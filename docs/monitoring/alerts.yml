@@ -51,13 +51,37 @@ groups:
           summary: 'Node {{ $labels.instance }} cannot write: {{ $labels.result }}{{ $labels.state }}'
           description: '/healthz names the cause, and `leasehold doctor` the remedy.'
       - alert: LeaseholdTakeoversRepeat
-        expr: 'changes(leasehold_partition_takeovers_total[30m]) > 3 or changes(leasehold_start_time_seconds[30m]) > 3'
+        expr: '(changes(leasehold_partition_takeovers_total[30m]) > 3 unless on (job, instance) leasehold_held_callers) or changes(leasehold_takeovers_total{reason!="given"}[30m]) > 3 or changes(leasehold_start_time_seconds[30m]) > 3'
         for: 0m
         labels:
           severity: warning
         annotations:
           summary: 'Node {{ $labels.instance }} keeps restarting or losing its partitions'
           description: 'Read its log for panics, a lapsed node lease and restarts of the store.'
+      - alert: LeaseholdPartitionsFree
+        expr: 'min by (job) (leasehold_partitions{state="unserved"}) > 0'
+        for: 10s
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $value }} partitions have no owner'
+          description: '`leasehold cluster` shows the nodes. One with a share must live.'
+      - alert: LeaseholdNodeLeaseShort
+        expr: 'leasehold_node_lease_left_seconds < max_over_time(leasehold_node_lease_left_seconds[1h]) / 3'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The lease of node {{ $labels.instance }} is running out'
+          description: 'Check the time of heartbeats, the store and the CPU of the node.'
+      - alert: LeaseholdLinkDown
+        expr: 'leasehold_link_up == 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.instance }} cannot reach the live node at {{ $labels.peer }}'
+          description: '`leasehold cluster` names the cause. Check cluster.advertise and the firewall.'
       - alert: LeaseholdApprovalsOverdue
         expr: 'sum by (job) (increase(leasehold_suspension_timeouts_total{reason="waiting_for_approval"}[15m])) > 0'
         for: 0m
