@@ -22,8 +22,10 @@ async fn metrics_need_the_token_and_have_every_series_of_the_alerts() {
     }
     let alerts = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/monitoring/alerts.yml");
     for rest in std::fs::read_to_string(alerts).unwrap().split("leasehold_").skip(1) {
-        let series = rest.split([')', '[', ' ', '!']).next().unwrap().trim_end_matches("{result");
-        assert!(text.contains(&format!("\nleasehold_{series}")), "{series}");
+        let series = rest.split([')', '[', ' ', '!']).next().unwrap();
+        let series = series.trim_end_matches("{result").trim_end_matches("{reason");
+        let of_a_cluster = ["held_callers", "takeovers_total", "link_up"].contains(&series);
+        assert_eq!(text.contains(&format!("\nleasehold_{series}")), !of_a_cluster, "{series}");
     }
 
     let (succeeded, shown) = server.run(dir.path(), &["stats", "--token", "secret"]).await;

@@ -50,7 +50,7 @@ fn answer(mut stream: &TcpStream, info: &str, notes: &Mutex<Vec<String>>) -> io:
             "INFO" => format!("${}\r\n{info}\r\n", info.len()),
             "CLIENT" => "+OK\r\n".to_owned(),
             "TIME" => "*2\r\n$1\r\n1\r\n$1\r\n0\r\n".to_owned(),
-            "HMGET" => "*5\r\n$-1\r\n$-1\r\n$-1\r\n$-1\r\n$-1\r\n".to_owned(),
+            "HMGET" => format!("*{}\r\n{}", words.len() - 2, "$-1\r\n".repeat(words.len() - 2)),
             "EXISTS" => ":0\r\n".to_owned(),
             other => format!("-ERR unknown command '{other}'\r\n"),
         };
