@@ -27,7 +27,7 @@ pub enum MoveStep {
 /// An act of a node.
 #[derive(Clone, Debug)]
 pub enum Sighting {
-    /// It has decided a command in a partition, under an epoch.
+    /// It has decided a command in a partition, under an epoch. The auditor gets the decision next.
     Decided(NodeId, Partition, u64),
     /// It has given up an epoch of a partition.
     GaveUp(Partition, u64),

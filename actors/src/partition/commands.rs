@@ -273,14 +273,11 @@ impl State {
         let (changes, outcome, touched) = match self.verdict(command, now, random) {
             Ok(Verdict::Decided(decision)) => {
                 #[cfg(any(test, feature = "chaos"))]
-                // A replaced owner may mix its memory with its successor's records. The store refuses its commit.
-                if let Some(audit) = &self.env.auditor
-                    && (self.env.cluster.is_none() || !self.node_lease.left().is_zero())
-                {
+                self.env.sight(|| crate::sighting::Sighting::Decided(self.node, self.partition, self.slot.epoch()));
+                #[cfg(any(test, feature = "chaos"))]
+                if let Some(audit) = &self.env.auditor {
                     audit(command, &decision, now);
                 }
-                #[cfg(any(test, feature = "chaos"))]
-                self.env.sight(|| crate::sighting::Sighting::Decided(self.node, self.partition, self.slot.epoch()));
                 let Decision { changes, outcome, touched } = decision;
                 (changes, outcome, touched)
             }

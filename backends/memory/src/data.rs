@@ -104,6 +104,11 @@ impl MemoryStore {
         self.with(|data| data.partitions.get(&partition).map(keys).unwrap_or_default())
     }
 
+    /// Returns the epoch under which a partition accepts commits.
+    pub fn epoch(&self, partition: Partition) -> Option<u64> {
+        self.with(|data| data.partitions.get(&partition).map(|stored| stored.head.epoch))
+    }
+
     /// Returns the outcomes of late commits so far.
     pub fn late_commits(&self) -> LateCommits {
         self.with(|data| LateCommits { pending: data.late.len(), ..data.counts })

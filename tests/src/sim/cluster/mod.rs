@@ -19,6 +19,7 @@ pub use weather::CLUSTER_FAULTS;
 use super::audit::Audit;
 use futures::future::join_all;
 use leasehold_actors::cluster::ClusterOptions;
+use leasehold_actors::sighting::Sighting;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Clock, Entropy, ManualClock, Ownership, SeededEntropy};
 use leasehold_contract::Maintenance;
@@ -28,7 +29,7 @@ use leasehold_memory::{MemoryBackend, MemoryStore};
 use ledger::Ledger;
 use process::Process;
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use weather::Weather;
@@ -180,9 +181,19 @@ impl Cluster {
         let process = Arc::new(Process::new(address, self.store.clone(), self.clock.clone(), lead_ms));
         let env = Env::new(process.backend.clone(), process.clock.clone(), self.dice.clone(), self.options.clone());
         let (mut env, cluster) = (env.clustered(options), Arc::downgrade(self));
-        env.auditor = Some(self.audit.auditor());
+        // A replaced owner may mix its memory with its successor's records. The store refuses its epoch.
+        let (audit, is_fenced) = (self.audit.auditor(), Arc::new(AtomicBool::new(false)));
+        let was_fenced = is_fenced.clone();
+        env.auditor = Some(Arc::new(move |command, decision, now| {
+            if !was_fenced.load(Ordering::Relaxed) {
+                audit(command, decision, now);
+            }
+        }));
         env.observer = Some(Arc::new(move |sighting| {
             if let Some(cluster) = cluster.upgrade() {
+                if let Sighting::Decided(_, partition, epoch) = sighting {
+                    is_fenced.store(cluster.store.epoch(partition) > Some(epoch), Ordering::Relaxed);
+                }
                 cluster.sight(sighting);
             }
         }));
