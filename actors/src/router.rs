@@ -24,6 +24,11 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot};
 
+/// Returns the error for a partition that no actor in reach serves.
+pub(crate) const fn unserved(partition: Partition) -> EngineError {
+    EngineError::PartitionUnavailable { partition: partition.index, retry_after_ms: 500 }
+}
+
 /// Routes calls to partition actors.
 #[derive(Clone)]
 pub struct Router {
@@ -97,10 +102,7 @@ impl Router {
         if !self.inner.env.options.partitions.contains(partition) {
             return Err(EngineError::execution_not_found());
         }
-        self.inner
-            .routes
-            .get(partition)
-            .ok_or(EngineError::PartitionUnavailable { partition: partition.index, retry_after_ms: 500 })
+        self.inner.routes.get(partition).ok_or(unserved(partition))
     }
 
     fn admit(&self, command: &Command) -> EngineResult<permits::Class> {

@@ -5,7 +5,7 @@ use super::peer::{Peer, unanswered};
 use super::protocol::COMMANDS_ROUTE;
 use crate::env::Env;
 use crate::messages::Submit;
-use crate::router::Router;
+use crate::router::{Router, unserved};
 use bytes::Bytes;
 use futures::future::{join, join_all};
 use leasehold_backend::Owner;
@@ -30,10 +30,6 @@ const RETRY_EVERY: Duration = Duration::from_millis(100);
 const REQUEST_BYTES: usize = 8 << 20;
 /// The difference that the partition times of two nodes may have.
 const TOLERANCE_MS: u64 = 1000;
-
-pub(super) const fn unavailable(partition: Partition) -> EngineError {
-    EngineError::PartitionUnavailable { partition: partition.index, retry_after_ms: 500 }
-}
 
 /// The wait of one caller.
 pub(super) struct Holding<'a> {
@@ -105,7 +101,7 @@ impl Router {
                 }
             }
         }
-        fail(left, |command| unavailable(self.partition_of(command)));
+        fail(left, |command| unserved(self.partition_of(command)));
     }
 
     /// Returns the commands that are certainly undecided.
@@ -225,7 +221,7 @@ impl Router {
         for command in request.commands {
             let partition = self.partition_of(&command);
             outcomes.push(if time_left.is_zero() {
-                Some(Outcome::Failed(unavailable(partition)))
+                Some(Outcome::Failed(unserved(partition)))
             } else if self.routes().get(partition).is_none() {
                 Some(Outcome::Elsewhere(cluster.directory().owners.get(&partition).map(|at| (at.node, at.epoch))))
             } else {
@@ -269,7 +265,7 @@ impl Router {
                 *until += env.clock.monotonic().saturating_sub(began);
             }
             if !holding.wait(changed, partition).await {
-                return Err(unavailable(partition));
+                return Err(unserved(partition));
             }
         }
     }

@@ -7,13 +7,11 @@ use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BackendErrorKind;
 use leasehold_core::ids::NodeId;
 use leasehold_core::wire;
-use leasehold_link::{Failure, Lane, Link};
+use leasehold_link::{CALLS_MAX, Failure, Lane, Link};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::sync::Mutex;
 
-/// The calls that a link holds for each lane.
-const CALLS_MAX: u64 = 1024;
 /// The label of errors of a link.
 const BACKEND: &str = "cluster";
 
@@ -47,7 +45,9 @@ pub(crate) struct Peer {
 /// Returns the error of a request that got no answer.
 pub(super) fn unanswered(failure: Failure) -> EngineError {
     match failure {
-        Failure::Crowded => EngineError::ResourceExhausted { pool: "peer", max: CALLS_MAX, retry_after_ms: Some(1000) },
+        Failure::Crowded => {
+            EngineError::ResourceExhausted { pool: "peer", max: CALLS_MAX as u64, retry_after_ms: Some(1000) }
+        }
         Failure::Refused(text) => EngineError::invalid_input(format!("the owner's node refused the request: {text}")),
         Failure::Unsent(message) | Failure::Broken(message) => cut(message),
     }

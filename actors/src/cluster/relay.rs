@@ -3,12 +3,13 @@
 //! A relay begins with the heads of its logs, and repeats them after any break. A subscriber reads the
 //! difference from the store, so no entry is lost with a connection or in a move.
 
-use super::forward::{Holding, unavailable};
+use super::forward::Holding;
 use super::member::Member;
 use super::peer::Peer;
 use super::protocol::{Entry, FollowLog, Logged, ReadHeads};
 use crate::engine::EngineHandle;
 use crate::log::Pushed;
+use crate::router::unserved;
 use futures::future::join_all;
 use futures::{Stream, stream};
 use leasehold_backend::LoggedEvent;
@@ -90,7 +91,7 @@ pub(crate) async fn learn_heads(engine: &EngineHandle) -> EngineResult<()> {
         }
         let Some(&partition) = missing.first() else { return Ok(()) };
         if !holding.wait(changed, partition).await {
-            return Err(unavailable(partition));
+            return Err(unserved(partition));
         }
     }
 }

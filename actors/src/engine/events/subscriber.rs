@@ -104,9 +104,7 @@ fn disconnected(args: &Subscribe) -> EngineError {
 fn heads(engine: &EngineHandle) -> EngineResult<BTreeMap<Partition, EventId>> {
     let tips = engine.env.log.tips();
     match tips.iter().find(|(_, tip)| tip.owners == 0 && engine.env.cluster.is_none()) {
-        Some((partition, _)) => {
-            Err(EngineError::PartitionUnavailable { partition: partition.index, retry_after_ms: 500 })
-        }
+        Some((partition, _)) => Err(crate::router::unserved(*partition)),
         None => Ok(tips.into_iter().map(|(partition, tip)| (partition, tip.head)).collect()),
     }
 }

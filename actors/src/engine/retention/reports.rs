@@ -2,7 +2,7 @@
 
 use super::sweep;
 use crate::engine::{EngineHandle, elsewhere};
-use leasehold_contract::{EngineError, EngineResult};
+use leasehold_contract::EngineResult;
 use leasehold_core::partition::Partition;
 use leasehold_core::retention::Keep;
 use leasehold_core::time::TimestampMs;
@@ -27,7 +27,7 @@ impl Report {
 
 /// Sends the reports, and returns the rule of the event logs. Each node trims its own.
 pub(super) async fn send(engine: &EngineHandle) -> EngineResult<Keep> {
-    let away = EngineError::PartitionUnavailable { partition: 0, retry_after_ms: 500 };
+    let away = crate::router::unserved(Partition::SYSTEM);
     let shared = &engine.env.retention;
     shared.reports().rules_changed = false;
     let peer = engine.router.peer_of(Partition::SYSTEM).ok_or_else(|| away.clone())?;

@@ -96,7 +96,7 @@ impl Target {
             let tenure = engine.tenure(partition).await?;
             let kind = engine.node.kinds.get(&self.kind);
             if engine.node.stopped.is_cancelled() {
-                return Err(EngineError::PartitionUnavailable { partition: partition.index, retry_after_ms: 500 });
+                return Err(crate::router::unserved(partition));
             }
             let (kind, context) = (kind?, ActorContext { key: self.key.clone(), tenure });
             let taken = message.take().ok_or(EngineError::OutcomeUnknown { op: ASK })?;
