@@ -1,22 +1,15 @@
 //! Tests staged state, held answers and the effects of a failed commit.
 
-use crate::fixture::{Fixture, settle, spawn};
+use crate::fixture::{Fixture, completion, settle, spawn};
 use leasehold_backend::prelude::*;
-use leasehold_contract::{CommandSource, CompleteExecution, Executions, FenceTriple, Leases, Reads};
+use leasehold_contract::{CompleteExecution, Executions, FenceTriple, Leases, Reads};
 use leasehold_core::error::{EngineError, StateKind};
 use leasehold_core::partition::Partition;
 use leasehold_core::state::PublicState;
 use leasehold_memory::{CallFault, CommitFault, LateAfter};
 
 fn complete(task: &leasehold_contract::Task, fence: FenceTriple) -> CompleteExecution {
-    CompleteExecution {
-        execution_id: task.claimed.execution_id,
-        fence,
-        attempt_index: None,
-        result_payload: None,
-        result_encoding: None,
-        source: CommandSource::LeaseHolder,
-    }
+    CompleteExecution { fence, ..completion(task) }
 }
 
 #[tokio::test]

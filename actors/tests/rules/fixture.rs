@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Entropy, ManualClock, SeededEntropy};
-use leasehold_contract::{CreateExecution, Executions, PollTasks, Task, Work};
+use leasehold_contract::{CommandSource, CompleteExecution, CreateExecution, Executions, PollTasks, Task, Work};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace, WorkerId, WorkerInstanceId};
 use leasehold_core::partition::PartitionConfig;
@@ -24,6 +24,18 @@ pub struct Fixture {
     pub store: MemoryStore,
     pub entropy: Arc<dyn Entropy>,
     pub options: EngineOptions,
+}
+
+/// Returns the completion of a task by its holder, without a result.
+pub fn completion(task: &Task) -> CompleteExecution {
+    CompleteExecution {
+        execution_id: task.claimed.execution_id,
+        fence: task.claimed.fence().into(),
+        attempt_index: None,
+        result_payload: None,
+        result_encoding: None,
+        source: CommandSource::LeaseHolder,
+    }
 }
 
 /// Lets every task run until none can go on.

@@ -1,8 +1,8 @@
 //! Tests that an execution's result is delivered together with its end.
 
-use crate::fixture::{Fixture, settle, spawn};
+use crate::fixture::{Fixture, completion, settle, spawn};
 use bytes::Bytes;
-use leasehold_contract::{CommandSource, CompleteExecution, EngineResult, Leases, Task};
+use leasehold_contract::{CompleteExecution, EngineResult, Leases, Task};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_memory::CommitFault;
@@ -24,14 +24,7 @@ fn waiting(fixture: &Fixture, id: ExecutionId) -> JoinHandle<Outcome> {
 }
 
 fn completing(fixture: &Fixture, task: &Task, result: Option<Bytes>) -> JoinHandle<EngineResult<()>> {
-    let complete = CompleteExecution {
-        execution_id: task.claimed.execution_id,
-        fence: task.claimed.fence().into(),
-        attempt_index: None,
-        result_payload: result,
-        result_encoding: None,
-        source: CommandSource::LeaseHolder,
-    };
+    let complete = CompleteExecution { result_payload: result, ..completion(task) };
     let engine = fixture.engine.clone();
     spawn(async move { engine.complete_execution(complete).await.map(drop) })
 }

@@ -1,8 +1,8 @@
 //! Tests a store that fills up while one batch holds both creates and completions.
 
-use crate::fixture::{Fixture, settle, spawn};
+use crate::fixture::{Fixture, completion, settle, spawn};
 use leasehold_actors::EngineHandle;
-use leasehold_contract::{CommandSource, CompleteExecution, EngineResult, Executions, Leases, Reads, Task, Work};
+use leasehold_contract::{EngineResult, Executions, Leases, Reads, Task, Work};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::PartitionConfig;
@@ -34,14 +34,7 @@ async fn running(fixture: &Fixture, partitions: &[u16]) -> Vec<Task> {
 
 fn completing(engine: &EngineHandle, task: &Task) -> JoinHandle<EngineResult<()>> {
     let engine = engine.clone();
-    let args = CompleteExecution {
-        execution_id: task.claimed.execution_id,
-        fence: task.claimed.fence().into(),
-        attempt_index: None,
-        result_payload: None,
-        result_encoding: None,
-        source: CommandSource::LeaseHolder,
-    };
+    let args = completion(task);
     spawn(async move { engine.complete_execution(args).await.map(drop) })
 }
 

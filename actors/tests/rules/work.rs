@@ -1,10 +1,8 @@
 //! Permits, windows and the dispatcher.
 
-use crate::fixture::{Fixture, START, settle, spawn};
+use crate::fixture::{Fixture, START, completion, settle, spawn};
 use leasehold_backend::prelude::*;
-use leasehold_contract::{
-    CommandSource, CompleteExecution, CreateExecution, EngineResult, Executions, Leases, Task, Work,
-};
+use leasehold_contract::{CommandSource, CreateExecution, EngineResult, Executions, Leases, Task, Work};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::{ChangePriority, CreateWaitpoint, Operation, Reply};
 use leasehold_core::error::EngineError;
@@ -33,18 +31,7 @@ async fn a_flood_of_creates_is_refused_and_running_work_still_ends() {
     settle().await;
     let complete = spawn({
         let engine = fixture.engine.clone();
-        async move {
-            engine
-                .complete_execution(CompleteExecution {
-                    execution_id: task.claimed.execution_id,
-                    fence: task.claimed.fence().into(),
-                    attempt_index: None,
-                    result_payload: None,
-                    result_encoding: None,
-                    source: CommandSource::LeaseHolder,
-                })
-                .await
-        }
+        async move { engine.complete_execution(completion(&task)).await }
     });
     settle().await;
     fixture.clock.advance(1000);

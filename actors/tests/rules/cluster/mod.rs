@@ -5,11 +5,11 @@ mod moves;
 mod placement;
 mod work;
 
-use crate::fixture::{Fixture, START, settle};
+use crate::fixture::{Fixture, START, completion, settle};
 use leasehold_actors::cluster::{ClusterOptions, ClusterReport};
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Entropy, ManualClock, SeededEntropy};
-use leasehold_contract::{CommandSource, CompleteExecution, EngineResult, Executions, Leases, Task};
+use leasehold_contract::{EngineResult, Executions, Leases, Task};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_link::Pipes;
@@ -102,15 +102,7 @@ impl Cluster {
     }
 
     async fn complete(&self, door: usize, task: &Task) -> EngineResult<()> {
-        let complete = CompleteExecution {
-            execution_id: task.claimed.execution_id,
-            fence: task.claimed.fence().into(),
-            attempt_index: None,
-            result_payload: None,
-            result_encoding: None,
-            source: CommandSource::LeaseHolder,
-        };
-        self.engine(door).complete_execution(complete).await.map(drop)
+        self.engine(door).complete_execution(completion(task)).await.map(drop)
     }
 
     async fn pass(&self, ms: u64) {
