@@ -1,5 +1,6 @@
 //! Several nodes over one memory store, joined by pipes.
 
+mod bounds;
 mod memory;
 mod moves;
 mod placement;
