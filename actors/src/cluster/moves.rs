@@ -20,6 +20,7 @@ use crate::messages::PartitionMsg;
 #[cfg(any(test, feature = "chaos"))]
 use crate::sighting::{MoveStep, Sighting};
 use futures::future::join_all;
+use futures::stream::{FuturesUnordered, StreamExt};
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::error::BugKind;
 use leasehold_core::ids::NodeId;
@@ -32,6 +33,8 @@ use tokio::sync::oneshot;
 
 /// The time that each side waits for the other's next step.
 const STEP_MAX: Duration = Duration::from_secs(1);
+/// The time for which a released partition waits for the others of its move. A slower one gets a consent of its own.
+const GATHER_MAX: Duration = Duration::from_millis(100);
 /// The most partitions that a node awaits or loads at once.
 const ARRIVING_MAX: usize = 16;
 /// The rest of a receiver after a move that came to nothing. It doubles with each further one.
@@ -108,7 +111,6 @@ impl Giver {
 
 /// Returns the number of partitions that the peer has taken.
 async fn give(member: &Member, peer: &Peer, gift: Gift) -> EngineResult<usize> {
-    let late = |op| EngineError::Timeout { op, elapsed_ms: STEP_MAX.as_millis() as u64 };
     // No turn of retention may go on here once another node can change its rules.
     let has_system = gift.partitions.contains(&Partition::SYSTEM);
     let _plan = if has_system { Some(member.env().retention.plan.lock().await) } else { None };
@@ -120,22 +122,35 @@ async fn give(member: &Member, peer: &Peer, gift: Gift) -> EngineResult<usize> {
     }
     let mut accepted = member.within(STEP_MAX, peer.ask(&offer)).await.ok_or(late("offer"))??;
     accepted.retain(|at| offer.partitions.contains(at));
-    let (marked, began) = (Marked::new(member, accepted, Moving::Out), member.now());
+    let began = member.now();
     #[cfg(any(test, feature = "chaos"))]
-    member.env().sight_move(MoveStep::Accepted, [member.life.node, peer.node], marked.1.iter().copied());
-    let given = join_all(marked.1.iter().map(|at| release(member, *at))).await;
-    let go = Go { given: given.into_iter().flatten().collect() };
-    if go.given.is_empty() {
-        return Ok(0);
+    member.env().sight_move(MoveStep::Accepted, [member.life.node, peer.node], accepted.iter().copied());
+    let mut releases: FuturesUnordered<_> = accepted.into_iter().map(|at| release(member, at)).collect();
+    let mut taken = Ok(0);
+    while let Some(first) = releases.next().await {
+        let mut released = Vec::from_iter(first);
+        let gather = async {
+            while let Some(next) = releases.next().await {
+                released.extend(next);
+            }
+        };
+        member.within(GATHER_MAX, gather).await;
+        // After a failure the others still end their commits, which a new epoch would shut out.
+        if let (Ok(count), false) = (&taken, released.is_empty()) {
+            let go = Go { given: released.iter().map(|(held, _)| *held).collect() };
+            taken = consent(member, peer, go, began).await.map(|more| count + more);
+        }
     }
+    taken
+}
+
+/// Sends the consent for partitions that have paused since `began`. Returns the number that the peer has taken.
+async fn consent(member: &Member, peer: &Peer, go: Go, began: Duration) -> EngineResult<usize> {
     #[cfg(any(test, feature = "chaos"))]
     {
         go.given.iter().for_each(|held| member.env().sight(|| Sighting::GaveUp(held.partition, held.epoch)));
-        member.env().sight_move(
-            MoveStep::Released,
-            [member.life.node, peer.node],
-            go.given.iter().map(|held| held.partition),
-        );
+        let partitions = go.given.iter().map(|held| held.partition);
+        member.env().sight_move(MoveStep::Released, [member.life.node, peer.node], partitions);
     }
     let taken = member.within(STEP_MAX, peer.ask(&go)).await.ok_or(late("go"))??;
     member.cluster.learn(taken.iter().map(|held| held.by(peer.node)));
@@ -145,11 +160,15 @@ async fn give(member: &Member, peer: &Peer, gift: Gift) -> EngineResult<usize> {
     Ok(taken.len())
 }
 
+const fn late(op: &'static str) -> EngineError {
+    EngineError::Timeout { op, elapsed_ms: STEP_MAX.as_millis() as u64 }
+}
+
 /// Stops a partition's actor once all its changes are durable. Returns `None` if the actor ended otherwise.
-async fn release(member: &Member, partition: Partition) -> Option<Held> {
-    let (port, epoch) = oneshot::channel();
+async fn release(member: &Member, partition: Partition) -> Option<(Held, Marked<'_>)> {
+    let (marked, (port, epoch)) = (Marked::new(member, vec![partition], Moving::Out), oneshot::channel());
     member.engine.router.routes().get(partition)?.send(PartitionMsg::Give(port)).ok()?;
-    Some(Held { partition, epoch: epoch.await.ok()? })
+    Some((Held { partition, epoch: epoch.await.ok()? }, marked))
 }
 
 /// Returns the offered partitions that this node will take.

@@ -1,6 +1,6 @@
 //! A planned move fails no caller and loses nothing.
 
-use super::{ALL, Cluster, LEASE_MS};
+use super::{ALL, CONFIG, Cluster, LEASE_MS};
 use crate::fixture::{settle, spawn};
 use leasehold_contract::{Executions, Reads, Work};
 use leasehold_core::ids::ExecutionId;
@@ -40,6 +40,25 @@ async fn the_consent_waits_for_the_last_commit_and_later_commands_follow_the_par
     for id in ids {
         assert!(cluster.engine(0).describe_execution(id).await.unwrap().is_some());
     }
+}
+
+#[tokio::test]
+async fn a_partition_with_a_slow_commit_does_not_pause_the_others_of_its_move() {
+    let cluster = Cluster::of(2).await;
+    let slow = cluster.id_at(1);
+    let idle = CONFIG.flows().find(|at| cluster.serves(1, *at) && *at != slow.home()).unwrap();
+    cluster.nodes[1].plan.next_commit(CommitFault::DelayBefore(3000));
+    let staged = create(&cluster, 1, slow);
+    settle().await;
+    let left = leave(&cluster, 1);
+    settle().await;
+    let id = ExecutionId::from_parts(idle.index, cluster.entropy.uuid());
+    let (failure, ms) = cluster.time(create(&cluster, 1, id)).await;
+    assert_eq!((failure.unwrap(), ms), (None, 100));
+    assert!(cluster.serves(0, idle) && !cluster.serves(0, slow.home()));
+    assert_eq!(cluster.time(staged).await.0.unwrap(), None);
+    cluster.time(left).await.0.unwrap().unwrap();
+    assert_eq!(cluster.served(), [ALL, 0]);
 }
 
 #[tokio::test]
