@@ -29,6 +29,7 @@ pub(super) async fn run(member: &Arc<Member>) {
         let owned = member.clone();
         member.spawn(async move {
             let peer = owned.cluster.directory().peers.get(&node).filter(|peer| peer.is_up()).cloned();
+            let is_far = peer.as_ref().is_some_and(|peer| peer.is_far);
             let fetched = match peer {
                 Some(peer) => {
                     fetch(&owned.engine, &peer, Claim { worker: spec, credits, searches: false }, sink).await.ok()
@@ -37,7 +38,7 @@ pub(super) async fn run(member: &Arc<Member>) {
             };
             let (count, needs) = fetched.unzip();
             match needs {
-                Some(needs) => owned.dispatcher.set_needs(node, needs),
+                Some(needs) => owned.dispatcher.set_needs(node, needs, is_far),
                 None => owned.dispatcher.forget_needs(node),
             }
             owned.dispatcher.credit(worker, credits.saturating_sub(count.unwrap_or(0)));

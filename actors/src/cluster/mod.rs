@@ -68,7 +68,7 @@ pub struct ClusterOptions {
     pub http_address: String,
     /// A name that outlives restarts. Pins refer to it.
     pub label: String,
-    /// The node's zone, for people.
+    /// The node's zone. Its workers prefer the work of nodes in the same zone.
     pub zone: String,
     /// The size of its share, relative to other nodes. A node of weight 0 owns nothing.
     pub weight: f64,

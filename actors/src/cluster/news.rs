@@ -117,7 +117,7 @@ async fn hear(member: &Member, peer: &Peer) -> EngineResult<Infallible> {
             cluster.changed.notify_waiters();
             cluster.wake();
         }
-        member.dispatcher.set_needs(peer.node, needs);
+        member.dispatcher.set_needs(peer.node, needs, peer.is_far);
     }
 }
 

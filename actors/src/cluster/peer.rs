@@ -38,6 +38,8 @@ pub(super) enum Reach {
 pub(crate) struct Peer {
     pub node: NodeId,
     pub address: String,
+    /// True if it is in another zone than this node.
+    pub(super) is_far: bool,
     pub(super) link: Link,
     reach: Mutex<Reach>,
 }
@@ -59,8 +61,8 @@ pub(super) fn cut(message: impl Into<String>) -> EngineError {
 }
 
 impl Peer {
-    pub(super) const fn new(node: NodeId, address: String, link: Link) -> Self {
-        Self { node, address, link, reach: Mutex::new(Reach::Untried) }
+    pub(super) const fn new(node: NodeId, address: String, is_far: bool, link: Link) -> Self {
+        Self { node, address, is_far, link, reach: Mutex::new(Reach::Untried) }
     }
 
     /// Returns true if the same request may succeed at the partition's next owner, or on the next connection.

@@ -232,7 +232,8 @@ impl Steward {
             let Some(card) = card.as_ref().filter(|_| is_new) else { continue };
             let link =
                 Link::new(member.endpoint.clone(), *node, card.address.clone(), member.env().options.permit_wait);
-            let peer = Arc::new(Peer::new(*node, card.address.clone(), link));
+            let is_far = card.zone != member.cluster.options.zone;
+            let peer = Arc::new(Peer::new(*node, card.address.clone(), is_far, link));
             directory.peers.insert(*node, peer.clone());
             self.listeners.insert(*node, AbortOnDropHandle::new(member.spawn(news::listen(member.clone(), peer))));
         }

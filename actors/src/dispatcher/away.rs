@@ -24,7 +24,8 @@ pub(crate) struct Fetch {
 
 /// The board's part in a cluster.
 pub(super) struct Away {
-    pub needs: BTreeMap<NodeId, Needs>,
+    /// The needs of each node, and true if it is in another zone.
+    pub needs: BTreeMap<NodeId, (Needs, bool)>,
     /// Counts the lists of this node's own needs.
     pub serial: u64,
     /// It holds at most one entry for each credit.
@@ -35,24 +36,28 @@ pub(super) struct Away {
 
 impl Away {
     pub fn has_work(&self) -> bool {
-        self.needs.values().any(|needs| !needs.groups.is_empty())
+        self.needs.values().any(|(needs, _)| !needs.groups.is_empty())
     }
 
     /// Replaces the needs of a node, unless newer ones are known.
-    pub fn set(&mut self, node: NodeId, needs: Needs) {
+    pub fn set(&mut self, node: NodeId, needs: Needs, is_far: bool) {
         let known = self.needs.entry(node).or_default();
-        if known.serial < needs.serial {
-            *known = needs;
+        if known.0.serial < needs.serial {
+            *known = (needs, is_far);
         }
     }
 
-    /// Returns the best need that a worker can meet.
+    /// Returns the best need that a worker can meet. One in another zone must be ahead by [`AHEAD_MS`].
     pub fn best(&mut self, spec: &WorkerSpec) -> Option<(NodeId, &mut Need)> {
-        let all = self.needs.iter_mut().flat_map(|(node, needs)| needs.groups.iter_mut().map(|need| (*node, need)));
-        all.filter(|(_, need)| {
+        let all = self.needs.iter_mut().flat_map(|(node, (needs, is_far))| {
+            let handicap = if *is_far { AHEAD_MS } else { 0 };
+            needs.groups.iter_mut().map(move |need| (need.rank.saturating_add(handicap), *node, need))
+        });
+        all.filter(|(.., need)| {
             need.count > 0 && spec.lanes.contains(&need.lane_id) && need.requirements.is_subset_of(&spec.capabilities)
         })
-        .min_by_key(|(_, need)| need.rank)
+        .min_by_key(|(rank, ..)| *rank)
+        .map(|(_, node, need)| (node, need))
     }
 }
 
@@ -62,5 +67,18 @@ impl Need {
         let spent = credits.min(self.count).min(FETCH_MAX);
         self.count -= spent;
         spent
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use leasehold_core::capability::CapabilitySet;
+    use leasehold_core::ids::LaneId;
+
+    #[test]
+    fn one_claim_takes_at_most_128_of_a_need() {
+        let mut need = Need { lane_id: LaneId::new("lane"), requirements: CapabilitySet::EMPTY, rank: 0, count: 200 };
+        assert_eq!([500, 2, 500, 500].map(|credits| need.spend(credits)), [128, 2, 70, 0]);
     }
 }

@@ -262,9 +262,13 @@ impl DispatcherHandle {
         Needs { serial: away.serial, groups: board.heads.needs() }
     }
 
-    /// Takes in the ready work of another node.
-    pub(crate) fn set_needs(&self, node: NodeId, needs: Needs) {
-        self.change(|board| board.away.iter_mut().zip([needs]).for_each(|(away, needs)| away.set(node, needs)));
+    /// Takes in the ready work of another node. `is_far` is true if that node is in another zone.
+    pub(crate) fn set_needs(&self, node: NodeId, needs: Needs, is_far: bool) {
+        self.change(|board| {
+            if let Some(away) = &mut board.away {
+                away.set(node, needs, is_far);
+            }
+        });
     }
 
     /// Sends no more claims to a node until it names work again.

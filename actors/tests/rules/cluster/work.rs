@@ -1,6 +1,6 @@
 //! A worker at any node gets all work.
 
-use super::{Cluster, LEASE_MS};
+use super::{Cluster, LEASE_MS, SETTLE_MS};
 use crate::fixture::{settle, spawn};
 use leasehold_contract::{PollTasks, Work};
 use leasehold_core::ids::RequestId;
@@ -41,6 +41,24 @@ async fn work_at_home_comes_first_unless_work_elsewhere_is_a_second_older() {
         settle().await;
         let tasks = cluster.engine(0).poll_tasks(cluster.nodes[0].poll(1, 0)).await.unwrap();
         assert_eq!(tasks[0].claimed.execution_id, if is_home_first { home } else { away });
+    }
+}
+
+#[tokio::test]
+async fn work_in_the_same_zone_comes_first_unless_work_in_another_is_a_second_older() {
+    for (age_ms, is_near_first) in [(500, true), (1500, false)] {
+        let mut cluster = Cluster::new();
+        for zone in ["a", "b", "a"] {
+            cluster.join(|options| options.zone = zone.to_owned()).await;
+        }
+        cluster.pass(SETTLE_MS + 500).await;
+        let poll = async || cluster.engine(0).poll_tasks(cluster.nodes[0].poll(1, 0)).await.unwrap();
+        assert!(poll().await.is_empty());
+        let far = cluster.create(1, 1).await;
+        cluster.pass(age_ms).await;
+        let near = cluster.create(2, 2).await;
+        settle().await;
+        assert_eq!(poll().await[0].claimed.execution_id, if is_near_first { near } else { far });
     }
 }
 
