@@ -12,6 +12,7 @@ use leasehold_backend::Owner;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::command::Command;
 use leasehold_core::partition::Partition;
+use leasehold_core::time::TimestampMs;
 use leasehold_core::wire::{Commands, Outcome};
 use leasehold_link::{Failure, Lane};
 use std::collections::BTreeMap;
@@ -26,7 +27,7 @@ const HOLD_MAX: Duration = Duration::from_secs(2);
 const HELD_MAX: usize = 10_000;
 /// A held caller tries again after this long without a change.
 const RETRY_EVERY: Duration = Duration::from_millis(100);
-/// The bytes of payloads after which a request takes no more commands.
+/// The encoded bytes after which a request takes no more commands.
 const REQUEST_BYTES: usize = 8 << 20;
 /// The difference that the partition times of two nodes may have.
 const TOLERANCE_MS: u64 = 1000;
@@ -75,6 +76,17 @@ fn fail(submits: Vec<Submit>, error: impl Fn(&Command) -> EngineError) {
     for submit in submits {
         drop(submit.port.send(Err(error(&submit.command))));
     }
+}
+
+/// Returns the number of leading commands that one request takes. It is at least one.
+fn count_for_request(submits: &[Submit]) -> usize {
+    let mut bytes = 0;
+    let leaves_room = |submit: &&Submit| {
+        // The request that holds a command without a form reports it.
+        bytes += Commands::encode(TimestampMs(0), &[&submit.command]).map_or(0, |encoded| encoded.len());
+        bytes < REQUEST_BYTES
+    };
+    1 + submits[..submits.len() - 1].iter().take_while(leaves_room).count()
 }
 
 impl Router {
@@ -148,16 +160,7 @@ impl Router {
     async fn forward(&self, cluster: &Cluster, peer: Arc<Peer>, mut submits: Vec<Submit>) -> Vec<Submit> {
         let mut left = Vec::new();
         while !submits.is_empty() {
-            let mut bytes = 0;
-            let fits = |submit: &&Submit| {
-                let has_room = bytes < REQUEST_BYTES;
-                bytes += 1024;
-                if let Command::CreateExecution(create) = &submit.command {
-                    bytes += create.input_payload.len();
-                }
-                has_room
-            };
-            let rest = submits.split_off(submits.iter().take_while(fits).count());
+            let rest = submits.split_off(count_for_request(&submits));
             left.extend(self.exchange(cluster, &peer, std::mem::replace(&mut submits, rest)).await);
         }
         left

@@ -216,6 +216,15 @@ mod tests {
     }
 
     #[test]
+    fn news_names_the_4096_groups_with_the_best_ranks() {
+        let mut heads = Heads::default();
+        for rank in (0..=4096).rev() {
+            heads.set(Partition::flow(0), group("a", &[&format!("c{rank}")]), Some((rank, 1)));
+        }
+        assert!(heads.needs().iter().map(|need| need.rank).eq(0..4096));
+    }
+
+    #[test]
     fn work_a_worker_cannot_do_hides_nothing() {
         let mut heads = Heads::default();
         heads.set(Partition::flow(1), group("a", &["gpu"]), Some((-100, 5)));

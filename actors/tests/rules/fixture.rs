@@ -4,7 +4,9 @@
 use bytes::Bytes;
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Entropy, ManualClock, SeededEntropy};
-use leasehold_contract::{CommandSource, CompleteExecution, CreateExecution, Executions, PollTasks, Task, Work};
+use leasehold_contract::{
+    CancelExecution, CommandSource, CompleteExecution, CreateExecution, Executions, FenceTriple, PollTasks, Task, Work,
+};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace, WorkerId, WorkerInstanceId};
 use leasehold_core::partition::PartitionConfig;
@@ -36,6 +38,12 @@ pub fn completion(task: &Task) -> CompleteExecution {
         result_encoding: None,
         source: CommandSource::LeaseHolder,
     }
+}
+
+/// Returns an operator's cancellation.
+pub fn cancellation(execution_id: ExecutionId) -> CancelExecution {
+    let source = CommandSource::OperatorOverride;
+    CancelExecution { execution_id, reason: "over".to_owned(), source, fence: FenceTriple::NONE }
 }
 
 /// Lets every task run until none can go on.

@@ -1,10 +1,13 @@
-//! Callers reach the bounds of forwarding.
+//! Callers reach the bounds of forwarding, and of the wishes.
 
 use super::Cluster;
-use crate::fixture::{settle, spawn};
+use crate::fixture::{completion, settle, spawn};
 use bytes::Bytes;
+use futures::FutureExt;
 use futures::stream::{FuturesUnordered, StreamExt};
-use leasehold_contract::{CreateExecution, EngineError, Executions};
+use leasehold_actors::cluster::Wishes;
+use leasehold_contract::{CompleteExecution, CreateExecution, EngineError, Executions};
+use leasehold_core::command::Operation;
 use leasehold_memory::CommitFault;
 use tokio::task::JoinHandle;
 
@@ -58,4 +61,39 @@ async fn a_bulk_beyond_eight_mebibytes_travels_as_two_requests() {
     assert_eq!(created.iter().flatten().count(), 9, "{created:?}");
     let text = engine.metrics().await;
     assert!(text.contains("\nleasehold_forward_seconds_count 2\n"), "{text}");
+}
+
+#[tokio::test]
+async fn results_count_towards_the_bytes_of_a_request() {
+    let cluster = Cluster::of(2).await;
+    let mut bulk = Vec::new();
+    for _ in 0..9 {
+        cluster.create(1, 1).await;
+        let (task, result_payload) = (cluster.nodes[1].claim().await, Some(Bytes::from(vec![7; 1 << 20])));
+        bulk.push((CompleteExecution { result_payload, ..completion(&task) }.into_command(), false));
+    }
+    let engine = cluster.engine(0);
+    let completed = cluster.time(engine.router().submit_bulk(bulk)).await.0;
+    assert_eq!(completed.iter().flatten().count(), 9, "{completed:?}");
+    assert!(engine.metrics().await.contains("\nleasehold_forward_seconds_count 2\n"));
+}
+
+#[tokio::test]
+async fn a_change_of_the_wishes_outlasts_fifteen_rivals_and_names_the_sixteenth() {
+    for (rivals, is_stored) in [(15, true), (16, false)] {
+        let store = Cluster::of(1).await.nodes[0].store_view();
+        let tries = std::cell::Cell::new(0);
+        let raced = |wishes: &mut Wishes| {
+            let number = tries.replace(tries.get() + 1);
+            if number < rivals {
+                let rival = Wishes::change(&store, |wishes| drop(wishes.pins.insert(number, "rival".to_owned())));
+                rival.now_or_never().unwrap().unwrap();
+            }
+            wishes.pins.insert(99, "own".to_owned());
+        };
+        match Wishes::change(&store, raced).await {
+            Ok(wishes) => assert!(is_stored && wishes.pins.len() == 16, "{wishes:?}"),
+            Err(error) => assert!(!is_stored && error.to_string().contains("others keep changing"), "{error}"),
+        }
+    }
 }

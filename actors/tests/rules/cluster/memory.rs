@@ -1,21 +1,19 @@
 //! Any node answers the operations that need an owner's memory: counts, logs, tails and retention.
 
 use super::{CONFIG, Cluster, LEASE_MS};
-use crate::fixture::{settle, spawn};
+use crate::fixture::{cancellation, settle, spawn};
 use leasehold_actors::events::Received;
 use leasehold_contract::{
-    AppendFrame, CancelExecution, CommandSource, EventFamily, EventItem, Events, Executions, FenceTriple,
-    FollowExecution, FollowItem, Frame, ReadLaneDemand, ReadStats, Retention, SetRetention, Stats, Streams, Subscribe,
-    TailStream,
+    AppendFrame, EventFamily, EventItem, Events, Executions, FollowExecution, FollowItem, Frame, ReadLaneDemand,
+    ReadStats, Retention, SetRetention, Stats, Streams, Subscribe, TailStream,
 };
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::RecordKey;
 
 async fn end(cluster: &Cluster, owner: usize) -> ExecutionId {
-    let (execution_id, source) = (cluster.create(owner, owner).await, CommandSource::OperatorOverride);
-    let cancel = CancelExecution { execution_id, reason: "over".to_owned(), source, fence: FenceTriple::NONE };
-    cluster.engine(owner).cancel_execution(cancel).await.unwrap();
+    let execution_id = cluster.create(owner, owner).await;
+    cluster.engine(owner).cancel_execution(cancellation(execution_id)).await.unwrap();
     execution_id
 }
 

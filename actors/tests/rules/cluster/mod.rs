@@ -4,6 +4,7 @@ mod bounds;
 mod memory;
 mod moves;
 mod placement;
+mod scripted;
 mod work;
 
 use crate::fixture::{Fixture, START, completion, settle};
@@ -31,6 +32,7 @@ struct Cluster {
     store: MemoryStore,
     entropy: Arc<dyn Entropy>,
     pipes: Pipes,
+    partitions: PartitionConfig,
     /// Node `n` has the address `n`.
     nodes: Vec<Fixture>,
 }
@@ -39,7 +41,8 @@ impl Cluster {
     fn new() -> Self {
         let clock = Arc::new(ManualClock::new(START));
         let (pipes, entropy) = (Pipes::new(clock.clone()), Arc::new(SeededEntropy::new(1)));
-        Self { clock, store: MemoryStore::new().with_outside_writers(), entropy, pipes, nodes: Vec::new() }
+        let store = MemoryStore::new().with_outside_writers();
+        Self { clock, store, entropy, pipes, partitions: CONFIG, nodes: Vec::new() }
     }
 
     /// Returns nodes that all have their shares.
@@ -59,7 +62,7 @@ impl Cluster {
         member.settle = Duration::from_millis(SETTLE_MS);
         change(&mut member);
         let options = EngineOptions {
-            partitions: CONFIG,
+            partitions: self.partitions,
             node_lease: Duration::from_millis(LEASE_MS),
             heartbeat_every: Duration::from_millis(LEASE_MS / 3),
             ..EngineOptions::default()

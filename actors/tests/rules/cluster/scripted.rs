@@ -1,0 +1,203 @@
+//! A node meets a scripted peer, which sends and answers what a sound one would not.
+
+use super::{Cluster, LEASE_MS, SETTLE_MS};
+use crate::fixture::{cancellation, settle, spawn};
+use bytes::Bytes;
+use futures::future::ready;
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt, stream};
+use leasehold_actors::cluster::{Card, shared_secret};
+use leasehold_backend::{Clock, Lifecycle, Membership, Ownership};
+use leasehold_contract::{EngineError, EngineResult, Executions, PollTasks, Reads, Work};
+use leasehold_core::command::Operation;
+use leasehold_core::ids::{ExecutionId, NodeId};
+use leasehold_core::partition::Partition;
+use leasehold_core::wire::{self, Commands, Outcome};
+use leasehold_link::{Answer, Endpoint, Handler, Lane, Link};
+use serde::Serialize;
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+const ADDRESS: &str = "scripted";
+
+/// A member beside node 0. It refuses every offer, misses every claim and garbles its answers to commands.
+struct Peer {
+    node: NodeId,
+    link: Link,
+    /// The route and the monotonic time of each request.
+    requests: Arc<Mutex<Vec<(String, Duration)>>>,
+}
+
+fn answer(value: impl Serialize) -> Bytes {
+    wire::encode(&EngineResult::Ok(value)).unwrap()
+}
+
+impl Peer {
+    /// Joins the cluster, and names these groups of ready work once.
+    async fn join(cluster: &Cluster, groups: Value) -> Self {
+        let (store, node) = (cluster.nodes[0].store_view(), NodeId::from_uuid(cluster.entropy.uuid()));
+        let roster = store.roster().await.unwrap();
+        let mut card = Card::decode(roster.members[0].card.as_ref().unwrap()).unwrap();
+        card.address = ADDRESS.to_owned();
+        store.register_node(node, LEASE_MS).await.unwrap();
+        store.publish_card(node, &serde_json::to_vec(&card).unwrap()).await.unwrap();
+        let endpoint = Endpoint {
+            network: cluster.pipes.at(ADDRESS),
+            clock: cluster.clock.clone(),
+            entropy: cluster.entropy.clone(),
+            store: store.prepare(&cluster.partitions).await.unwrap().store_id,
+            node,
+            secret: shared_secret(&store, &*cluster.entropy).await.unwrap().into(),
+        };
+        let mut beats = every_half_second(cluster.clock.clone());
+        spawn(async move {
+            while beats.next().await.is_some() {
+                store.heartbeat_node(node, LEASE_MS).await.unwrap().unwrap();
+            }
+        });
+        let requests = Arc::new(Mutex::new(Vec::new()));
+        let (noted, clock) = (requests.clone(), cluster.clock.clone());
+        let handler: Handler = Arc::new(move |_, route: &str, _| {
+            noted.lock().unwrap().push((route.to_owned(), clock.monotonic()));
+            let body = match route {
+                "news" => return news(clock.clone(), groups.clone()),
+                "offer" => answer(json!([])),
+                "claim" => wire::encode(&EngineResult::<()>::Err(MISSED)).unwrap(),
+                "claimed-before" => answer(json!({"executions": [], "partitions": []})),
+                "commands" => Bytes::from_static(b"garbled"),
+                _ => answer(()),
+            };
+            Answer::One(ready(Ok(body)).boxed())
+        });
+        spawn(leasehold_link::serve(endpoint.clone(), handler));
+        let link = Link::new(endpoint, roster.members[0].row.node, "0".to_owned(), Duration::ZERO);
+        cluster.pass(2000).await;
+        assert!(cluster.report(0).links[0].is_up, "{:?}", cluster.report(0));
+        Self { node, link, requests }
+    }
+
+    /// Takes a partition behind the back of node 0, and returns its index.
+    async fn take_one(&self, cluster: &Cluster) -> u16 {
+        let (store, id) = (cluster.nodes[0].store_view(), cluster.id_at(0));
+        let mut owners = store.owners().await.unwrap();
+        owners.retain(|owner| owner.partition == id.home());
+        assert_eq!(store.take_given(self.node, 1, &owners, 0).await.unwrap().len(), 1);
+        // The node learns of its loss from a commit that the store refuses.
+        cluster.time(cluster.engine(0).create_execution(cluster.nodes[0].create_args(id))).await.0.unwrap_err();
+        cluster.pass(500).await;
+        id.partition()
+    }
+
+    fn times_of(&self, route: &str) -> Vec<Duration> {
+        self.requests.lock().unwrap().iter().filter(|(name, _)| name == route).map(|(_, at)| *at).collect()
+    }
+}
+
+const MISSED: EngineError = EngineError::PartitionUnavailable { partition: 0, retry_after_ms: 100 };
+
+fn news(clock: Arc<dyn Clock>, groups: Value) -> Answer {
+    let news = answer(json!({"is_leaving": false, "owned": [], "needs": {"serial": 1, "groups": groups}}));
+    Answer::Many(every_half_second(clock).map(move |()| news.clone()).boxed())
+}
+
+fn every_half_second(clock: Arc<dyn Clock>) -> BoxStream<'static, ()> {
+    let pause = move |()| clock.sleep(Duration::from_millis(500)); // tidy: sleep because time is virtual
+    stream::iter([()]).chain(stream::repeat(()).then(pause)).boxed()
+}
+
+#[tokio::test]
+async fn a_command_that_arrives_a_second_after_its_deadline_is_not_decided() {
+    let cluster = Cluster::of(1).await;
+    let peer = Peer::join(&cluster, json!([])).await;
+    for (late_ms, is_decided) in [(999, true), (1000, false)] {
+        let id = cluster.id_at(0);
+        let command = cluster.nodes[0].create_args(id).into_command();
+        let body = Commands::encode(cluster.engine(0).router().partition_time().minus(late_ms), &[&command]).unwrap();
+        let outcomes = Outcome::decode_all(&peer.link.call(Lane::Data, "commands", body).await.unwrap()).unwrap();
+        match &outcomes[..] {
+            [Outcome::Failed(error)] => assert!(!is_decided && error.code() == "partition_unavailable", "{error}"),
+            other => assert!(is_decided && matches!(other, [Outcome::Decided(_)]), "{other:?}"),
+        }
+        assert_eq!(cluster.engine(0).describe_execution(id).await.unwrap().is_some(), is_decided);
+    }
+}
+
+#[tokio::test]
+async fn an_answer_that_cannot_be_read_leaves_the_outcome_open_and_the_command_is_not_sent_again() {
+    let cluster = Cluster::of(1).await;
+    let peer = Peer::join(&cluster, json!([])).await;
+    let id = ExecutionId::from_parts(peer.take_one(&cluster).await, cluster.entropy.uuid());
+    let sent = peer.times_of("commands").len();
+    let error = cluster.time(cluster.engine(0).create_execution(cluster.nodes[0].create_args(id))).await.0;
+    assert_eq!((error.unwrap_err().code(), peer.times_of("commands").len()), ("outcome_unknown", sent + 1));
+}
+
+#[tokio::test]
+async fn a_receiver_that_refuses_is_asked_ever_more_rarely_and_at_least_every_ten_seconds() {
+    let cluster = Cluster::of(1).await;
+    let peer = Peer::join(&cluster, json!([])).await;
+    cluster.pass(SETTLE_MS + 33_000).await;
+    let rests: Vec<_> = peer.times_of("offer").windows(2).map(|two| two[1].abs_diff(two[0]).as_millis()).collect();
+    assert_eq!(rests, [50, 100, 200, 400, 800, 1600, 3200, 6400, 10_000, 10_000]);
+}
+
+#[tokio::test]
+async fn a_node_awaits_at_most_sixteen_partitions_for_a_second() {
+    let mut cluster = Cluster::new();
+    cluster.partitions.num_flow_partitions = 20;
+    cluster.join(|_| {}).await;
+    let peer = Peer::join(&cluster, json!([])).await;
+    let offer = async |indexes: std::ops::Range<u16>| {
+        let partitions: Vec<_> = indexes.map(Partition::flow).collect();
+        let body = wire::encode(&json!({"partitions": partitions, "is_needed": true})).unwrap();
+        let answer = peer.link.call(Lane::Control, "offer", body).await.unwrap();
+        wire::decode_answer::<EngineResult<Vec<Partition>>>(&answer).unwrap().unwrap().len()
+    };
+    assert_eq!([offer(0..8).await, offer(8..17).await, offer(17..20).await], [8, 8, 0]);
+    cluster.pass(1000).await;
+    assert_eq!(offer(17..20).await, 3);
+}
+
+#[tokio::test]
+async fn the_tasks_of_an_unanswered_claim_are_sought_for_at_most_a_minute() {
+    let cluster = Cluster::of(1).await;
+    let (engine, poll) = (cluster.engine(0), PollTasks { lease_ttl_ms: 300_000, ..cluster.nodes[0].poll(1, 30_000) });
+    let need = json!({"lane_id": "lane", "requirements": poll.capabilities, "rank": 0, "count": 1});
+    let peer = Peer::join(&cluster, json!([need])).await;
+    // One partition stays with a node that never names it as searched.
+    peer.take_one(&cluster).await;
+    let polled = spawn(async move { engine.poll_tasks(poll).await });
+    settle().await;
+    polled.abort();
+    cluster.pass(62_000).await;
+    let (claims, searches) = (peer.times_of("claim"), peer.times_of("claimed-before"));
+    assert_eq!((claims.len(), searches.len(), searches[119].abs_diff(claims[0]).as_secs()), (1, 120, 60));
+}
+
+#[tokio::test]
+async fn a_relay_sends_at_most_256_entries_in_one_message() {
+    #[derive(serde::Deserialize)]
+    struct Logged {
+        entries: Vec<IgnoredAny>,
+    }
+    let cluster = Cluster::of(1).await;
+    let peer = Peer::join(&cluster, json!([])).await;
+    let mut log = peer.link.open(Lane::Data, "log", wire::encode(&json!({})).unwrap()).await.unwrap();
+    let mut next = async || {
+        let message = log.next().await.unwrap().unwrap();
+        wire::decode_answer::<EngineResult<Logged>>(&message).unwrap().unwrap().entries.len()
+    };
+    assert_eq!(next().await, 0, "the heads come first");
+    let mut cancels = Vec::new();
+    for _ in 0..300 {
+        cancels.push((cancellation(cluster.create(0, 0).await).into_command(), false));
+    }
+    assert_eq!(cluster.engine(0).router().submit_bulk(cancels).await.iter().flatten().count(), 300);
+    let mut sizes = Vec::new();
+    while sizes.iter().sum::<usize>() < 300 {
+        sizes.push(cluster.time(next()).await.0);
+    }
+    assert_eq!(sizes.iter().max(), Some(&256), "{sizes:?}");
+}
