@@ -3,9 +3,12 @@
 use super::{Cluster, Invariant, NEWS_TIME, NODE_LEASE, NODES_MIN, lock};
 use crate::sim::world::{pass, settle};
 use leasehold_backend::Membership;
+use leasehold_contract::{Executions, SetExecutionTag};
+use leasehold_core::ids::ExecutionId;
 use leasehold_memory::Rates;
 use std::sync::Arc;
 use std::time::Duration;
+use uuid::Uuid;
 
 /// The time from the end of all faults until every partition is served.
 const AFTER_CALM: Duration = Duration::from_secs(2);
@@ -39,7 +42,34 @@ impl Cluster {
         while let Some(ms) = self.awaits_service(due).await {
             pass(&self.clock, ms).await;
         }
+        self.probe().await;
         self.balance().await;
+    }
+
+    /// Sends a command from every node to every partition of flows. Its owner must decide it.
+    async fn probe(&self) {
+        let mut calls = Vec::new();
+        for process in self.open() {
+            for partition in self.options.partitions.flows() {
+                let Some(engine) = process.engine.get().cloned() else { continue };
+                // No program knows this execution, so the command changes nothing.
+                let execution_id = ExecutionId::from_parts(partition.index, Uuid::max());
+                let args = SetExecutionTag { execution_id, key: "test.probe".to_owned(), value: "1".to_owned() };
+                let call = tokio::spawn(async move { engine.set_execution_tag(args).await });
+                calls.push((process.clone(), partition, call));
+            }
+        }
+        settle().await;
+        let due = self.now() + AFTER_CALM;
+        while self.now() < due && !calls.iter().all(|(.., call)| call.is_finished()) {
+            pass(&self.clock, LOOK_MS).await;
+        }
+        for (process, partition, call) in calls {
+            let answer = if call.is_finished() { call.await.ok() } else { None };
+            if !matches!(&answer, Some(Err(error)) if error.code() == "execution_not_found") {
+                self.violate(Invariant::ServedSoon, &format!("{} gets {answer:?} from {partition}", process.address));
+            }
+        }
     }
 
     /// Lets all nodes but two leave.
