@@ -40,7 +40,7 @@ impl Peer {
         let (store, node) = (cluster.nodes[0].store_view(), NodeId::from_uuid(cluster.entropy.uuid()));
         let roster = store.roster().await.unwrap();
         let mut card = Card::decode(roster.members[0].card.as_ref().unwrap()).unwrap();
-        card.address = ADDRESS.to_owned();
+        ADDRESS.clone_into(&mut card.address);
         store.register_node(node, LEASE_MS).await.unwrap();
         store.publish_card(node, &serde_json::to_vec(&card).unwrap()).await.unwrap();
         let endpoint = Endpoint {
