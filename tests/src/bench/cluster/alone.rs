@@ -1,7 +1,7 @@
 //! `bench alone`: the measurements of `throughput` and `latency` on one node, with the cluster on and off.
 //!
 //! Drains alternate, and each has a new store. For the latency both nodes run at once and take turns.
-//! Every ratio is above one where the cluster is faster.
+//! Every ratio is above one where the cluster is faster. `from` and `to` bound it with a confidence of 95 %.
 
 use super::figures::{figure, spread};
 use super::options::Alone;
@@ -10,7 +10,7 @@ use crate::bench::options::BackendName;
 use crate::bench::report::Report;
 use crate::bench::rig::Rig;
 use crate::bench::stores::{self, Place};
-use crate::bench::summary::median;
+use crate::bench::summary::{median, median_range};
 use crate::bench::{BenchResult, machine, verify};
 
 const SIDES: [&str; 2] = ["off", "on"];
@@ -56,7 +56,8 @@ async fn throughput(args: &Alone, place: &dyn Place, report: &mut Report) -> Ben
             figure(report, &format!("{name}_{side}_per_s"), median(rates), "1/s", &[]);
         }
         let ratios: Vec<_> = rates[0].iter().zip(&rates[1]).map(|(off, on)| on / off).collect();
-        figure(report, &format!("{name}_on_by_off"), median(&ratios), "ratio", LEAST);
+        let [from, to] = median_range(&ratios).map(|end| (end * 1000.0).round() / 1000.0);
+        figure(report, &format!("{name}_on_by_off"), median(&ratios), "ratio", &[LEAST[0], ("from", from), ("to", to)]);
     }
     Ok(())
 }

@@ -202,8 +202,8 @@ pub(in crate::bench) struct Alone {
     /// Slots.
     #[arg(long, default_value = "256")]
     pub workers: NonZeroU32,
-    /// Alternating rounds of the two sides.
-    #[arg(long, default_value = "7")]
+    /// Alternating rounds of the two sides. One round varies by a tenth, so fewer cannot show 3 %.
+    #[arg(long, default_value = "101")]
     pub rounds: NonZeroU32,
     /// Executions of each side that run one at a time.
     #[arg(long, default_value = "2000")]
