@@ -50,12 +50,20 @@ pub(super) struct Giver {
 }
 
 /// Marks partitions as moving while it lives.
-struct Marked<'a>(&'a Member, Vec<Partition>);
+///
+/// A partition may move on before its arrival has ended. The mark of the giver then replaces that of the receiver and
+/// outlasts it. Otherwise the steward would take a new epoch, and shut the last commit out.
+struct Marked<'a>(&'a Member, Vec<Partition>, Moving);
 
 impl<'a> Marked<'a> {
     fn new(member: &'a Member, partitions: Vec<Partition>, stage: Moving) -> Self {
-        member.cluster.directory().moving.extend(partitions.iter().map(|at| (*at, stage)));
-        Self(member, partitions)
+        let mut directory = member.cluster.directory();
+        for partition in &partitions {
+            if directory.moving.get(partition) != Some(&Moving::Out) {
+                directory.moving.insert(*partition, stage);
+            }
+        }
+        Self(member, partitions, stage)
     }
 }
 
@@ -64,7 +72,7 @@ impl Drop for Marked<'_> {
         let cluster = &self.0.cluster;
         let mut directory = cluster.directory();
         if directory.node == Some(self.0.life.node) {
-            directory.moving.retain(|at, _| !self.1.contains(at));
+            directory.moving.retain(|at, stage| *stage != self.2 || !self.1.contains(at));
         }
         cluster.changed.notify_waiters();
         cluster.wake();

@@ -4,8 +4,9 @@ use super::{ALL, CONFIG, Cluster, LEASE_MS};
 use crate::fixture::{settle, spawn};
 use leasehold_contract::{Executions, Reads, Work};
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
 use leasehold_core::state::PublicState;
-use leasehold_memory::CommitFault;
+use leasehold_memory::{CallFault, CommitFault};
 use std::time::Duration;
 
 fn leave(cluster: &Cluster, node: usize) -> tokio::task::JoinHandle<leasehold_contract::EngineResult<()>> {
@@ -59,6 +60,26 @@ async fn a_partition_with_a_slow_commit_does_not_pause_the_others_of_its_move() 
     assert_eq!(cluster.time(staged).await.0.unwrap(), None);
     cluster.time(left).await.0.unwrap().unwrap();
     assert_eq!(cluster.served(), [ALL, 0]);
+}
+
+#[tokio::test]
+async fn a_partition_that_moves_on_while_its_arrival_is_still_loading_keeps_its_last_commit() {
+    let mut cluster = Cluster::of(2).await;
+    let arriving: Vec<_> = CONFIG.flows().filter(|at| cluster.serves(1, *at)).collect();
+    cluster.nodes[0].plan.next_read(CallFault::Delay(500));
+    let _first = leave(&cluster, 1);
+    settle().await;
+    assert_eq!(cluster.report(0).moving_in, arriving.len());
+    cluster.nodes[0].plan.next_commit(CommitFault::DelayBefore(1500));
+    let id_in = |at: &Partition| ExecutionId::from_parts(at.index, cluster.entropy.uuid());
+    let calls: Vec<_> = arriving.iter().map(|at| create(&cluster, 0, id_in(at))).collect();
+    cluster.join(|_| {}).await;
+    let second = leave(&cluster, 0);
+    for call in calls {
+        assert_eq!(cluster.time(call).await.0.unwrap(), None);
+    }
+    cluster.time(second).await.0.unwrap().unwrap();
+    assert_eq!(cluster.served()[0], 0);
 }
 
 #[tokio::test]
