@@ -1,13 +1,17 @@
 //! Ends a storm, and judges how soon the cluster serves and is balanced again.
 
+use super::process::Process;
 use super::{Cluster, Invariant, NEWS_TIME, NODE_LEASE, NODES_MIN, lock};
 use crate::sim::world::{pass, settle};
+use futures::FutureExt;
 use leasehold_backend::Membership;
 use leasehold_contract::{Executions, SetExecutionTag};
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
 use leasehold_memory::Rates;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::{JoinHandle, unconstrained};
 use uuid::Uuid;
 
 /// The time from the end of all faults until every partition is served.
@@ -21,6 +25,14 @@ const BALANCED_WITHIN: Duration = Duration::from_secs(15);
 
 /// The interval at which the judges look.
 pub(super) const LOOK_MS: u64 = 100;
+
+/// Sends a command that changes nothing, because no program knows its execution.
+async fn is_decided(from: Arc<Process>, to: Partition) -> bool {
+    let execution_id = ExecutionId::from_parts(to.index, Uuid::max());
+    let args = SetExecutionTag { execution_id, key: "test.probe".to_owned(), value: "1".to_owned() };
+    let engine = from.engine.get().expect("an open process has an engine");
+    engine.set_execution_tag(args).await.is_err_and(|error| error.code() == "execution_not_found")
+}
 
 impl Cluster {
     /// Ends all faults, and waits until the wanted nodes serve their shares.
@@ -42,32 +54,31 @@ impl Cluster {
         while let Some(ms) = self.awaits_service(due).await {
             pass(&self.clock, ms).await;
         }
-        self.probe().await;
+        self.probe(due).await;
         self.balance().await;
     }
 
-    /// Sends a command from every node to every partition of flows. Its owner must decide it.
-    async fn probe(&self) {
-        let mut calls = Vec::new();
-        for process in self.open() {
-            for partition in self.options.partitions.flows() {
-                let Some(engine) = process.engine.get().cloned() else { continue };
-                // No program knows this execution, so the command changes nothing.
-                let execution_id = ExecutionId::from_parts(partition.index, Uuid::max());
-                let args = SetExecutionTag { execution_id, key: "test.probe".to_owned(), value: "1".to_owned() };
-                let call = tokio::spawn(async move { engine.set_execution_tag(args).await });
-                calls.push((process.clone(), partition, call));
+    /// Sends a command from every node to every partition of flows, and repeats it until its owner has decided it.
+    ///
+    /// An actor may learn only from its first commit that a fault has cost it the epoch.
+    async fn probe(&self, due: Duration) {
+        let flows = || self.options.partitions.flows();
+        let mut open: Vec<_> = self.open().iter().flat_map(|from| flows().map(|to| (from.clone(), to))).collect();
+        while !open.is_empty() {
+            let calls: Vec<_> = open.iter().map(|(from, to)| tokio::spawn(is_decided(from.clone(), *to))).collect();
+            settle().await;
+            while self.now() < due && !calls.iter().all(JoinHandle::is_finished) {
+                pass(&self.clock, LOOK_MS).await;
             }
-        }
-        settle().await;
-        let due = self.now() + AFTER_CALM;
-        while self.now() < due && !calls.iter().all(|(.., call)| call.is_finished()) {
-            pass(&self.clock, LOOK_MS).await;
-        }
-        for (process, partition, call) in calls {
-            let answer = if call.is_finished() { call.await.ok() } else { None };
-            if !matches!(&answer, Some(Err(error)) if error.code() == "execution_not_found") {
-                self.violate(Invariant::ServedSoon, &format!("{} gets {answer:?} from {partition}", process.address));
+            let mut calls = calls.into_iter();
+            open.retain(|_| {
+                !matches!(calls.next().and_then(|call| unconstrained(call).now_or_never()), Some(Ok(true)))
+            });
+            if let Some((from, to)) = open.first() {
+                if self.now() >= due {
+                    return self.violate(Invariant::ServedSoon, &format!("{to} decides nothing for {}", from.address));
+                }
+                pass(&self.clock, LOOK_MS).await;
             }
         }
     }
