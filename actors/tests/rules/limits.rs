@@ -1,9 +1,9 @@
 //! Admission when a node dies or a limit cannot be reached.
 
-use crate::fixture::{Fixture, settle, spawn};
+use crate::fixture::{Fixture, cancellation, settle, spawn};
 use leasehold_contract::{
-    Budgets, CancelExecution, ClaimForWorker, CommandSource, CreateBudget, CreateExecution, CreateQuotaPolicy,
-    Executions, FenceTriple, Leases, QuotaStatus, Quotas, ReadQuotaPolicyLimits, Reads, ReportUsageAdmin, Work,
+    Budgets, ClaimForWorker, CreateBudget, CreateExecution, CreateQuotaPolicy, Executions, Leases, QuotaStatus, Quotas,
+    ReadQuotaPolicyLimits, Reads, ReportUsageAdmin, Work,
 };
 use leasehold_core::command::limits::{Admitted, ApplyEffects, NEEDS_ADMISSION, TakeSlots};
 use leasehold_core::command::{IssueGrantAndClaim, Operation};
@@ -111,8 +111,8 @@ async fn a_claim_that_fails_after_its_admission_gives_slot_and_window_back() {
     settle().await;
     let read = node.engine.read_quota_policy_limits(ReadQuotaPolicyLimits { quota_policy_id: QUOTA }).await;
     assert_eq!(read.unwrap().policy.unwrap().active, 1);
-    let (engine, source) = (node.engine.clone(), CommandSource::OperatorOverride);
-    let args = CancelExecution { execution_id: ids[0], reason: "over".to_owned(), source, fence: FenceTriple::NONE };
+    let engine = node.engine.clone();
+    let args = cancellation(ids[0]);
     let cancelled = spawn(async move { engine.cancel_execution(args).await });
     settle().await;
     node.pass(1).await;

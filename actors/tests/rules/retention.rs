@@ -1,12 +1,9 @@
 //! Tests the sweep that runs by itself: its reads, its clock and an upgraded store.
 
-use crate::fixture::{Fixture, settle};
+use crate::fixture::{Fixture, cancellation, settle};
 use leasehold_backend::prelude::*;
 use leasehold_backend::{Batch, Expected, Part};
-use leasehold_contract::{
-    CancelExecution, CommandSource, Executions, FenceTriple, GetRetention, Leases, ReplayExecution, Retention,
-    SetRetention, TrimRetention,
-};
+use leasehold_contract::{Executions, GetRetention, Leases, ReplayExecution, Retention, SetRetention, TrimRetention};
 use leasehold_core::decision::{Change, ChangeSet};
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace, NodeId};
@@ -19,14 +16,9 @@ use std::time::Duration;
 
 const HOME: Partition = Partition::flow(0);
 
-fn cancel(execution_id: ExecutionId) -> CancelExecution {
-    let source = CommandSource::OperatorOverride;
-    CancelExecution { execution_id, reason: "over".to_owned(), source, fence: FenceTriple::NONE }
-}
-
 async fn end(fixture: &Fixture, count: usize) {
     for _ in 0..count {
-        fixture.engine.cancel_execution(cancel(fixture.create().await)).await.unwrap();
+        fixture.engine.cancel_execution(cancellation(fixture.create().await)).await.unwrap();
     }
 }
 
@@ -110,7 +102,7 @@ async fn an_end_that_lands_behind_the_cursor_is_removed() {
     keep(&fixture, Some(1000), None).await;
     let id = fixture.create().await;
     fixture.plan.next_commit(CommitFault::DelayBefore(4000));
-    let (ended, ()) = tokio::join!(fixture.engine.cancel_execution(cancel(id)), async {
+    let (ended, ()) = tokio::join!(fixture.engine.cancel_execution(cancellation(id)), async {
         settle().await;
         fixture.pass(3).await;
         assert_eq!(fixture.engine.trim_retention(TrimRetention::default()).await.unwrap().executions, 0);
@@ -157,7 +149,7 @@ async fn a_corrupt_attempt_keeps_its_execution_and_no_other() {
         let (reason, requested_by) = (None, None);
         fixture.engine.replay_execution(ReplayExecution { execution_id: damaged, reason, requested_by }).await.unwrap();
     }
-    fixture.engine.cancel_execution(cancel(damaged)).await.unwrap();
+    fixture.engine.cancel_execution(cancellation(damaged)).await.unwrap();
     fixture.plan.corrupt(Some(Damage::Attempts(damaged)));
     keep(&fixture, Some(1000), None).await;
     for _ in 0..2 {
@@ -178,7 +170,7 @@ async fn a_corrupt_log_neither_stops_nor_empties_the_others() {
         for partition in [HOME, other].into_iter().cycle().take(2 * count) {
             let id = ExecutionId::from_parts(partition.index, fixture.entropy.uuid());
             fixture.engine.create_execution(fixture.create_args(id)).await.unwrap();
-            fixture.engine.cancel_execution(cancel(id)).await.unwrap();
+            fixture.engine.cancel_execution(cancellation(id)).await.unwrap();
             fixture.clock.advance(1);
         }
         fixture.pass(3).await;
@@ -247,7 +239,7 @@ async fn an_upgraded_store_keeps_everything_until_told_and_then_frees_its_old_ke
     assert_eq!(after_a_year().await, (2, 2));
     keep(&fixture, Some(1000), None).await;
     assert_eq!(after_a_year().await, (1, 1));
-    fixture.engine.cancel_execution(cancel(live)).await.unwrap();
+    fixture.engine.cancel_execution(cancellation(live)).await.unwrap();
     assert_eq!(after_a_year().await, (0, 0));
     assert!(!store.read_events(HOME, None, 1).await.unwrap().is_empty());
 }
