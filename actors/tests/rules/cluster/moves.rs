@@ -118,6 +118,19 @@ async fn a_giver_whose_receiver_hangs_serves_again_after_a_second() {
 }
 
 #[tokio::test]
+async fn a_failed_consent_costs_a_slower_partition_of_the_move_no_commit() {
+    let cluster = Cluster::of(2).await;
+    cluster.nodes[1].plan.next_commit(CommitFault::DelayBefore(2000));
+    let staged = create(&cluster, 1, cluster.id_at(1));
+    settle().await;
+    cluster.nodes[0].backend.freeze();
+    let _left = leave(&cluster, 1);
+    cluster.pass(1500).await;
+    assert_eq!(cluster.report(1).moving_out, 1, "only the slow partition still waits");
+    assert_eq!(cluster.time(staged).await.0.unwrap(), None);
+}
+
+#[tokio::test]
 async fn the_last_node_leaves_without_waiting() {
     let cluster = Cluster::of(1).await;
     assert_eq!(cluster.time(leave(&cluster, 0)).await.1, 0);

@@ -14,6 +14,7 @@ use leasehold_core::ids::{ExecutionId, NodeId};
 use leasehold_core::partition::Partition;
 use leasehold_core::wire::{self, Commands, Outcome};
 use leasehold_link::{Answer, Endpoint, Handler, Lane, Link};
+use leasehold_memory::CommitFault;
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
@@ -72,9 +73,9 @@ impl Peer {
             Answer::One(ready(Ok(body)).boxed())
         });
         spawn(leasehold_link::serve(endpoint.clone(), handler));
-        let link = Link::new(endpoint, roster.members[0].row.node, "0".to_owned(), Duration::ZERO);
+        let link = Link::new(endpoint, cluster.engine(0).identity().unwrap(), "0".to_owned(), Duration::ZERO);
         cluster.pass(2000).await;
-        assert!(cluster.report(0).links[0].is_up, "{:?}", cluster.report(0));
+        assert!(cluster.report(0).links.iter().all(|link| link.is_up), "{:?}", cluster.report(0));
         Self { node, link, requests }
     }
 
@@ -141,6 +142,24 @@ async fn a_receiver_that_refuses_is_asked_ever_more_rarely_and_at_least_every_te
     cluster.pass(SETTLE_MS + 33_000).await;
     let rests: Vec<_> = peer.times_of("offer").windows(2).map(|two| two[1].abs_diff(two[0]).as_millis()).collect();
     assert_eq!(rests, [50, 100, 200, 400, 800, 1600, 3200, 6400, 10_000, 10_000]);
+}
+
+#[tokio::test]
+async fn a_stale_consent_leaves_the_move_of_its_partition_alone() {
+    let cluster = Cluster::of(2).await;
+    let (peer, id) = (Peer::join(&cluster, json!([])).await, cluster.id_at(0));
+    cluster.nodes[0].plan.next_commit(CommitFault::DelayBefore(1500));
+    let (engine, args) = (cluster.engine(0), cluster.nodes[0].create_args(id));
+    let staged = spawn(async move { engine.create_execution(args).await });
+    settle().await;
+    let engine = cluster.engine(0);
+    let _left = spawn(async move { engine.leave_cluster(Duration::from_secs(20)).await });
+    cluster.pass(500).await;
+    assert_eq!(cluster.report(0).moving_out, 1);
+    let stale = wire::encode(&json!({"given": [{"partition": id.home(), "epoch": 0}]})).unwrap();
+    assert_eq!(peer.link.call(Lane::Control, "go", stale).await.unwrap(), answer(json!([])));
+    assert_eq!(cluster.report(0).moving_out, 1);
+    cluster.time(staged).await.0.unwrap().unwrap();
 }
 
 #[tokio::test]
