@@ -1,7 +1,8 @@
 //! `bench alone`: the measurements of `throughput` and `latency` on one node, with the cluster on and off.
 //!
 //! Drains alternate, and each has a new store. For the latency both nodes run at once and take turns.
-//! Every ratio is above one where the cluster is faster. `from` and `to` bound it with a confidence of 95 %.
+//! Every ratio is above one where the cluster is faster.
+//! `from` and `to` bound those of submissions and drains with a confidence of 95 %.
 
 use super::figures::{figure, spread};
 use super::options::Alone;
