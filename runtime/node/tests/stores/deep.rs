@@ -1,7 +1,7 @@
 //! Damages each store behind the engine's back, and mends it with `doctor --deep`.
 
 use crate::PATIENCE;
-use crate::fixtures::Site;
+use crate::fixtures::{Site, terminate};
 use serde_json::Value;
 use sqlx::{ConnectOptions, Connection, Executor};
 
@@ -30,7 +30,8 @@ async fn doctor(site: &Site, url: &str, args: &[&str]) -> Value {
 /// `damage` hides the waiting work, leaves orphans and adds one unreadable execution, which `repair` deletes.
 async fn damage_is_mended(site: Site, damage: &'static str, repair: &'static str) {
     site.restore(FIXTURE);
-    site.configured().done(&["migrate"]).await;
+    // The first node on a store that lay unused for a day holds removal back, and the doctor would tell that instead.
+    terminate(&mut site.serve().await.0).await;
     write(&site, damage).await;
     let (server, url) = site.serve().await;
     let found = doctor(&site, &url, &["--deep"]).await;
