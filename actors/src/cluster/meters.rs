@@ -22,7 +22,9 @@ pub(super) struct Meters {
 
 impl Meters {
     pub fn moved(&mut self, reason: &'static str, result: &'static str, count: usize) {
-        *self.moves.entry([reason, result]).or_default() += count as u64;
+        if count > 0 {
+            *self.moves.entry([reason, result]).or_default() += count as u64;
+        }
     }
 
     pub fn took(&mut self, reason: &'static str, count: usize) {

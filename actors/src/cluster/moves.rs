@@ -91,34 +91,31 @@ impl Giver {
         let (giver, owned) = (self.clone(), member.clone());
         member.spawn(async move {
             let (member, reason) = (&*owned, if gift.is_needed { "leave" } else { "balance" });
-            let offered = gift.partitions.len();
-            let given = give(member, &peer, gift).await;
+            let (offered, mut moved) = (gift.partitions.len(), 0);
+            let given = give(member, &peer, gift, &mut moved).await;
             let now = member.now();
             let mut rests = lock(&giver.rests);
             rests.retain(|_, (until, _)| now < *until + REST_MAX);
             let last = rests.remove(&peer.node).map(|(_, length)| length);
-            let (result, count) = match given {
-                Ok(0) => ("refused", offered),
-                Ok(count) => ("moved", count),
-                Err(error) => {
-                    tracing::warn!(to = %peer.node, %error, "a move of partitions failed; they stay here");
-                    ("failed", offered)
-                }
-            };
-            if result != "moved" {
+            let stayed = offered.saturating_sub(moved);
+            if let Err(error) = &given {
+                tracing::warn!(to = %peer.node, count = stayed, %error, "a move of partitions failed; they stay here");
+            }
+            if given.is_err() || moved == 0 {
                 let length = last.map_or(REST_MIN, |last| (last * 2).min(REST_MAX));
                 rests.insert(peer.node, (now + length, length));
                 member.cluster.doubt_owners();
             }
-            member.cluster.meters().moved(reason, result, count);
+            member.cluster.meters().moved(reason, "moved", moved);
+            member.cluster.meters().moved(reason, if given.is_ok() { "refused" } else { "failed" }, stayed);
             giver.is_busy.store(false, Ordering::Release);
             member.cluster.wake();
         });
     }
 }
 
-/// Returns the number of partitions that the peer has taken.
-async fn give(member: &Member, peer: &Peer, gift: Gift) -> EngineResult<usize> {
+/// Runs one move. Adds the partitions that the peer has taken to `moved`, also if a later step fails.
+async fn give(member: &Member, peer: &Peer, gift: Gift, moved: &mut usize) -> EngineResult<()> {
     // No turn of retention may go on here once another node can change its rules.
     let has_system = gift.partitions.contains(&Partition::SYSTEM);
     let _plan = if has_system { Some(member.env().retention.plan.lock().await) } else { None };
@@ -134,7 +131,7 @@ async fn give(member: &Member, peer: &Peer, gift: Gift) -> EngineResult<usize> {
     #[cfg(any(test, feature = "chaos"))]
     member.env().sight_move(MoveStep::Accepted, [member.life.node, peer.node], accepted.iter().copied());
     let mut releases: FuturesUnordered<_> = accepted.into_iter().map(|at| release(member, at)).collect();
-    let mut taken = Ok(0);
+    let mut given = Ok(());
     while let Some(first) = releases.next().await {
         let mut released = Vec::from_iter(first);
         let gather = async {
@@ -144,12 +141,12 @@ async fn give(member: &Member, peer: &Peer, gift: Gift) -> EngineResult<usize> {
         };
         member.within(GATHER_MAX, gather).await;
         // After a failure the others still end their commits, which a new epoch would shut out.
-        if let (Ok(count), false) = (&taken, released.is_empty()) {
+        if given.is_ok() && !released.is_empty() {
             let go = Go { given: released.iter().map(|(held, _)| *held).collect() };
-            taken = consent(member, peer, go, began).await.map(|more| count + more);
+            given = consent(member, peer, go, began).await.map(|taken| *moved += taken);
         }
     }
-    taken
+    given
 }
 
 /// Sends the consent for partitions that have paused since `began`. Returns the number that the peer has taken.

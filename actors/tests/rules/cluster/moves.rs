@@ -131,6 +131,24 @@ async fn a_failed_consent_costs_a_slower_partition_of_the_move_no_commit() {
 }
 
 #[tokio::test]
+async fn a_move_that_fails_halfway_counts_each_partition_by_its_own_result() {
+    let cluster = Cluster::of(2).await;
+    let before = cluster.served()[0];
+    cluster.nodes[1].plan.next_commit(CommitFault::DelayBefore(500));
+    let _staged = create(&cluster, 1, cluster.id_at(1));
+    settle().await;
+    let _left = leave(&cluster, 1);
+    cluster.pass(200).await;
+    let moved = cluster.served()[0] - before;
+    cluster.nodes[0].backend.freeze();
+    cluster.pass(1300).await;
+    let text = cluster.engine(1).metrics().await;
+    let counts: Vec<_> =
+        text.lines().filter_map(|line| line.strip_prefix(r#"leasehold_moves_total{reason="leave",result="#)).collect();
+    assert_eq!(counts, [r#""failed"} 1"#, &format!(r#""moved"}} {moved}"#)]);
+}
+
+#[tokio::test]
 async fn the_last_node_leaves_without_waiting() {
     let cluster = Cluster::of(1).await;
     assert_eq!(cluster.time(leave(&cluster, 0)).await.1, 0);

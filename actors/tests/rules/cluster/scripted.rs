@@ -1,9 +1,9 @@
 //! A node meets a scripted peer, which sends and answers what a sound one would not.
 
-use super::{Cluster, LEASE_MS, SETTLE_MS};
+use super::{ALL, Cluster, LEASE_MS, SETTLE_MS};
 use crate::fixture::{cancellation, settle, spawn};
 use bytes::Bytes;
-use futures::future::ready;
+use futures::future::{pending, ready};
 use futures::stream::BoxStream;
 use futures::{FutureExt, StreamExt, stream};
 use leasehold_actors::cluster::{Card, shared_secret};
@@ -18,6 +18,7 @@ use leasehold_memory::CommitFault;
 use serde::Serialize;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -29,6 +30,8 @@ struct Peer {
     link: Link,
     /// The route and the monotonic time of each request.
     requests: Arc<Mutex<Vec<(String, Duration)>>>,
+    /// True if offers get no answer at all.
+    ignores_offers: Arc<AtomicBool>,
 }
 
 fn answer(value: impl Serialize) -> Bytes {
@@ -59,11 +62,13 @@ impl Peer {
             }
         });
         let requests = Arc::new(Mutex::new(Vec::new()));
-        let (noted, clock) = (requests.clone(), cluster.clock.clone());
+        let ignores_offers = Arc::new(AtomicBool::new(false));
+        let (noted, ignores, clock) = (requests.clone(), ignores_offers.clone(), cluster.clock.clone());
         let handler: Handler = Arc::new(move |_, route: &str, _| {
             noted.lock().unwrap().push((route.to_owned(), clock.monotonic()));
             let body = match route {
                 "news" => return news(clock.clone(), groups.clone()),
+                "offer" if ignores.load(Ordering::Relaxed) => return Answer::One(pending().boxed()),
                 "offer" => answer(json!([])),
                 "claim" => wire::encode(&EngineResult::<()>::Err(MISSED)).unwrap(),
                 "claimed-before" => answer(json!({"executions": [], "partitions": []})),
@@ -76,7 +81,7 @@ impl Peer {
         let link = Link::new(endpoint, cluster.engine(0).identity().unwrap(), "0".to_owned(), Duration::ZERO);
         cluster.pass(2000).await;
         assert!(cluster.report(0).links.iter().all(|link| link.is_up), "{:?}", cluster.report(0));
-        Self { node, link, requests }
+        Self { node, link, requests, ignores_offers }
     }
 
     /// Takes a partition behind the back of node 0, and returns its index.
@@ -142,6 +147,19 @@ async fn a_receiver_that_refuses_is_asked_ever_more_rarely_and_at_least_every_te
     cluster.pass(SETTLE_MS + 33_000).await;
     let rests: Vec<_> = peer.times_of("offer").windows(2).map(|two| two[1].abs_diff(two[0]).as_millis()).collect();
     assert_eq!(rests, [50, 100, 200, 400, 800, 1600, 3200, 6400, 10_000, 10_000]);
+}
+
+#[tokio::test]
+async fn an_offer_without_an_answer_ends_after_a_second_and_pauses_nothing() {
+    let cluster = Cluster::of(1).await;
+    let peer = Peer::join(&cluster, json!([])).await;
+    peer.ignores_offers.store(true, Ordering::Relaxed);
+    while peer.times_of("offer").len() < 3 {
+        cluster.pass(250).await;
+        assert!(cluster.served() == [ALL] && cluster.clock.monotonic() < Duration::from_secs(60));
+    }
+    let gaps: Vec<_> = peer.times_of("offer").windows(2).map(|two| two[1].abs_diff(two[0]).as_millis()).collect();
+    assert_eq!(gaps, [1050, 1100]);
 }
 
 #[tokio::test]
