@@ -60,7 +60,7 @@ impl Cluster {
 
     /// Sends a command from every node to every partition of flows, and repeats it until its owner has decided it.
     ///
-    /// An actor may learn only from its first commit that a fault has cost it the epoch.
+    /// A node whose lease lapsed in the storm keeps its actors until its next heartbeat. They refuse meanwhile.
     async fn probe(&self, due: Duration) {
         let flows = || self.options.partitions.flows();
         let mut open: Vec<_> = self.open().iter().flat_map(|from| flows().map(|to| (from.clone(), to))).collect();
