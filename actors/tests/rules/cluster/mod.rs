@@ -134,6 +134,12 @@ impl Cluster {
         assert_eq!(self.served()[node], 0);
     }
 
+    /// Returns the metric of the partitions that a leaving node has offered, as `result count`.
+    async fn offered_to_leave(&self, node: usize) -> Vec<String> {
+        let (text, name) = (self.engine(node).metrics().await, r#"leasehold_moves_total{reason="leave",result=""#);
+        text.lines().filter_map(|line| Some(line.strip_prefix(name)?.replace("\"}", ""))).collect()
+    }
+
     async fn kill(&self, node: usize) {
         self.nodes[node].backend.crash();
         self.pipes.remove(&node.to_string());

@@ -142,10 +142,7 @@ async fn a_move_that_fails_halfway_counts_each_partition_by_its_own_result() {
     let moved = cluster.served()[0] - before;
     cluster.nodes[0].backend.freeze();
     cluster.pass(1300).await;
-    let text = cluster.engine(1).metrics().await;
-    let counts: Vec<_> =
-        text.lines().filter_map(|line| line.strip_prefix(r#"leasehold_moves_total{reason="leave",result="#)).collect();
-    assert_eq!(counts, [r#""failed"} 1"#, &format!(r#""moved"}} {moved}"#)]);
+    assert_eq!(cluster.offered_to_leave(1).await, ["failed 1", &format!("moved {moved}")]);
 }
 
 #[tokio::test]

@@ -150,6 +150,29 @@ async fn a_receiver_that_refuses_is_asked_ever_more_rarely_and_at_least_every_te
 }
 
 #[tokio::test]
+async fn the_part_of_an_offer_that_a_receiver_has_no_room_for_counts_as_refused() {
+    let mut cluster = Cluster::new();
+    cluster.partitions.num_flow_partitions = 32;
+    for _ in 0..2 {
+        cluster.join(|_| {}).await;
+    }
+    cluster.pass(SETTLE_MS + 500).await;
+    let peer = Peer::join(&cluster, json!([])).await;
+    cluster.pipes.cut("1", ADDRESS);
+    cluster.pass(2500).await;
+    // Node 0 awaits fifteen partitions, so it has room for one more.
+    let partitions: Vec<_> = cluster.partitions.flows().filter(|at| cluster.serves(0, *at)).take(15).collect();
+    let body = wire::encode(&json!({"partitions": partitions, "is_needed": true})).unwrap();
+    assert_eq!(peer.link.call(Lane::Control, "offer", body).await.unwrap(), answer(&partitions));
+    let (engine, owned) = (cluster.engine(1), cluster.served()[1]);
+    let _left = spawn(async move { engine.leave_cluster(Duration::from_secs(20)).await });
+    settle().await;
+    // Each offer names up to 8 of the 16 flow partitions that are left, and one of them moves.
+    let refused: usize = (1..=16).map(|left: usize| left.min(8) - 1).sum();
+    assert_eq!(cluster.offered_to_leave(1).await, [format!("moved {owned}"), format!("refused {refused}")]);
+}
+
+#[tokio::test]
 async fn an_offer_without_an_answer_ends_after_a_second_and_pauses_nothing() {
     let cluster = Cluster::of(1).await;
     let peer = Peer::join(&cluster, json!([])).await;
