@@ -309,6 +309,8 @@ impl Board {
 pub(super) mod tests {
     use super::*;
     use leasehold_core::capability::CapabilitySet;
+    use crate::env::watched::Changes;
+    use crate::write::dispatcher::needs::{Need, Needs};
     use leasehold_core::ids::{NodeId, WorkerId, WorkerInstanceId};
     use leasehold_core::record::Holder;
     use uuid::Uuid;
@@ -341,6 +343,30 @@ pub(super) mod tests {
     fn matched(board: &mut Board, claim_batch: u32) -> Vec<(u64, u16, u32)> {
         let matches = board.match_all(claim_batch);
         matches.iter().map(|found| (found.worker.0, found.partition.index, found.request.max)).collect()
+    }
+
+    #[test]
+    fn a_lower_priority_joins_a_claim_elsewhere_only_if_no_other_claim_races_that_one() {
+        let node = |number| NodeId::from_uuid(Uuid::from_u128(number));
+        let need = |priority: i64| Need {
+            lane_id: LaneId::new("lane"),
+            requirements: CapabilitySet::EMPTY,
+            rank: -priority * RANK_PER_PRIORITY,
+            count: 1,
+            has_limit: true,
+        };
+        for (of_first, expected) in [(vec![need(9)], vec![(1, 1), (2, 1), (2, 1)]), (vec![], vec![(2, 2)])] {
+            let (fetches, mut sent) = mpsc::unbounded_channel();
+            let mut away = Away { needs: BTreeMap::new(), serial: 0, fetches, news: Changes::default() };
+            away.set(node(1), Needs { serial: 1, groups: of_first }, false);
+            away.set(node(2), Needs { serial: 1, groups: vec![need(9), need(0)] }, false);
+            let mut board = Board { away: Some(away), ..Board::default() };
+            let _sink = open(&mut board, 1, 3);
+            assert_eq!(matched(&mut board, 16), []);
+            let claims = std::iter::from_fn(|| sent.try_recv().ok());
+            let claims: Vec<_> = claims.map(|fetch| (fetch.node.as_uuid().as_u128(), fetch.credits)).collect();
+            assert_eq!(claims, expected);
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use crate::cli::{Server, command, end};
 use serde_json::Value;
 use std::net::SocketAddr;
-use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
@@ -26,6 +26,36 @@ async fn gate(to: SocketAddr) -> (String, watch::Sender<bool>) {
         }
     });
     (url, open)
+}
+
+/// Answers the first request as a balancer does whose choice is dead, and forwards later connections.
+async fn balancer(to: SocketAddr) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    tokio::spawn(async move {
+        let mut head = BufReader::new(listener.accept().await.unwrap().0).lines();
+        while head.next_line().await.unwrap().is_some_and(|line| !line.is_empty()) {}
+        let page = b"HTTP/1.1 502 Bad Gateway\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+        head.get_mut().write_all(page).await.unwrap();
+        loop {
+            let mut client = listener.accept().await.unwrap().0;
+            let mut server = TcpStream::connect(to).await.unwrap();
+            tokio::spawn(async move { tokio::io::copy_bidirectional(&mut client, &mut server).await });
+        }
+    });
+    url
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tail_outlasts_a_balancers_error() {
+    let server = Server::start().await;
+    server.node.worker("greeter").on("greet", || async { "hello" }).start().await.unwrap();
+    let id = server.submit(&["greet"]).await;
+    server.json(&["wait", &id]).await;
+    for what in ["--no-follow", &id] {
+        let tail = server.run(&["tail", what, "--json", "--url", &balancer(server.address).await]).await;
+        assert!(tail.code == Some(0) && tail.data.contains("completed"), "{tail:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
