@@ -308,9 +308,9 @@ impl Board {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use leasehold_core::capability::CapabilitySet;
     use crate::env::watched::Changes;
     use crate::write::dispatcher::needs::{Need, Needs};
+    use leasehold_core::capability::CapabilitySet;
     use leasehold_core::ids::{NodeId, WorkerId, WorkerInstanceId};
     use leasehold_core::record::Holder;
     use uuid::Uuid;
