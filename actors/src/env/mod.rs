@@ -187,6 +187,8 @@ pub struct Env {
     pub announcements: Hinter,
     /// The runtime of the heartbeats. Without one they share the engine's, whose load may delay them.
     pub heartbeat_runtime: Option<tokio::runtime::Handle>,
+    /// True if retention removes nothing. A test that skips time still reads what has ended.
+    pub keeps_all: bool,
     /// The node's part in a cluster.
     pub(crate) cluster: Option<Arc<Cluster>>,
 
@@ -262,6 +264,7 @@ impl Env {
             announcements: Hinter::default(),
             format: NodeFormat::default(),
             heartbeat_runtime: None,
+            keeps_all: false,
             cluster: None,
             #[cfg(any(test, feature = "chaos"))]
             auditor: None,

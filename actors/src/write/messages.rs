@@ -142,6 +142,8 @@ pub enum PartitionMsg {
     },
     /// Runs the watchdog, which counts stuck executions by reason.
     Stuck(oneshot::Sender<Option<[(&'static str, u64); 4]>>),
+    /// Requests what the partition does and waits for.
+    Outlook(oneshot::Sender<super::partition::Outlook>),
     /// An outbound request to another partition has ended.
     Errand {
         /// Its result.

@@ -3,7 +3,7 @@
 //! This crate is machinery of `leasehold`. Its items are hidden from the docs.
 //!
 //! Most subcommands are a client of a running server and
-//! [`run`] carries them out. `serve`, `demo`, `migrate`, `cluster` and the part of `doctor`
+//! [`run`] carries them out. `serve`, `dev`, `demo`, `migrate`, `cluster` and the part of `doctor`
 //! that looks at the store need the engine; the binary carries those out, and
 //! here are only their arguments.
 //!
@@ -22,6 +22,7 @@ mod cluster;
 mod connection;
 mod demo;
 mod derived;
+mod dev;
 pub mod doctor;
 mod error;
 mod fields;
@@ -73,6 +74,7 @@ pub use cluster::{ClusterArgs, ClusterCommand};
 pub use connection::{Configured, Connection, DEFAULT_URL};
 pub use demo::{DemoArgs, DemoWorkerArgs};
 pub use derived::DerivedCommand;
+pub use dev::DevArgs;
 pub use doctor::DoctorArgs;
 pub use error::CliError;
 pub use flow::FlowArgs;
@@ -133,6 +135,8 @@ pub enum Program {
     Common(Command),
     /// Show the nodes of a cluster, and move its partitions.
     Cluster(ClusterArgs),
+    /// Run a server for development or for a test, and your worker with it.
+    Dev(DevArgs),
 }
 
 impl Program {

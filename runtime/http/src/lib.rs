@@ -53,6 +53,7 @@ mod secret;
 mod serve;
 mod signature;
 mod suspension;
+mod test_clock;
 mod throttle;
 mod trace;
 mod verbatim;
@@ -71,3 +72,4 @@ pub use options::{BackupSource, BodyLimits, Extras, HealthCheck, HealthDetails, 
 pub use router::{router, router_with};
 pub use secret::{Secret, SecretError};
 pub use serve::{ConnectionLimits, serve, serve_lingering, serve_with};
+pub use test_clock::{AdvanceRequest, TestClock};

@@ -4,6 +4,7 @@ use crate::cors::Cors;
 use crate::guard::Hosts;
 use crate::metrics::Metrics;
 use crate::secret::Secret;
+use crate::test_clock::TestClock;
 use futures::future::BoxFuture;
 use leasehold_backend::Entropy;
 use leasehold_core::error::EngineError;
@@ -128,6 +129,8 @@ pub struct Extras {
     pub readiness: Option<HealthCheck>,
     /// The partitions in which new ids are placed. Without it they are spread over all.
     pub homes: Option<Arc<Homes>>,
+    /// Supplies `POST /v1/test/advance`. Without it the router has no such route.
+    pub test_clock: Option<TestClock>,
 }
 
 impl Default for Extras {
@@ -142,6 +145,7 @@ impl Default for Extras {
             metrics: None,
             readiness: None,
             homes: None,
+            test_clock: None,
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::error::Refusal;
 use crate::options::{Extras, HttpOptions};
 use crate::routes::Routes;
 use crate::signature::Signature as _;
-use crate::{batch, cors, fallback, gate, health, maintenance, metrics, probes, suspension, work};
+use crate::{batch, cors, fallback, gate, health, maintenance, metrics, probes, suspension, test_clock, work};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
@@ -26,6 +26,9 @@ pub fn router_with(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extras
     let Routes { mut router, endpoints } = routes();
     if let Some(source) = extras.metrics.clone() {
         router = router.route(metrics::PATH, metrics::route(source));
+    }
+    if let Some(clock) = extras.test_clock.clone() {
+        router = router.route(test_clock::PATH, test_clock::route(clock));
     }
     let api = Api::new(engine, &options, extras, endpoints);
     let routes = router

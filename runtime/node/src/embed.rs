@@ -47,6 +47,8 @@ pub struct NodeBuilder {
     clock: Option<Arc<dyn Clock>>,
     entropy: Option<Arc<dyn Entropy>>,
     cluster: Option<ClusterOptions>,
+    /// True if retention is to remove nothing.
+    pub(crate) keeps_all: bool,
 }
 
 impl NodeBuilder {
@@ -180,7 +182,8 @@ impl NodeBuilder {
                 (backend, label)
             }
         };
-        let env = Env::new(backend.clone(), clock, entropy, self.options);
+        let mut env = Env::new(backend.clone(), clock, entropy, self.options);
+        env.keeps_all = self.keeps_all;
         match start(env, self.cluster, url, beats_apart).await {
             Ok((engine, cluster_address)) => Ok(Node {
                 engine,

@@ -36,6 +36,8 @@ mod manual;
 #[cfg(feature = "http")]
 mod metrics;
 mod runtime;
+#[cfg(feature = "memory")]
+pub mod testing;
 
 pub use embed::{Node, NodeBuilder};
 #[cfg(feature = "http")]

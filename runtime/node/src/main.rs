@@ -6,6 +6,7 @@
 mod cluster_command;
 mod config;
 mod demo;
+mod dev;
 mod doctor;
 mod log;
 mod migrate;
@@ -37,6 +38,7 @@ async fn dispatch(program: Program) -> ExitCode {
     let command = match program {
         Program::Common(command) => command,
         Program::Cluster(args) => return cluster_command::run(args).await,
+        Program::Dev(args) => return dev::run(args).await,
         _ => unreachable!("the binary and its command line have one version"),
     };
     match command {

@@ -2,7 +2,7 @@
 //! stop, the same in reverse order. Told a second time, it ends at once.
 
 mod cluster;
-mod process;
+pub(crate) mod process;
 
 use crate::config::{Config, ConfigError, StoreKind};
 use crate::options::{self, Guards, NoAddress, ms};
@@ -58,7 +58,7 @@ enum ServeError {
 
 /// The words of a store stand for themselves; what kind of error they are is
 /// for programs.
-fn words(error: &EngineError) -> String {
+pub(crate) fn words(error: &EngineError) -> String {
     match error {
         EngineError::Transport { message, .. } => message.clone(),
         other => other.to_string(),

@@ -42,7 +42,7 @@ struct Duty {
 pub(crate) fn run(engine: EngineHandle) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let env = engine.env.clone();
-        if !env.options.automatic {
+        if !env.options.automatic || env.keeps_all {
             return;
         }
         let now = env.clock.monotonic();

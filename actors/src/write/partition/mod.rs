@@ -34,6 +34,7 @@ mod ledger;
 mod loads;
 mod outbound;
 mod outbox;
+mod outlook;
 mod parked;
 mod ready;
 mod rebase;
@@ -60,6 +61,7 @@ pub use crate::write::messages::{ClaimRequest, ClaimSink, PartitionHandle, Parti
 pub use claims::task;
 use leasehold_backend::Taken;
 use leasehold_core::ids::NodeId;
+pub use outlook::Outlook;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use state::State;
 use std::sync::Arc;

@@ -349,6 +349,11 @@ impl Ready {
         self.told.iter().map(|(group, told)| (group.clone(), Some(told.clone()))).collect()
     }
 
+    /// Returns the lane of each group that is offered or not read yet.
+    pub fn lanes(&self) -> impl Iterator<Item = &LaneId> {
+        self.told.keys().chain(&self.unread).map(|group| &group.lane_id)
+    }
+
     /// Notes that the dispatcher has dropped this partition's heads.
     pub fn withdrawn(&mut self) {
         self.told.clear();

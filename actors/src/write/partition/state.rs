@@ -177,6 +177,7 @@ impl State {
                 port.send(()).unwrap_or_default();
             }
             PartitionMsg::Stuck(port) => port.send(self.stuck()).unwrap_or_default(),
+            PartitionMsg::Outlook(port) => drop(port.send(self.outlook())),
             PartitionMsg::Errand { news, life } => self.request_ended(*news, life),
             PartitionMsg::Tick => self.tick(),
             PartitionMsg::Advance => self.flows.turn_came(),

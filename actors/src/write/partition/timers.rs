@@ -104,6 +104,16 @@ impl Timers {
         self.stored.holds_all().then(|| self.stored.len())
     }
 
+    /// Returns true while the first stored timer is unknown.
+    pub fn is_reading(&self) -> bool {
+        self.stored.len() == 0 && !self.stored.holds_all()
+    }
+
+    /// Returns the monotonic time of the alarm.
+    pub fn alarm(&self) -> Option<Duration> {
+        self.alarm.as_ref().map(|(until, _)| *until)
+    }
+
     /// Returns the claimed executions that have a timer.
     pub fn claimed(&self) -> impl Iterator<Item = Uuid> {
         self.claimed.iter().map(|(_, id)| *id)

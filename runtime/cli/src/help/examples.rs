@@ -3,6 +3,7 @@
 /// The words of each daily command with its examples, in the order of the lists.
 pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     ("demo", &["leasehold demo", "leasehold demo --executions 500 --path demo.db"]),
+    ("dev", &["leasehold dev", "leasehold dev --watch . -- python -m leasehold work:worker"]),
     ("serve", &["leasehold serve", "leasehold serve --config /etc/leasehold/cluster.toml"]),
     (
         "submit",

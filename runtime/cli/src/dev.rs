@@ -1,0 +1,37 @@
+//! `leasehold dev`: the arguments; the binary carries it out.
+
+use clap::Args;
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+/// Serve a store for development on this machine, and run a worker against it.
+///
+/// It reads no configuration.
+#[derive(Args, Clone, Debug)]
+#[non_exhaustive]
+pub struct DevArgs {
+    /// Keep nothing after the end.
+    #[arg(long)]
+    pub memory: bool,
+    /// The SQLite file [default: .leasehold/dev.db].
+    #[arg(long, value_name = "FILE", conflicts_with = "memory")]
+    pub db: Option<PathBuf>,
+    /// The port on 127.0.0.1; 0 takes a free one [default: 7420].
+    #[arg(long)]
+    pub port: Option<u16>,
+    /// Restart the command when a file in this folder changes. May be repeated.
+    #[arg(long, value_name = "DIR", requires = "command")]
+    pub watch: Vec<PathBuf>,
+    /// Serve one test: in memory, on a free port, with a clock that can skip. Ends when its input closes.
+    #[arg(long, conflicts_with = "command")]
+    pub test: bool,
+    /// Start the test's clock at this Unix time in milliseconds.
+    #[arg(long, value_name = "MS", requires = "test", value_parser = clap::value_parser!(i64).range(1..=99_999_999_999_999))]
+    pub now_ms: Option<i64>,
+    /// Let the test's clock stand between its jumps.
+    #[arg(long, requires = "test", hide = true)]
+    pub still: bool,
+    /// The command to run, with the server's address in LEASEHOLD_URL.
+    #[arg(last = true)]
+    pub command: Vec<OsString>,
+}

@@ -1,0 +1,225 @@
+//! `leasehold dev`: a server on loopback without configuration, and the command that is being developed.
+
+mod group;
+mod test;
+mod watch;
+
+use crate::config::Log;
+use crate::serve::process::{Stop, raise_handle_limit};
+use crate::serve::words;
+use group::Group;
+use leasehold::testing::skip::held_leases;
+use leasehold::{Node, NodeBuilder, health_check, http_extras, readiness_check};
+use leasehold_backend::SystemEntropy;
+use leasehold_cli::{DevArgs, output};
+use leasehold_contract::{EngineError, Leases};
+use leasehold_core::command::RevokeLease;
+use leasehold_http::{Extras, HttpOptions, router_with};
+use rustix::process::Signal;
+use std::io::ErrorKind;
+use std::net::Ipv4Addr;
+use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
+use std::process::{ExitCode, ExitStatus};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio::time::{Instant, timeout};
+use watch::Watch;
+
+/// The port that clients use by default.
+const PORT: u16 = 7420;
+
+const FOLDER: &str = ".leasehold";
+
+/// The time that the command has to end before a restart.
+const RESTART_GRACE: Duration = Duration::from_secs(2);
+
+/// The time that it has after a signal. A worker drains for 25 seconds.
+const STOP_GRACE: Duration = Duration::from_secs(30);
+
+/// The longest wait for a moment at which no partition is at work, and the pause between two looks.
+const IDLE_WAIT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_millis(5));
+
+pub async fn run(args: DevArgs) -> ExitCode {
+    start(&args).await.unwrap_or_else(|error| {
+        output::note(&format!("error: {error}"));
+        ExitCode::FAILURE
+    })
+}
+
+async fn start(args: &DevArgs) -> Result<ExitCode, String> {
+    crate::log::init(&Log { filter: "warn".to_owned(), ..Log::default() })?;
+    raise_handle_limit();
+    let mut stop = Stop::new().map_err(|error| format!("signals cannot be received: {error}"))?;
+    let watch = Watch::begin(args.watch.clone()).await?;
+    let (listener, url) = listen(args.port.unwrap_or(if args.test { 0 } else { PORT })).await?;
+    let (builder, store) = store(args)?;
+    if args.test {
+        return test::serve(args, builder, listener, &url, stop).await.map(|()| ExitCode::SUCCESS);
+    }
+    let node = builder.open().await.map_err(|error| words(&error))?;
+    output::note(&format!("leasehold: listening on {url}, with the store in {store}"));
+    let work = async {
+        if args.command.is_empty() {
+            stop.next().await;
+            return Ok(ExitCode::SUCCESS);
+        }
+        supervise(args, &node, &url, watch, &mut stop).await
+    };
+    serve_during(&node, http_extras(&node), listener, work).await?
+}
+
+async fn listen(port: u16) -> Result<(TcpListener, String), String> {
+    let refused = |error: std::io::Error| match error.kind() {
+        ErrorKind::AddrInUse => {
+            format!("port {port} is in use; stop the server that has it, or choose another by --port")
+        }
+        _ => format!("port {port} cannot be used: {error}; choose another by --port"),
+    };
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(refused)?;
+    let url = format!("http://{}", listener.local_addr().map_err(refused)?);
+    Ok((listener, url))
+}
+
+/// Returns a builder on the chosen store, and the store's name.
+fn store(args: &DevArgs) -> Result<(NodeBuilder, String), String> {
+    let path = match &args.db {
+        Some(path) => path.clone(),
+        None if args.memory || args.test => return Ok((Node::builder().memory(), "memory".to_owned())),
+        None => {
+            let folder = Path::new(FOLDER);
+            if !folder.is_dir() {
+                std::fs::create_dir(folder).and_then(|()| std::fs::write(folder.join(".gitignore"), "*\n")).map_err(
+                    |error| format!("the folder {FOLDER} cannot be made: {error}; use --db FILE or --memory"),
+                )?;
+            }
+            folder.join("dev.db")
+        }
+    };
+    let mut options = leasehold::SqliteOptions::new(&path);
+    if args.test {
+        // A test outlives a killed process, and no loss of power.
+        (options.synchronous, options.wal_reserve_bytes) = (leasehold::Synchronous::Normal, 0);
+    }
+    Ok((Node::builder().sqlite_with(options), path.display().to_string()))
+}
+
+/// Answers requests until `work` has ended, then ends the node.
+async fn serve_during<T>(
+    node: &Node,
+    mut extras: Extras,
+    listener: TcpListener,
+    work: impl Future<Output = T>,
+) -> Result<T, String> {
+    let engine = node.engine();
+    let options = HttpOptions {
+        health: health_check(engine.clone()),
+        ..HttpOptions::new(engine.env().options.partitions, Arc::new(SystemEntropy::default()))
+    };
+    extras.metrics = Some(leasehold::http_metrics(engine.clone()));
+    extras.readiness = Some(readiness_check(engine.clone()));
+    let router = router_with(Arc::new(engine.clone()), options, extras);
+    // The workers have ended by then, so open requests are not waited for.
+    let ended = tokio::select! {
+        Err(error) = leasehold_http::serve(listener, router, std::future::pending()) => {
+            Err(format!("the server has ended: {error}"))
+        }
+        ended = work => Ok(ended),
+    };
+    node.shutdown().await;
+    ended
+}
+
+/// Runs the command, and again after each change. Without a folder to watch, its end is that of the server.
+async fn supervise(
+    args: &DevArgs,
+    node: &Node,
+    url: &str,
+    mut watch: Watch,
+    stop: &mut Stop,
+) -> Result<ExitCode, String> {
+    let mut is_first = true;
+    loop {
+        // Before the first run, the leases are those of an earlier `dev`.
+        revoke_leases(node).await;
+        let mut group = match Group::start(&args.command, url) {
+            Ok(group) => Some(group),
+            Err(error) if is_first => return Err(error),
+            // A build may be replacing the program.
+            Err(error) => {
+                output::note(&format!("leasehold: {error}"));
+                None
+            }
+        };
+        is_first = false;
+        let changed = loop {
+            tokio::select! {
+                name = stop.next() => {
+                    if let Some(group) = &mut group {
+                        tokio::select! {
+                            () = group.stop(signal_of(name), STOP_GRACE) => {}
+                            () = stop.repeated() => {}
+                        }
+                    }
+                    return Ok(ExitCode::SUCCESS);
+                }
+                Some(status) = async { Some(group.as_mut()?.wait().await) } => {
+                    let status = status.map_err(|error| format!("the command cannot be waited for: {error}"))?;
+                    if args.watch.is_empty() {
+                        return Ok(exit_code(status));
+                    }
+                    group = None;
+                    output::note(&format!("leasehold: the command has ended ({status}); waiting for a change"));
+                }
+                changed = watch.changed() => break changed?,
+            }
+        };
+        output::note(&output::printable(&format!("leasehold: {} has changed; restarting", changed.display())));
+        if let Some(mut group) = group {
+            group.stop(Signal::TERM, RESTART_GRACE).await;
+        }
+    }
+}
+
+fn signal_of(name: &str) -> Signal {
+    match name {
+        "SIGINT" => Signal::INT,
+        "SIGHUP" => Signal::HUP,
+        _ => Signal::TERM,
+    }
+}
+
+/// Returns the code that a shell would show.
+fn exit_code(status: ExitStatus) -> ExitCode {
+    ExitCode::from(status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1) as u8)
+}
+
+/// Revokes all leases, so that the next run need not wait for them. A lease does not name its process.
+async fn revoke_leases(node: &Node) {
+    let idle = async {
+        loop {
+            if let Some(leases) = held_leases(node.engine()).await {
+                return leases;
+            }
+            tokio::time::sleep_until(Instant::now() + IDLE_WAIT.1).await;
+        }
+    };
+    let Ok(leases) = timeout(IDLE_WAIT.0, idle).await else {
+        return tracing::warn!("the server is busy, so the leases of the last run expire in their time");
+    };
+    let revoked = leases.into_iter().map(|held| {
+        node.engine().revoke_lease(RevokeLease {
+            execution_id: held.execution_id,
+            expected_lease_id: Some(held.lease.lease_id),
+            worker_instance_id: None,
+            reason: "leasehold dev has restarted its command".to_owned(),
+        })
+    });
+    for error in futures::future::join_all(revoked).await.into_iter().filter_map(Result::err) {
+        // The others have ended since the look.
+        if !matches!(error, EngineError::State { .. } | EngineError::Contention { .. }) {
+            tracing::warn!(%error, "a lease of the last run is not revoked, and expires in its time");
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! `leasehold dev --test`: the server of one test, whose clock skips time on request.
+
+use super::serve_during;
+use crate::serve::process::Stop;
+use crate::serve::words;
+use leasehold::testing::TestNode;
+use leasehold::testing::skip::Skip;
+use leasehold::time::TimestampMs;
+use leasehold::{NodeBuilder, http_extras};
+use leasehold_backend::{Clock, SystemClock};
+use leasehold_cli::{DevArgs, output};
+use leasehold_contract::EngineResult;
+use leasehold_http::AdvanceRequest;
+use serde_json::{Value, json};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio::sync::oneshot;
+
+pub(super) async fn serve(
+    args: &DevArgs,
+    builder: NodeBuilder,
+    listener: TcpListener,
+    url: &str,
+    mut stop: Stop,
+) -> Result<(), String> {
+    let time = args.now_ms.map_or_else(|| SystemClock::default().now(), TimestampMs);
+    let node = Arc::new(TestNode::open(builder, time, !args.still).await.map_err(|error| words(&error))?);
+    let (mut extras, shared) = (http_extras(&node), node.clone());
+    extras.test_clock = Some(Arc::new(move |request| Box::pin(advance(shared.clone(), request))));
+    output::json(&json!({"url": url, "now_ms": node.now().0, "version": env!("CARGO_PKG_VERSION")}));
+    let ended = async {
+        tokio::select! {
+            _ = stop.next() => {}
+            _ = end_of_input() => {}
+        }
+    };
+    serve_during(&node, extras, listener, ended).await
+}
+
+/// Reads on a thread of its own, because a runtime would wait for the read at its end.
+fn end_of_input() -> oneshot::Receiver<()> {
+    let (open, closed) = oneshot::channel();
+    // An input that cannot be read counts as closed.
+    std::thread::spawn(move || drop((std::io::copy(&mut std::io::stdin(), &mut std::io::sink()), open)));
+    closed
+}
+
+async fn advance(node: Arc<TestNode>, request: AdvanceRequest) -> EngineResult<Value> {
+    let mut skip = Skip::default();
+    (skip.by, skip.to) = (request.by_ms.map(Duration::from_millis), request.to_ms.map(TimestampMs));
+    (skip.until, skip.lanes, skip.wait) = (request.until, request.lanes, Duration::from_millis(request.wait_ms));
+    (skip.keep, skip.lapse, skip.timers_max) = (request.keep, request.lapse, request.max_jumps);
+    let skipped = node.skip(&skip).await?;
+    let leases = skipped.leases.iter().map(|held| {
+        json!({
+            "lease_id": held.lease.lease_id,
+            "execution_id": held.execution_id,
+            "worker_id": held.lease.worker_id,
+            "worker_instance_id": held.lease.worker_instance_id,
+        })
+    });
+    Ok(json!({
+        "outcome": skipped.stop.as_str(),
+        "now_ms": node.now().0,
+        "to_ms": skipped.to.map(|to| to.0),
+        "jumps": skipped.jumps,
+        "leases": leases.collect::<Vec<_>>(),
+        "ready": skipped.ready,
+        "message": skipped.message,
+    }))
+}

@@ -1,0 +1,136 @@
+//! Notices changes of source files by comparing listings. Unlike events, that also works on shared and remote mounts.
+
+use std::collections::BTreeMap;
+use std::fs::{self, Metadata};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The least pause between two listings.
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// The pause is also at least so many times the length of a listing.
+const PAUSE_FACTOR: u32 = 20;
+
+/// A burst of changes is waited out for at most so many listings.
+const BURST_MAX: u32 = 10;
+
+const FILES_MAX: usize = 100_000;
+
+/// Folders that tools fill. Hidden folders are left out too.
+const FOLDERS: [&str; 7] = ["node_modules", "__pycache__", "target", "dist", "build", "coverage", "htmlcov"];
+
+/// Files that mark a virtual environment or a cache, whatever its name.
+const MARKS: [&str; 3] = ["pyvenv.cfg", "conda-meta", "CACHEDIR.TAG"];
+
+/// The endings of files that editors and running programs write.
+const ENDINGS: &str =
+    "~ # .swp .tmp .bak .pyc .log .out .pid .tsbuildinfo .egg-info .db .sqlite .sqlite3 -wal -shm -journal .lock";
+
+/// The inode, the size and the time of change of each file.
+type Listing = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
+
+pub(super) struct Watch {
+    roots: Vec<PathBuf>,
+    known: Listing,
+    pause: Duration,
+}
+
+impl Watch {
+    pub async fn begin(roots: Vec<PathBuf>) -> Result<Self, String> {
+        for root in &roots {
+            let opened = if root.is_file() { Ok(()) } else { fs::read_dir(root).map(drop) };
+            opened.map_err(|error| format!("--watch {}: {error}; name a folder that can be read", root.display()))?;
+        }
+        let mut watch = Self { roots, known: Listing::new(), pause: PAUSE };
+        if !watch.roots.is_empty() {
+            watch.known = watch.list().await?;
+        }
+        Ok(watch)
+    }
+
+    /// Returns a file that has changed, come or gone, once the files rest. Dropping the call loses no change.
+    pub async fn changed(&mut self) -> Result<PathBuf, String> {
+        if self.roots.is_empty() {
+            return std::future::pending().await;
+        }
+        let (mut last, mut burst) = (None, 0);
+        loop {
+            tokio::time::sleep_until(Instant::now() + self.pause).await;
+            let found = self.list().await?;
+            let differs = |path: &&PathBuf| found.get(*path) != self.known.get(*path);
+            let Some(path) = found.keys().chain(self.known.keys()).find(differs).cloned() else { continue };
+            burst += 1;
+            if burst >= BURST_MAX || last.as_ref() == Some(&found) {
+                self.known = found;
+                return Ok(path);
+            }
+            last = Some(found);
+        }
+    }
+
+    async fn list(&mut self) -> Result<Listing, String> {
+        let (roots, began) = (self.roots.clone(), Instant::now());
+        let listed = tokio::task::spawn_blocking(move || list(roots)).await;
+        self.pause = PAUSE.max(began.elapsed() * PAUSE_FACTOR);
+        listed.map_err(|error| format!("--watch: {error}"))?
+    }
+}
+
+fn is_ignored(name: &str) -> bool {
+    name.starts_with('.') && !name.starts_with(".env") || ENDINGS.split(' ').any(|ending| name.ends_with(ending))
+}
+
+fn is_filled_by_tools(folder: &Path, name: &str) -> bool {
+    name.starts_with('.') || FOLDERS.contains(&name) || MARKS.iter().any(|mark| folder.join(mark).exists())
+}
+
+/// Lists the files below the roots. What cannot be read counts as absent, and links to folders are not followed.
+fn list(mut open: Vec<PathBuf>) -> Result<Listing, String> {
+    // Each restart writes to the files that this process's output goes to.
+    let outputs: Vec<_> = ["/dev/stdout", "/dev/stderr"].into_iter().flat_map(fs::metadata).collect();
+    let is_output = |file: &Metadata| outputs.iter().any(|own| (own.dev(), own.ino()) == (file.dev(), file.ino()));
+    let mut listing = Listing::new();
+    while let Some(path) = open.pop() {
+        let Ok(found) = fs::metadata(&path) else { continue };
+        if found.is_file() && !is_output(&found) {
+            listing.insert(path, (found.ino(), found.size(), found.mtime(), found.mtime_nsec()));
+        } else if found.is_dir() {
+            for entry in fs::read_dir(&path).into_iter().flatten().flatten() {
+                let (path, name) = (entry.path(), entry.file_name().to_string_lossy().into_owned());
+                let is_wanted = match entry.file_type() {
+                    Ok(kind) if kind.is_dir() => !is_filled_by_tools(&path, &name),
+                    Ok(kind) => !kind.is_symlink() || path.is_file(),
+                    Err(_) => false,
+                };
+                open.extend((is_wanted && !is_ignored(&name)).then_some(path));
+            }
+        }
+        if listing.len() > FILES_MAX {
+            return Err(format!("--watch: more than {FILES_MAX} files; name only the folders with your sources"));
+        }
+    }
+    Ok(listing)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sources_are_listed_and_the_files_of_tools_are_not() {
+        let dir = tempfile::tempdir().unwrap();
+        let sources = [".env", "build.rs", "src/deep/work.ts", "work.py"];
+        let others = ".git/HEAD .leasehold/dev.db node_modules/a/b.js .venv/a.py env/pyvenv.cfg env/a.py .env.d/a \
+                      src/__pycache__/a.pyc target/a out/CACHEDIR.TAG .work.py.swp work.py~ app.db-wal worker.log";
+        for path in sources.into_iter().chain(others.split(' ')).map(|name| dir.path().join(name)) {
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, "").unwrap();
+        }
+        std::os::unix::fs::symlink(dir.path(), dir.path().join("src/circle")).unwrap();
+        let listed = |root: &str| list(vec![dir.path().join(root)]).unwrap().into_keys().collect::<Vec<_>>();
+        assert_eq!(listed(""), sources.map(|name| dir.path().join(name)));
+        assert_eq!(listed("target"), [dir.path().join("target/a")], "a folder that is named is watched");
+    }
+}

@@ -1,0 +1,70 @@
+//! Provides a clock that runs at the usual speed and can jump ahead.
+
+use leasehold_backend::{Clock, Sleep};
+use leasehold_core::time::TimestampMs;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+/// Wall time and monotonic time jump together, so the engine sees time that has passed, and no step (ADR 0017).
+#[derive(Debug)]
+pub(super) struct SkippingClock {
+    start: TimestampMs,
+    /// `None` if the clock stands between its jumps.
+    started: Option<Instant>,
+    skipped: watch::Sender<Duration>,
+}
+
+impl SkippingClock {
+    pub fn new(start: TimestampMs, runs: bool) -> Self {
+        Self { start, started: runs.then(Instant::now), skipped: watch::Sender::default() }
+    }
+
+    /// Jumps ahead, and ends the waits that this passes.
+    pub fn skip(&self, time: Duration) {
+        self.skipped.send_modify(|skipped| *skipped += time);
+    }
+}
+
+impl Clock for SkippingClock {
+    fn now(&self) -> TimestampMs {
+        self.start.plus(self.monotonic().as_millis() as u64)
+    }
+
+    fn monotonic(&self) -> Duration {
+        self.started.map_or(Duration::ZERO, |at| at.elapsed()) + *self.skipped.borrow()
+    }
+
+    fn sleep_until(&self, until: Duration) -> Sleep {
+        let (started, mut skipped) = (self.started, self.skipped.subscribe());
+        Box::pin(async move {
+            loop {
+                let real = until.saturating_sub(*skipped.borrow_and_update());
+                let left = match started {
+                    Some(at) => real.saturating_sub(at.elapsed()),
+                    None if real.is_zero() => real,
+                    None => Duration::MAX,
+                };
+                // The clock's own end also ends the wait.
+                if left.is_zero() || !matches!(tokio::time::timeout(left, skipped.changed()).await, Ok(Ok(()))) {
+                    return;
+                }
+            }
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_wait_ends_by_skipped_and_real_time_together() {
+        let clock = SkippingClock::new(TimestampMs(5), true);
+        let mut wait = clock.sleep(Duration::from_secs(60));
+        clock.skip(Duration::from_secs(59));
+        assert!(futures::poll!(&mut wait).is_pending());
+        wait.await;
+        assert_eq!((clock.now(), clock.started.unwrap().elapsed()), (TimestampMs(60_005), Duration::from_secs(1)));
+    }
+}

@@ -1,0 +1,76 @@
+//! Asks all partitions of a node what they do and wait for.
+
+use crate::EngineHandle;
+use leasehold_actors::partition::{Outlook, PartitionMsg};
+use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
+use leasehold_core::record::Lease;
+use leasehold_core::steps::NEVER;
+use leasehold_core::time::TimestampMs;
+use std::collections::BTreeSet;
+use std::time::Duration;
+use tokio::sync::oneshot;
+
+/// A lease that is held.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Held {
+    /// Its execution.
+    pub execution_id: ExecutionId,
+    /// The lease as it is stored.
+    pub lease: Lease,
+    pub(super) attempt_index: AttemptIndex,
+    pub(super) promised_until: TimestampMs,
+}
+
+/// Returns the outlook of each partition, or `None` while one is not served.
+async fn outlooks(engine: &EngineHandle) -> Option<Vec<Outlook>> {
+    let routes = engine.router().routes();
+    let mut answers = Vec::new();
+    for partition in routes.partitions() {
+        let (port, answer) = oneshot::channel();
+        routes.get(*partition)?.send(PartitionMsg::Outlook(port)).ok()?;
+        answers.push(answer);
+    }
+    let mut outlooks = Vec::new();
+    for answer in answers {
+        outlooks.push(answer.await.ok()?);
+    }
+    Some(outlooks)
+}
+
+/// The outlooks of all partitions together.
+#[derive(Default)]
+pub(super) struct Look {
+    pub is_idle: bool,
+    pub versions: Vec<(u64, u64)>,
+    pub timer: Option<TimestampMs>,
+    pub alarm: Option<Duration>,
+    pub leases: Vec<Held>,
+    pub ready: BTreeSet<LaneId>,
+}
+
+impl Look {
+    pub async fn at(engine: &EngineHandle) -> Self {
+        let Some(outlooks) = outlooks(engine).await else { return Self::default() };
+        let leased = outlooks.iter().flat_map(|one| &one.leased);
+        let leases = leased.filter_map(|(execution, promised_until)| {
+            let (lease, attempt_index) = (execution.lease.clone()?, execution.current_attempt_index());
+            Some(Held { execution_id: execution.id, lease, attempt_index, promised_until: *promised_until })
+        });
+        Self {
+            is_idle: outlooks.iter().all(|one| !one.is_busy),
+            versions: outlooks.iter().map(|one| one.version).collect(),
+            // A park without a time has a timer that never comes.
+            timer: outlooks.iter().filter_map(|one| one.timer).min().filter(|at| *at < NEVER),
+            alarm: outlooks.iter().filter_map(|one| one.alarm).min(),
+            leases: leases.collect(),
+            ready: outlooks.iter().flat_map(|one| &one.ready).cloned().collect(),
+        }
+    }
+}
+
+/// Returns the leases that a node's partitions hold, or `None` while one is at work and may know of more.
+pub async fn held_leases(engine: &EngineHandle) -> Option<Vec<Held>> {
+    let look = Look::at(engine).await;
+    look.is_idle.then_some(look.leases)
+}

@@ -1,0 +1,194 @@
+//! Tests handlers on a real node in memory, whose clock skips the time in which nothing happens.
+//!
+//! ```
+//! use leasehold::{HandlerError, Json, Payload, Steps, testing};
+//! use std::time::Duration;
+//!
+//! async fn remind(Payload(name): Payload<String>, steps: Steps) -> Result<Json<String>, HandlerError> {
+//!     steps.sleep("trial", Duration::from_hours(30 * 24)).await?;
+//!     Ok(Json(format!("{name}, your trial has ended")))
+//! }
+//!
+//! # #[tokio::main(flavor = "current_thread")]
+//! # async fn main() {
+//! let text: String = testing::run(remind, "Ann").await.json().unwrap();
+//! assert_eq!(text, "Ann, your trial has ended");
+//! # }
+//! ```
+//!
+//! Like assertions, these functions panic when a test cannot go on. The message says what the execution waits for.
+
+mod clock;
+mod look;
+#[doc(hidden)]
+pub mod skip;
+
+use crate::{EngineOptions, FleetHealth, IntoHandler, Node, NodeBuilder, Outcome, Submission, WorkerBuilder};
+use clock::SkippingClock;
+use leasehold_backend::{Clock, SystemClock};
+use leasehold_contract::EngineResult;
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::PartitionConfig;
+use leasehold_core::steps::NEVER;
+use leasehold_core::time::TimestampMs;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use skip::{Skip, Skipped, Skipper, Stop};
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The default bound of the real time that one call takes.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+/// A length that no jump reaches.
+const ENDLESS: Duration = Duration::from_millis(NEVER.0 as u64);
+
+/// The kind under which [`run`] submits.
+const KIND: &str = "test";
+
+/// Runs one handler on a node of its own, and returns its outcome. Sleeps take no real time.
+///
+/// A handler that needs children, shared data or a policy takes a [`TestNode`].
+pub async fn run<Marker>(handler: impl IntoHandler<Marker>, payload: &(impl Serialize + ?Sized)) -> Outcome {
+    let node = TestNode::start().await;
+    let worker = node.worker(KIND).on(KIND, handler);
+    node.run_alone(worker, node.client().submit_json(KIND, &payload)).await
+}
+
+/// A [`Node`] for one test. Its clock runs at the usual speed, and jumps on request. Retention removes nothing.
+#[derive(Debug)]
+pub struct TestNode {
+    node: Node,
+    skipper: Skipper,
+    patience: Duration,
+}
+
+impl Deref for TestNode {
+    type Target = Node;
+
+    fn deref(&self) -> &Node {
+        &self.node
+    }
+}
+
+impl TestNode {
+    /// Starts a node on an empty store in memory, at the present time.
+    pub async fn start() -> Self {
+        Self::start_at(SystemClock::default().now()).await
+    }
+
+    /// Starts a node whose clock begins at this time, so that a test of dates repeats.
+    pub async fn start_at(time: TimestampMs) -> Self {
+        let opened = Self::open(Node::builder().memory(), time, true).await;
+        opened.unwrap_or_else(|error| panic!("no test node: {error}"))
+    }
+
+    /// Opens a node on the builder's store, which no other node may use. Replaces the builder's options and clock.
+    /// Unless the clock `runs`, it stands between its jumps.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`NodeBuilder::open`].
+    #[doc(hidden)]
+    pub async fn open(mut builder: NodeBuilder, time: TimestampMs, runs: bool) -> EngineResult<Self> {
+        let options = EngineOptions {
+            partitions: PartitionConfig { num_flow_partitions: 4, num_budget_partitions: 1, num_quota_partitions: 1 },
+            // A jump must end neither the node's life nor a command that is on its way.
+            node_lease: ENDLESS,
+            command_deadline: ENDLESS,
+            ..EngineOptions::default()
+        };
+        let clock = Arc::new(SkippingClock::new(time, runs));
+        builder.keeps_all = true;
+        let node = builder.options(options).clock(clock.clone()).open().await?;
+        Ok(Self { skipper: Skipper::new(node.engine().clone(), clock), node, patience: PATIENCE })
+    }
+
+    /// Sets the real time after which a call gives up. The default is 30 seconds.
+    #[must_use]
+    pub fn patience(self, patience: Duration) -> Self {
+        Self { patience, ..self }
+    }
+
+    /// Returns the node's time.
+    pub fn now(&self) -> TimestampMs {
+        self.engine().env().clock.now()
+    }
+
+    /// Waits until all has happened that needs no time: no handler runs, and no worker has work left.
+    pub async fn settle(&self) {
+        self.advance(Duration::ZERO).await;
+    }
+
+    /// Settles, and skips this time. On the way each timer fires in order, and the work that it starts runs.
+    pub async fn advance(&self, time: Duration) {
+        self.insist(Skip { by: Some(time), ..Skip::default() }).await;
+    }
+
+    /// Skips time until an execution has ended, and returns its outcome.
+    ///
+    /// Panics at once if no time can end it, as when it waits for an approval.
+    pub async fn outcome(&self, id: ExecutionId) -> Outcome {
+        self.insist(Skip { until: Some(id), ..Skip::default() }).await;
+        self.client().wait(id, self.patience).await.unwrap_or_else(|error| panic!("no outcome of {id}: {error}"))
+    }
+
+    /// Acts as [`Self::outcome`], and reads the result as JSON. Panics with the reason if the execution has failed.
+    pub async fn result<T: DeserializeOwned>(&self, id: ExecutionId) -> T {
+        let outcome = self.outcome(id).await;
+        assert!(outcome.is_success(), "{}", self.explanation(id).await);
+        outcome.json().unwrap_or_else(|error| panic!("the result of {id} has another type: {error}"))
+    }
+
+    /// Skips time for a caller that names lanes and leases itself.
+    ///
+    /// # Errors
+    ///
+    /// `execution_not_found`, and `invalid_input` for a time beyond the clock's end.
+    #[doc(hidden)]
+    pub async fn skip(&self, skip: &Skip) -> EngineResult<Skipped> {
+        self.skipper.skip(skip).await
+    }
+
+    async fn run_alone(&self, worker: WorkerBuilder, submission: Submission) -> Outcome {
+        worker.start().await.unwrap_or_else(|error| panic!("the worker does not start: {error}"));
+        let submitted = submission.send().await.unwrap_or_else(|error| panic!("the payload is refused: {error}"));
+        let outcome = self.outcome(submitted.execution_id).await;
+        if !outcome.is_success() {
+            // An outcome has no reason, and the node is about to end. A test shows this only if it fails.
+            #[expect(clippy::print_stderr, reason = "the test harness captures only the macro")]
+            {
+                eprintln!("{}", self.explanation(submitted.execution_id).await);
+            }
+        }
+        self.shutdown().await;
+        outcome
+    }
+
+    /// Skips with the lanes of the node's workers, and panics unless the goal is met.
+    async fn insist(&self, mut skip: Skip) {
+        let mut fleets = self.engine().fleets();
+        fleets.retain(|fleet| fleet.status().health == FleetHealth::Claiming && !fleet.is_paused());
+        skip.lanes = Some(fleets.iter().flat_map(|fleet| fleet.options().lanes.clone()).collect());
+        skip.wait = self.patience;
+        let skipped = self.skip(&skip).await.unwrap_or_else(|error| panic!("time is not skipped: {error}"));
+        if !matches!(skipped.stop, Stop::Reached | Stop::Ended) {
+            let mut lines = vec![skipped.message];
+            if let Some(id) = skip.until.or(skipped.leases.first().map(|held| held.execution_id)) {
+                lines.push(self.explanation(id).await);
+            }
+            panic!("{}", lines.join("\n"));
+        }
+    }
+
+    async fn explanation(&self, id: ExecutionId) -> String {
+        match self.client().explain(id).await {
+            Ok(found) => {
+                let causes = found.blockers.iter().map(|blocker| format!("\n  {}: {}", blocker.cause, blocker.detail));
+                format!("{id} {}{}", found.summary, causes.collect::<Vec<_>>().concat())
+            }
+            Err(error) => format!("{id} cannot be explained: {error}"),
+        }
+    }
+}

@@ -1,0 +1,279 @@
+//! Skips the time in which nothing happens (ADR 0054).
+//!
+//! A node has *settled* when all has happened that needs no time. The clock then jumps to the next alarm of a
+//! partition, and the node settles again. No jump passes an alarm, so timers fire in order and none is late.
+
+use super::clock::SkippingClock;
+use super::look::Look;
+pub use super::look::{Held, held_leases};
+use crate::EngineHandle;
+use leasehold_backend::Clock;
+use leasehold_contract::{EngineError, EngineResult, Leases, Work};
+use leasehold_core::command::RenewLease;
+use leasehold_core::ids::{ExecutionId, LaneId, LeaseId};
+use leasehold_core::steps::NEVER;
+use leasehold_core::time::{Rfc3339, TimestampMs};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+
+/// The default bound of the timers that one call passes while it has no time as its goal.
+const TIMERS_MAX: u32 = 1000;
+
+/// Ready work that open polls leave alone for so long is work that they cannot take.
+const UNCLAIMABLE_AFTER: Duration = Duration::from_millis(200);
+
+/// The bounds of the pause between two looks. It grows with the wait.
+const PAUSES: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(20));
+
+/// The goal of a skip, and the work that it waits for.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Skip {
+    /// Skips so long, counted from the first settling.
+    pub by: Option<Duration>,
+    /// Skips up to this time.
+    pub to: Option<TimestampMs>,
+    /// Stops once this execution has ended.
+    pub until: Option<ExecutionId>,
+    /// Stops after so many timers.
+    pub timers_max: Option<u32>,
+    /// The lanes that have a worker. `None` stands for all.
+    pub lanes: Option<Vec<LaneId>>,
+    /// The most real time that the call takes.
+    pub wait: Duration,
+    /// Leases that are not waited for, and are renewed as time passes.
+    pub keep: Vec<LeaseId>,
+    /// Leases that are not waited for, and expire as time passes.
+    pub lapse: Vec<LeaseId>,
+}
+
+/// The reason for which a skip has stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Stop {
+    /// The node has settled at the goal.
+    Reached,
+    /// The execution has ended.
+    Ended,
+    /// The execution has not ended, and no timer is left.
+    Stuck,
+    /// The real time is over.
+    Busy,
+    /// The most timers have passed before the goal.
+    Limit,
+}
+
+impl Stop {
+    /// Returns its name in answers.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Reached => "reached",
+            Self::Ended => "ended",
+            Self::Stuck => "stuck",
+            Self::Busy => "busy",
+            Self::Limit => "limit",
+        }
+    }
+}
+
+/// The outcome of a skip.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Skipped {
+    /// The reason for which it has stopped.
+    pub stop: Stop,
+    /// The time of its goal, once that is known.
+    pub to: Option<TimestampMs>,
+    /// The number of its jumps.
+    pub jumps: u32,
+    /// All leases that are held.
+    pub leases: Vec<Held>,
+    /// The lanes whose ready work it was waiting for.
+    pub ready: BTreeSet<LaneId>,
+    /// The cause and the remedy, for people.
+    pub message: String,
+}
+
+/// Ready work that has met open polls: the versions of the partitions, and the time since which they stand.
+type Unclaimed = Option<(Vec<(u64, u64)>, Instant)>;
+
+/// Moves the clock of one node.
+#[derive(Debug)]
+pub(super) struct Skipper {
+    engine: EngineHandle,
+    clock: Arc<SkippingClock>,
+    /// Is locked from a look to its jump.
+    unclaimed: Mutex<Unclaimed>,
+}
+
+/// The progress of one skip.
+struct Course<'a> {
+    skip: &'a Skip,
+    to: Option<TimestampMs>,
+    jumps: u32,
+    timers: u32,
+}
+
+/// The result of one look.
+enum Turn {
+    Wait,
+    Again,
+    Stop(Stop),
+}
+
+impl Skipper {
+    pub fn new(engine: EngineHandle, clock: Arc<SkippingClock>) -> Self {
+        Self { engine, clock, unclaimed: Mutex::default() }
+    }
+
+    pub async fn skip(&self, skip: &Skip) -> EngineResult<Skipped> {
+        if skip.to.or(skip.by.map(|by| self.after(by))).is_some_and(|to| to >= NEVER) {
+            let detail = format!("the clock ends at {}; skip less, and count in milliseconds", Rfc3339(NEVER));
+            return Err(EngineError::invalid_input(detail));
+        }
+        let mut course = Course { skip, to: skip.to, jumps: 0, timers: 0 };
+        let began = Instant::now();
+        let mut moved = began;
+        loop {
+            let mut unclaimed = self.unclaimed.lock().await;
+            let look = self.look(skip).await;
+            let is_settled = self.is_settled(skip, &look, &mut unclaimed);
+            match self.turn(&mut course, &look, is_settled).await? {
+                Turn::Stop(stop) => {
+                    // A worker that starts before the next call may be able to take the work.
+                    *unclaimed = None;
+                    return Ok(course.stopped(stop, look));
+                }
+                _ if began.elapsed() >= skip.wait => return Ok(course.stopped(Stop::Busy, look)),
+                Turn::Again => moved = Instant::now(),
+                Turn::Wait => {
+                    drop(unclaimed);
+                    tokio::time::sleep_until(Instant::now() + (moved.elapsed() / 8).clamp(PAUSES.0, PAUSES.1)).await;
+                }
+            }
+        }
+    }
+
+    fn after(&self, time: Duration) -> TimestampMs {
+        self.clock.now().plus(u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
+    }
+
+    fn to_alarm(&self, look: &Look) -> Duration {
+        look.alarm.map_or(Duration::MAX, |at| at.saturating_sub(self.clock.monotonic()))
+    }
+
+    /// Looks twice, because an effect may pass from a partition that is asked later to one that was asked earlier.
+    async fn look(&self, skip: &Skip) -> Look {
+        let first = Look::at(&self.engine).await;
+        let mut look = Look::at(&self.engine).await;
+        look.is_idle &= first.is_idle && first.versions == look.versions;
+        look.ready.retain(|lane| skip.lanes.as_ref().is_none_or(|lanes| lanes.contains(lane)));
+        look
+    }
+
+    fn is_settled(&self, skip: &Skip, look: &Look, unclaimed: &mut Unclaimed) -> bool {
+        let is_due = look.timer.is_some_and(|at| at <= self.clock.now())
+            || look.alarm.is_some_and(|at| at <= self.clock.monotonic());
+        if !look.is_idle || is_due || look.leases.iter().any(|held| skip.waits_for(held)) {
+            return false;
+        }
+        if look.ready.is_empty() {
+            return true;
+        }
+        let free = self.engine.dispatcher().get().free_slots();
+        if !look.ready.iter().all(|lane| free.get(lane).is_some_and(|slots| *slots > 0)) {
+            return false;
+        }
+        unclaimed.take_if(|(versions, _)| *versions != look.versions);
+        unclaimed.get_or_insert_with(|| (look.versions.clone(), Instant::now())).1.elapsed() >= UNCLAIMABLE_AFTER
+    }
+
+    /// Stops, renews or jumps.
+    async fn turn(&self, course: &mut Course<'_>, look: &Look, is_settled: bool) -> EngineResult<Turn> {
+        let skip = course.skip;
+        if let Some(id) = skip.until
+            && self.engine.wait_terminal(id, Duration::ZERO).await?.is_some()
+        {
+            return Ok(Turn::Stop(Stop::Ended));
+        }
+        if !is_settled {
+            if look.is_idle && look.timer.is_some_and(|at| at <= self.clock.now()) {
+                // An alarm rings in the next millisecond at the earliest, which a standing clock never reaches.
+                self.clock.skip(self.to_alarm(look).min(Duration::from_millis(1)));
+            }
+            return Ok(Turn::Wait);
+        }
+        course.to = course.to.or_else(|| Some(self.after(skip.by?)));
+        let (kept, lapsing): (Vec<_>, Vec<_>) =
+            look.leases.iter().partition(|held| skip.keep.contains(&held.lease.lease_id));
+        let timer = look.timer.into_iter().chain(lapsing.iter().map(|held| held.promised_until)).min();
+        let now = self.clock.now();
+        let mut next = match (course.to, timer) {
+            (Some(to), _) if to <= now => return Ok(Turn::Stop(Stop::Reached)),
+            (Some(to), _) => to,
+            _ if skip.until.is_none() => return Ok(Turn::Stop(Stop::Reached)),
+            (None, None) => return Ok(Turn::Stop(Stop::Stuck)),
+            (None, Some(timer)) => timer,
+        };
+        if skip.timers_max.or(course.to.is_none().then_some(TIMERS_MAX)).is_some_and(|most| course.timers >= most) {
+            return Ok(Turn::Stop(Stop::Limit));
+        }
+        for held in kept {
+            // A kept lease always has half of its length left, so its worker's own renewals do no harm.
+            next = next.min(held.promised_until.minus(held.lease.ttl_ms / 2));
+            if held.promised_until.since(now) < held.lease.ttl_ms - held.lease.ttl_ms / 4 {
+                return self.renew(held).await;
+            }
+        }
+        self.clock.skip(Duration::from_millis(next.since(now)).min(self.to_alarm(look)));
+        course.jumps += 1;
+        course.timers += u32::from(timer.is_some_and(|at| at <= self.clock.now()));
+        Ok(Turn::Again)
+    }
+
+    async fn renew(&self, held: &Held) -> EngineResult<Turn> {
+        let Held { execution_id, attempt_index, ref lease, .. } = *held;
+        let renew = RenewLease { execution_id, attempt_index, fence: lease.fence().into(), lease_ttl_ms: lease.ttl_ms };
+        match self.engine.renew_lease(renew).await {
+            Ok(_) => Ok(Turn::Again),
+            // The lease has ended since the look.
+            Err(EngineError::State { .. } | EngineError::Contention { .. }) => Ok(Turn::Wait),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl Skip {
+    fn waits_for(&self, held: &Held) -> bool {
+        !self.keep.contains(&held.lease.lease_id) && !self.lapse.contains(&held.lease.lease_id)
+    }
+}
+
+impl Course<'_> {
+    fn stopped(self, stop: Stop, look: Look) -> Skipped {
+        let ready = if stop == Stop::Busy { look.ready } else { BTreeSet::new() };
+        let running = look.leases.iter().find(|held| self.skip.waits_for(held));
+        let message = match (stop, running, ready.first()) {
+            (Stop::Reached, ..) => "all has happened that was due".to_owned(),
+            (Stop::Ended, ..) => "the execution has ended".to_owned(),
+            (Stop::Stuck, ..) => "no time ends the execution; give it the message, the vote or the worker that it \
+                                  waits for"
+                .to_owned(),
+            (Stop::Limit, ..) => format!(
+                "the goal is not met after {} timers; stop a schedule or a loop without end, or advance by a duration",
+                self.timers
+            ),
+            (Stop::Busy, Some(held), _) => format!(
+                "worker {} still runs {}, and no time is skipped while a handler runs; let it return, or make it \
+                 wait in a step",
+                held.lease.worker_id, held.execution_id
+            ),
+            (Stop::Busy, None, Some(lane)) => format!("no worker has claimed the work in lane {lane}; start one"),
+            (Stop::Busy, None, None) => "the real time ran out before the goal; wait longer, or skip less".to_owned(),
+        };
+        Skipped { stop, to: self.to, jumps: self.jumps, leases: look.leases, ready, message }
+    }
+}
