@@ -35,6 +35,9 @@ fn own_reason(execution: &Execution) -> Option<String> {
         )),
         PublicState::Failed | PublicState::Expired => execution.failure_reason.clone(),
         PublicState::Cancelled => execution.cancellation_reason.clone(),
+        _ if execution.vector().blocking_reason() == BlockingReason::PausedByOperator => {
+            blocking_detail(execution).filter(|reason| !reason.is_empty()).or_else(|| Some("held".to_owned()))
+        }
         _ => blocking_detail(execution),
     }
 }

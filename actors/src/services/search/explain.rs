@@ -4,13 +4,18 @@ use crate::engine::EngineHandle;
 use crate::services::limits::{keys, quota_record};
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, ExplainExecution, Explanation};
-use leasehold_core::explain::{AHEAD_MAX, Facts, Offer, UPSTREAMS_MAX, explain, matters};
+use leasehold_core::explain::{AHEAD_MAX, Blocker, Facts, Offer, UPSTREAMS_MAX, explain, matters};
 use leasehold_core::ids::FlowId;
+use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{Flow, FlowKey, Member};
-use leasehold_core::record::limits::{Budget, LimitId, Waiter};
+use leasehold_core::record::limits::{Budget, LimitId, Lingering, Quota, Slots, Waiter};
 use leasehold_core::record::{Execution, KeptKind, Record, RecordKey, WaitKey};
+use leasehold_core::time::{Rfc3339, TimestampMs};
 
 const OP: &str = "explain_execution";
+
+/// The most holders of a full quota's slots that are read.
+const SLOTS_READ_MAX: usize = 128;
 
 pub(crate) async fn explain_execution(engine: &EngineHandle, args: ExplainExecution) -> EngineResult<Explanation> {
     let id = args.execution_id;
@@ -49,7 +54,44 @@ pub(crate) async fn explain_execution(engine: &EngineHandle, args: ExplainExecut
             kinds: worker.kinds,
         }));
     }
-    Ok(explain(&execution, &facts))
+    let mut explanation = explain(&execution, &facts);
+    let full = explanation.blockers.iter_mut().find(|blocker| blocker.cause == "concurrency_limit");
+    if let Some((blocker, quota)) = full.zip(facts.quota.as_deref()) {
+        let ends = engine.env.search.read(lingering_slots(engine, quota)).await?;
+        name_lingering(blocker, &ends, (quota.active - quota.cap()).saturating_add(facts.ahead));
+    }
+    Ok(explanation)
+}
+
+/// Returns the times at which the slots of ended leases return, in order. It looks at the first slots only.
+async fn lingering_slots(engine: &EngineHandle, quota: &Quota) -> EngineResult<Vec<TimestampMs>> {
+    let home = LimitId::Quota(quota.id).home(&engine.env.options.partitions);
+    let range = KeptKind::QuotaSlots.under(LimitId::Quota(quota.id).uuid());
+    let page = engine.env.backend.scan_kept(home, range, None, SLOTS_READ_MAX).await;
+    let page = page.map_err(engine.store_failed(OP))?;
+    let (mut ends, mut room) = (Vec::new(), SLOTS_READ_MAX);
+    for slots in page.iter().filter_map(Record::named::<Slots>) {
+        let keys: Vec<_> = slots.held.keys().take(room).map(|id| RecordKey::Execution(id.uuid())).collect();
+        room -= keys.len();
+        for record in engine.read(OP, Partition::flow(slots.partition), &keys).await?.iter().flatten() {
+            let extras = record.as_execution().and_then(|holder| holder.extras.get());
+            let kept = extras.map(|extras| extras.extensions.get::<Lingering>()).transpose()?;
+            ends.extend(kept.flatten().map(|kept| kept.until));
+        }
+    }
+    ends.sort_unstable();
+    Ok(ends)
+}
+
+/// Adds the lingering slots to a full quota's blocker. If more than `needed_first` return, no operator has to act.
+fn name_lingering(blocker: &mut Blocker, ends: &[TimestampMs], needed_first: u64) {
+    if !ends.is_empty() {
+        let count = ends.len().to_string();
+        blocker.detail.extend(["; slots of ended leases, which return when their handlers stop: ", &count]);
+    }
+    if let Some(at) = ends.get(needed_first as usize) {
+        (blocker.owner, blocker.command, blocker.changes_at) = ("engine".to_owned(), None, Some(Rfc3339(*at)));
+    }
 }
 
 /// Counts the waiters of a limit that rank before an execution.

@@ -38,13 +38,15 @@ pub(super) async fn finding(server: &Server) -> Option<Finding> {
 
 fn judge(schedules: &[ScheduleView], has_more: bool) -> Option<Finding> {
     let seen = format!("{}{}", if has_more { "the first " } else { "" }, schedules.len());
+    let unread = if has_more { "; the others were not read, and `leasehold schedule list` shows them" } else { "" };
     let awake = schedules.iter().filter(|one| !matches!(one.state, ScheduleState::Paused | ScheduleState::Retired));
     let resting: Vec<_> = awake.filter_map(|schedule| Some((schedule, schedule.ahead_at?))).collect();
     let Some((first, until)) = resting.first() else {
-        return (!schedules.is_empty()).then(|| Finding::ok(CHECK, format!("none of {seen} is ahead of the clock")));
+        return (!schedules.is_empty())
+            .then(|| Finding::ok(CHECK, format!("none of {seen} is ahead of the clock{unread}")));
     };
     let example = output::printable(&format!("{} in {} until {until}", first.name, first.namespace));
-    let detail = format!("the clock has stepped back, so {} of {seen} rest, such as {example}", resting.len());
+    let detail = format!("the clock has stepped back, so {} of {seen} rest, such as {example}{unread}", resting.len());
     Some(Finding::warning(CHECK, detail, "if the clock is right now, run `leasehold schedule resume NAME` for each"))
 }
 
@@ -68,6 +70,9 @@ mod tests {
         let ahead = Some("2031-01-01T00:00:00Z");
         let mut schedules = vec![schedule("active", None), schedule("paused", ahead)];
         assert_eq!((judge(&[], false), judge(&schedules, false).unwrap().verdict), (None, Verdict::Ok));
+        assert!(
+            judge(&schedules, true).unwrap().detail.contains("first 2 is ahead of the clock; the others were not read")
+        );
         schedules.push(schedule("active", ahead));
         let found = judge(&schedules, false).unwrap();
         assert_eq!(found.verdict, Verdict::Warning);
