@@ -1,0 +1,246 @@
+// Chooses the address of a call, and decides if the call may be sent again.
+import { LeaseholdError, messageOf, OutcomeUnknown, Refused, Unreachable } from "../core/errors.js";
+import { builtin, env, isNode } from "../core/node.js";
+import { backoffMs, pause } from "../core/time.js";
+import { type Route, routes } from "./operations.js";
+import { diagnose, fetchTransport, nodeTransport, type Reply, type Transport } from "./transport.js";
+import type { Answer, Arguments, Operation, Wire } from "./types.js";
+
+export const VERSION = "0.2.0";
+
+export interface ConnectionOptions {
+  /** One address, or several with commas between them. The default is `LEASEHOLD_URL`, then `http://127.0.0.1:7420`. */
+  url?: string;
+  /** The default is `LEASEHOLD_TOKEN`. */
+  token?: string;
+  /** A file with the certificate of a private authority. The default is `LEASEHOLD_CA_FILE`. */
+  caFile?: string;
+  /** Sends the requests by this function. */
+  fetch?: typeof fetch;
+}
+
+export interface CallOptions {
+  /** Overrides the table where the arguments make a repeat safe. */
+  repeatable?: boolean;
+  /** The time for which the server may hold the request. */
+  waitMs?: number;
+  signal?: AbortSignal;
+}
+
+export interface Call extends CallOptions {
+  method: string;
+  path: string;
+  body?: string;
+}
+
+/** The time that one address has to answer. */
+const DEADLINE_MS = 30_000;
+
+/** The time within which a call follows the server's advice to come back. */
+const PATIENCE_MS = 10_000;
+
+/** The further rounds over all addresses after broken connections. */
+const REPEATS = 3;
+
+const decoder = new TextDecoder();
+
+export const textOf = async (reply: Reply): Promise<string> => decoder.decode(await reply.bytes());
+
+export async function jsonOf<T>(reply: Reply): Promise<T> {
+  const text = await textOf(reply);
+  return (text ? JSON.parse(text) : undefined) as T;
+}
+
+export class Connection {
+  /** True once a call has succeeded, so the address leads to a server. */
+  isProven = false;
+  readonly #options: ConnectionOptions;
+  #settings?: ReturnType<typeof readSettings>;
+  #preferred = 0;
+
+  constructor(options: ConnectionOptions) {
+    this.#options = options;
+  }
+
+  /** Read at the first call, so that an import needs no environment. */
+  get settings() {
+    return (this.#settings ??= readSettings(this.#options));
+  }
+
+  async call<Name extends Operation>(name: Name, args: Arguments<Name>, options?: CallOptions): Promise<Answer<Name>> {
+    return this.send({ ...route(name, args), ...options }, jsonOf<Answer<Name>>);
+  }
+
+  /** Returns the server's time. No clock of this machine decides when something happens. */
+  readonly now = async (): Promise<number> => (await this.call("server_time_ms", {})).server_time_ms;
+
+  /** Tries each address in turn, and returns what `read` makes of the first success. */
+  async send<T>(call: Call, read: (reply: Reply) => T | Promise<T>): Promise<T> {
+    const { urls } = this.settings;
+    const begun = performance.now();
+    let unknown: OutcomeUnknown | undefined;
+    for (let round = 0, repeats = 0; ; round++) {
+      let failure: Failure | undefined;
+      let [isBroken, adviceMs] = [false, undefined as number | undefined];
+      for (let tried = 0, first = this.#preferred; tried < urls.length; tried++) {
+        const index = (first + tried) % urls.length;
+        const outcome = await this.#exchange(urls[index]!, call, read);
+        if ("value" in outcome) return outcome.value;
+        failure = outcome;
+        if (failure.isFinal) throw failure.error;
+        if (this.#preferred === index) this.#preferred = (index + 1) % urls.length;
+        if (failure.mayHaveRun && call.method !== "GET") {
+          const message = `${failure.error.message} The call may have taken effect.`;
+          unknown = new OutcomeUnknown(message, { cause: failure.error });
+          if (!call.repeatable) throw unknown;
+        }
+        isBroken ||= failure.mayHaveRun;
+        adviceMs ??= failure.adviceMs;
+      }
+      const isPatient = performance.now() - begun + (adviceMs ?? 0) < PATIENCE_MS + (call.waitMs ?? 0);
+      if (!isPatient || (adviceMs === undefined && !(isBroken && repeats++ < REPEATS))) throw unknown ?? failure!.error;
+      await pause(Math.max(adviceMs ?? 0, backoffMs(round)), call.signal);
+    }
+  }
+
+  async #exchange<T>(url: string, call: Call, read: (reply: Reply) => T | Promise<T>): Promise<{ value: T } | Failure> {
+    const { method, path, body, signal, waitMs = 0 } = call;
+    const { headers, transport } = this.settings;
+    try {
+      signal?.throwIfAborted();
+      const reply = await transport({
+        url: url + path,
+        method,
+        headers,
+        body,
+        signal,
+        timeoutMs: DEADLINE_MS + waitMs,
+      });
+      if (reply.status >= 300) return this.#judge(url, reply.status, envelopeOf(await textOf(reply)));
+      const value = await read(reply);
+      this.isProven = true;
+      return { value };
+    } catch (error) {
+      signal?.throwIfAborted();
+      if (error instanceof SyntaxError) return this.#judge(url, 200, undefined);
+      const { cause, wasSent, isTls } = diagnose(error);
+      const remedy = isTls
+        ? "check that it serves TLS under that name, and set LEASEHOLD_CA_FILE for a private authority"
+        : "start a server with `leasehold dev`, or set LEASEHOLD_URL to the right address";
+      const message = `No answer from ${url} (${cause}); ${wasSent ? "check the server and the network" : remedy}.`;
+      return { error: new Unreachable(message, { cause: error }), mayHaveRun: wasSent };
+    }
+  }
+
+  #judge(url: string, status: number, envelope: Wire["Envelope"] | undefined): Failure {
+    if (envelope) {
+      const error = refusal(url, { ...envelope, status });
+      const isMove = envelope.code === "partition_unavailable" || envelope.facts?.subject === "draining";
+      const adviceMs = envelope.retry_after_ms ?? (isMove ? 50 : undefined);
+      const isBusy = status === 408 || status === 429 || envelope.code === "too_many_connections";
+      if (isMove || (isBusy && envelope.facts?.subject !== "store")) return { error, mayHaveRun: false, adviceMs };
+      const mayHaveRun = ["outcome_unknown", "transport", "timeout"].includes(envelope.code);
+      return { error, mayHaveRun, isFinal: !mayHaveRun };
+    }
+    // A proxy's own page is not repeated: it may echo the request's headers.
+    if (status >= 500 || (this.isProven && [200, 404, 408, 429].includes(status))) {
+      const error = new Unreachable(`A proxy at ${url} answered ${status}; check that a server runs behind it.`);
+      return { error, mayHaveRun: true };
+    }
+    const remedy = status === 413 ? "raise its limit on bodies" : "set LEASEHOLD_URL to the server's address";
+    const error = new Refused(`${url} answered ${status}, but not as Leasehold does; ${remedy}.`, "foreign", status);
+    return { error, mayHaveRun: false, isFinal: true };
+  }
+}
+
+interface Failure {
+  error: LeaseholdError;
+  mayHaveRun: boolean;
+  /** No other address would answer better. */
+  isFinal?: boolean;
+  adviceMs?: number;
+}
+
+function envelopeOf(text: string): Wire["Envelope"] | undefined {
+  try {
+    const body = JSON.parse(text) as Wire["Envelope"];
+    return typeof body.code === "string" && typeof body.error === "string" ? body : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Turns the server's refusal into an error. A wrong token and an older server get their remedy. */
+export function refusal(url: string, envelope: Wire["ItemError"]): Refused {
+  const { code, status, details, facts, retry_after_ms } = envelope;
+  let message = envelope.message ?? envelope.error;
+  if (status === 401) {
+    message = `The server at ${url} refuses the token; set LEASEHOLD_TOKEN to its http.token.`;
+  } else if (code === "route_not_found") {
+    message = `The server at ${url} lacks this call; upgrade it to ${VERSION}, or take a wrong path off LEASEHOLD_URL.`;
+  } else if (/unknown (\w+ )?\W?(quota_key|on_duplicate|debounce_max_ms|trace_context|write_steps)\b/.test(message)) {
+    message = `The server at ${url} is older than this SDK; upgrade it to ${VERSION} (${message.split(";")[0]}).`;
+  }
+  return new Refused(message, code, status, details ?? facts ?? undefined, retry_after_ms ?? undefined);
+}
+
+function readSettings(options: ConnectionOptions): {
+  urls: string[];
+  headers: Record<string, string>;
+  ca?: string;
+  transport: Transport;
+} {
+  const given = (options.url ?? env("LEASEHOLD_URL") ?? "http://127.0.0.1:7420").split(",").map((url) => url.trim());
+  const urls = given.filter((url, index) => url || index === 0).map(addressOf);
+  const token = options.token?.trim() ?? env("LEASEHOLD_TOKEN");
+  if (token && /[^ -~]/.test(token)) {
+    throw new LeaseholdError("The token has a character that no header can carry; correct LEASEHOLD_TOKEN.");
+  }
+  const headers = { "content-type": "application/json", ...(token && { authorization: `Bearer ${token}` }) };
+  const caFile = options.caFile ?? env("LEASEHOLD_CA_FILE");
+  const ca = caFile && isNode ? readAuthority(caFile) : undefined;
+  const transport = options.fetch || !isNode ? fetchTransport(options.fetch ?? fetch) : nodeTransport(ca);
+  return { urls, headers, ca, transport };
+}
+
+function addressOf(text: string): string {
+  const url = URL.canParse(text) ? new URL(text) : undefined;
+  if (!url || !/^https?:$/.test(url.protocol) || url.username || url.password || url.search) {
+    const shown = JSON.stringify(text.replace(/[^/]*@/, "").replace(/\?.*/, "?"));
+    const remedy = "set LEASEHOLD_URL to one like http://127.0.0.1:7420, without a user or a query";
+    throw new LeaseholdError(`${shown} is no usable address; ${remedy}.`);
+  }
+  return url.origin + url.pathname.replace(/\/+$/, "");
+}
+
+function readAuthority(file: string): string {
+  try {
+    return builtin("node:fs").readFileSync(file, "utf8");
+  } catch (cause) {
+    throw new LeaseholdError(`The CA file cannot be read (${messageOf(cause)}); correct LEASEHOLD_CA_FILE.`, { cause });
+  }
+}
+
+/** Escapes one part of a path. A URL cannot hold the parts that select another route. */
+export function segment(value: unknown, name: string): string {
+  const text = typeof value === "string" || typeof value === "number" ? String(value) : "";
+  if (/^\.{0,2}$/.test(text)) throw new TypeError(`${name} must be a text other than "", "." and ".."`);
+  return encodeURIComponent(text);
+}
+
+/** Puts each argument into the path, the query or the body. */
+export function route(name: Operation, args: object): Call {
+  if (!Object.hasOwn(routes, name)) throw new TypeError(`${name} is no operationId in the server's /v1/openapi.json`);
+  const [method, pattern, repeatable, inQuery]: Route = routes[name];
+  const rest: Record<string, unknown> = { ...args };
+  const take = (name: string) => [rest[name], delete rest[name]][0];
+  const path = pattern.replace(/\{(\w+)\}/g, (_, name: string) => segment(take(name), name));
+  const query = new URLSearchParams();
+  for (const name of inQuery ?? Object.keys(rest)) {
+    for (const value of [take(name) ?? []].flat()) {
+      query.append(name, value instanceof Date ? value.toISOString() : String(value as string));
+    }
+  }
+  const body = inQuery && JSON.stringify(rest);
+  return { method, path: query.size > 0 ? `${path}?${query.toString()}` : path, body, repeatable };
+}

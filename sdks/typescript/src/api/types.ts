@@ -1,0 +1,21 @@
+// Names the types that the build makes from docs/openapi.json.
+import type { routes } from "./operations.js";
+import type { components, operations } from "./schema.js";
+
+/** The requests and answers of the HTTP API, by name. */
+export type Wire = components["schemas"];
+
+/** The name of an operation that takes and returns JSON. */
+export type Operation = keyof typeof routes & keyof operations;
+
+type Members<T> = [NonNullable<T>] extends [never] ? unknown : NonNullable<T>;
+
+type JsonOf<T> = T extends { content: { "application/json": infer Body } } ? Body : undefined;
+
+/** The parameters of an operation's path and query, and the members of its body, in one object. */
+export type Arguments<Name extends Operation> = Members<operations[Name]["parameters"]["path"]> &
+  Members<operations[Name]["parameters"]["query"]> &
+  Members<JsonOf<NonNullable<operations[Name]["requestBody"]>>> &
+  object;
+
+export type Answer<Name extends Operation> = JsonOf<operations[Name]["responses"][keyof operations[Name]["responses"]]>;

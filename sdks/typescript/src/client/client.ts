@@ -1,0 +1,166 @@
+// The client: submits work and reaches every other operation.
+import { Connection, type ConnectionOptions } from "../api/connection.js";
+import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
+import { Refused, refuseUnknown } from "../core/errors.js";
+import { type TaskLike, toTask } from "../core/task.js";
+import { type Telemetry, traceContext } from "../core/telemetry.js";
+import { type Duration, toMs } from "../core/time.js";
+import type { Transaction } from "../database/drivers.js";
+import { createWithin } from "../database/inbox.js";
+import { Execution, type Link } from "./execution.js";
+import { Flow } from "./flow.js";
+import type { Schedule } from "./schedule.js";
+import { type CreateOptions, creator, toCreate } from "./submit.js";
+
+export interface ClientOptions extends ConnectionOptions {
+  /** The tenant of its executions, flows and schedules. */
+  namespace?: string;
+  /** The module `@opentelemetry/api`. A submit then carries the active span. */
+  telemetry?: Telemetry;
+}
+
+export interface SubmitOptions extends CreateOptions {
+  /** An open transaction on the server's own database. The execution exists only if that commits. */
+  within?: Transaction;
+}
+
+export interface BudgetOptions {
+  /** The most of each dimension, such as `{ tokens: 100_000 }`. */
+  limits: Record<string, number>;
+  softLimits?: Record<string, number>;
+  /** Sets the usage to zero at this interval, or at the times of this cron text. */
+  reset?: Duration | string;
+  timeZone?: string;
+  /** What a breach does to running work. */
+  stopWork?: Wire["StopWork"];
+}
+
+export interface QuotaOptions {
+  /** The most executions that run at once. */
+  concurrency?: number;
+  /** The most starts within whole seconds. */
+  rate?: { limit: number; per: Duration };
+}
+
+/** The key under which the test kit reaches a client's link. */
+export const link = Symbol("link");
+
+/** Constructing it opens nothing and reads no setting. */
+export class Client {
+  readonly [link]: Link;
+  readonly #namespace?: string;
+  readonly #telemetry?: Telemetry;
+  readonly #create: ReturnType<typeof creator>;
+
+  constructor(options: ClientOptions = {}) {
+    if (typeof options !== "object") throw new TypeError("A client takes options, as new Client({ url })");
+    const { namespace, telemetry, url, token, caFile, fetch, ...rest } = options;
+    refuseUnknown(rest, "A client");
+    this[link] = { connection: new Connection({ url, token, caFile, fetch }) };
+    this.#namespace = namespace;
+    this.#telemetry = telemetry;
+    this.#create = creator(this[link].connection);
+  }
+
+  /** Creates an execution, and returns once it is durable. Concurrent submits share one request. */
+  async submit<Sent, Out>(
+    task: TaskLike<Sent, Out>,
+    ...[payload, options]: undefined extends Sent
+      ? [payload?: NoInfer<Sent>, options?: SubmitOptions]
+      : [payload: NoInfer<Sent>, options?: SubmitOptions]
+  ): Promise<Execution<Out>> {
+    const { within, ...rest } = options ?? {};
+    const trace_context = traceContext(this.#telemetry);
+    // A transaction must not wait for the server, which may be down.
+    const now = within ? () => Promise.resolve(Date.now()) : this[link].connection.now;
+    const create = await toCreate(task, payload, rest, now);
+    create.namespace = this.#namespace;
+    if (trace_context) create.policy = { ...create.policy, trace_context };
+    const { id, duplicate } = within ? { id: await createWithin(within, create) } : await this.#create(create);
+    return new Execution(this[link], id, toTask(task).output, duplicate);
+  }
+
+  /** Returns the handle of a known execution. The task gives its result a type. */
+  execution<Out>(id: string, task?: TaskLike<unknown, Out>): Execution<Out> {
+    return new Execution(this[link], id, task === undefined ? undefined : toTask(task).output);
+  }
+
+  /** Begins a flow. */
+  flow(kind: string): Flow {
+    return new Flow(this[link], kind, this.#namespace);
+  }
+
+  /** Creates or changes a schedule. The answer has its next five times. */
+  putSchedule({ name, request }: Schedule): Promise<Wire["ScheduleAnswer"]> {
+    return this.call("put_schedule", { ...request, ...this.#schedule(name) });
+  }
+
+  async getSchedule(name: string): Promise<Wire["ScheduleAnswer"]> {
+    return found(name, await this.call("get_schedule", this.#schedule(name)));
+  }
+
+  async pauseSchedule(name: string): Promise<void> {
+    found(name, await this.call("pause_schedule", this.#schedule(name)));
+  }
+
+  async resumeSchedule(name: string): Promise<void> {
+    found(name, await this.call("resume_schedule", this.#schedule(name)));
+  }
+
+  /** Returns false if there was no such schedule. */
+  async deleteSchedule(name: string): Promise<boolean> {
+    return (await this.call("delete_schedule", this.#schedule(name))).outcome !== "not_found";
+  }
+
+  /** Starts one run now. The answer names its execution or its flow. */
+  async triggerSchedule(name: string): Promise<Wire["ScheduleTriggered"]> {
+    const args = { ...this.#schedule(name), idempotency_key: crypto.randomUUID() };
+    return found(name, await this[link].connection.call("trigger_schedule", args, { repeatable: true }));
+  }
+
+  #schedule(name: string) {
+    return { name, namespace: this.#namespace };
+  }
+
+  /** Creates a budget under a UUID of your choice, unless it exists. */
+  async createBudget(id: string, options: BudgetOptions): Promise<void> {
+    const { limits, softLimits, reset, timeZone, stopWork, ...rest } = options;
+    refuseUnknown(rest, "A budget");
+    await this.call("create_budget", {
+      budget_id: id,
+      hard_limits: limits,
+      soft_limits: softLimits,
+      ...(typeof reset === "string" ? { reset_cron: reset } : { reset_interval_ms: toMs(reset, "reset") }),
+      reset_time_zone: timeZone,
+      stop_work: stopWork,
+    });
+  }
+
+  /** Creates a quota policy under a UUID of your choice, unless it exists. */
+  async createQuota(id: string, { concurrency, rate, ...rest }: QuotaOptions): Promise<void> {
+    refuseUnknown(rest, "A quota");
+    await this.call("create_quota_policy", {
+      quota_policy_id: id,
+      max_concurrent: concurrency,
+      max_requests_per_window: rate?.limit,
+      window_seconds: rate && toMs(rate.per, "rate.per") / 1000,
+    });
+  }
+
+  /** Calls any operation of the HTTP API by its `operationId`. Path, query and body share one object. */
+  call<Name extends Operation>(
+    operation: Name,
+    args: Arguments<Name>,
+    options: { signal?: AbortSignal } = {},
+  ): Promise<Answer<Name>> {
+    const { timeout_ms, wait_ms, block_ms, max_wait_ms } = (args ?? {}) as Record<string, number | undefined>;
+    const waitMs = Number(timeout_ms ?? wait_ms ?? block_ms ?? max_wait_ms) || 5000;
+    return this[link].connection.call(operation, args, { ...options, waitMs });
+  }
+}
+
+function found<T extends { outcome: string }>(name: string, answer: T): T {
+  if (answer.outcome !== "not_found") return answer;
+  const message = `No schedule has the name ${JSON.stringify(name)}; a declared one is named "owner:name".`;
+  throw new Refused(message, "not_found", 404);
+}

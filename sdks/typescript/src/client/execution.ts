@@ -1,0 +1,203 @@
+// The handle of one execution.
+import { type Connection, segment } from "../api/connection.js";
+import type { Wire } from "../api/types.js";
+import { decode, encode, type Schema, toBase64 } from "../core/codec.js";
+import { ExecutionFailed, isOutage, isRefused, StillRunning } from "../core/errors.js";
+import { backoffMs, type Duration, pause, toMs } from "../core/time.js";
+import { follow, type FollowItem, type FollowOptions } from "./follow.js";
+
+/** What handles share with their client. */
+export interface Link {
+  connection: Connection;
+  /** Set in tests. It skips time until an execution has ended, or throws with the reason why it does not. */
+  skip?: (id: string, timeoutMs: number | undefined) => Promise<void>;
+}
+
+export interface WaitOptions {
+  /** Gives up with `StillRunning` after this time. That cancels nothing. */
+  timeout?: Duration;
+  signal?: AbortSignal;
+}
+
+export interface VoteOptions {
+  /** The person who votes. */
+  by?: string;
+  /** The time for which the execution may take to begin its wait. The default is 10 s. */
+  timeout?: Duration;
+}
+
+/** The longest request of a wait. Proxies and `fetch` give up on longer ones. */
+const WAIT_MS = 25_000;
+
+const ENDED = ["completed", "failed", "cancelled", "expired", "skipped"];
+
+export class Execution<Out = unknown> {
+  readonly #link: Link;
+  readonly #output?: Schema<Out>;
+  readonly #args: { execution_id: string };
+
+  constructor(
+    link: Link,
+    readonly id: string,
+    output?: Schema<Out>,
+    /** True if the submit has created nothing, because its key names this execution. */
+    readonly duplicate = false,
+  ) {
+    this.#link = link;
+    this.#output = output;
+    this.#args = { execution_id: id };
+  }
+
+  get #api(): Connection {
+    return this.#link.connection;
+  }
+
+  /** Waits for the end, also across a restart of the server, and returns the final state. */
+  async wait({ timeout, signal }: WaitOptions = {}): Promise<Wire["PublicState"]> {
+    const timeoutMs = toMs(timeout, "timeout");
+    const until = performance.now() + (timeoutMs ?? Infinity);
+    await this.#link.skip?.(this.id, timeoutMs);
+    for (let failures = 0; ;) {
+      const waitMs = Math.ceil(Math.max(0, Math.min(WAIT_MS, until - performance.now())));
+      try {
+        const end = await this.#api.call("wait_terminal", { ...this.#args, timeout_ms: waitMs }, { waitMs, signal });
+        if (end) return end.public_state;
+      } catch (error) {
+        if (!isOutage(error) || !this.#api.isProven || performance.now() >= until) throw error;
+        await pause(backoffMs(failures++), signal);
+        continue;
+      }
+      if (performance.now() >= until) {
+        throw new StillRunning(`${this.id} has not ended in time; \`leasehold explain ${this.id}\` shows why.`);
+      }
+    }
+  }
+
+  /** Waits for the end and returns the result. Any other end is thrown as `ExecutionFailed`. */
+  async result(options?: WaitOptions): Promise<Out> {
+    const state = await this.wait(options);
+    if (state !== "completed") throw await this.#failure(state);
+    const call = { method: "GET", path: `/v1/executions/${segment(this.id, "id")}/result`, repeatable: true };
+    const stored = await this.#api
+      .send(call, (reply) => reply.bytes())
+      .catch(async (error: unknown) => {
+        if (!isRefused(error, "result_not_found")) throw error;
+        // The same code answers for an execution that was removed meanwhile, for which this call throws.
+        return void (await this.status());
+      });
+    return decode(stored, this.#output, "the result");
+  }
+
+  async #failure(state: string): Promise<ExecutionFailed> {
+    const status = await this.status();
+    let category = state;
+    if (state === "failed") {
+      const cursor = status.current_attempt_index > 0 ? String(status.current_attempt_index - 1) : undefined;
+      const { attempts } = await this.#api.call("list_attempts", { ...this.#args, cursor });
+      category = attempts.at(-1)?.failure_category ?? state;
+    }
+    const reason = status.failure_reason ?? status.cancellation_reason ?? status.reason ?? "";
+    return new ExecutionFailed(this.id, state, category, reason);
+  }
+
+  /** Returns its state, its progress and the reason why it waits or has ended. */
+  status(): Promise<Wire["ReadExecutionInfoAnswer"]> {
+    return this.#api.call("read_execution_info", this.#args);
+  }
+
+  /** Returns all that keeps it from running. */
+  explain(): Promise<Wire["Explanation"]> {
+    return this.#api.call("explain_execution", this.#args);
+  }
+
+  /** Returns the entries of its journal. */
+  async steps(): Promise<Wire["StepEntry"][]> {
+    const pages = [];
+    for (let after: number | null | undefined = 0; typeof after === "number";) {
+      const page: Wire["StepPage"] = await this.#api.call("list_steps", { ...this.#args, after });
+      pages.push(page.items);
+      after = page.next;
+    }
+    return pages.flat();
+  }
+
+  /** Yields the frames of all attempts as they are written, and then the end. */
+  follow(options: FollowOptions = {}): AsyncGenerator<FollowItem> {
+    return follow(this.#api, this.id, options);
+  }
+
+  /** Sends a message for `steps.receive`. It may arrive before the handler asks for it. */
+  async send(topic: string, value: unknown = null, options: { idempotencyKey?: string } = {}): Promise<void> {
+    const encoded = encode(value, "the message");
+    const content = typeof encoded === "object" ? { value_base64: toBase64(encoded) } : { value };
+    const idempotency_key = options.idempotencyKey ?? crypto.randomUUID();
+    await this.#api.call("send_message", { ...this.#args, topic, ...content, idempotency_key }, { repeatable: true });
+  }
+
+  /** Votes for a wait. `key` is the step's name, or in a quorum the approver's. */
+  approve(key: string, options?: VoteOptions): Promise<void> {
+    return this.#vote(key, "approved", options);
+  }
+
+  /** Votes against a wait. */
+  reject(key: string, options?: VoteOptions): Promise<void> {
+    return this.#vote(key, "rejected", options);
+  }
+
+  async #vote(key: string, signal_name: string, { by, timeout = { seconds: 10 } }: VoteOptions = {}): Promise<void> {
+    const until = performance.now() + toMs(timeout, "timeout");
+    let waitpoint_id = await this.#waitpoint(key);
+    for (let looks = 0; !waitpoint_id && performance.now() < until; looks++) {
+      if (ENDED.includes(await this.#api.call("read_execution_state", this.#args))) break;
+      await pause(backoffMs(looks, 500));
+      waitpoint_id = await this.#waitpoint(key);
+    }
+    // Only the id makes a repeat safe. With the key, the server explains why nothing waits.
+    const target = waitpoint_id ? { waitpoint_id } : { waitpoint_key: key };
+    const vote = { ...this.#args, ...target, signal_name, source_identity: by, idempotency_key: crypto.randomUUID() };
+    await this.#api.call("deliver_approval_signal", vote, { repeatable: waitpoint_id !== undefined });
+  }
+
+  async #waitpoint(key: string): Promise<string | undefined> {
+    for (let after: string | undefined; ;) {
+      const page = await this.#api.call("list_pending_waitpoints", { ...this.#args, after });
+      const found = page.waitpoints.find((point) => point.waitpoint_key === key && point.state === "active");
+      if (found || !page.next_cursor) return found?.waitpoint_id;
+      after = page.next_cursor;
+    }
+  }
+
+  /** Ends it, cancels its children and starts its undos. */
+  async cancel(reason?: string): Promise<void> {
+    await this.#api.call("cancel_execution", { ...this.#args, reason });
+  }
+
+  /** Ends its delay, its backoff or its next sleep now. */
+  async promote(): Promise<void> {
+    await this.#api.call("promote_delayed", { ...this.#args, now: true });
+  }
+
+  /** Runs an ended execution again: its failed steps, or all from the step or scope `from` on. */
+  async replay({ from }: { from?: string } = {}): Promise<void> {
+    if (from === undefined) await this.#api.call("replay_execution", this.#args);
+    else await this.#api.call("replay_steps", { ...this.#args, from: firstSeq(await this.steps(), from) });
+  }
+}
+
+/** Returns the first entry of a step or a scope that is not forgotten, or else that of the last forgotten ones. */
+function firstSeq(entries: Wire["StepEntry"][], wanted: string): number {
+  const kept = new Map<string, number>();
+  let forgotten: number | undefined;
+  for (const { kind, name, names, from, seq, undoes } of entries) {
+    if (kind === "forget") {
+      const gone = [...kept].filter(([name, seq]) => names?.includes(name) || seq >= (from ?? Infinity));
+      for (const [name] of gone) kept.delete(name);
+      forgotten = gone[0]?.[1] ?? forgotten;
+    } else if (name && !undoes && kind !== "ended" && !kept.has(name) && `${name}/`.startsWith(`${wanted}/`)) {
+      kept.set(name, seq);
+    }
+  }
+  const first = kept.values().next().value ?? forgotten;
+  if (first === undefined) throw new TypeError(`No step has the name ${JSON.stringify(wanted)}; steps() lists them`);
+  return first;
+}

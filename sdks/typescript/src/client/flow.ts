@@ -1,0 +1,117 @@
+// Flows: graphs of executions that are submitted as one.
+import type { Wire } from "../api/types.js";
+import type { Schema } from "../core/codec.js";
+import { type Policy, request, type TaskLike, toTask } from "../core/task.js";
+import { toMs } from "../core/time.js";
+import { Execution, type Link, type WaitOptions } from "./execution.js";
+
+export interface Member<Out = unknown> {
+  readonly name: string;
+  readonly output?: Schema<Out>;
+}
+
+type Members<Out = unknown> = Member<Out> | readonly Member<Out>[];
+
+export interface MemberOptions<Sent = unknown> extends Policy {
+  /** The members that must succeed first. */
+  after?: Members;
+  /** As `after`, and the result of the one that succeeds last becomes the payload. */
+  takes?: Members<Sent>;
+  /** Runs once this many of them have succeeded. */
+  quorum?: number;
+  /** With `quorum`, cancels those that are still open then. */
+  cancelRest?: boolean;
+  /** Runs once they have ended in any way. */
+  always?: boolean;
+  /** Makes the payload `{ payload, results }`, with their results by name. */
+  results?: boolean;
+}
+
+export class Flow {
+  readonly #link: Link;
+  readonly #namespace?: string;
+  /** The flow as the HTTP API takes it. */
+  readonly request: { kind: string; members: Wire["ScheduledMember"][]; edges: Wire["ScheduledEdge"][] };
+
+  constructor(link: Link, kind: string, namespace?: string) {
+    this.#link = link;
+    this.#namespace = namespace;
+    this.request = { kind, members: [], edges: [] };
+  }
+
+  /** Adds a member. One that `takes` a result needs no payload of its own. */
+  add<Sent, Out>(
+    name: string,
+    task: TaskLike<Sent, Out>,
+    payload?: NoInfer<Sent> | null,
+    options: MemberOptions<NoInfer<Sent>> = {},
+  ): Member<Out> {
+    const { after = [], takes = [], quorum, cancelRest, always, results, ...policy } = options;
+    const on_satisfied = cancelRest ? "cancel_remaining" : "let_run";
+    this.request.members.push({
+      name,
+      ...request(task, payload, policy),
+      after: [after].flat().map((member) => member.name),
+      join: quorum === undefined ? undefined : { kind: "quorum", k: quorum, on_satisfied },
+      run: always ? "always" : undefined,
+      results,
+    });
+    for (const { name: upstream } of [takes].flat()) {
+      this.request.edges.push({ upstream, downstream: name, data_passing_ref: "result" });
+    }
+    return { name, output: toTask(task).output };
+  }
+
+  /** Stores all members. A second submit with the same `id`, a UUID, creates nothing. */
+  async submit({ id = crypto.randomUUID() }: { id?: string } = {}): Promise<FlowRun> {
+    if (this.request.members.length === 0) throw new TypeError("A flow needs a member; add one before the submit");
+    const flow = { ...this.request, flow_id: id, namespace: this.#namespace };
+    const answer = await this.#link.connection.call("create_flow", flow, { repeatable: true });
+    const [created] = Object.values(answer) as Wire["CreatedFlow"][];
+    return new FlowRun(this.#link, id, created?.ids ?? {});
+  }
+}
+
+/** A flow that was submitted. */
+export class FlowRun {
+  readonly #link: Link;
+
+  constructor(
+    link: Link,
+    readonly id: string,
+    /** The id of each member's execution, by name. */
+    readonly ids: Readonly<Record<string, string>>,
+  ) {
+    this.#link = link;
+  }
+
+  member<Out>(member: Member<Out> | string): Execution<Out> {
+    const { name, output } = typeof member === "string" ? { name: member, output: undefined } : member;
+    if (!Object.hasOwn(this.ids, name)) throw new TypeError(`The flow has no member ${JSON.stringify(name)}`);
+    return new Execution(this.#link, this.ids[name]!, output);
+  }
+
+  /** Waits until every member has ended, and returns their states by name. */
+  async wait({ timeout, signal }: WaitOptions = {}): Promise<Record<string, Wire["PublicState"]>> {
+    const until = performance.now() + (toMs(timeout, "timeout") ?? 0);
+    const states: [string, Wire["PublicState"]][] = [];
+    for (const name of Object.keys(this.ids)) {
+      const left = timeout && { milliseconds: Math.max(0, until - performance.now()) };
+      states.push([name, await this.member(name).wait({ timeout: left, signal })]);
+    }
+    return Object.fromEntries(states);
+  }
+
+  status(): Promise<Wire["DescribeFlowAnswer"]> {
+    return this.#link.connection.call("describe_flow", { flow_id: this.id });
+  }
+
+  async cancel(reason?: string): Promise<void> {
+    await this.#link.connection.call("cancel_flow", { flow_id: this.id, reason });
+  }
+
+  /** Runs the failed members again, or all from the member `from` on. */
+  async replay({ from }: { from?: string } = {}): Promise<void> {
+    await this.#link.connection.call("replay_flow", { flow_id: this.id, from });
+  }
+}

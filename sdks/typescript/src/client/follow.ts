@@ -1,0 +1,60 @@
+// Follows the output of an execution, across broken connections.
+import { type Connection, segment } from "../api/connection.js";
+import type { Wire } from "../api/types.js";
+import { isOutage, Unreachable } from "../core/errors.js";
+import { backoffMs, pause } from "../core/time.js";
+
+/** A frame, a marker or the end. `text` is that of a text frame, and otherwise empty. */
+export type FollowItem = Wire["Followed"] & { text: string };
+
+export interface FollowOptions {
+  /** Resumes after the item with this cursor. */
+  cursor?: string;
+  signal?: AbortSignal;
+}
+
+/** The time for which a follower tries to get a stream again. */
+const PATIENCE_MS = 60_000;
+
+export async function* follow(connection: Connection, id: string, options: FollowOptions): AsyncGenerator<FollowItem> {
+  const { signal } = options;
+  let { cursor } = options;
+  let heardAt = performance.now();
+  for (let failures = 0; cursor !== "end"; await pause(backoffMs(failures++), signal)) {
+    const query = cursor === undefined ? "" : `?cursor=${encodeURIComponent(cursor)}`;
+    const call = { method: "GET", path: `/v1/executions/${segment(id, "id")}/follow${query}`, signal };
+    try {
+      const reply = await connection.send(call, (reply) => reply);
+      for await (const line of lines(reply.chunks)) {
+        const data = line.startsWith("data:") ? (JSON.parse(line.slice(5)) as Wire["Followed"]) : undefined;
+        // The server ends a stream with an error when it cannot read its store.
+        if (data && !data.type) throw new Unreachable(`The stream of ${id} has ended with ${line.slice(5).trim()}`);
+        heardAt = performance.now();
+        if (!data) continue;
+        [cursor, failures] = [data.cursor, 0];
+        yield { ...data, text: data.type === "frame" && data.encoding === "utf8" ? data.payload : "" };
+        if (data.type === "ended") return;
+        heardAt = performance.now();
+      }
+      throw new Unreachable(`The stream of ${id} has ended early; check the server and its proxy.`);
+    } catch (error) {
+      signal?.throwIfAborted();
+      if (!isOutage(error) || !connection.isProven || performance.now() - heardAt > PATIENCE_MS) throw error;
+    }
+  }
+}
+
+async function* lines(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<string> {
+  const decoder = new TextDecoder();
+  let rest = "";
+  try {
+    for await (const chunk of chunks) {
+      const parts = decoder.decode(chunk, { stream: true }).split("\n");
+      parts[0] = rest + parts[0];
+      rest = parts.pop()!;
+      yield* parts;
+    }
+  } catch (cause) {
+    throw new Unreachable("The connection of a stream broke; check the server and the network.", { cause });
+  }
+}

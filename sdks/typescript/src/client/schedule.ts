@@ -1,0 +1,53 @@
+// Schedules, as values that a client stores or a worker declares.
+import type { Wire } from "../api/types.js";
+import { refuseUnknown } from "../core/errors.js";
+import { type Policy, request, type TaskLike, withoutUndefined } from "../core/task.js";
+import { type Duration, epochMs, toMs } from "../core/time.js";
+import { Flow } from "./flow.js";
+
+export type ScheduleOptions = Policy &
+  ({ cron: string; every?: undefined } | { every: Duration; cron?: undefined }) & {
+    /** The zone of `cron`, such as `Europe/Berlin`. The default is UTC. */
+    timeZone?: string;
+    /** What happens to a time while the last run is open. The default is `skip`. */
+    overlap?: Wire["Overlap"];
+    /** Which of several due times run. The default is `latest`. */
+    catchUp?: Wire["CatchUp"];
+    /** Drops times that are older than this. */
+    catchUpWindow?: Duration;
+    jitter?: Duration;
+    startsAt?: Date;
+    endsAt?: Date;
+  };
+
+export interface Schedule {
+  readonly name: string;
+  /** The schedule as the HTTP API takes it. */
+  readonly request: Wire["PutSchedule"];
+}
+
+/** Describes runs of a task, or with the payload `null` of a flow, at the times of `cron` or `every`. */
+export function schedule<Sent>(
+  name: string,
+  task: TaskLike<Sent> | Flow,
+  payload: NoInfer<Sent>,
+  options: ScheduleOptions,
+): Schedule {
+  const { cron, every, timeZone, overlap, catchUp, catchUpWindow, jitter, startsAt, endsAt, ...policy } = options;
+  if ((cron === undefined) === (every === undefined)) throw new TypeError(`Give ${name} either cron or every`);
+  if (task instanceof Flow) refuseUnknown(policy, "The schedule of a flow");
+  const text = (time: Date | undefined, field: string) => time && new Date(epochMs(time, field)).toISOString();
+  const timing = withoutUndefined({
+    cron,
+    every_ms: toMs(every, "every"),
+    time_zone: timeZone,
+    overlap,
+    catch_up: catchUp,
+    catch_up_window_ms: toMs(catchUpWindow, "catchUpWindow"),
+    jitter_ms: toMs(jitter, "jitter"),
+    starts_at: text(startsAt, "startsAt"),
+    ends_at: text(endsAt, "endsAt"),
+  });
+  const target = task instanceof Flow ? { flow: task.request } : { execution: request(task, payload, policy) };
+  return { name, request: { ...timing, ...target } };
+}

@@ -1,0 +1,101 @@
+// Turns a submit into a create, and sends concurrent ones together.
+import { Batcher } from "../api/batch.js";
+import { type Connection, jsonOf, refusal, route } from "../api/connection.js";
+import type { Wire } from "../api/types.js";
+import { utf8 } from "../core/codec.js";
+import { isOutage, refuseUnknown } from "../core/errors.js";
+import { type Policy, type Request, request, type TaskLike } from "../core/task.js";
+import { type Duration, timeOf, toMs } from "../core/time.js";
+
+export interface CreateOptions extends Policy {
+  /** Starts it after this time, or at this time. */
+  delay?: Duration | Date;
+  /** A second submit with this key creates nothing, and returns the first execution. */
+  idempotencyKey?: string;
+  /** Creates nothing while an execution of this kind and key is open. */
+  singleton?: string;
+  /** Cancels the open execution of this kind and key. */
+  replacing?: string;
+  /** Runs once, with the last payload, when no submit of this kind and key has come for `wait`. */
+  debounce?: { key: string; wait: Duration; atMost?: Duration };
+  /** Puts it into one of several lanes by a hash of the key. Its workers poll `fairLanes(lane, lanes)`. */
+  fairBy?: { key: string; lanes: number };
+}
+
+export interface Create extends Request {
+  namespace?: string;
+  idempotency_key?: string;
+  delay_until?: number;
+}
+
+/** Returns the lanes among which `fairBy` chooses: for `mail` and 16, `mail.0` to `mail.15`. */
+export function fairLanes(lane: string, count: number): string[] {
+  if (!Number.isInteger(count) || count < 1 || count > 64) throw new RangeError("A key is spread over 1 to 64 lanes");
+  return Array.from({ length: count }, (_, number) => `${lane}.${number}`);
+}
+
+export async function fairLane(lane: string, key: string, count: number): Promise<string> {
+  const digest = new DataView(await crypto.subtle.digest("SHA-1", utf8(key)));
+  return fairLanes(lane, count)[digest.getUint32(0) % count]!;
+}
+
+export async function toCreate(
+  task: TaskLike,
+  payload: unknown,
+  options: CreateOptions,
+  now: () => Promise<number>,
+): Promise<Create> {
+  const { delay, idempotencyKey, singleton, replacing, debounce, fairBy, ...policy } = options;
+  const create: Create = request(task, payload, policy);
+  const keys = Object.entries({ idempotencyKey, singleton, replacing, debounce: debounce && (debounce.key ?? "") });
+  const [chosen, other] = keys.filter(([, key]) => key !== undefined);
+  if (chosen && other) throw new TypeError(`Give either ${chosen[0]} or ${other[0]}`);
+  if (chosen && (typeof chosen[1] !== "string" || !chosen[1])) throw new TypeError(`${chosen[0]} needs a text as key`);
+  create.idempotency_key = idempotencyKey;
+  if (chosen && idempotencyKey === undefined) {
+    // A namespace has one set of keys. This one lasts as long as its execution.
+    create.idempotency_key = `${create.execution_kind}:${chosen[1]}`;
+    create.policy = { dedup_window_ms: 1, ...create.policy };
+    if (replacing) create.policy.on_duplicate = "replace";
+  }
+  if (debounce) {
+    const { key, wait, atMost, ...rest } = debounce;
+    refuseUnknown(rest, "debounce");
+    if (delay) throw new TypeError("Give either delay or debounce");
+    create.policy = { ...create.policy, on_duplicate: "debounce", debounce_max_ms: toMs(atMost, "debounce.atMost") };
+    create.delay_until = await timeOf(wait ?? {}, "debounce.wait", now);
+  }
+  if (delay !== undefined) create.delay_until = await timeOf(delay, "delay", now);
+  if (fairBy) create.lane_id = await fairLane(create.lane_id ?? "default", fairBy.key, fairBy.lanes);
+  return create;
+}
+
+/** Returns a function that sends a create. Each has a key, so it may be repeated. */
+export function creator(connection: Connection): (create: Create) => Promise<{ id: string; duplicate: boolean }> {
+  type Created = Wire["CreateExecutionAnswer"];
+  const one = (body: string) => connection.send({ ...route("create_execution", {}), body }, jsonOf<Created>);
+  const batcher = new Batcher<{ body: () => string }, Created>({
+    one: ({ body }) => one(body),
+    async many(calls) {
+      const body = `{"executions":[${calls.map((call) => call.body).join()}]}`;
+      const items = await connection.send({ ...route("create_executions", {}), body }, jsonOf<Wire["CreatedItem"][]>);
+      const outcomes = items.map(async (item, at) => {
+        if (!("Error" in item)) return item;
+        const error = refusal(connection.settings.urls.join(), item.Error);
+        return isOutage(error) ? one(calls[at]!.body).catch((error: Error) => error) : error;
+      });
+      return Promise.all(outcomes);
+    },
+  });
+  return async (create) => {
+    const hasKey = create.idempotency_key !== undefined;
+    const random = !hasKey && {
+      idempotency_key: crypto.randomUUID(),
+      policy: { dedup_window_ms: 600_000, ...create.policy },
+    };
+    const body = JSON.stringify({ ...create, ...random });
+    const answer = await batcher.add({ body: () => body });
+    if ("Created" in answer) return { id: answer.Created.id, duplicate: false };
+    return { id: answer.Duplicate.id, duplicate: hasKey };
+  };
+}

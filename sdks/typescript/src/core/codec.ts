@@ -1,0 +1,132 @@
+// Turns values into their stored form and back.
+import { messageOf } from "./errors.js";
+
+/** A [Standard Schema](https://standardschema.dev), as Zod, Valibot and ArkType make. */
+export interface Schema<Output = unknown, Input = unknown> {
+  readonly "~standard": {
+    readonly version: 1;
+    readonly vendor: string;
+    readonly validate: (value: unknown) => Checked<Output> | Promise<Checked<Output>>;
+    readonly types?: { readonly input: Input; readonly output: Output } | undefined;
+  };
+}
+
+type Checked<T> = { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly Issue[] };
+
+interface Issue {
+  readonly message: string;
+  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
+}
+
+/** The schema of a payload or a result that is not read as JSON. */
+export const bytes: Schema<Uint8Array, Uint8Array> = {
+  "~standard": { version: 1, vendor: "leasehold", validate: (value) => ({ value: value as Uint8Array }) },
+};
+
+export type Json = string | number | boolean | null | readonly Json[] | { readonly [key: string]: Json | undefined };
+
+type Lossy = bigint | symbol | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown> | ((...args: never) => unknown);
+
+/** `T`, with `never` wherever JSON would not return what it was given. */
+export type Plain<T> = unknown extends T
+  ? T
+  : T extends Json | undefined | void
+    ? T
+    : T extends Lossy
+      ? never
+      : { [Key in keyof T]: Plain<T[Key]> };
+
+/** The text of JSON, other bytes, or no value. */
+export type Encoded = string | Uint8Array | undefined;
+
+export const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
+
+const strict = new TextDecoder("utf-8", { fatal: true });
+
+export function toBase64(data: Uint8Array): string {
+  if (typeof Buffer === "function") return Buffer.from(data.buffer, data.byteOffset, data.length).toString("base64");
+  return btoa(Array.from(data, (byte) => String.fromCharCode(byte)).join(""));
+}
+
+export function fromBase64(text: string): Uint8Array {
+  if (typeof Buffer === "function") return Buffer.from(text, "base64");
+  return Uint8Array.from(atob(text), (char) => char.charCodeAt(0));
+}
+
+/** Returns the size in bytes. */
+export function sizeOf(value: Encoded): number {
+  if (typeof value !== "string") return value?.length ?? 0;
+  return typeof Buffer === "function" ? Buffer.byteLength(value) : utf8(value).length;
+}
+
+export function checkSize(subject: string, size: number, most: number): void {
+  if (size <= most) return;
+  const remedy = "store it elsewhere and pass a reference";
+  throw new RangeError(`payload_too_large: ${subject} has ${size} bytes, at most ${most}; ${remedy}`);
+}
+
+/** Refuses what `JSON.stringify` would turn into `null` or `{}`. */
+function refuseLoss(key: string, value: unknown): unknown {
+  const isCollection = value instanceof Map || value instanceof Set || value instanceof Promise;
+  if (isCollection || (typeof value === "number" && !Number.isFinite(value))) {
+    throw new TypeError(
+      `${key ? JSON.stringify(key) : "it"} is ${isCollection ? `a ${value.constructor.name}` : value}`,
+    );
+  }
+  return value;
+}
+
+export function encode(value: unknown, subject: string): Encoded {
+  if (value === undefined) return undefined;
+  if (value instanceof Uint8Array) return new Uint8Array(value);
+  try {
+    const text = JSON.stringify(value) as string | undefined;
+    if (text === undefined) throw new TypeError(`it is a ${typeof value}`);
+    return /null|\{\}/.test(text) ? JSON.stringify(value, refuseLoss) : text;
+  } catch (cause) {
+    throw new TypeError(`${subject} is no JSON: ${messageOf(cause)}`, { cause });
+  }
+}
+
+/** Reads a stored value. Its error names each field that does not fit the schema. */
+export async function decode<T>(encoded: Encoded, schema: Schema<T> | undefined, subject: string): Promise<T> {
+  if (schema?.["~standard"].vendor === "leasehold") {
+    return (typeof encoded === "string" ? utf8(encoded) : new Uint8Array(encoded ?? [])) as T;
+  }
+  let value: unknown;
+  try {
+    if (encoded?.length) value = JSON.parse(typeof encoded === "string" ? encoded : strict.decode(encoded));
+  } catch (cause) {
+    throw new TypeError(`${subject} is no JSON in UTF-8 (other data needs the schema \`bytes\`): ${messageOf(cause)}`, {
+      cause,
+    });
+  }
+  if (!schema) return value as T;
+  const checked = await schema["~standard"].validate(value);
+  if (!checked.issues) return checked.value;
+  if (value === undefined || value === null) {
+    // Other languages have one word for both.
+    const other = await schema["~standard"].validate(value === null ? undefined : null);
+    if (!other.issues) return other.value;
+  }
+  throw new TypeError(`${subject} does not fit its schema: ${checked.issues.slice(0, 10).map(describe).join("; ")}`);
+}
+
+function describe({ path = [], message }: Issue): string {
+  const field = Array.from(path, (part) => String(typeof part === "object" ? part.key : part)).join(".");
+  return field ? `${field}: ${message}` : message;
+}
+
+/** Returns the JSON of an object that is not empty, with a value under the name for JSON or that for base64. */
+export function withValue(fields: object, value: Encoded, json: string, base64: string): string {
+  const text = JSON.stringify(fields);
+  if (value === undefined) return text;
+  const member = typeof value === "string" ? `"${json}":${value}` : `"${base64}":"${toBase64(value)}"`;
+  return `${text.slice(0, -1)},${member}}`;
+}
+
+/** Shortens a text to a number of bytes that every store accepts. The start stays. */
+export function fitted(text: string, most: number): string {
+  const clean = text.slice(0, most).toWellFormed().replaceAll("\0", "\ufffd");
+  return clean.slice(0, new TextEncoder().encodeInto(clean, new Uint8Array(most)).read);
+}

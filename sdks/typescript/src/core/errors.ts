@@ -1,0 +1,133 @@
+// The errors that callers catch, and those that handlers throw.
+
+/** The base of all errors of a call. */
+export class LeaseholdError extends Error {
+  override name = "LeaseholdError";
+}
+
+/** The server has refused a call. `code` is a stable word, such as `execution_not_found`. */
+export class Refused extends LeaseholdError {
+  override name = "Refused";
+
+  constructor(
+    message: string,
+    readonly code: string,
+    readonly status: number,
+    readonly details?: Record<string, unknown>,
+    /** The server's advice on when to try again. */
+    readonly retryAfterMs?: number,
+  ) {
+    super(message);
+  }
+}
+
+/** No server has answered, and the call has changed nothing. */
+export class Unreachable extends LeaseholdError {
+  override name = "Unreachable";
+}
+
+/** The answer was lost, so the call may have taken effect. */
+export class OutcomeUnknown extends LeaseholdError {
+  override name = "OutcomeUnknown";
+}
+
+/** The execution has ended without success. */
+export class ExecutionFailed extends LeaseholdError {
+  override name = "ExecutionFailed";
+
+  constructor(
+    readonly id: string,
+    /** `failed`, `cancelled`, `expired` or `skipped`. */
+    readonly state: string,
+    /** The category of the failure. Without a failure, it is the state. */
+    readonly category: string,
+    readonly reason: string,
+  ) {
+    super(`${id} has ended as ${state}${reason && `: ${reason}`}`);
+  }
+}
+
+/** A wait has timed out. The execution goes on. */
+export class StillRunning extends LeaseholdError {
+  override name = "StillRunning";
+}
+
+export interface FailureOptions extends ErrorOptions {
+  /** The word that `retryOn` and the search go by. The default is `handler_error`. */
+  category?: string;
+}
+
+/** Fails an attempt or a step under a category of your choice. It may be retried, as any other error. */
+export class Transient extends Error {
+  override name = "Transient";
+  readonly category: string;
+
+  constructor(message: string, options?: FailureOptions) {
+    super(message, options);
+    this.category = options?.category ?? "handler_error";
+  }
+}
+
+/** Fails an execution or a step without a retry. */
+export class Permanent extends Error {
+  override name = "Permanent";
+  readonly category: string;
+
+  constructor(message: string, options?: FailureOptions) {
+    super(message, options);
+    this.category = options?.category ?? "handler_error";
+  }
+}
+
+/** Runs the handler again at a later time. That uses no retry. */
+export class Delay extends Error {
+  override name = "Delay";
+
+  constructor(readonly until: Date) {
+    super(`delayed until ${until.toISOString()}`);
+  }
+}
+
+/** The final error of a step or a child. Uncaught, it fails the execution for good, and a replay runs that step again. */
+export class StepFailed extends Permanent {
+  override name = "StepFailed";
+
+  constructor(
+    /** The name of the step, with its scopes. */
+    readonly step: string,
+    readonly reason: string,
+    category: string,
+    /** The further failures of `steps.all`. */
+    readonly others: StepFailed[] = [],
+    /** The names that a replay runs again. */
+    readonly forgets = [step, ...others.map((other) => other.step)],
+  ) {
+    const more = others.length > 0 ? ` and ${others.length} more` : "";
+    super(`step ${JSON.stringify(step)}${more} failed: ${reason}`, { category });
+  }
+}
+
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+export function isRefused(error: unknown, ...codes: string[]): error is Refused {
+  return error instanceof Refused && codes.includes(error.code);
+}
+
+/** Returns true if the same call may succeed later. */
+export function isOutage(error: unknown): boolean {
+  if (!(error instanceof Refused)) return error instanceof Unreachable || error instanceof OutcomeUnknown;
+  return error.code !== "unavailable" && (error.status >= 500 || error.status === 408 || error.status === 429);
+}
+
+/** Returns true if the server accepts no call of this caller. */
+export function isDenied(error: unknown): error is Refused {
+  return error instanceof Refused && (error.status === 401 || error.status === 403);
+}
+
+/** Refuses a misspelt option, which would otherwise have no effect. */
+export function refuseUnknown(rest: object, subject: string): void {
+  const [name] = Object.keys(rest);
+  if (name !== undefined) throw new TypeError(`${subject} has no option ${JSON.stringify(name)}`);
+}

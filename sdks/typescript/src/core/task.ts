@@ -1,0 +1,157 @@
+// Tasks, and the policy that travels with each submit.
+import type { Wire } from "../api/types.js";
+import { checkSize, encode, type Schema, sizeOf, toBase64 } from "./codec.js";
+import { refuseUnknown } from "./errors.js";
+import { type Duration, toMs } from "./time.js";
+
+/** A fixed pause, or one that grows. By default it doubles from a second to a minute. */
+export type Backoff = Duration | { initial: Duration; max?: Duration; multiplier?: number; jitter?: boolean };
+
+export interface Retries {
+  /** The tries after the first. The default is 0 for a task and 3 for a step; with `backoff` or `retryOn` it is 3. */
+  retries?: number;
+  backoff?: Backoff;
+  /** The categories that are retried. An error's category is its class, such as `TypeError`. */
+  retryOn?: readonly string[];
+}
+
+export interface Policy extends Retries {
+  /** The queue. The default is `default`, and for a child that of its parent. */
+  lane?: string;
+  /** 0 to 9000; higher runs first. */
+  priority?: number;
+  /** Labels, such as `{ "shop.order": "A-1" }`. */
+  tags?: Readonly<Record<string, string>>;
+  /** The time limit of one attempt. With steps, it limits one run. */
+  timeout?: Duration;
+  /** The time limit of the whole execution. */
+  deadline?: Duration;
+  /** The time for which it is kept after its end. */
+  retention?: Duration;
+  /** The ids of budgets. */
+  budgets?: readonly string[];
+  /** The id of a quota policy. */
+  quota?: string;
+  /** Applies the quota to this key alone, such as a customer. */
+  quotaKey?: string;
+  /** The capabilities that its worker must have. */
+  requires?: readonly string[];
+  /** Further members of the policy, as the HTTP API names them. */
+  policy?: Wire["ExecutionPolicy"];
+}
+
+/** A kind of work. Its handler gets `In` and returns `Out`. A submitter passes `Sent`, the input of the schema. */
+export interface Task<In = unknown, Out = unknown, Sent = In> {
+  readonly kind: string;
+  readonly input?: Schema<In, Sent>;
+  readonly output?: Schema<Out>;
+  readonly policy: Policy;
+}
+
+/** Declares a task. Its submitter imports this value, and never the handler. */
+export function task<In = unknown, Out = unknown, Sent = In>(
+  kind: string,
+  options: Policy & { input?: Schema<In, Sent>; output?: Schema<Out> } = {},
+): Task<In, Out, Sent> {
+  const { input, output, ...policy } = options;
+  for (const [name, schema] of Object.entries({ input, output })) {
+    if (schema && !schema["~standard"]) throw new TypeError(`${name} must be a Standard Schema, such as one of Zod`);
+  }
+  const made = { kind, input, output, policy };
+  request(made, undefined, {});
+  return made;
+}
+
+/** A task that takes `Sent` and gives `Out`, or a kind. */
+export type TaskLike<Sent = unknown, Out = unknown> = Task<unknown, Out, Sent> | string;
+
+export function toTask<In, Out, Sent>(given: Task<In, Out, Sent> | string): Task<In, Out, Sent> {
+  return typeof given === "string" ? { kind: given, policy: {} } : given;
+}
+
+/** The members that a create, a child, a member of a flow and the target of a schedule share. */
+export interface Request {
+  execution_kind: string;
+  payload?: unknown;
+  input_payload?: string;
+  lane_id?: string;
+  priority?: number;
+  tags?: Record<string, string>;
+  policy?: Wire["ExecutionPolicy"];
+}
+
+/** An execution that undoes a step. */
+export interface Child {
+  readonly request: Request;
+}
+
+/** Names the execution that undoes a step. */
+export function child<Sent>(task: TaskLike<Sent>, payload: NoInfer<Sent>, policy: Policy = {}): Child {
+  return { request: request(task, payload, policy) };
+}
+
+export function withoutUndefined<T extends object>(members: T): T {
+  const defined = {} as T;
+  for (const name in members) if (members[name] !== undefined) defined[name] = members[name];
+  return defined;
+}
+
+/** Returns none for an object without members. The server refuses what it does not know, so only what is set is sent. */
+function unlessEmpty<T extends object>(members: T): T | undefined {
+  const defined = withoutUndefined(members);
+  return Object.keys(defined).length > 0 ? defined : undefined;
+}
+
+export function retryPolicy({ retries, backoff, retryOn }: Retries) {
+  if (retries !== undefined && !(Number.isInteger(retries) && retries >= 0 && retries < 2 ** 32)) {
+    throw new TypeError("retries must be a whole number of 0 or more");
+  }
+  return unlessEmpty({
+    max_retries: retries,
+    backoff: backoff === undefined ? undefined : backoffOf(backoff),
+    retryable_categories: retryOn && [...retryOn],
+  });
+}
+
+export function backoffOf(backoff: Backoff) {
+  if (typeof backoff !== "object" || !("initial" in backoff)) {
+    return { type: "fixed" as const, delay_ms: toMs(backoff, "backoff") };
+  }
+  const { initial, max = { minutes: 1 }, multiplier = 2, jitter = false, ...rest } = backoff;
+  refuseUnknown(rest, "backoff");
+  if (!(multiplier >= 0 && multiplier < Infinity)) throw new TypeError("backoff.multiplier must be 0 or more");
+  const times = { initial_delay_ms: toMs(initial, "backoff.initial"), max_delay_ms: toMs(max, "backoff.max") };
+  return { type: "exponential" as const, ...times, multiplier, jitter };
+}
+
+/** Builds the request for one execution. The options win over the task's policy, and the payload is copied. */
+export function request(given: TaskLike, payload: unknown, options: Policy): Request {
+  const task = toTask(given);
+  const all = { ...task.policy, ...withoutUndefined(options) };
+  const { lane, priority, tags, retries, backoff, retryOn, timeout, deadline, ...more } = all;
+  const { retention, budgets, quota, quotaKey, requires, policy, ...rest } = more;
+  refuseUnknown(rest, `The task ${task.kind}`);
+  const encoded = encode(payload, "the payload");
+  checkSize("the payload", sizeOf(encoded), 1 << 20);
+  const named = withoutUndefined({
+    retry_policy: retryPolicy(all),
+    timeout_policy: unlessEmpty({
+      attempt_timeout_ms: toMs(timeout, "timeout"),
+      execution_deadline_ms: toMs(deadline, "deadline"),
+    }),
+    retention_ms: toMs(retention, "retention"),
+    budget_ids: budgets && [...budgets],
+    quota_policy_id: quota,
+    quota_key: quotaKey,
+    routing_requirements: requires && { required_capabilities: [...requires] },
+  });
+  return {
+    execution_kind: task.kind,
+    payload: typeof encoded === "string" ? JSON.parse(encoded) : undefined,
+    input_payload: typeof encoded === "object" ? toBase64(encoded) : undefined,
+    lane_id: lane,
+    priority,
+    tags: unlessEmpty({ ...task.policy.tags, ...tags }),
+    policy: unlessEmpty({ ...task.policy.policy, ...policy, ...named }),
+  };
+}

@@ -1,0 +1,86 @@
+// Durations, times and pauses.
+
+const UNITS = { milliseconds: 1, seconds: 1000, minutes: 60_000, hours: 3_600_000, days: 86_400_000 };
+
+/** A length of time, such as `{ minutes: 30 }`. Its parts add up, and a day has 24 hours. */
+export type Duration = { readonly [Unit in keyof typeof UNITS]?: number };
+
+/** Returns whole milliseconds, rounded up. `field` names the duration in an error. */
+export function toMs(duration: Duration, field: string): number;
+export function toMs(duration: Duration | undefined, field: string): number | undefined;
+export function toMs(duration: Duration | undefined, field: string): number | undefined {
+  if (duration === undefined) return undefined;
+  const parts = Object.entries(Object(duration) as Record<string, number>);
+  const terms = parts.map(([unit, count]) => (count ?? 0) * UNITS[unit as keyof Duration]);
+  const total = terms.reduce((sum, term) => sum + term, 0);
+  if (parts.length === 0 || !(total >= 0 && total <= Number.MAX_SAFE_INTEGER)) {
+    throw new TypeError(
+      `${field} must be a duration of 0 or more in ${Object.keys(UNITS).join(", ")}, as { seconds: 5 }`,
+    );
+  }
+  // 1.1 * 1000 is not quite 1100.
+  return Math.ceil(Number(total.toFixed(6)));
+}
+
+/** Returns milliseconds since 1970. */
+export function epochMs(time: Date, field: string): number {
+  if (!(time instanceof Date) || Number.isNaN(time.getTime())) throw new TypeError(`${field} must be a valid Date`);
+  return time.getTime();
+}
+
+/** Returns the time that `when` names, where a duration counts from `now`. */
+export async function timeOf(when: Duration | Date, field: string, now: () => Promise<number>): Promise<number> {
+  return when instanceof Date ? epochMs(when, field) : toMs(when, field) + (await now());
+}
+
+/** Resolves after a time, or as soon as the signal aborts. */
+export function pause(ms: number, signal?: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const done = () => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", done);
+      resolve();
+    };
+    const timer = setTimeout(done, signal?.aborted ? 0 : Math.min(ms, 2 ** 31 - 1));
+    signal?.addEventListener("abort", done);
+  });
+}
+
+/** Returns the pause before a repeat: it doubles from 20 ms up to `most`, with jitter. */
+export function backoffMs(failures: number, most = 1000): number {
+  return Math.min(20 * 2 ** failures, most) * (0.5 + Math.random() / 2);
+}
+
+/** Waits for a promise, but not beyond a time. Returns false if the time has run out. */
+export async function within(ms: number, promise: Promise<unknown>): Promise<boolean> {
+  const timer = new AbortController();
+  try {
+    return await Promise.race([promise.then(() => true), pause(ms, timer.signal).then(() => false)]);
+  } finally {
+    timer.abort();
+  }
+}
+
+/** Resolves once all promises that can go on without I/O have done so. */
+export function nextTurn(): Promise<void> {
+  return new Promise((resolve) => (typeof setImmediate === "function" ? setImmediate(resolve) : resolve()));
+}
+
+export interface Deferred<T> {
+  promise: Promise<T>;
+  resolve: (value: T) => void;
+  reject: (error: unknown) => void;
+}
+
+/** `Promise.withResolvers`, which Node 20 lacks. */
+export function deferred<T = void>(): Deferred<T> {
+  const made = {} as Deferred<T>;
+  made.promise = new Promise<T>((resolve, reject) => ((made.resolve = resolve), (made.reject = reject)));
+  return made;
+}
+
+/** Keeps a promise that nobody may await from ending the process. Whoever awaits it still gets its error. */
+export function optional<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {});
+  return promise;
+}

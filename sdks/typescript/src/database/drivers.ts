@@ -1,0 +1,126 @@
+// Adapts the application's database: for a create in its transaction, and for steps in one.
+
+export type Dialect = "postgres" | "sqlite";
+
+export type Row = Record<string, unknown>;
+
+/** Runs one statement and returns its rows. Parameters are `$1` on PostgreSQL and `?` on SQLite. */
+export type Query = (sql: string, parameters: unknown[]) => Promise<Row[]> | Row[];
+
+/** An open transaction. */
+export interface Transaction {
+  dialect: Dialect;
+  query: Query;
+  /** The schema of the server's tables on PostgreSQL. The default is `leasehold`. */
+  schema?: string;
+}
+
+/** A database that opens transactions. `Tx` is what the body of `steps.transact` gets. */
+export interface Database<Tx> {
+  dialect: Dialect;
+  /** Commits if `work` resolves, and otherwise rolls back. On SQLite it begins with `BEGIN IMMEDIATE`. */
+  transaction<T>(work: (tx: Tx, query: Query) => Promise<T>): Promise<T>;
+}
+
+/** A client of `pg`. */
+export interface PostgresClient {
+  query(sql: string, parameters?: unknown[]): Promise<{ rows: Row[] }>;
+}
+
+interface PooledClient extends PostgresClient {
+  release(destroy?: boolean): void;
+  on(event: "error", listener: () => void): unknown;
+  off(event: "error", listener: () => void): unknown;
+}
+
+/** A pool of `pg`. TypeScript infers from the last overload, so both are named. */
+export interface PostgresPool<Client> {
+  readonly totalCount: number;
+  connect(): Promise<Client>;
+  connect(callback: never): void;
+}
+
+/** Adapts a pool of `pg` for `steps.transact`. */
+export function postgres<Client extends PooledClient>(pool: PostgresPool<Client>): Database<Client>;
+/** Adapts a client of `pg`, after its `BEGIN`, for `within`. */
+export function postgres(client: PostgresClient, options?: { schema?: string }): Transaction;
+export function postgres(
+  given: PostgresPool<PooledClient> | PostgresClient,
+  options?: { schema?: string },
+): Database<PooledClient> | Transaction {
+  const queryOf = (client: PostgresClient): Query => {
+    return async (sql, parameters) => (await client.query(sql, parameters)).rows;
+  };
+  if (!("totalCount" in given)) return { dialect: "postgres", query: queryOf(given), ...options };
+  return {
+    dialect: "postgres",
+    async transaction(work) {
+      const client = await given.connect();
+      // Without a listener, a connection that breaks between two statements would end the process.
+      let isBroken = false;
+      const broke = () => void (isBroken = true);
+      client.on("error", broke);
+      try {
+        await client.query("BEGIN");
+        const value = await work(client, queryOf(client));
+        await client.query("COMMIT");
+        return value;
+      } catch (error) {
+        await client.query("ROLLBACK").catch(broke);
+        throw error;
+      } finally {
+        client.release(isBroken);
+        if (!isBroken) client.off("error", broke);
+      }
+    },
+  };
+}
+
+/** A connection of `node:sqlite`, `better-sqlite3` or `libsql`. */
+export interface SqliteConnection {
+  exec(sql: string): unknown;
+  prepare(sql: string): { all(...parameters: never[]): unknown; run(...parameters: never[]): unknown };
+}
+
+/** The last transaction of each connection. A connection has one at a time. */
+const turns = new WeakMap<SqliteConnection, Promise<unknown>>();
+
+/** Adapts a connection for `within` and for `steps.transact`. Give the latter a connection that nothing else uses. */
+export function sqlite<Db extends SqliteConnection>(db: Db): Database<Db> & Transaction {
+  const query: Query = (sql, parameters) => {
+    const statement = db.prepare(sql);
+    if (/^SELECT| RETURNING /.test(sql)) return statement.all(...(parameters as never[])) as Row[];
+    statement.run(...(parameters as never[]));
+    return [];
+  };
+  async function transact<T>(work: (tx: Db, query: Query) => Promise<T>): Promise<T> {
+    db.exec("BEGIN IMMEDIATE");
+    try {
+      const value = await work(db, query);
+      db.exec("COMMIT");
+      return value;
+    } catch (error) {
+      try {
+        db.exec("ROLLBACK");
+      } catch {
+        // SQLite has rolled back by itself, and the first error says why.
+      }
+      throw error;
+    }
+  }
+  return {
+    dialect: "sqlite",
+    query,
+    transaction(work) {
+      const begin = () => transact(work);
+      const turn = (turns.get(db) ?? Promise.resolve()).then(begin, begin);
+      turns.set(db, turn);
+      return turn;
+    },
+  };
+}
+
+/** Writes the parameters of a statement in a dialect. Each must stand once, in order. */
+export function inDialect(dialect: Dialect, query: Query): (sql: string, ...parameters: unknown[]) => Promise<Row[]> {
+  return async (sql, ...parameters) => query(dialect === "sqlite" ? sql.replace(/\$\d/g, "?") : sql, parameters);
+}

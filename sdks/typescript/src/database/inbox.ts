@@ -1,0 +1,136 @@
+// Creates an execution in the application's transaction, by a row in the server's inbox.
+import type { Create } from "../client/submit.js";
+import { encode, fromBase64, sizeOf, utf8 } from "../core/codec.js";
+import { LeaseholdError, messageOf } from "../core/errors.js";
+import { inDialect, type Transaction } from "./drivers.js";
+
+/** A create with its defaults, and with its payload and policy as they are stored. */
+export interface InboxCreate extends Omit<Create, "payload" | "policy"> {
+  payload: Uint8Array;
+  payload_encoding?: string;
+  creator_identity?: string;
+  policy?: string;
+  execution_deadline_at?: number;
+}
+
+/** Inserts the row, and returns the id that the execution gets. */
+export async function createWithin(transaction: Transaction, create: Create): Promise<string> {
+  const { dialect, query, schema = "leasehold" } = transaction;
+  if (!query || !["postgres", "sqlite"].includes(dialect)) {
+    const remedy = "on another database, submit after the commit";
+    throw new TypeError(`within takes postgres(client), not a pool, or sqlite(db); ${remedy}`);
+  }
+  if (!/^[a-z_][a-z0-9_]{0,62}$/.test(schema)) throw new TypeError(`${JSON.stringify(schema)} is no schema of a store`);
+  check(create);
+  const [run, prefix] = [inDialect(dialect, query), dialect === "postgres" ? `"${schema}".` : ""];
+  const [meta] = await run(`SELECT flow_partitions FROM ${prefix}meta`).catch((cause: unknown) => {
+    const remedy = "within needs the database and schema of the server's store, so elsewhere submit after the commit";
+    throw new LeaseholdError(`The store cannot be read (${messageOf(cause)}); ${remedy}.`, { cause });
+  });
+  const uuid = crypto.randomUUID();
+  const id = Uint8Array.from(uuid.match(/[0-9a-f]{2}/g)!, (pair) => parseInt(pair, 16));
+  const { namespace = "default", idempotency_key: key } = create;
+  const count = Number(meta?.flow_partitions);
+  const partition = key === undefined ? crc16(id) % count : partitionOf(namespace, key, count);
+  const json = encode(create.payload, "the payload") as string | undefined;
+  const row = encodeRow(partition, id, {
+    ...create,
+    payload: json === undefined ? fromBase64(create.input_payload ?? "") : utf8(json),
+    payload_encoding: json && "json",
+    policy: create.policy && JSON.stringify(create.policy),
+  });
+  const blob = (data: Uint8Array) => (typeof Buffer === "function" ? Buffer.from(data) : data);
+  // Some drivers bind every number as a float.
+  const insert = `INSERT INTO ${prefix}inbox (partition, execution, create_bytes) VALUES (CAST($1 AS integer), $2, $3)`;
+  await run(insert, partition, dialect === "postgres" ? uuid : blob(id), blob(row));
+  return `fp${partition}-${uuid}`;
+}
+
+export function partitionOf(namespace: string, key: string, count: number): number {
+  return crc16(utf8(`${namespace}\0${key}`)) % count;
+}
+
+/** CRC-16/XMODEM. */
+function crc16(data: Uint8Array): number {
+  let crc = 0;
+  for (const byte of data) {
+    crc ^= byte << 8;
+    for (let bit = 0; bit < 8; bit++) crc = ((crc << 1) ^ (crc & 0x8000 ? 0x1021 : 0)) & 0xffff;
+  }
+  return crc;
+}
+
+/** Writes version 1 of the inbox's format: the fields in order, in bincode's standard encoding. */
+export function encodeRow(partition: number, uuid: Uint8Array, create: InboxCreate): Uint8Array {
+  const parts: ArrayLike<number>[] = [[1]];
+  const unsigned = (value: number | bigint) => {
+    const [tag, size] = value < 251 ? [0, 1] : value < 2 ** 16 ? [251, 2] : value < 2 ** 32 ? [252, 4] : [253, 8];
+    const digits = Array.from({ length: size }, (_, at) => Number((BigInt(value) >> BigInt(8 * at)) & 0xffn));
+    parts.push(tag ? [tag, ...digits] : digits);
+  };
+  const signed = (value: number) => unsigned(value < 0 ? -2n * BigInt(value) - 1n : 2n * BigInt(value));
+  const blob = (data: Uint8Array) => (unsigned(data.length), parts.push(data));
+  const text = (value: string) => blob(utf8(value));
+  const maybe = <T>(value: T | undefined, write: (value: T) => unknown) => {
+    parts.push([value === undefined ? 0 : 1]);
+    if (value !== undefined) write(value);
+  };
+  unsigned(partition);
+  parts.push(uuid);
+  [create.namespace ?? "default", create.lane_id ?? "default", create.execution_kind].forEach(text);
+  blob(create.payload);
+  maybe(create.payload_encoding, text);
+  signed(create.priority ?? 0);
+  text(create.creator_identity ?? "client");
+  maybe(create.idempotency_key, text);
+  const tags = Object.entries(create.tags ?? {}).sort(([a], [b]) => (a < b ? -1 : 1));
+  unsigned(tags.length);
+  tags.flat().forEach(text);
+  maybe(create.policy, text);
+  maybe(create.delay_until, signed);
+  maybe(create.execution_deadline_at, signed);
+  const row = new Uint8Array(parts.reduce((size, part) => size + part.length, 0));
+  parts.reduce((at, part) => (row.set(part, at), at + part.length), 0);
+  return row;
+}
+
+/** The members of a policy that options set, and that are therefore checked. */
+const CHECKED = `retry_policy timeout_policy retention_ms budget_ids quota_policy_id quota_key routing_requirements
+  dedup_window_ms on_duplicate debounce_max_ms trace_context`.split(/\s+/);
+
+/** Refuses what the server would. It can only log a row that it refuses, and that is after the commit. */
+function check(create: Create): void {
+  const demand = (holds: unknown, rule: string) => {
+    if (!holds) throw new TypeError(`The create is refused: ${rule}`);
+  };
+  const text = (field: string, value: unknown, least: number, most: number) => {
+    const fits = typeof value === "string" && sizeOf(value) >= least && sizeOf(value) <= most && !value.includes("\0");
+    demand(value === undefined || fits, `${field} must be a text of ${least} to ${most} bytes without NUL`);
+  };
+  const { lane_id = "default", priority = 0, tags = {}, policy = {} } = create;
+  text("the kind", create.execution_kind, 1, 256);
+  text("namespace", create.namespace, 1, 256);
+  text("the key", create.idempotency_key, 1, 256);
+  text("quotaKey", policy.quota_key, 1, 256);
+  demand(typeof lane_id === "string" && /^[ -~]{1,64}$/.test(lane_id), "lane must be 1 to 64 characters of ASCII");
+  demand(Number.isInteger(priority) && priority >= 0 && priority <= 9000, "priority must be from 0 to 9000");
+  demand(Object.keys(tags).length <= 64, "it may have 64 tags");
+  for (const [key, value] of Object.entries(tags)) {
+    demand(
+      key.length <= 256 && /^[a-z][a-z0-9_]*\.[a-z0-9_][a-z0-9_.]*$/.test(key),
+      `the tag ${key} is not like shop.id`,
+    );
+    text(`the tag ${key}`, value ?? null, 0, 1024);
+  }
+  for (const id of [...(policy.budget_ids ?? []), policy.quota_policy_id ?? []].flat()) {
+    demand(/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(id), `${id} is no UUID of a budget or a quota`);
+  }
+  const capabilities = policy.routing_requirements?.required_capabilities ?? [];
+  const isWord = (name: string) => /^[^\s,\p{Cc}]+$/u.test(name);
+  const areFew = capabilities.length <= 256 && sizeOf(capabilities.join()) <= 4096;
+  demand(areFew && capabilities.every(isWord), "requires takes up to 256 words without commas, 4 KiB in all");
+  demand(policy.quota_key === undefined || policy.quota_policy_id, "quotaKey needs a quota");
+  demand(sizeOf(JSON.stringify(policy)) <= 65_536, "its policy may have 64 KiB");
+  const unchecked = Object.keys(policy).find((name) => !CHECKED.includes(name));
+  demand(!unchecked, `within cannot check the member ${unchecked} of its policy`);
+}

@@ -1,0 +1,42 @@
+// The package `leasehold`: tasks, the client and the worker.
+export type { Answer, Arguments, Operation, Wire } from "./api/types.js";
+export {
+  type BudgetOptions,
+  Client,
+  type ClientOptions,
+  type QuotaOptions,
+  type SubmitOptions,
+} from "./client/client.js";
+export type { Execution, VoteOptions, WaitOptions } from "./client/execution.js";
+export type { Flow, FlowRun, Member, MemberOptions } from "./client/flow.js";
+export type { FollowItem, FollowOptions } from "./client/follow.js";
+export { type Schedule, schedule, type ScheduleOptions } from "./client/schedule.js";
+export { fairLanes } from "./client/submit.js";
+export { bytes, type Json, type Schema } from "./core/codec.js";
+export {
+  Delay,
+  ExecutionFailed,
+  LeaseholdError,
+  OutcomeUnknown,
+  Permanent,
+  Refused,
+  StepFailed,
+  StillRunning,
+  Transient,
+  Unreachable,
+} from "./core/errors.js";
+export { type Backoff, type Child, child, type Policy, type Task, task } from "./core/task.js";
+export type { Telemetry } from "./core/telemetry.js";
+export type { Duration } from "./core/time.js";
+export { type Database, postgres, type Query, sqlite, type Transaction } from "./database/drivers.js";
+export { createTables, prune } from "./database/fences.js";
+export type { Spawned, Spawning, SpawnOptions } from "./steps/children.js";
+export type { Branch, Won } from "./steps/choice.js";
+export type { RunOptions, Step } from "./steps/run.js";
+export type { StepName, Steps } from "./steps/steps.js";
+export { type Resumed, type Signal, Wait, type Waitpoint, type WaitRules } from "./steps/wait.js";
+export type { Amounts, Context, Reservation } from "./worker/context.js";
+export type { Handler, Middleware } from "./worker/handle.js";
+export type { CancelReason } from "./worker/lease.js";
+export type { Logger } from "./worker/log.js";
+export { Worker, type WorkerOptions } from "./worker/worker.js";

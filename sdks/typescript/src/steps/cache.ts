@@ -1,0 +1,80 @@
+// Keeps journals between the runs of their executions, so that a worker reads each entry once.
+import { route } from "../api/connection.js";
+import type { Wire } from "../api/types.js";
+import { deferred, within } from "../core/time.js";
+import type { Lease } from "../worker/lease.js";
+import { withValueTexts } from "../worker/outbox.js";
+import { type Entry, Journal } from "./journal.js";
+
+/** With the time of creation, because an id may return. */
+export const keyOf = ({ task }: Lease): string => `${task.execution_id}@${task.created_at}`;
+
+export async function readEntries(lease: Lease, after: number): Promise<Entry[]> {
+  const call = route("list_steps", { execution_id: lease.task.id, after });
+  return (await lease.repeat(() => lease.host.connection.send(call, withValueTexts<Wire["StepPage"]>))).items;
+}
+
+/** Reads entries that are known to follow. */
+export async function nextPage(lease: Lease, after: number): Promise<Entry[]> {
+  const entries = await readEntries(lease, after);
+  if (entries[0]?.seq !== after + 1) throw new Error(`the journal has no entry ${after + 1}`);
+  return entries;
+}
+
+/** A run takes its journal out and puts it back. The one that has rested longest is dropped first. */
+export class Cache {
+  readonly #journals = new Map<string, Journal>();
+  readonly #parking = new Map<string, Promise<void>>();
+  #bytes = 0;
+
+  constructor(private readonly bytesMax: number) {}
+
+  /** Returns the journal as of the claim. */
+  async load(lease: Lease): Promise<Journal> {
+    const { floor, length } = lease.task.steps!;
+    const [key, items] = [keyOf(lease), lease.task.steps!.items ?? []];
+    const parking = this.#parking.get(key);
+    if (parking) await within(1000, parking);
+    let journal = new Journal(floor);
+    const cached = this.#take(key);
+    if (cached && cached.length >= floor && cached.length <= length) {
+      const overlaps = items.some(({ seq }) => seq === cached.length);
+      const read = overlaps ? items : await readEntries(lease, cached.length - 1);
+      // After a restored backup, the same numbers may stand for other entries.
+      if (cached.isContinuedBy(read)) (journal = cached).extend(read);
+    }
+    for (journal.extend(items); journal.length < length; journal.extend(items)) {
+      journal.extend(await nextPage(lease, journal.length));
+    }
+    return journal;
+  }
+
+  put(lease: Lease, journal: Journal): void {
+    const key = keyOf(lease);
+    this.#take(key);
+    if (journal.length === 0 || journal.bytes > this.bytesMax) return;
+    this.#journals.set(key, journal);
+    this.#bytes += journal.bytes;
+    for (const oldest of this.#journals.keys()) {
+      if (this.#bytes <= this.bytesMax) break;
+      this.#take(oldest);
+    }
+  }
+
+  /** Lets the next run wait until the returned function is called. Its claim may overtake the answer to a park. */
+  announce(lease: Lease): () => void {
+    const [key, { promise, resolve }] = [keyOf(lease), deferred()];
+    this.#parking.set(key, promise);
+    return () => {
+      if (this.#parking.get(key) === promise) this.#parking.delete(key);
+      resolve();
+    };
+  }
+
+  #take(key: string): Journal | undefined {
+    const journal = this.#journals.get(key);
+    this.#journals.delete(key);
+    this.#bytes -= journal?.bytes ?? 0;
+    return journal;
+  }
+}

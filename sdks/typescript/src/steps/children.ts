@@ -1,0 +1,94 @@
+// Spawns children and waits for their results.
+import type { Encoded, Schema } from "../core/codec.js";
+import { messageOf, StepFailed } from "../core/errors.js";
+import { type Policy, request, type TaskLike, toTask } from "../core/task.js";
+import { type Branch, cause } from "./choice.js";
+import type { Journal } from "./journal.js";
+import { type Checked, failed, Misuse, Site, unfit, Watched } from "./site.js";
+import { refusalEntry, type Source } from "./state.js";
+
+export interface SpawnOptions extends Policy {
+  /** Lets the child run on when its parent ends without success. */
+  detached?: boolean;
+}
+
+/** A child, for `steps.all` and `steps.first`. */
+export interface Spawned<Out = unknown> extends Branch<Out> {
+  /** Waits for its end, and returns its result. */
+  result(): Promise<Out>;
+}
+
+/** Awaiting it waits until the child exists, not until it ends. */
+export type Spawning<Out> = Spawned<Out> & Promise<Spawned<Out> & { readonly id: string }>;
+
+export const CHILD_REMEDY = "let the child return what the task's output reads";
+
+export function spawn<Out>(
+  site: Site,
+  task: TaskLike<unknown, Out>,
+  payload: unknown,
+  options: SpawnOptions,
+): Spawning<Out> {
+  const { state, name } = site;
+  const stored = state.journal.steps.get(name);
+  if (!stored && !state.stop) {
+    const { detached, ...policy } = options;
+    try {
+      state.push({ kind: "spawn", name, child: { ...request(task, payload, policy), detached } });
+    } catch (error) {
+      state.push(refusalEntry(state.lease, name, messageOf(error)));
+    }
+  } else if (stored && stored.kind !== "child" && stored.kind !== "failed") {
+    site.misuse(unfit(name, stored).message);
+  }
+  const schema = toTask(task).output;
+  const handle: Spawned<Out> = {
+    [cause]: { kind: "spawn", name, schema },
+    result() {
+      const own = new Site(state, name, site.caller);
+      const ended = own.until(() => resultOf(state.journal, name));
+      return own.watch(ended.then((value) => own.decode(value, schema, CHILD_REMEDY)));
+    },
+  };
+  const exists = (): Checked<Spawned<Out> & { id: string }> => {
+    const step = state.journal.steps.get(name);
+    if (step && step.kind !== "child") throw unfit(name, step);
+    return step ? { value: { ...handle, id: step.id } } : { need: "write", name };
+  };
+  return Object.assign(new Watched(() => site.watch(site.until(exists))), handle);
+}
+
+export function resultOf(journal: Journal, name: string): Checked<Encoded> {
+  const step = journal.steps.get(name);
+  if (step && step.kind !== "child") throw unfit(name, step);
+  if (!step?.endedBy) return { need: "any", sources: [{ kind: "spawn", name }] };
+  if (step.failure) throw failed(name, step.failure);
+  return { value: step.value };
+}
+
+export async function all(site: Site, children: readonly Spawned[]): Promise<unknown[]> {
+  const { journal } = site.state;
+  const causes = children.map((child) => child?.[cause] as (Source & { schema?: Schema }) | undefined);
+  const sources = causes.flatMap((child) => (child?.kind === "spawn" ? [{ kind: child.kind, name: child.name }] : []));
+  let open = 0;
+  const values = await site.until<Encoded[]>(() => {
+    if (sources.length < causes.length) throw new Misuse("give it what steps.spawn returns; others go to Promise.all");
+    while (open < sources.length && journal.endedBy(sources[open]!.name)) open++;
+    if (open < sources.length) return { need: "all", sources, name: sources[open]!.name };
+    const failures: StepFailed[] = [];
+    const value = sources.map(({ name }) => {
+      try {
+        return (resultOf(journal, name) as { value: Encoded }).value;
+      } catch (error) {
+        if (!(error instanceof StepFailed)) throw error;
+        return void failures.push(error);
+      }
+    });
+    const first = failures.shift();
+    if (first) throw new StepFailed(first.step, first.reason, first.category, failures);
+    return { value };
+  });
+  const results = [];
+  for (const [at, value] of values.entries()) results.push(await site.decode(value, causes[at]!.schema, CHILD_REMEDY));
+  return results;
+}

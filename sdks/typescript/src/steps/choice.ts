@@ -1,0 +1,154 @@
+// Waits for a time, for a message, or for the first of several branches.
+import { decode, type Encoded, fitted, type Schema } from "../core/codec.js";
+import { messageOf, StepFailed } from "../core/errors.js";
+import { type Duration, epochMs, toMs } from "../core/time.js";
+import { CHILD_REMEDY, resultOf } from "./children.js";
+import type { Journal, Step } from "./journal.js";
+import { type Checked, isName, Misuse, RENAME, type Site, unfit } from "./site.js";
+import { type NewEntry, refusalEntry, type Source } from "./state.js";
+
+export const cause = Symbol("cause");
+
+type Cause<T> =
+  { kind: "message" | "spawn"; name: string; schema?: Schema<T> } | { kind: "sleep"; when: Duration | Date };
+
+/** A branch of `steps.first`: a message, a timer or a child. */
+export interface Branch<T = unknown> {
+  readonly [cause]: Cause<T>;
+}
+
+/** The branch that has ended first. Its `name` narrows the type of its `value`. */
+export type Won<Branches> = {
+  [Name in keyof Branches]: { name: Name; value: Branches[Name] extends Branch<infer T> ? T : never };
+}[keyof Branches];
+
+function sleepEntry({ state }: Site, name: string, when: Duration | Date): NewEntry {
+  const time =
+    when instanceof Date ? { wake_at: epochMs(when, "the time") } : { sleep_ms: toMs(when ?? {}, "a sleep") };
+  // Such a time was surely meant in seconds, and the sleep would be over at once.
+  const isInSeconds = time.wake_at !== undefined && time.wake_at >= 1e9 && time.wake_at < 1e11;
+  if (isInSeconds) return refusalEntry(state.lease, name, `the time: ${time.wake_at} is in seconds; give milliseconds`);
+  return { kind: "sleep", name, ...time };
+}
+
+export function sleep(site: Site, when: Duration | Date): Promise<void> {
+  const { state, name } = site;
+  let isQueued = false;
+  return site.until(() => {
+    if (!state.journal.steps.has(name) && !isQueued) state.push(sleepEntry(site, name, when));
+    isQueued = true;
+    return slept(state.journal, name);
+  });
+}
+
+function slept(journal: Journal, name: string): Checked<undefined> {
+  const step = journal.steps.get(name);
+  if (step && step.kind !== "sleep") throw unfit(name, step);
+  return step?.endedBy ? { value: undefined } : { need: "any", sources: [{ kind: "sleep", name }] };
+}
+
+interface Rival {
+  label: string;
+  source: Source;
+  schema?: Schema;
+  when?: Duration | Date;
+}
+
+/** One call of `first`. It stores the label of the winner. A timer sleeps under the choice's name and its label. */
+export class Choice {
+  readonly #rivals: Rival[];
+
+  constructor(
+    private readonly site: Site,
+    branches: Record<string, Branch>,
+  ) {
+    const causes = Object.entries(branches).map(([label, branch]) => [label, branch?.[cause]] as const);
+    this.#rivals = causes.flatMap(([label, given]): Rival[] => {
+      if (!given) return [];
+      if (given.kind !== "sleep")
+        return [{ label, source: { kind: given.kind, name: given.name }, schema: given.schema }];
+      site.claim(`${site.name}/${label}`);
+      return [{ label, source: { kind: "sleep", name: `${site.name}/${label}` }, when: given.when }];
+    });
+    if (causes.length === 0 || this.#rivals.length < causes.length) {
+      site.misuse("give it at least one branch, each made by steps.message, steps.timer or steps.spawn");
+    } else if (!this.#rivals.every(({ source }) => isName(source.name))) {
+      site.misuse("a topic has 1 to 256 bytes");
+    }
+  }
+
+  async make(): Promise<{ name: string; value: unknown }> {
+    const { site } = this;
+    const { state, name } = site;
+    let areTimersSet = false;
+    const found = await site.until<{ rival: Rival; of?: number } | undefined>(() => {
+      if (state.journal.steps.has(name)) return { value: undefined };
+      const value = this.#earliest();
+      if (value?.of) state.taking.add(value.of);
+      if (value) return { value };
+      for (const { source, when } of areTimersSet ? [] : this.#rivals) {
+        if (source.kind === "sleep" && !state.journal.steps.has(source.name))
+          state.push(sleepEntry(site, source.name, when!));
+      }
+      areTimersSet = true;
+      return { need: "any", sources: this.#rivals.map(({ source }) => source) };
+    });
+    if (found) await site.busy(this.#choose(found.rival, found.of));
+    const { rival, stored } = await site.until(() => {
+      const step = state.journal.steps.get(name);
+      return step ? this.#won(step) : { need: "write", name };
+    });
+    const remedy =
+      rival.source.kind === "spawn" ? CHILD_REMEDY : "keep the schema readable for messages that were taken";
+    return { name: rival.label, value: await site.decode(stored, rival.schema, remedy) };
+  }
+
+  /** Returns the branch whose deciding entry has the lowest `seq`. In a tie the earliest timer wins. */
+  #earliest(): { rival: Rival; of?: number } | undefined {
+    const { journal, taking } = this.site.state;
+    const ended = this.#rivals.flatMap((rival) => {
+      const { kind, name } = rival.source;
+      const [step, of] =
+        kind === "message" ? [undefined, journal.oldestMessage(name, taking)] : [journal.steps.get(name)];
+      const seq = kind === "message" ? of : journal.endedBy(name);
+      return seq ? [{ rival, of, seq, time: step?.kind === "sleep" ? step.wakeAt : Number.MAX_VALUE }] : [];
+    });
+    return ended.sort((a, b) => a.seq - b.seq || a.time - b.time)[0];
+  }
+
+  /** Queues the choice. A message that cannot be read is taken too, so that it blocks no later one. */
+  async #choose({ label, schema }: Rival, of: number | undefined): Promise<void> {
+    const { state, name } = this.site;
+    let choice: unknown = label;
+    try {
+      if (of) await decode(state.journal.messages.get(of)?.value, schema, "the message");
+    } catch (error) {
+      choice = { unreadable: fitted(messageOf(error), 4096) };
+    }
+    state.push({ kind: "result", name, value: JSON.stringify(choice), of });
+  }
+
+  /** Reads a stored choice. */
+  #won(step: Step): Checked<{ rival: Rival; stored: Encoded }> {
+    const { name, state } = this.site;
+    if (step.kind !== "result") throw unfit(name, step);
+    const choice = JSON.parse(typeof step.value === "string" ? step.value : "null") as { unreadable?: string } | null;
+    const rival = this.#rivals.find(({ label }) => label === choice);
+    const { kind, name: source = "" } = rival?.source ?? {};
+    let checked: Checked<Encoded>;
+    try {
+      if (step.of && typeof choice?.unreadable === "string")
+        throw new StepFailed(name, choice.unreadable, "message_decode");
+      if (kind === "message" && step.of) checked = { value: state.journal.messages.get(step.of)?.value ?? "null" };
+      else if (kind === "spawn" && !step.of) checked = resultOf(state.journal, source);
+      else if (kind === "sleep" && !step.of && state.journal.endedBy(source)) checked = slept(state.journal, source);
+      else throw new Misuse(`the stored choice is none of its branches; ${RENAME}`);
+    } catch (error) {
+      // A replay makes the choice anew.
+      const timers = this.#rivals.flatMap(({ source }) => (source.kind === "sleep" ? [source.name] : []));
+      if (error instanceof StepFailed) error.forgets.push(name, ...timers);
+      throw error;
+    }
+    return "value" in checked ? { value: { rival: rival!, stored: checked.value } } : checked;
+  }
+}

@@ -1,0 +1,219 @@
+// Drives one run of a handler with steps: sends its writes one at a time, parks it, and returns its outcome.
+//
+//   steps    check the journal, queue entries and state their needs      steps, run, children, choice, wait, transact
+//   state    holds the queue and the needs; the plan reads them          state, site, plan
+//   driver   plans a write whenever the handler has come to rest         driver, cache
+//   journal  folds entries into the outcome of each name                 journal
+import type { Wire } from "../api/types.js";
+import { type Encoded, toBase64, withValue } from "../core/codec.js";
+import { isDenied, isOutage, isRefused, messageOf, StepFailed } from "../core/errors.js";
+import { nextTurn, pause } from "../core/time.js";
+import { isStoreFull, type Lease } from "../worker/lease.js";
+import { failure, LEAVE, type Outcome, outcomeOf, postpone } from "../worker/outcome.js";
+import { type Cache, nextPage, readEntries } from "./cache.js";
+import type { Entry, Journal } from "./journal.js";
+import { misuseWrite, nextWrite, refuse, wakeAt, type Write } from "./plan.js";
+import { type NewEntry, State, type Stop } from "./state.js";
+import { Steps } from "./steps.js";
+
+export interface Testing {
+  rerun: boolean;
+  onMisuse(reason: string): void;
+}
+
+/** The time between two looks for news while a body runs. */
+const NEWS_MS = 500;
+
+const isNews = ({ kind }: Entry | NewEntry) => kind === "ended" || kind === "message" || kind === "woke";
+
+export async function drive(
+  lease: Lease,
+  journal: Journal,
+  cache: Cache,
+  start: (steps: Steps) => Promise<Encoded>,
+  testing?: Testing,
+): Promise<Outcome> {
+  const driver = new Driver(lease, cache);
+  let state: State, stop: Stop;
+  do {
+    state = new State(lease, journal, testing?.rerun ?? false);
+    void observe(state, start(new Steps(state)));
+    stop = await driver.advance(state);
+  } while (stop.type === "rerun");
+  let outcome: Outcome;
+  if (stop.type === "misuse") {
+    lease.log.error(`Steps are misused, so the execution waits for new code: ${stop.reason}`);
+    testing?.onMisuse(stop.reason);
+    outcome = (await driver.write(state, misuseWrite(state, stop.reason), true)) ?? LEAVE;
+  } else if (stop.type === "restart") {
+    const entries: NewEntry[] = [{ kind: "forget", floor: journal.nextFloor(), value: stop.value }];
+    outcome = (await driver.write(state, { entries }, true)) ?? LEAVE;
+  } else {
+    outcome = stop;
+  }
+  if (outcome.type !== "complete") cache.put(lease, journal);
+  driver.handOver?.();
+  return outcome;
+}
+
+/** Makes the end of the handler the end of the run. */
+async function observe(state: State, handler: Promise<Encoded>): Promise<void> {
+  try {
+    state.end({ type: "complete", result: await handler });
+  } catch (error) {
+    if (state.stop) return;
+    const outcome = outcomeOf(state.lease, error);
+    if (outcome.type !== "fail") return state.end(outcome);
+    if (outcome.category === "extractor_payload_decode" && state.journal.isBegun && state.named.size === 0) {
+      // An earlier run has read this payload, so the deployment is at fault.
+      return state.end({ type: "misuse", reason: `the handler's arguments no longer fit: ${outcome.reason}` });
+    }
+    // A replay runs exactly these steps again.
+    const names = [...new Set(state.failed.concat(error instanceof StepFailed ? error.forgets : []))].sort();
+    while (names.length > 0) state.push({ kind: "forget", names: names.splice(0, 256) });
+    state.end(outcome);
+  }
+}
+
+/** A look for news. Only the driver's loop applies it, so that the journal never changes under a write. */
+interface News {
+  timer: NodeJS.Timeout;
+  apply?: () => Outcome | void;
+}
+
+class Driver {
+  /** Lets the next run of this execution have the journal. */
+  handOver?: () => void;
+  #sequence = 0;
+  #news?: News;
+
+  constructor(
+    private readonly lease: Lease,
+    private readonly cache: Cache,
+  ) {}
+
+  async advance(state: State): Promise<Stop> {
+    for (let broken: Outcome | undefined; ;) {
+      await nextTurn();
+      if (state.isRaising) {
+        state.isRaising = false;
+        state.wake("");
+        continue;
+      }
+      const write = broken ? undefined : nextWrite(state);
+      if (write || state.stop || this.#news?.apply) {
+        const apply = !write && !state.stop ? this.#news?.apply : undefined;
+        clearTimeout(this.#news?.timer);
+        this.#news = undefined;
+        const outcome = write ? await this.write(state, write, write.park !== undefined) : apply?.();
+        if (outcome) state.stop = broken = outcome;
+        if (write || apply) continue;
+        // A body cannot be dropped, so it keeps the slot until it ends.
+        if (state.bodies.size === 0) return state.stop!;
+      }
+      if (state.isWaiting && !this.#news) this.#listen(state);
+      await state.changed();
+    }
+  }
+
+  /** Looks for news after a pause, for a run that waits but cannot park. */
+  #listen(state: State): void {
+    const look = async () => {
+      const due = wakeAt(state);
+      try {
+        if (due !== undefined && (await this.lease.repeat(this.lease.host.connection.now)) >= due) {
+          // An entry must prove that the time has come.
+          news.apply = () => state.push({ kind: "woke" });
+        } else {
+          const entries = await readEntries(this.lease, state.journal.length);
+          news.apply = () => state.learn(entries);
+        }
+      } catch (error) {
+        news.apply = () => this.#leave(error);
+      }
+      state.touch();
+    };
+    const news: News = (this.#news = { timer: setTimeout(() => void look(), NEWS_MS) });
+  }
+
+  /** Sends a write and learns its answer. Returns an outcome if the run is over. */
+  async write(state: State, write: Write, mayPark: boolean): Promise<Outcome | undefined> {
+    const { lease } = this;
+    lease.isParking = state.isFrozen = mayPark;
+    if (mayPark) this.handOver = this.cache.announce(lease);
+    // Frames from outside a step would be lost with the lease.
+    if (mayPark) await lease.frames.settle();
+    let answer: Wire["StepsWritten"];
+    try {
+      answer = await this.#send(state, write);
+    } catch (error) {
+      const outcome = this.#refused(state, write, error);
+      state.stop = outcome ?? state.stop;
+      this.#thaw(state);
+      state.wake("");
+      return outcome;
+    }
+    restoreValues(answer.items, write.entries);
+    if (answer.outcome === "parked") {
+      state.stop = { type: "parked" };
+      state.journal.extend(answer.items);
+      lease.lose("parked");
+      return state.stop;
+    }
+    this.#thaw(state);
+    state.learn(answer.items);
+    try {
+      while (state.journal.length < answer.length) state.learn(await nextPage(lease, state.journal.length));
+    } catch (error) {
+      return this.#leave(error);
+    }
+    return undefined;
+  }
+
+  #thaw(state: State): void {
+    this.lease.isParking = state.isFrozen = false;
+    this.handOver?.();
+  }
+
+  /** Sends a write, and again while the store is full. */
+  async #send({ journal }: State, { entries, park }: Write): Promise<Wire["StepsWritten"]> {
+    const { handle, id: execution_id } = this.lease.task;
+    const list = entries.map(({ value, ...entry }) => withValue(entry, value, "value", "value_base64"));
+    const head = { execution_id, handle, sequence: this.#sequence + 1, seen: journal.length, park };
+    for (const body = withValue(head, `[${list.join()}]`, "entries", ""); ; await pause(1000)) {
+      try {
+        const answer = await this.lease.post("write_steps", body);
+        this.#sequence++;
+        return answer as Wire["StepsWritten"];
+      } catch (error) {
+        if (!isStoreFull(error) || this.lease.reason) throw error;
+      }
+    }
+  }
+
+  #refused(state: State, write: Write, error: unknown): Outcome | undefined {
+    const reason = messageOf(error);
+    if (this.lease.isLost || isOutage(error) || isDenied(error)) return this.#leave(error);
+    if (isRefused(error, "unavailable")) return postpone(this.lease, reason);
+    if (isRefused(error, "retention_limit_exceeded")) {
+      return failure(`the journal is full; shorten it with steps.restart: ${reason}`, "step_refused", true);
+    }
+    if (refuse(state, write.entries, reason)) return undefined;
+    return failure(`a write to the journal is refused: ${reason}`, "step_refused", false);
+  }
+
+  #leave(error: unknown): Outcome {
+    if (!this.lease.isLost) this.lease.log.warn(`The journal cannot be reached; it is given back: ${messageOf(error)}`);
+    return LEAVE;
+  }
+}
+
+/** Puts the values of a write into its answer. All entries in it that are no news are this write's, in order. */
+function restoreValues(items: Entry[], written: NewEntry[]): void {
+  const own = written.filter((entry) => !isNews(entry));
+  for (const [at, item] of items.filter((item) => !isNews(item)).entries()) {
+    const value = own[at]?.value;
+    if (typeof value === "object") item.value_base64 = toBase64(value);
+    else item.value = value;
+  }
+}

@@ -1,0 +1,208 @@
+// Folds the entries of a journal into the outcome of each name. It reads no clock and calls nothing.
+import type { Wire } from "../api/types.js";
+import { type Encoded, fromBase64 } from "../core/codec.js";
+
+/** An entry as it is read. Its `value` is the text of JSON. */
+export type Entry = Wire["StepEntry"];
+
+export interface Failure {
+  reason: string;
+  category: string;
+}
+
+export type Stored =
+  /** `of` is the message that it has taken. */
+  | { kind: "result"; value: Encoded; of?: number }
+  | { kind: "failed"; failure: Failure }
+  /** `endedBy` is the first later entry whose time reaches `wakeAt`. */
+  | { kind: "sleep" | "backoff"; wakeAt: number; endedBy?: number }
+  | { kind: "child"; id: string; endedBy?: number; value?: Encoded; failure?: Failure };
+
+/** The state of a name, with its last entry and the number of its failed tries. */
+export type Step = Stored & { seq: number; errors: number };
+
+/** The memory of an entry beside its value, roughly. */
+const ENTRY_BYTES = 192;
+
+const valueOf = (entry: Entry): Encoded =>
+  entry.value_base64 ? fromBase64(entry.value_base64) : (entry.value as Encoded);
+
+function failureOf({ reason, category, outcome }: Entry): Failure {
+  const state = outcome ?? "failed";
+  return { reason: reason ?? `the child has ended as ${state}`, category: category ?? state };
+}
+
+export class Journal {
+  /** The `seq` of the last known entry. */
+  length: number;
+  bytes = 0;
+  /** True once a worker has written to it. */
+  isBegun = false;
+  /** The misuses since a step was last stored. */
+  misuses = 0;
+  /** The value of the last restart. */
+  carried: Encoded;
+  readonly steps = new Map<string, Step>();
+  readonly messages = new Map<number, { topic: string; value: Encoded }>();
+  #last?: Entry;
+  #restart = 0;
+  /** The `seq` of each name's last forgotten result. */
+  readonly #forgotten = new Map<string, number>();
+  /** The names of open children, by the `seq` of their spawn. */
+  readonly #spawns = new Map<number, string>();
+  /** The timers that have not ended, and a time before which none does. */
+  readonly #timers = new Map<string, { wakeAt: number; endedBy?: number }>();
+  #earliest = Infinity;
+  /** The messages that no result has taken, by topic, oldest first. */
+  readonly #untaken = new Map<string, Set<number>>();
+
+  constructor(floor: number) {
+    this.length = Math.max(0, floor - 1);
+  }
+
+  /** Returns true if the entries hold the last known one unchanged. */
+  isContinuedBy(entries: Entry[]): boolean {
+    const same = entries.find(({ seq }) => seq === this.#last?.seq);
+    const members = ["at", "kind", "name", "value", "value_base64"] as const;
+    return same !== undefined && members.every((member) => same[member] === this.#last![member]);
+  }
+
+  /** Applies the entries that follow without a gap. Returns the names whose state has changed. */
+  extend(entries: Entry[]): string[] {
+    const changed: string[] = [];
+    for (const entry of entries) {
+      if (entry.seq !== this.length + 1) continue;
+      [this.length, this.#last] = [entry.seq, entry];
+      this.bytes += ENTRY_BYTES + ((entry.value_base64 ?? (entry.value as Encoded) ?? entry.reason)?.length ?? 0);
+      this.#passTime(entry, changed);
+      const name = this.#apply(entry);
+      if (name) changed.push(name);
+    }
+    return changed;
+  }
+
+  /** Returns the `seq` that a step's key includes. */
+  generation(name: string): number {
+    return this.#forgotten.get(name) ?? this.#restart;
+  }
+
+  /** Returns the end of a sleep or a backoff that is not over. */
+  wakeAt(name: string): number | undefined {
+    return this.#timers.get(name)?.wakeAt;
+  }
+
+  /** Returns the `seq` of the entry that has ended a step. */
+  endedBy(name: string): number | undefined {
+    const step = this.steps.get(name);
+    return step?.kind === "result" || step?.kind === "failed" ? step.seq : step?.endedBy;
+  }
+
+  oldestMessage(topic: string, except: Set<number>): number | undefined {
+    for (const seq of this.#untaken.get(topic) ?? []) if (!except.has(seq)) return seq;
+    return undefined;
+  }
+
+  /** Returns the highest floor that deletes no untaken message. */
+  nextFloor(): number {
+    return [...this.#untaken.values()].reduce((floor, [oldest]) => Math.min(floor, oldest ?? floor), this.length + 1);
+  }
+
+  #passTime({ seq, at, until }: Entry, changed: string[]): void {
+    const reach = Math.max(at, until ?? at);
+    if (reach < this.#earliest) return;
+    this.#earliest = Infinity;
+    for (const [name, timer] of this.#timers) {
+      if (timer.wakeAt > reach) {
+        this.#earliest = Math.min(this.#earliest, timer.wakeAt);
+      } else {
+        timer.endedBy = seq;
+        this.#timers.delete(name);
+        changed.push(name);
+      }
+    }
+  }
+
+  /** Returns the name that the entry is about. */
+  #apply(entry: Entry): string | undefined {
+    const { kind, name, seq, wake_at: wakeAt } = entry;
+    if (kind === "ended") return this.#endChild(entry);
+    if (kind === "message" && entry.topic) {
+      this.messages.set(seq, { topic: entry.topic, value: valueOf(entry) });
+      this.#untaken.set(entry.topic, (this.#untaken.get(entry.topic) ?? new Set<number>()).add(seq));
+    } else if (kind === "forget" && typeof entry.floor === "number") {
+      this.#beginAnew(entry);
+    } else if (kind === "forget") {
+      for (const name of entry.names ?? []) this.#forget(name);
+      if (typeof entry.from !== "number") return undefined;
+      for (const [name, step] of this.steps) if (step.seq >= entry.from) this.#forget(name);
+    } else if (!name) {
+      if (kind === "error") [this.isBegun, this.misuses] = [true, this.misuses + 1];
+    } else if (kind === "result") {
+      return this.#store(name, entry, { kind, value: valueOf(entry), of: entry.of ?? undefined });
+    } else if ((kind === "error" || kind === "sleep") && typeof wakeAt === "number") {
+      return this.#store(name, entry, { kind: kind === "error" ? "backoff" : kind, wakeAt });
+    } else if (kind === "error") {
+      return this.#store(name, entry, { kind: "failed", failure: failureOf(entry) });
+    } else if (kind === "spawn" && !entry.undoes) {
+      return this.#store(name, entry, { kind: "child", id: entry.child_id! });
+    } else if (kind === "spawn" && this.steps.get(name)?.seq === entry.undoes) {
+      // A step whose undo has started runs again.
+      this.#forget(name);
+    }
+    return undefined;
+  }
+
+  #store(name: string, { seq, kind }: Entry, stored: Stored): string {
+    const errors = (this.#remove(name)?.errors ?? 0) + Number(kind === "error");
+    const step: Step = Object.assign(stored, { seq, errors });
+    if (step.kind === "result" && step.of) this.#untaken.get(this.messages.get(step.of)?.topic ?? "")?.delete(step.of);
+    if (step.kind === "child") this.#spawns.set(seq, name);
+    if (step.kind === "sleep" || step.kind === "backoff") {
+      this.#timers.set(name, step);
+      this.#earliest = Math.min(this.#earliest, step.wakeAt);
+    }
+    [this.isBegun, this.misuses] = [true, 0];
+    this.steps.set(name, step);
+    return name;
+  }
+
+  #remove(name: string): Step | undefined {
+    const step = this.steps.get(name);
+    if (!step) return undefined;
+    this.steps.delete(name);
+    this.#spawns.delete(step.seq);
+    this.#timers.delete(name);
+    return step;
+  }
+
+  /** Makes a step run again. A result gives up its key and its message. */
+  #forget(name: string): void {
+    const step = this.#remove(name);
+    if (step?.kind !== "result") return;
+    this.#forgotten.set(name, step.seq);
+    const topic = step.of && this.messages.get(step.of)?.topic;
+    if (topic) this.#untaken.set(topic, new Set([...this.#untaken.get(topic)!, step.of!].sort((a, b) => a - b)));
+  }
+
+  #endChild(entry: Entry): string | undefined {
+    const name = this.#spawns.get(entry.of ?? 0);
+    if (name === undefined) return undefined;
+    this.#spawns.delete(entry.of!);
+    const end = entry.outcome === "completed" ? { value: valueOf(entry) } : { failure: failureOf(entry) };
+    if (entry.by_parent) this.#forget(name);
+    else Object.assign(this.steps.get(name)!, end, { endedBy: entry.seq });
+    return name;
+  }
+
+  /** Keeps only the untaken messages. */
+  #beginAnew(entry: Entry): void {
+    for (const map of [this.steps, this.#forgotten, this.#spawns, this.#timers]) map.clear();
+    [this.isBegun, this.misuses, this.#restart, this.carried] = [true, 0, entry.seq, valueOf(entry)];
+    this.bytes = ENTRY_BYTES + (this.carried?.length ?? 0);
+    for (const [seq, { topic, value }] of this.messages) {
+      if (this.#untaken.get(topic)?.has(seq)) this.bytes += ENTRY_BYTES + (value?.length ?? 0);
+      else this.messages.delete(seq);
+    }
+    for (const [topic, seqs] of this.#untaken) if (seqs.size === 0) this.#untaken.delete(topic);
+  }
+}

@@ -1,0 +1,187 @@
+// The steps that a handler calls.
+import type { Plain, Schema } from "../core/codec.js";
+import { refuseUnknown } from "../core/errors.js";
+import type { TaskLike } from "../core/task.js";
+import type { Duration } from "../core/time.js";
+import type { Database } from "../database/drivers.js";
+import { outcomeOf } from "../worker/outcome.js";
+import { all, spawn, type Spawned, type Spawning, type SpawnOptions } from "./children.js";
+import { type Branch, cause, Choice, sleep, type Won } from "./choice.js";
+import { encodeValue, resultEntry, run, type RunOptions, type Step } from "./run.js";
+import { Site } from "./site.js";
+import type { State } from "./state.js";
+import { transact } from "./transact.js";
+import { type Resumed, type Wait, waitFor } from "./wait.js";
+
+/** A text, or a text and ids: `["page", 7]` is `page/7`. A run may use each name once. */
+export type StepName = string | readonly [string, ...(string | number | bigint)[]];
+
+/** The name of a step whose value JSON can carry. For any other value, the compiler shows this text. */
+type JsonStep<T> = [T] extends [Plain<T>] ? StepName : "this step's value is not JSON: give it a `returns` schema";
+
+type Typed<T> = RunOptions<T> & { returns: Schema<T> };
+type Untyped<T> = Omit<RunOptions<T>, "returns">;
+
+/**
+ * Each run of a handler starts at its first line, and a step whose name is stored returns at once.
+ * When all branches wait, the run parks: its slot is free, and its promises never settle.
+ */
+export class Steps {
+  readonly #state: State;
+  readonly #prefix: string;
+
+  constructor(state: State, prefix = "") {
+    this.#state = state;
+    this.#prefix = prefix;
+  }
+
+  /**
+   * Returns the stored value of this name. Without one, calls `body` and returns once its value is durable.
+   * A body runs at least once, and is retried three times. Its final error is a `StepFailed`.
+   */
+  run<T>(name: StepName, body: (step: Step) => NoInfer<T> | PromiseLike<NoInfer<T>>, options: Typed<T>): Promise<T>;
+  run<T>(name: JsonStep<T>, body: (step: Step) => T | PromiseLike<T>, options?: Untyped<T>): Promise<T>;
+  run<T>(name: StepName, body: (step: Step) => unknown, options: RunOptions<T> = {}): Promise<T> {
+    const site = this.#site(name).claim();
+    if (typeof body !== "function") site.misuse("its body must be a function, as in () => work()");
+    return site.watch(
+      run(site, options, async ({ step }) => resultEntry(site, encodeValue(await body(step)), options)),
+    );
+  }
+
+  /** As `run`, in a transaction of the application's database. The body's changes commit exactly once. */
+  transact<Tx, T>(
+    name: StepName,
+    db: Database<Tx>,
+    body: (tx: Tx, step: Step) => NoInfer<T> | PromiseLike<NoInfer<T>>,
+    options: Typed<T>,
+  ): Promise<T>;
+  transact<Tx, T>(
+    name: JsonStep<T>,
+    db: Database<Tx>,
+    body: (tx: Tx, step: Step) => T | PromiseLike<T>,
+    options?: Untyped<T>,
+  ): Promise<T>;
+  transact<Tx, T>(
+    name: StepName,
+    db: Database<Tx>,
+    body: (tx: Tx, step: Step) => unknown,
+    options: RunOptions<T> = {},
+  ) {
+    const site = this.#site(name).claim();
+    return site.watch(run(site, options, (next) => transact(site, next, db, body, options)));
+  }
+
+  /** Sleeps for a time or until a time, on the server's clock. */
+  sleep(name: StepName, when: Duration | Date): Promise<void> {
+    const site = this.#site(name).claim();
+    return site.watch(sleep(site, when));
+  }
+
+  /** Creates a child, exactly once, and returns its result. */
+  call<Sent, Out>(
+    name: StepName,
+    task: TaskLike<Sent, Out>,
+    payload: NoInfer<Sent>,
+    options?: SpawnOptions,
+  ): Promise<Out> {
+    return spawn(this.#site(name).claim(), task, payload, options ?? {}).result();
+  }
+
+  /** Creates a child, exactly once, also if nobody awaits it. An end without success cancels open children. */
+  spawn<Sent, Out>(
+    name: StepName,
+    task: TaskLike<Sent, Out>,
+    payload: NoInfer<Sent>,
+    options?: SpawnOptions,
+  ): Spawning<Out> {
+    return spawn(this.#site(name).claim(), task, payload, options ?? {});
+  }
+
+  /** Waits for every child, and returns their results in order. It throws the first failure, with the rest in `others`. */
+  all<const Children extends readonly Spawned[]>(
+    children: Children,
+  ): Promise<{ -readonly [At in keyof Children]: Children[At] extends Spawned<infer Out> ? Out : never }>;
+  all(children: readonly Spawned[]): Promise<unknown[]> {
+    const site = this.#site("all");
+    return site.watch(all(site, children));
+  }
+
+  /** Takes the oldest untaken message of a topic, which may have come before this call. After `timeout` there is none. */
+  receive<T = unknown>(
+    name: StepName,
+    topic: string,
+    options?: { returns?: Schema<T>; timeout?: undefined },
+  ): Promise<T>;
+  receive<T = unknown>(
+    name: StepName,
+    topic: string,
+    options: { returns?: Schema<T>; timeout?: Duration | Date },
+  ): Promise<T | undefined>;
+  receive<T>(name: StepName, topic: string, options: { returns?: Schema<T>; timeout?: Duration | Date } = {}) {
+    const [site, { returns, timeout, ...rest }] = [this.#site(name).claim(), options];
+    refuseUnknown(rest, "receive");
+    const branches = {
+      message: this.message(topic, returns),
+      ...(timeout !== undefined && { timeout: this.timer(timeout) }),
+    };
+    return site.watch(new Choice(site, branches).make().then(({ value }) => value));
+  }
+
+  /** Waits for the first of several branches, and stores the choice. Other children run on, and other messages stay. */
+  first<Branches extends Record<string, Branch>>(name: StepName, branches: Branches): Promise<Won<Branches>> {
+    const site = this.#site(name).claim();
+    return site.watch(new Choice(site, branches).make()) as Promise<Won<Branches>>;
+  }
+
+  /** A branch of `first` that takes the oldest untaken message of a topic. */
+  message<T = unknown>(topic: string, schema?: Schema<T>): Branch<T> {
+    return { [cause]: { kind: "message", name: topic, schema } };
+  }
+
+  /** A branch of `first` that ends after a time or at a time. */
+  timer(when: Duration | Date): Branch<undefined> {
+    return { [cause]: { kind: "sleep", when } };
+  }
+
+  /** Suspends the execution for votes or signals, and stores the outcome. No other wait may stand beside it. */
+  wait(name: StepName, wait: Wait): Promise<Resumed> {
+    const site = this.#site(name).claim();
+    if (!wait?.rules) site.misuse("give it a wait, such as Wait.approval()");
+    return site.watch(waitFor(site, wait));
+  }
+
+  /** Returns steps whose names begin with `id` and a slash, for a loop or a shared function. */
+  scope(id: string | number | bigint): Steps {
+    return new Steps(this.#state, `${this.#prefix}${id}/`);
+  }
+
+  /** Returns the value of the last `restart`, or `initial` before the first. */
+  carried<T>(initial: T, options?: { returns?: Schema<T> }): Promise<T> {
+    const [site, { carried }] = [this.#site("carried"), this.#state.journal];
+    if (carried === undefined) return Promise.resolve(initial);
+    return site.watch(site.decode(carried, options?.returns, "keep the schema readable for earlier restarts"));
+  }
+
+  /** Runs the handler again with an empty journal, and this value as `carried`. Untaken messages stay. */
+  restart(value: unknown = null): Promise<never> {
+    const site = this.#site("restart");
+    try {
+      return site.end({ type: "restart", value: encodeValue(value) });
+    } catch (error) {
+      return site.end(outcomeOf(this.#state.lease, error));
+    }
+  }
+
+  /** Only the methods above may call this, so that the third frame is the handler's. */
+  #site(name: StepName): Site {
+    const limit = Error.stackTraceLimit;
+    Error.stackTraceLimit = 3;
+    const caller = new Error();
+    Error.stackTraceLimit = limit;
+    const site = new Site(this.#state, this.#prefix + (Array.isArray(name) ? name.join("/") : String(name)), caller);
+    const isPart = (part: unknown) => ["string", "number", "bigint"].includes(typeof part);
+    if (![name].flat().every(isPart)) site.misuse("a name is a text, or a list of texts and numbers");
+    return site.checkPlace();
+  }
+}

@@ -1,0 +1,240 @@
+// Suspends an execution for votes or signals, and stores the outcome as a step.
+import type { Wire } from "../api/types.js";
+import { fromBase64, utf8 } from "../core/codec.js";
+import { isOutage, isRefused, messageOf, Permanent, Refused, refuseUnknown, Transient } from "../core/errors.js";
+import { type Duration, timeOf, toMs } from "../core/time.js";
+import type { Lease } from "../worker/lease.js";
+import { attempt, encodeValue, repeat, resultEntry, type Try } from "./run.js";
+import type { Site } from "./site.js";
+import type { Body } from "./state.js";
+
+/** What a sender needs for `POST /v1/executions/{id}/signal`. */
+export interface Waitpoint {
+  executionId: string;
+  id: string;
+  key: string;
+  token: string;
+}
+
+export interface WaitRules {
+  timeout?: Duration | Date;
+  /** What the timeout does. By default the handler goes on, with `isTimedOut`. */
+  onTimeout?: "resume" | "fail" | "cancel" | "expire" | "escalate";
+  /** Only signals of this name count. */
+  named?: string;
+  /** Tells the senders, once for each wait that begins. If it throws, the wait begins anew. */
+  notify?: (waitpoints: Waitpoint[]) => unknown;
+}
+
+/** A wait for people or other services. */
+export interface Wait {
+  readonly reason: string;
+  /** So many of these waitpoints, or without them so many senders at the step's own. */
+  readonly count?: { n: number; keys?: readonly string[] };
+  readonly rules: WaitRules;
+}
+
+function wait(reason: string, rules: WaitRules = {}, count?: Wait["count"]): Wait {
+  const { timeout, onTimeout, named, notify, ...rest } = rules;
+  refuseUnknown(rest, "A wait");
+  if (!(timeout instanceof Date)) toMs(timeout, "timeout");
+  return { reason, count, rules };
+}
+
+const SIGNAL = "waiting_for_signal";
+const APPROVAL = "waiting_for_approval";
+const OPERATOR = "waiting_for_operator_review";
+
+export const Wait = {
+  /** For the first vote, whatever it says. Its key is the step's name. */
+  approval: (rules?: WaitRules): Wait => wait(APPROVAL, rules),
+  /** For the approval of `n` of these approvers. Each has a key of their own. */
+  quorum: (n: number, approvers: readonly string[], rules?: WaitRules): Wait =>
+    wait(APPROVAL, { named: "approved", ...rules }, { n, keys: approvers }),
+  /** For one signal. Its key is the step's name. */
+  signal: (rules?: WaitRules): Wait => wait(SIGNAL, rules),
+  /** For the answer of another service. */
+  callback: (rules?: WaitRules): Wait => wait("waiting_for_callback", rules),
+  /** For a signal to `n` of these keys. */
+  someOf: (n: number, keys: readonly string[], rules?: WaitRules): Wait => wait(SIGNAL, rules, { n, keys }),
+  /** For signals of `n` different senders. */
+  sources: (n: number, rules?: WaitRules): Wait => wait(SIGNAL, rules, { n }),
+  /** Until an operator resumes the execution. */
+  operator: (rules?: WaitRules): Wait => wait(OPERATOR, rules),
+};
+
+/** A signal that has counted. */
+export interface Signal {
+  key: string;
+  name: string;
+  /** The sender. */
+  by: string;
+  acceptedAt: Date;
+  payload?: Uint8Array;
+  /** Reads the payload as JSON. */
+  json(): unknown;
+}
+
+export interface Resumed {
+  /** `overridden` means that an operator has resumed it. */
+  how: "satisfied" | "timed_out" | "overridden";
+  /** True if the wait is satisfied, and every vote that counted approves. */
+  isApproved: boolean;
+  isTimedOut: boolean;
+  signals: Signal[];
+}
+
+/** The stored form, which every SDK shares. */
+interface Kept {
+  how: Resumed["how"];
+  signals: { key: string; name: string; source_identity: string; accepted_at: number; payload?: string | number[] }[];
+}
+
+export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
+  const { state, name } = site;
+  const { lease } = state;
+  const once = async (first: Try) => {
+    const pointer = first.step.key();
+    const last = lease.task.suspension ? Promise.resolve(lease.task.suspension) : lastSuspension(lease);
+    const isKnown = await last.then(
+      (last) => keep(last, pointer) !== undefined,
+      () => true, // The try fails with the error.
+    );
+    let { body } = first;
+    if (!isKnown) {
+      state.endBody(body);
+      body = await site.until<Body>(() => {
+        if (!state.maySuspend) return { need: "suspension", step: name };
+        state.maySuspend = false;
+        return { value: state.beginBody() };
+      });
+    }
+    return attempt(site, { ...first, body }, {}, async () => {
+      const kept = keep(await (isKnown ? last : suspend(site, wait, pointer)), pointer);
+      if (!kept) throw new Transient("the signals that ended the wait are gone", { category: "wait_refused" });
+      return resultEntry(site, encodeValue(kept), {});
+    });
+  };
+  const kept = await repeat<Kept | null>(site, undefined, once);
+  if (!Array.isArray(kept?.signals)) {
+    site.misuse("the stored value is not that of a wait; give the changed step a new name");
+    return site.end();
+  }
+  const signals = kept.signals.map(({ key, name, source_identity, accepted_at, payload: stored }): Signal => {
+    const payload = typeof stored === "string" ? utf8(stored) : stored && Uint8Array.from(stored);
+    const json = (): unknown => JSON.parse(new TextDecoder().decode(payload) || "null");
+    return { key, name, by: source_identity, acceptedAt: new Date(accepted_at), payload, json };
+  });
+  const isApproved = kept.how === "satisfied" && signals.every((signal) => signal.name === "approved");
+  return { how: kept.how, isApproved, isTimedOut: kept.how === "timed_out", signals };
+}
+
+function lastSuspension(lease: Lease): Promise<Wire["SuspensionAnswer"] | undefined> {
+  return lease.call("read_suspension", {}).catch((error: unknown) => {
+    if (!isRefused(error, "suspension_not_found")) throw error;
+    return undefined;
+  });
+}
+
+/** Returns the outcome of the last suspension, if this step has begun it and it has ended by a resume. */
+function keep(last: Wire["SuspensionAnswer"] | undefined, pointer: string): Kept | undefined {
+  if (last?.continuation_metadata_pointer !== pointer || !last.closed) return undefined;
+  const { reason, resume_trigger } = last.closed;
+  const isSatisfied = typeof last.satisfied_at === "number";
+  // That trigger is the worker's own: nobody could be told of the wait.
+  const isResumed = reason === "resumed" && (isSatisfied || resume_trigger !== "auto_resume");
+  if (!isResumed && reason !== "timed_out_auto_resume") return undefined;
+  const signals = last.signals.filter((signal) => signal.signal_name !== "__timeout__");
+  return {
+    how: !isResumed ? "timed_out" : isSatisfied ? "satisfied" : "overridden",
+    signals: signals.map((signal) => {
+      const data = typeof signal.payload === "string" ? fromBase64(signal.payload) : undefined;
+      const text = data && Buffer.from(data).toString();
+      return {
+        key: signal.waitpoint_key ?? "",
+        name: signal.signal_name,
+        category: signal.signal_category,
+        source_type: signal.source_type,
+        source_identity: signal.source_identity,
+        correlation_id: signal.correlation_id ?? undefined,
+        accepted_at: signal.accepted_at,
+        payload: data && (Buffer.from(text!).equals(data) ? text : [...data]),
+      };
+    }),
+  };
+}
+
+function conditionOf({ reason, count, rules }: Wait, step: string): Wire["Condition"] {
+  const matcher = rules.named === undefined ? undefined : { by_name: rules.named };
+  if (reason === OPERATOR) return "operator_only";
+  if (!count) return { single: { waitpoint_key: step, matcher: matcher ?? "wildcard" } };
+  const count_kind = count.keys ? "distinct_waitpoints" : "distinct_sources";
+  return { composite: { kind: "count", n: count.n, count_kind, matcher, waitpoints: [...(count.keys ?? [step])] } };
+}
+
+/** Suspends the execution and ends the run. If earlier signals satisfy the wait, it returns the suspension instead. */
+async function suspend(
+  { state, name }: Site,
+  wait: Wait,
+  pointer: string,
+): Promise<Wire["SuspensionAnswer"] | undefined> {
+  const [{ lease }, { handle, id: executionId }] = [state, state.lease.task];
+  const { timeout, onTimeout = "resume", notify } = wait.rules;
+  const keys = wait.count?.keys ?? [name];
+  const timeout_at = timeout && (await timeOf(timeout, "timeout", () => lease.repeat(lease.host.connection.now)));
+  // A lone waitpoint can be announced before the suspension, so nobody waits for an answer that nobody was asked for.
+  const pending = notify && keys.length === 1 ? await announce(lease, keys[0]!, notify) : undefined;
+  const fresh = keys.map((waitpoint_key) => ({ fresh: { waitpoint_key, waitpoint_id: crypto.randomUUID() } }));
+  const suspension_id = crypto.randomUUID();
+  await lease.frames.settle();
+  lease.isParking = state.isFrozen = true;
+  const answer = await lease
+    .call("suspend", {
+      ...{ handle, suspension_id, idempotency_key: suspension_id, continuation_metadata_pointer: pointer },
+      waitpoints: pending ? [{ use_pending: { waitpoint_id: pending } }] : fresh,
+      resume_condition: conditionOf(wait, name),
+      reason_code: wait.reason,
+      timeout_at,
+      timeout_behavior: timeout && (onTimeout === "resume" ? "auto_resume_with_timeout_signal" : onTimeout),
+    })
+    .catch(refused)
+    .finally(() => (lease.isParking = state.isFrozen = false));
+  if (!("Suspended" in answer)) return lastSuspension(lease);
+  state.stop = { type: "parked" };
+  if (notify && !pending) {
+    const waitpoints = [answer.Suspended, ...answer.Suspended.additional_waitpoints].map((issued) => {
+      return { executionId, id: issued.waitpoint_id, key: issued.waitpoint_key, token: issued.waitpoint_token };
+    });
+    try {
+      await notify(waitpoints);
+    } catch (error) {
+      lease.log.warn(
+        `Nobody could be told of the wait ${JSON.stringify(name)}, so it begins anew: ${messageOf(error)}`,
+      );
+      await lease.call("resume_execution", { trigger_type: "auto_resume", resume_delay_ms: 5000 }).catch((error) => {
+        if (!isRefused(error, "execution_not_suspended")) lease.log.error(`It stays suspended: ${messageOf(error)}`);
+      });
+    }
+  }
+  lease.lose("parked");
+  throw lease.signal.reason;
+}
+
+/** Creates a waitpoint, tells its senders and returns its id. */
+async function announce(lease: Lease, key: string, notify: NonNullable<WaitRules["notify"]>): Promise<string> {
+  const args = { handle: lease.task.handle, waitpoint_key: key, expires_in_ms: 3_600_000 };
+  const { waitpoint_id: id, waitpoint_token: token } = (await lease.call("create_waitpoint", args).catch(refused))
+    .Created;
+  try {
+    await notify([{ executionId: lease.task.id, id, key, token }]);
+  } catch (error) {
+    await lease.call("close_waitpoint", { waitpoint_id: id, because: "abandonment" });
+    throw error;
+  }
+  return id;
+}
+
+function refused(error: unknown): never {
+  const Class = error instanceof Refused && !isOutage(error) ? Permanent : Transient;
+  throw new Class(messageOf(error), { category: "wait_refused" });
+}

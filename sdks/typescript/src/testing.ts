@@ -1,0 +1,152 @@
+// The package `leasehold/testing`: a real server for one test, whose clock skips time.
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { createInterface } from "node:readline";
+import { jsonOf, VERSION } from "./api/connection.js";
+import { findBinary, unusable } from "./binary.js";
+import { Client, link } from "./client/client.js";
+import { LeaseholdError, StillRunning } from "./core/errors.js";
+import type { Task } from "./core/task.js";
+import { deferred, type Duration, optional, timeOf, within } from "./core/time.js";
+import type { Handler, Registration } from "./worker/handle.js";
+import { Pool } from "./worker/pool.js";
+import { plan, registration, type Worker } from "./worker/worker.js";
+
+export interface EngineOptions {
+  /** The time at which its clock starts. The default is now. */
+  now?: Date;
+  /** A SQLite file in place of memory, as `within` needs. */
+  db?: string;
+}
+
+interface Advanced {
+  outcome: "reached" | "ended" | "stuck" | "busy" | "limit";
+  now_ms: number;
+  message: string;
+}
+
+/** The real time that handlers have before a skip gives up. */
+const PATIENCE_MS = 60_000;
+
+/** Starts `leasehold dev --test` on a free port. It ends with `stop`, with `await using`, or with this process. */
+export async function startEngine({ now, db }: EngineOptions = {}): Promise<Engine> {
+  const binary = findBinary();
+  const flags = [...(now ? ["--now-ms", String(now.getTime())] : []), ...(db ? [`--db=${db}`] : [])];
+  const server = spawn(binary, ["dev", "--test", ...flags]);
+  const ready = deferred<string>();
+  let log = "";
+  const collect = (chunk: Buffer) => void (log += chunk.toString());
+  server.stderr.on("data", collect);
+  server.on("error", (error) => ready.reject(unusable(binary, error)));
+  server.on("close", () => {
+    const isOld = /unrecognized subcommand|unexpected argument/.test(log);
+    const cause = isOld ? `is older than this SDK; use version ${VERSION}.` : `has not started: ${log.trim()}`;
+    ready.reject(new LeaseholdError(`The server ${binary} ${cause}`));
+  });
+  createInterface(server.stdout).once("line", ready.resolve);
+  const { url } = JSON.parse(await ready.promise) as { url: string };
+  server.stderr.off("data", collect).on("data", (chunk: Buffer) => process.stderr.write(chunk));
+  return new Engine(server, url);
+}
+
+class Engine implements AsyncDisposable {
+  /** Its `result` and `wait` skip time until the execution has ended. */
+  readonly client: Client;
+  readonly #server: ChildProcess;
+  readonly #pools: Pool[] = [];
+  readonly #stubs = new Map<string, Registration>();
+  readonly #misuse = deferred<never>();
+  /** A misuse that no call has thrown yet. */
+  #unseen?: Error;
+
+  constructor(
+    server: ChildProcess,
+    readonly url: string,
+  ) {
+    this.#server = server;
+    this.client = new Client({ url, token: "" });
+    this.client[link].skip = (id, timeoutMs) => this.#finish(id, timeoutMs);
+    void optional(this.#misuse.promise);
+  }
+
+  /** Starts a worker on this server. With `rerun`, a handler runs anew after each step, which exposes other effects. */
+  async start(worker: Worker, { rerun = false } = {}): Promise<void> {
+    const onMisuse = (reason: string) =>
+      this.#misuse.reject((this.#unseen = new LeaseholdError(`Misuse of ${reason}`)));
+    const pool = new Pool({
+      ...worker[plan],
+      connection: { url: this.url, token: "" },
+      handlers: new Map([...worker[plan].handlers, ...this.#stubs]),
+      testing: { rerun, onMisuse },
+    });
+    this.#pools.push(pool);
+    await pool.start();
+  }
+
+  /** Replaces or adds the handler of a task, in all workers of this engine. */
+  stub<In, Out>(task: Task<In, Out, unknown> | string, handler: Handler<In, NoInfer<Out>>): void {
+    const stub = registration(task, handler);
+    this.#stubs.set(stub.task.kind, stub);
+    for (const pool of this.#pools) pool.plan.handlers.set(stub.task.kind, stub);
+  }
+
+  /** Lets a time pass, or goes to a time, and returns once all that was due has happened. */
+  async advance(when: Duration | Date = { seconds: 0 }): Promise<void> {
+    const settled = await this.#advance({}, PATIENCE_MS);
+    const to_ms = await timeOf(when, "advance", () => Promise.resolve(settled.now_ms));
+    const { outcome, message } = settled.outcome === "busy" ? settled : await this.#advance({ to_ms }, PATIENCE_MS);
+    if (outcome !== "reached") throw new StillRunning(message);
+  }
+
+  async now(): Promise<Date> {
+    return new Date(await this.client[link].connection.now());
+  }
+
+  /** Stops the workers and the server. It throws a misuse that no call has thrown. */
+  async stop(): Promise<void> {
+    const server = this.#server;
+    await Promise.all(this.#pools.splice(0).map((pool) => pool.stop(0, true)));
+    if (server.exitCode === null && server.signalCode === null) {
+      server.stdin?.end();
+      if (!(await within(10_000, once(server, "exit")))) server.kill("SIGKILL");
+    }
+    const unseen = this.#unseen;
+    this.#unseen = undefined;
+    if (unseen) throw unseen;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  async #finish(id: string, timeoutMs = PATIENCE_MS): Promise<void> {
+    const { outcome, message } = await this.#advance({ until: id }, timeoutMs);
+    if (outcome === "ended") return;
+    const { summary, blockers } = await this.client.execution(id).explain();
+    throw new StillRunning([message, summary, ...blockers.map(({ detail }) => `- ${detail}`)].join("\n"));
+  }
+
+  /** Repeats the request while handlers are busy. A misuse or a failed worker ends it at once. */
+  async #advance(goal: { to_ms?: number; until?: string }, timeoutMs: number): Promise<Advanced> {
+    const [until, hangUp] = [performance.now() + timeoutMs, new AbortController()];
+    const failures = this.#pools.map((pool) => pool.done.then(() => this.#misuse.promise));
+    try {
+      for (;;) {
+        const waitMs = Math.ceil(Math.max(0, Math.min(10_000, until - performance.now())));
+        const lanes = [...new Set(this.#pools.flatMap((pool) => pool.offer.lanes))];
+        const body = JSON.stringify({ ...goal, lanes, wait_ms: waitMs });
+        const call = { method: "POST", path: "/v1/test/advance", body, waitMs, signal: hangUp.signal };
+        const sent = this.client[link].connection.send(call, jsonOf<Advanced>);
+        const answer = await Promise.race([this.#misuse.promise, ...failures, sent]);
+        if (answer.outcome !== "busy" || performance.now() >= until) return answer;
+      }
+    } catch (error) {
+      this.#unseen = undefined;
+      throw error;
+    } finally {
+      hangUp.abort();
+    }
+  }
+}
+
+export type { Engine };

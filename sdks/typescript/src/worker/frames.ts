@@ -1,0 +1,70 @@
+// Buffers the output of a run while one append is under way.
+import type { Wire } from "../api/types.js";
+import { checkSize, encode, sizeOf, toBase64 } from "../core/codec.js";
+import { type Deferred, deferred, nextTurn } from "../core/time.js";
+import type { Lease } from "./lease.js";
+
+const FRAME_BYTES_MAX = 64 << 10;
+const APPEND_BYTES_MAX = 128 << 10;
+const APPEND_FRAMES_MAX = 256;
+
+export class Frames {
+  #buffer: { frame: Wire["Frame"]; size: number; room?: Deferred<void> }[] = [];
+  #sending?: Promise<void>;
+  #sequence = 0;
+  #failure?: Error;
+
+  constructor(private readonly lease: Lease) {}
+
+  /** Resolves once the frame has room in the buffer. */
+  add(data: unknown, mode?: Wire["StreamMode"]): Promise<void> {
+    const content = typeof data === "string" ? data.toWellFormed() : (encode(data, "the frame") ?? "");
+    const size = sizeOf(content);
+    checkSize("the frame", size, FRAME_BYTES_MAX);
+    if (this.lease.isLost) return Promise.reject(this.lease.signal.reason as Error);
+    if (this.#failure) return Promise.reject(this.#failure);
+    const frame: Wire["Frame"] =
+      typeof content === "string"
+        ? { payload: content, mode }
+        : { payload: toBase64(content), encoding: "base64", mode };
+    const room = this.#buffer.length >= APPEND_FRAMES_MAX ? deferred() : undefined;
+    this.#buffer.push({ frame, size, room });
+    this.#sending ??= this.#send();
+    return room?.promise ?? Promise.resolve();
+  }
+
+  /** Waits until the frames so far are durable. It throws a failed append once, and later frames may follow. */
+  async flush(): Promise<void> {
+    await this.#sending;
+    const failure = this.#failure;
+    this.#failure = undefined;
+    if (failure) throw failure;
+  }
+
+  /** As `flush`, where a failed append can no longer fail anything. */
+  settle(): Promise<void> {
+    return this.flush().catch((error: Error) => {
+      if (!this.lease.isLost) this.lease.log.warn(`Frames are lost: ${error.message}`);
+    });
+  }
+
+  async #send(): Promise<void> {
+    await nextTurn();
+    while (this.#buffer.length > 0) {
+      let bytes = 0;
+      const end = this.#buffer.findIndex(
+        ({ size }, at) => at === APPEND_FRAMES_MAX || (bytes += size) > APPEND_BYTES_MAX,
+      );
+      const taken = this.#buffer.splice(0, end < 0 ? Infinity : end);
+      for (const { room } of taken) room?.resolve();
+      const append = { handle: this.lease.task.handle, sequence: ++this.#sequence };
+      try {
+        await this.lease.call("append_frame", { ...append, frames: taken.map(({ frame }) => frame) });
+      } catch (error) {
+        this.#failure = error as Error;
+        for (const { room } of this.#buffer.splice(0)) room?.reject(error);
+      }
+    }
+    this.#sending = undefined;
+  }
+}

@@ -1,0 +1,109 @@
+// Runs the handler of one task, and turns its end into an outcome.
+import { checkSize, decode, encode, type Encoded, fromBase64, sizeOf } from "../core/codec.js";
+import { messageOf, Permanent } from "../core/errors.js";
+import type { Task } from "../core/task.js";
+import { inSpan, linksTo } from "../core/telemetry.js";
+import type { Cache } from "../steps/cache.js";
+import { drive, type Testing } from "../steps/driver.js";
+import { Steps } from "../steps/steps.js";
+import { Context } from "./context.js";
+import type { Lease } from "./lease.js";
+import { failure, LEAVE, type Outcome, outcomeOf, postpone } from "./outcome.js";
+
+export type Handler<In, Out> = (payload: In, steps: Steps, ctx: Context) => Out | Promise<Out>;
+
+/** Wraps each run. When the run parks, `next` never settles. */
+export type Middleware = (ctx: Context, next: () => Promise<unknown>) => Promise<unknown>;
+
+export interface Registration {
+  task: Task<unknown, unknown, unknown>;
+  handler: Handler<unknown, unknown>;
+  takesSteps: boolean;
+}
+
+export interface Deployment {
+  handlers: Map<string, Registration>;
+  middleware: Middleware[];
+  testing?: Testing;
+}
+
+/** The age up to which a task of an unknown kind is given back, because a newer worker may be starting. */
+const UNKNOWN_AGE_MS = 600_000;
+
+const NO_STEPS = new Proxy({} as Steps, {
+  get(_, member) {
+    if (typeof member !== "string" || !Object.hasOwn(Steps.prototype, member)) return undefined;
+    throw new Permanent("this handler takes no steps; declare its second parameter", { category: "step_misused" });
+  },
+});
+
+export function handle(lease: Lease, deployment: Deployment, cache: Cache): Promise<Outcome> {
+  const { id, execution_kind: kind, attempt_index, trace_context } = lease.task;
+  // Days may lie between the submit and the run, so that span is a link and no parent.
+  const attributes = { execution_id: id, kind, attempt: attempt_index };
+  const options = () => ({ root: true, attributes, links: linksTo(trace_context) });
+  return inSpan(lease.host.telemetry, "run", options, async (fail) => {
+    const outcome = await dispatch(lease, deployment, cache);
+    if (outcome.type === "fail") fail?.(outcome.reason);
+    return outcome;
+  });
+}
+
+async function dispatch(lease: Lease, deployment: Deployment, cache: Cache): Promise<Outcome> {
+  const { execution_kind: kind, steps, created_at } = lease.task;
+  const registration = deployment.handlers.get(kind);
+  const lacks = `this worker has no handler for ${JSON.stringify(kind)}`;
+  if (registration?.takesSteps && !steps) {
+    return postpone(lease, "the server is too old for steps; upgrade all its nodes, and run `leasehold migrate`");
+  }
+  if (registration?.takesSteps || steps?.length) {
+    let journal;
+    try {
+      journal = await cache.load(lease);
+    } catch (error) {
+      return lease.isLost ? LEAVE : postpone(lease, `its journal cannot be read: ${messageOf(error)}`);
+    }
+    if (registration?.takesSteps) {
+      const start = (steps: Steps) => invoke(lease, registration, deployment.middleware, steps);
+      return drive(lease, journal, cache, start, deployment.testing);
+    }
+    if (journal.isBegun) {
+      cache.put(lease, journal);
+      return postpone(lease, `it has steps, but ${lacks} that takes steps`);
+    }
+  }
+  if (!registration) {
+    const isYoung = lease.now() - created_at < UNKNOWN_AGE_MS;
+    return isYoung ? postpone(lease, lacks) : failure(lacks, "runtime_no_handler", true);
+  }
+  try {
+    return { type: "complete", result: await invoke(lease, registration, deployment.middleware, NO_STEPS) };
+  } catch (error) {
+    return outcomeOf(lease, error);
+  }
+}
+
+async function invoke(
+  lease: Lease,
+  { task, handler }: Registration,
+  chain: Middleware[],
+  steps: Steps,
+): Promise<Encoded> {
+  const payload = await decode(fromBase64(lease.task.payload), task.input, "the payload").catch((error: unknown) => {
+    throw new Permanent(messageOf(error), { category: "extractor_payload_decode" });
+  });
+  const ctx = new Context(lease);
+  const from = async (at: number): Promise<unknown> => {
+    return await (at < chain.length ? chain[at]!(ctx, () => from(at + 1)) : handler(payload, steps, ctx));
+  };
+  const value = await from(0);
+  await lease.frames.flush();
+  try {
+    const result = encode(value, "the result");
+    checkSize("the result", sizeOf(result), 1 << 20);
+    if (task.output) await decode(result, task.output, "the result");
+    return result;
+  } catch (error) {
+    throw new Permanent(messageOf(error), { category: "handler_result" });
+  }
+}

@@ -1,0 +1,109 @@
+// One claimed task: its cancellation, and the calls under its lease.
+import type { Connection } from "../api/connection.js";
+import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
+import { isOutage, isRefused, Refused } from "../core/errors.js";
+import type { Telemetry } from "../core/telemetry.js";
+import { backoffMs, pause } from "../core/time.js";
+import { Frames } from "./frames.js";
+import { type Logger, prefixed } from "./log.js";
+import type { Outbox, Outgoing } from "./outbox.js";
+
+export type Assignment = Wire["AssignmentView"];
+
+/** Why a handler should stop. */
+export type CancelReason = "cancelled" | "timeout" | "lease_lost" | "parked" | "shutdown";
+
+/** What the leases of one worker share. */
+export interface Host {
+  readonly connection: Connection;
+  readonly outbox: Outbox;
+  readonly logger: Logger;
+  readonly telemetry?: Telemetry;
+  /** True once no further step may start. */
+  readonly isStopping: boolean;
+}
+
+const LOST = "stale_lease lease_expired lease_revoked execution_not_active execution_not_found".split(" ");
+export const LOST_CODES = [...LOST, "stale_owner_cannot_append", "stream_closed"];
+
+export function isStoreFull(error: unknown): boolean {
+  return isRefused(error, "resource_exhausted") && error.details?.subject === "store";
+}
+
+export class Lease {
+  reason?: CancelReason;
+  /** The moment of the cancellation, on the monotonic clock. */
+  cancelledAt = Infinity;
+  isLost = false;
+  /** True while a call is under way that may end the lease on purpose. */
+  isParking = false;
+  readonly frames = new Frames(this);
+  readonly #claimedAt = performance.now();
+  #controller?: AbortController;
+
+  constructor(
+    readonly host: Host,
+    readonly task: Assignment,
+  ) {}
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.reason) this.#controller.abort(new DOMException(`The handler must stop: ${this.reason}`, "AbortError"));
+    return this.#controller.signal;
+  }
+
+  get log(): Logger {
+    return prefixed(this.host.logger, `${this.task.execution_kind} ${this.task.id} attempt ${this.task.attempt_index}`);
+  }
+
+  /** Returns the server's time, roughly. */
+  now(): number {
+    const { lease_expires_at, lease_ttl_ms } = this.task;
+    const claimedAt = lease_expires_at ? lease_expires_at - lease_ttl_ms : Date.now();
+    return claimedAt + Math.floor(performance.now() - this.#claimedAt);
+  }
+
+  /** Asks the handler to stop. The first reason stays. */
+  cancel(reason: CancelReason): void {
+    if (this.reason) return;
+    [this.reason, this.cancelledAt] = [reason, performance.now()];
+    if (this.#controller) void this.signal;
+  }
+
+  lose(reason: CancelReason): void {
+    this.isLost = true;
+    this.cancel(reason);
+  }
+
+  /** Notes a refusal that says that the lease is gone. */
+  learn({ code, details }: { code: string; details?: Record<string, unknown> }): void {
+    if (!LOST_CODES.includes(code)) return;
+    const end = details?.terminal_outcome;
+    this.lose(end === "cancelled" ? end : end === "expired" ? "timeout" : this.isParking ? "parked" : "lease_lost");
+  }
+
+  /** Repeats a call during an outage, and once more after the lease is gone: an earlier try may have ended it. */
+  async repeat<T>(call: () => Promise<T>): Promise<T> {
+    for (let failures = 0; ; failures++) {
+      const isLast = this.isLost;
+      try {
+        return await call();
+      } catch (error) {
+        if (error instanceof Refused) this.learn(error);
+        if (isLast || !isOutage(error) || isStoreFull(error)) throw error;
+      }
+      await pause(backoffMs(failures));
+    }
+  }
+
+  /** Calls an operation of this execution. The arguments must make a repeat safe. */
+  call<Name extends Operation>(name: Name, args: Omit<Arguments<Name>, "execution_id">): Promise<Answer<Name>> {
+    const all = { ...args, execution_id: this.task.id } as Arguments<Name>;
+    return this.repeat(() => this.host.connection.call(name, all, { repeatable: true }));
+  }
+
+  /** Sends a call that may share its request with others. */
+  post(operation: Outgoing["operation"], body: string): Promise<unknown> {
+    return this.repeat(() => this.host.outbox.add({ operation, id: this.task.id, body: () => body }));
+  }
+}

@@ -1,0 +1,19 @@
+// The log of a worker.
+
+/** The methods that `console`, pino and winston share. */
+export interface Logger {
+  info(message: string, ...details: unknown[]): void;
+  warn(message: string, ...details: unknown[]): void;
+  error(message: string, ...details: unknown[]): void;
+}
+
+const toStderr = (message: string, ...details: unknown[]) => console.error("%s", `leasehold: ${message}`, ...details);
+
+export const stderr: Logger = { info: toStderr, warn: toStderr, error: toStderr };
+
+export function prefixed(logger: Logger, prefix: string): Logger {
+  const at = (level: keyof Logger) => {
+    return (message: string, ...details: unknown[]) => logger[level](`[${prefix}] ${message}`, ...details);
+  };
+  return { info: at("info"), warn: at("warn"), error: at("error") };
+}

@@ -1,0 +1,98 @@
+// The ways in which a run ends, and their reports.
+import { type Encoded, fitted, sizeOf, withValue } from "../core/codec.js";
+import { Delay, isDenied, isOutage, messageOf, Permanent, Transient } from "../core/errors.js";
+import { builtin } from "../core/node.js";
+import type { Lease } from "./lease.js";
+
+export interface Failure {
+  type: "fail";
+  reason: string;
+  category: string;
+  isPermanent: boolean;
+}
+
+export type Outcome =
+  | { type: "complete"; result: Encoded }
+  | Failure
+  | { type: "delay"; until: number }
+  /** Gives the task back, which uses no retry. */
+  | { type: "leave"; isStarted?: false }
+  /** The lease has ended with a park or a suspension. */
+  | { type: "parked" };
+
+export const LEAVE = { type: "leave" } as const;
+
+export function failure(reason: string, category: string, isPermanent: boolean): Failure {
+  return { type: "fail", reason: fitted(reason, 4096), category: fitted(category, 256), isPermanent };
+}
+
+/** Reads what a handler or a body has thrown. Once it was asked to stop, its error must not use up a retry. */
+export function outcomeOf(lease: Lease, error: unknown): Outcome {
+  if (lease.reason) return LEAVE;
+  if (error instanceof Delay) return { type: "delay", until: error.until.getTime() };
+  if (error instanceof Permanent || error instanceof Transient) {
+    return failure(error.message, error.category, error instanceof Permanent);
+  }
+  return failure(describe(error), classOf(error), false);
+}
+
+const isError = (value: unknown): value is Error =>
+  value instanceof Error || builtin("node:util").types.isNativeError(value);
+
+function classOf(error: unknown): string {
+  if (!isError(error)) return "handler_error";
+  return (error.name !== "Error" && String(error.name)) || error.constructor.name || "Error";
+}
+
+/** Returns `Class: message`, its causes, and then its frames from the innermost on. */
+function describe(error: unknown): string {
+  if (!isError(error)) return typeof error === "string" ? error : builtin("node:util").inspect(error);
+  const lines = [`${classOf(error)}: ${error.message}`];
+  for (let cause = error.cause; isError(cause) && lines.length < 8; cause = cause.cause) {
+    lines.push(`caused by ${classOf(cause)}: ${cause.message}`);
+  }
+  return [...lines, ...(String(error.stack).match(/^ {4}at .*/gm) ?? [])].join("\n");
+}
+
+/** Gives a task back for 5 s, because this worker cannot run it. */
+export function postpone(lease: Lease, reason: string): Outcome {
+  lease.log.warn(`The task is given back for 5 s: ${reason}.`);
+  return { type: "delay", until: lease.now() + 5000 };
+}
+
+/** Reports an outcome. One that the server can never accept fails the attempt instead. */
+export async function report(lease: Lease, outcome: Outcome): Promise<void> {
+  if (outcome.type === "parked" || (lease.isLost && outcome.type !== "complete")) return;
+  try {
+    await send(lease, outcome);
+  } catch (error) {
+    if (lease.isLost) return;
+    if (isOutage(error) || isDenied(error) || outcome.type === "fail" || outcome.type === "leave") {
+      return lease.log.warn(`The outcome cannot be reported, so the lease lapses: ${messageOf(error)}`);
+    }
+    const subject = outcome.type === "complete" ? `the result of ${sizeOf(outcome.result)} bytes` : "the delay";
+    await report(lease, failure(`${subject} was refused: ${messageOf(error)}`, "handler_result", true));
+  }
+}
+
+function send(lease: Lease, outcome: Exclude<Outcome, { type: "parked" }>): Promise<unknown> {
+  const { id: execution_id, handle } = lease.task;
+  switch (outcome.type) {
+    case "complete":
+      return lease.post("complete", withValue({ execution_id, handle }, outcome.result, "result", "result_payload"));
+    case "fail": {
+      lease.log.warn(`The attempt has failed: ${outcome.reason}`);
+      const failure_class = outcome.isPermanent ? "permanent" : "transient";
+      const texts = { failure_reason: outcome.reason, failure_category: outcome.category };
+      return lease.post("fail", JSON.stringify({ execution_id, handle, failure_class, ...texts }));
+    }
+    case "delay":
+      return lease.call("delay", { handle, delay_until: outcome.until });
+    case "leave":
+      return lease.call("give_back", { handle, started: outcome.isStarted ?? true }).catch((error: unknown) => {
+        if (lease.isLost || isDenied(error)) throw error;
+        // An older server or store lacks that call.
+        return lease.call("delay", { handle, delay_until: lease.now() - lease.task.lease_ttl_ms });
+      });
+  }
+}

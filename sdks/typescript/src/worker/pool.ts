@@ -1,0 +1,213 @@
+// One life of a worker: polls for its free slots, runs the tasks, and stops in order.
+import { Connection, type ConnectionOptions, route } from "../api/connection.js";
+import type { Wire } from "../api/types.js";
+import type { Schedule } from "../client/schedule.js";
+import { isOutage, isRefused, LeaseholdError, messageOf } from "../core/errors.js";
+import { builtin } from "../core/node.js";
+import type { Telemetry } from "../core/telemetry.js";
+import { backoffMs, type Deferred, deferred, nextTurn, optional, pause, within } from "../core/time.js";
+import { Cache } from "../steps/cache.js";
+import { type Deployment, handle } from "./handle.js";
+import { Keeper } from "./keeper.js";
+import { type Assignment, type Host, Lease } from "./lease.js";
+import type { Logger } from "./log.js";
+import { type Outbox, outbox, withValueTexts } from "./outbox.js";
+import { type Outcome, outcomeOf, report } from "./outcome.js";
+import { Presence } from "./presence.js";
+
+export interface Plan extends Deployment {
+  name: string;
+  connection: ConnectionOptions;
+  namespace?: string;
+  slots: number;
+  lanes?: readonly string[];
+  capabilities: readonly string[];
+  leaseMs: number;
+  graceMs: number;
+  blockedMaxMs: number;
+  cacheBytes: number;
+  schedules: Map<string, Schedule[]>;
+  logger: Logger;
+  telemetry?: Telemetry;
+}
+
+/** A stop reads the open poll to its end, so this bounds its time. */
+const POLL_WAIT_MS = 2000;
+
+const CREDITS_MAX = 256;
+
+/** The time that cancelled handlers have to stop, at the end of a stop. */
+const CANCEL_WAIT_MS = 3000;
+
+/** The time after which a worker gives up whose slots are all held by cancelled handlers. */
+const STUCK_MS = 60_000;
+
+export class Pool implements Host {
+  readonly connection: Connection;
+  readonly outbox: Outbox;
+  readonly logger: Logger;
+  readonly telemetry?: Telemetry;
+  readonly #id: string;
+  readonly #keeper: Keeper;
+  readonly #cache: Cache;
+  readonly #presence: Presence;
+  readonly #stopping = new AbortController();
+  readonly #hangUp = new AbortController();
+  readonly #end = deferred();
+  /** Each lease until its report is done. */
+  readonly #leases = new Map<Lease, Promise<void>>();
+  /** The leases whose handlers hold a slot. */
+  readonly #running = new Set<Lease>();
+  #room?: Deferred<void>;
+  #polling?: Promise<void>;
+  #error?: Error;
+  /** Settles when the worker has ended. */
+  readonly done = optional(this.#end.promise);
+
+  constructor(readonly plan: Plan) {
+    this.connection = new Connection(plan.connection);
+    this.outbox = outbox(this.connection);
+    this.logger = plan.logger;
+    this.telemetry = plan.telemetry;
+    this.#id = `${builtin("node:os").hostname()}-${process.pid}-${crypto.randomUUID().slice(0, 8)}`;
+    this.#keeper = new Keeper(this, { leaseMs: plan.leaseMs, blockedMaxMs: plan.blockedMaxMs });
+    this.#cache = new Cache(plan.cacheBytes);
+    const { name: worker_id, namespace, slots } = plan;
+    const kinds = [...plan.handlers.keys()].slice(0, 256);
+    this.#presence = new Presence(this, { ...this.offer, worker_id, namespace, slots, kinds }, plan.schedules);
+  }
+
+  get isStopping(): boolean {
+    return this.#stopping.signal.aborted;
+  }
+
+  /** True if a handler was still running at the end. */
+  get hasAbandoned(): boolean {
+    return this.#running.size > 0;
+  }
+
+  get offer(): { worker_instance_id: string; lanes: string[]; capabilities: string[] } {
+    const handlers = [...this.plan.handlers.values()];
+    const lanes = this.plan.lanes ?? handlers.map(({ task }) => task.policy.lane ?? "default");
+    const steps = handlers.some(({ takesSteps }) => takesSteps) ? ["leasehold.steps"] : [];
+    const capabilities = [...this.plan.capabilities, ...steps];
+    return { worker_instance_id: this.#id, lanes: lanes.length > 0 ? [...new Set(lanes)] : ["default"], capabilities };
+  }
+
+  /** Throws a refusal that comes at once. An outage is no error. */
+  async start(): Promise<void> {
+    const fail = (error: unknown) => this.#fail(error);
+    const announced = this.#presence.announce().catch(fail);
+    announced.then(() => this.#presence.stay()).catch(fail);
+    const ready = Promise.all([this.#keeper.start().catch(fail), within(POLL_WAIT_MS, announced)]);
+    this.#polling = ready.then(() => this.#poll()).catch(fail);
+    await ready;
+    if (this.#error) await this.done;
+  }
+
+  /** Claims no more, starts no further step, and gives the handlers some time. It never throws. */
+  async stop(graceMs = this.plan.graceMs, hangsUp = false): Promise<void> {
+    if (hangsUp) this.#hangUp.abort();
+    if (!this.isStopping) {
+      this.#stopping.abort();
+      this.#room?.resolve();
+      void this.#drain(graceMs).then(() => (this.#error ? this.#end.reject(this.#error) : this.#end.resolve()));
+    }
+    await Promise.allSettled([this.done]);
+  }
+
+  #fail(error: unknown): void {
+    if (this.isStopping) return;
+    this.#error = error as Error;
+    void this.stop();
+  }
+
+  async #drain(graceMs: number): Promise<void> {
+    const polled = within(POLL_WAIT_MS + 1000, Promise.resolve(this.#polling)).then(() => this.#hangUp.abort());
+    await within(graceMs, Promise.all(this.#leases.values()));
+    for (const lease of this.#running) lease.cancel("shutdown");
+    const reported = within(CANCEL_WAIT_MS, Promise.all(this.#leases.values()));
+    await Promise.all([polled, reported]);
+    const late = [...this.#leases].filter(([lease]) => !this.#running.has(lease));
+    await within(CANCEL_WAIT_MS, Promise.all(late.map(([, done]) => done)));
+    for (const lease of this.#leases.keys()) {
+      lease.log.warn("It has not stopped in time, so its lease is left to lapse.");
+      lease.lose("shutdown");
+    }
+    await Promise.all([this.#keeper.stop(), this.#presence.leave()]);
+  }
+
+  async #poll(): Promise<void> {
+    const { name, slots, leaseMs } = this.plan;
+    let [isBusy, failures] = [false, 0];
+    while (!this.isStopping) {
+      if (this.#running.size >= slots) {
+        await this.#waitForRoom();
+        continue;
+      }
+      let credits = 0;
+      const body = (max_wait_ms: number) => {
+        credits = Math.min(slots - this.#running.size, CREDITS_MAX);
+        return JSON.stringify({ ...this.offer, credits, lease_ttl_ms: leaseMs, max_wait_ms, payload_json: false });
+      };
+      const sentAt = performance.now();
+      try {
+        // A busy poll does not wait, so it may share a request with the reports that have freed its slots.
+        const call = { ...route("poll_tasks", { worker_id: name }), waitMs: POLL_WAIT_MS, signal: this.#hangUp.signal };
+        const { tasks } = (await (isBusy
+          ? this.outbox.add({ operation: "poll_tasks", id: name, body: () => body(0) })
+          : this.connection.send({ ...call, body: body(POLL_WAIT_MS) }, withValueTexts))) as Wire["PollTasksAnswer"];
+        if (failures > 0) this.logger.info("The server answers again.");
+        [isBusy, failures] = [tasks.length === credits, 0];
+        if (tasks.length === 0) continue;
+        this.#begin(tasks, performance.now() - sentAt > leaseMs / 3);
+        // Short handlers end within this turn, and the next poll then counts their slots.
+        if (!isBusy) await nextTurn();
+      } catch (error) {
+        if (this.isStopping) return;
+        if (!isOutage(error) && !isRefused(error, "unavailable") && !(isRefused(error, "foreign") && failures))
+          throw error;
+        if (failures === 0) this.logger.warn(`${messageOf(error)} The worker keeps trying.`);
+        await pause(backoffMs(failures++, 2000), this.#stopping.signal);
+      }
+    }
+  }
+
+  async #waitForRoom(): Promise<void> {
+    const watch = setInterval(() => {
+      if ([...this.#running].some((lease) => performance.now() - lease.cancelledAt < STUCK_MS)) return;
+      this.#error = new LeaseholdError(
+        "Cancelled handlers have held all slots for a minute; make them obey ctx.signal.",
+      );
+      void this.stop(0);
+    }, 1000);
+    await (this.#room = deferred()).promise;
+    clearInterval(watch);
+  }
+
+  #begin(tasks: Assignment[], mayBeStale: boolean): void {
+    const leases = tasks.map((task) => new Lease(this, task));
+    this.#keeper.add(leases);
+    for (const lease of leases) {
+      this.#running.add(lease);
+      this.#leases.set(lease, this.#work(lease, mayBeStale));
+    }
+  }
+
+  async #work(lease: Lease, mayBeStale: boolean): Promise<void> {
+    let outcome: Outcome = { type: "leave", isStarted: false };
+    try {
+      // The answer may have waited for a blocked event loop, while nobody renewed its leases.
+      if (mayBeStale) await lease.call("renew", { handle: lease.task.handle });
+      if (!this.isStopping) outcome = await handle(lease, this.plan, this.#cache);
+    } catch (error) {
+      outcome = outcomeOf(lease, error);
+    }
+    await lease.frames.settle();
+    this.#running.delete(lease);
+    this.#room?.resolve();
+    await report(lease, outcome);
+    this.#keeper.drop(lease);
+    this.#leases.delete(lease);
+  }
+}

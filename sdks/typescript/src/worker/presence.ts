@@ -1,0 +1,74 @@
+// Keeps a worker listed, and its schedules declared. The repeats let the server tell a rollback from an old worker.
+import { type Connection, VERSION } from "../api/connection.js";
+import type { Wire } from "../api/types.js";
+import type { Schedule } from "../client/schedule.js";
+import { isDenied, isOutage, isRefused, messageOf, Refused } from "../core/errors.js";
+import { pause } from "../core/time.js";
+import type { Logger } from "./log.js";
+
+const REGISTER_MS = 10_000;
+const DECLARE_MS = 60_000;
+
+export class Presence {
+  readonly #leaving = new AbortController();
+  /** The owners whose set the server has accepted once. */
+  readonly #accepted = new Set<string>();
+  #declareAt = 0;
+  #isListed = false;
+  #hasWarned = false;
+
+  constructor(
+    private readonly host: { connection: Connection; logger: Logger },
+    private readonly worker: Wire["RegisterWorker"],
+    private readonly schedules: Map<string, Schedule[]>,
+  ) {}
+
+  /** Registers and declares once. It throws only what no repeat can mend. */
+  async announce(): Promise<void> {
+    const { connection, logger } = this.host;
+    const options = { signal: this.#leaving.signal, repeatable: true };
+    try {
+      await connection.call("register_worker", { ...this.worker, version: VERSION }, options);
+      this.#isListed = true;
+    } catch (error) {
+      if (isRefused(error, "unauthorized", "foreign")) throw error;
+      // The polls report an outage.
+      if (error instanceof Refused && !isOutage(error) && !this.#hasWarned) {
+        this.#hasWarned = true;
+        logger.warn(`The worker is not listed, but it works: ${error.message}`);
+      }
+    }
+    if (performance.now() < this.#declareAt) return;
+    this.#declareAt = performance.now() + DECLARE_MS;
+    for (const [owner, set] of this.schedules) {
+      const schedules = set.map(({ name, request }) => ({ name, ...request }));
+      try {
+        await connection.call("declare_schedules", { owner, namespace: this.worker.namespace, schedules }, options);
+        this.#accepted.add(owner);
+      } catch (error) {
+        if (options.signal.aborted) return;
+        if (!isOutage(error) && !isDenied(error) && !this.#accepted.has(owner)) throw error;
+        logger.warn(`The schedules of ${owner} are not declared yet: ${messageOf(error)}`);
+        this.#declareAt = 0;
+      }
+    }
+  }
+
+  /** Repeats the announcement until the worker leaves. */
+  async stay(): Promise<void> {
+    for (;;) {
+      await pause(REGISTER_MS, this.#leaving.signal);
+      if (this.#leaving.signal.aborted) return;
+      await this.announce();
+    }
+  }
+
+  async leave(): Promise<void> {
+    this.#leaving.abort();
+    if (!this.#isListed) return;
+    const { worker_instance_id, namespace } = this.worker;
+    const [args, signal] = [{ worker_instance_id, namespace, reason: "stopped" }, AbortSignal.timeout(1000)];
+    // If this fails, the entry expires.
+    await Promise.allSettled([this.host.connection.call("mark_worker_dead", args, { signal })]);
+  }
+}

@@ -1,0 +1,141 @@
+// The worker: its handlers, its schedules, and its start and stop.
+import type { ConnectionOptions } from "../api/connection.js";
+import type { Schedule } from "../client/schedule.js";
+import { LeaseholdError, messageOf, refuseUnknown } from "../core/errors.js";
+import { type Task, toTask } from "../core/task.js";
+import type { Telemetry } from "../core/telemetry.js";
+import { type Duration, toMs } from "../core/time.js";
+import type { Handler, Middleware, Registration } from "./handle.js";
+import { type Logger, stderr } from "./log.js";
+import { type Plan, Pool } from "./pool.js";
+
+export interface WorkerOptions extends Omit<ConnectionOptions, "fetch"> {
+  /** The handlers that run at once. The default is 16. */
+  slots?: number;
+  /** The default is the lanes of its tasks. */
+  lanes?: readonly string[];
+  /** What it offers to tasks with `requires`. */
+  capabilities?: readonly string[];
+  /** The tenant of its schedules. */
+  namespace?: string;
+  /** The time after which the work of a dead worker runs again. The default is 30 s. */
+  lease?: Duration;
+  /** The time that handlers have at a stop. The default is 25 s. */
+  grace?: Duration;
+  /** The longest block of the event loop through which leases are renewed. The default is 10 minutes. */
+  blockedMax?: Duration;
+  /** The memory for the journals of parked executions. The default is 64 MiB. */
+  cacheBytes?: number;
+  /** The default writes to standard error. */
+  logger?: Logger;
+  /** The module `@opentelemetry/api`. Each run and each body then has a span. */
+  telemetry?: Telemetry;
+}
+
+/** The key under which the test kit reaches a worker's plan. */
+export const plan = Symbol("plan");
+
+/** The running workers by name and address. It outlives this module, which a hot reload may replace. */
+function started(): Map<string, Pool> {
+  return ((globalThis as Record<symbol, Map<string, Pool>>)[Symbol.for("leasehold.workers")] ??= new Map());
+}
+
+export function registration<In, Out>(
+  task: Task<In, Out, unknown> | string,
+  handler: Handler<In, Out>,
+  steps?: boolean,
+): Registration {
+  if (typeof handler !== "function") throw new TypeError("A handler must be a function");
+  // A wrapper that passes `...args` on has the length 0.
+  return { task: toTask(task), handler: handler as Registration["handler"], takesSteps: steps ?? handler.length !== 1 };
+}
+
+/** Constructing it opens nothing. */
+export class Worker {
+  readonly [plan]: Plan;
+  #pool?: Pool;
+
+  constructor(name: string, options: WorkerOptions = {}) {
+    const { url, token, caFile, slots = 16, lanes, capabilities = [], namespace, logger = stderr, ...more } = options;
+    const { lease, grace, blockedMax, cacheBytes = 64 << 20, telemetry, ...rest } = more;
+    refuseUnknown(rest, "A worker");
+    if (typeof name !== "string" || !name) throw new TypeError('A worker needs a name, as new Worker("payments")');
+    if (!Number.isInteger(slots) || slots < 1) throw new RangeError("slots must be a whole number of 1 or more");
+    this[plan] = {
+      ...{ name, connection: { url, token, caFile }, namespace, slots, lanes, capabilities },
+      leaseMs: toMs(lease, "lease") ?? 30_000,
+      graceMs: toMs(grace, "grace") ?? 25_000,
+      blockedMaxMs: toMs(blockedMax, "blockedMax") ?? 600_000,
+      ...{ cacheBytes, logger, telemetry, handlers: new Map(), middleware: [], schedules: new Map() },
+    };
+  }
+
+  /** Sets the handler of a task. It takes steps unless it declares only its payload, or `steps` is false. */
+  on<In, Out>(
+    task: Task<In, Out, unknown> | string,
+    handler: Handler<In, NoInfer<Out>>,
+    options?: { steps?: boolean },
+  ): this {
+    const made = registration(task, handler, options?.steps);
+    if (this[plan].handlers.has(made.task.kind)) throw new TypeError(`${made.task.kind} has a handler already`);
+    this[plan].handlers.set(made.task.kind, made);
+    return this;
+  }
+
+  /** Wraps every run of a handler. The first middleware is the outermost. */
+  use(middleware: Middleware): this {
+    this[plan].middleware.push(middleware);
+    return this;
+  }
+
+  /** Declares all schedules of an owner. Those that an earlier deployment declared, and this one lacks, are retired. */
+  schedules(owner: string, schedules: readonly Schedule[]): this {
+    this[plan].schedules.set(owner, [...(this[plan].schedules.get(owner) ?? []), ...schedules]);
+    return this;
+  }
+
+  /** Starts to work, and leaves signals to the application. It stops a running worker of this name and address. */
+  async start(): Promise<void> {
+    const pool = await this.#launch();
+    pool.done.catch((error: unknown) => pool.logger.error(`The worker has ended: ${messageOf(error)}`));
+  }
+
+  /** Claims no more, and starts no further step. After `grace` it cancels its handlers and gives their tasks back. */
+  async stop({ grace }: { grace?: Duration } = {}): Promise<void> {
+    await this.#pool?.stop(toMs(grace, "grace"));
+  }
+
+  /** Resolves when a started worker has stopped. It rejects if the worker has ended by an error, such as a wrong token. */
+  async join(): Promise<void> {
+    await this.#pool?.done;
+  }
+
+  /** Works until SIGTERM or SIGINT. If a handler ignores its cancellation, the process exits with 1. */
+  async run(): Promise<void> {
+    const stop = () => void this.stop();
+    process.on("SIGTERM", stop).on("SIGINT", stop);
+    try {
+      const pool = await this.#launch();
+      if (!pool.isStopping) pool.logger.info(`${pool.plan.name} works on the lanes ${pool.offer.lanes.join(", ")}.`);
+      await pool.done;
+    } catch (error) {
+      if (!this.#pool?.hasAbandoned) throw error;
+      this[plan].logger.error(messageOf(error));
+    } finally {
+      process.off("SIGTERM", stop).off("SIGINT", stop);
+    }
+    if (this.#pool?.hasAbandoned) process.exit(1);
+  }
+
+  async #launch(): Promise<Pool> {
+    const { name, handlers, schedules } = this[plan];
+    if (handlers.size + schedules.size === 0) throw new LeaseholdError(`${name} has no handler; call on() first.`);
+    const pool = new Pool(this[plan]);
+    const key = `${name} ${pool.connection.settings.urls.join()}`;
+    const previous = started().get(key);
+    started().set(key, (this.#pool = pool));
+    void Promise.allSettled([pool.done]).then(() => started().get(key) === pool && started().delete(key));
+    await Promise.all([previous?.stop(0), pool.start()]);
+    return pool;
+  }
+}

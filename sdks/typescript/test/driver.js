@@ -1,0 +1,299 @@
+// The driver of the scenarios in tests/sdks. It uses only the public API.
+import { openSync, closeSync } from "node:fs";
+import { createInterface } from "node:readline";
+import * as leasehold from "leasehold";
+import { z } from "zod";
+
+const { bytes, child, Client, fairLanes, Permanent, schedule, StepFailed, task, Transient, Wait, Worker } = leasehold;
+
+const KIND = "scenario";
+const ms = (milliseconds) => (milliseconds == null ? undefined : { milliseconds });
+const write = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
+const byName = (members) => Object.entries(members).sort(([a], [b]) => (a < b ? -1 : 1));
+
+const questions = new Map();
+let asked = 0;
+
+function ask(question, signal) {
+  return new Promise((resolve, reject) => {
+    signal?.throwIfAborted();
+    signal?.addEventListener("abort", () => reject(signal.reason));
+    questions.set(++asked, resolve);
+    write({ ask: asked, ...question });
+  });
+}
+
+class Return {
+  constructor(value) {
+    this.value = value;
+  }
+}
+
+function judge({ refuses = 0, fails = 0, throws = 0 }, effect, count) {
+  if (count <= refuses) throw new Permanent(`${effect}#${count} refuses`);
+  if (count <= fails) throw new Transient(`${effect}#${count} fails`);
+  if (count <= throws) throw new RangeError(`${effect}#${count} throws`);
+}
+
+function retries({ max_retries, backoff, retryable_categories } = {}) {
+  return { retries: max_retries, backoff: ms(backoff?.delay_ms), retryOn: retryable_categories };
+}
+
+/** Interprets the lines of a handler. */
+class Interpreter {
+  constructor(worker, version, ctx) {
+    Object.assign(this, { version, ctx });
+    this.ask = (question, signal) => ask({ worker, execution: ctx.id, ...question }, signal);
+  }
+
+  async handle(steps, lines) {
+    try {
+      return await this.lines(steps, lines);
+    } catch (error) {
+      if (error instanceof Return) return error.value;
+      throw error;
+    }
+  }
+
+  async lines(steps, lines) {
+    let values = [];
+    for (const line of lines) {
+      if ("restart_until" in line) {
+        values = [...(await steps.carried([])), ...values];
+        if (values.length < line.restart_until) await steps.restart(values);
+      } else {
+        const name = ["run", ...Object.keys(line)].find((name) => name in line && Object.hasOwn(LINES, name));
+        values = values.concat((await LINES[name].call(this, line, steps)) ?? []);
+      }
+    }
+    return values;
+  }
+
+  async body(steps, line, step) {
+    const effect = line.effect ?? line.run;
+    const count = await this.ask({ effect, key: step.key() });
+    if ("emit" in line) await this.ctx.emit(line.emit);
+    if ("gate" in line) await this.ask({ gate: line.gate }, this.ctx.signal);
+    await this.handle(steps, line.inner ?? []);
+    judge(line, effect, count);
+    if ("value" in line) return line.value;
+    return "bytes" in line ? "x".repeat(line.bytes) : `${effect}#${count}`;
+  }
+}
+
+/** Each returns the list of the values that its line adds. */
+const LINES = {
+  async run(line, steps) {
+    const returns = line.as_number ? z.int() : undefined;
+    const undo = line.undo && (() => child(KIND, line.undo));
+    return [
+      await steps.run(line.run, (step) => this.body(steps, line, step), { ...retries(line.retry), returns, undo }),
+    ];
+  },
+  async effect(line) {
+    judge(line, line.effect, await this.ask({ effect: line.effect }));
+  },
+  async gate({ gate, on_cancel }) {
+    await this.ask({ gate }, this.ctx.signal).catch(async (error) => {
+      if (on_cancel) await this.ask({ effect: on_cancel });
+      throw error;
+    });
+  },
+  async block({ block }) {
+    closeSync(openSync(await this.ask({ block })));
+  },
+  async emit({ emit }) {
+    await this.ctx.emit(emit);
+  },
+  info({ info }) {
+    return [this.ctx[info === "retry_count" ? "retryCount" : info]];
+  },
+  async spend({ spend, tokens }) {
+    await this.ctx.spend(spend, { tokens });
+  },
+  async reserve({ reserve, tokens, settle }) {
+    await (await this.ctx.reserve(reserve, { tokens })).settle({ tokens: settle });
+  },
+  return_bytes(line) {
+    throw new Return("x".repeat(line.return_bytes));
+  },
+  return(line) {
+    throw new Return(line.return);
+  },
+  async sleep(line, steps) {
+    await steps.sleep(line.sleep, ms(line.ms) ?? new Date(line.until_ms));
+  },
+  async spawn(line, steps) {
+    await steps.spawn(line.spawn, KIND, line.child, { detached: line.detached });
+  },
+  async call(line, steps) {
+    return [await steps.call(line.call, KIND, line.child)];
+  },
+  async all({ all }, steps) {
+    return [await steps.all(byName(all).map(([name, lines]) => steps.spawn(name, KIND, lines)))];
+  },
+  async receive({ receive, topic, timeout_ms, as_number }, steps) {
+    const message = await steps.receive(receive, topic, {
+      timeout: ms(timeout_ms),
+      returns: as_number ? z.int() : undefined,
+    });
+    return [message === undefined ? "timed out" : message];
+  },
+  async first({ first, of }, steps) {
+    const branches = byName(of).map(([name, rival]) => {
+      if ("message" in rival) return [name, steps.message(rival.message)];
+      return [name, "timer" in rival ? steps.timer(ms(rival.timer)) : steps.spawn(name, KIND, rival.child)];
+    });
+    const { name, value } = await steps.first(first, Object.fromEntries(branches));
+    return [{ [name]: value ?? null }];
+  },
+  async approval({ approval, quorum, of, timeout_ms }, steps) {
+    const rules = { timeout: ms(timeout_ms) };
+    return [(await steps.wait(approval, of ? Wait.quorum(quorum, of, rules) : Wait.approval(rules))).isApproved];
+  },
+  async parallel({ parallel }, steps) {
+    return [await Promise.all(parallel.map((lines) => this.lines(steps, lines)))];
+  },
+  async repeat(line, steps) {
+    const rounds = [];
+    for (let round = 0; round < line.repeat; round++) {
+      rounds.push(this.lines(steps.scope(round), line.do));
+      if (!line.at_once) await rounds[round];
+    }
+    return (await Promise.all(rounds)).flat();
+  },
+  catch(line, steps) {
+    return this.lines(steps, line.catch).catch((error) => {
+      if (error instanceof StepFailed) return ["caught"];
+      throw error;
+    });
+  },
+  version({ version }, steps) {
+    return this.lines(steps, version[this.version]);
+  },
+};
+
+function register(worker, { worker: name, version, handlers }) {
+  if (handlers === "all") {
+    worker.on(KIND, (lines, steps, ctx) => new Interpreter(name, version, ctx).handle(steps, lines));
+    worker.on("plain", (lines, _steps, ctx) => new Interpreter(name, version, ctx).handle(undefined, lines), {
+      steps: false,
+    });
+    worker.on(task("typed", { input: z.object({ count: z.int() }) }), ({ count }) => count + 1);
+    worker.on(task("echo", { input: bytes, output: bytes }), (payload) => payload);
+    return;
+  }
+  const plain = async (_lines, _steps, ctx) =>
+    void (await ask({ worker: name, execution: ctx.id, effect: "a plain handler ran" }));
+  if (handlers !== "without_the_handler") worker.on(KIND, plain, { steps: false });
+  if (handlers !== "without_steps") worker.on("other", () => {}, { steps: true });
+}
+
+function toSchedule({ name, payload, every_ms, cron, time_zone, overlap }) {
+  return schedule(name, KIND, payload, { every: ms(every_ms), cron, timeZone: time_zone, overlap });
+}
+
+const payloadOf = (given) => ("bytes" in given ? Buffer.from(given.bytes, "base64") : given.payload);
+
+function policyOf({ lane, priority, tags, budget, quota, quota_key, policy = {} }) {
+  const { timeout_policy, max_reclaim_count } = policy;
+  return {
+    ...{ lane, priority, tags, budgets: budget && [budget], quota, quotaKey: quota_key, ...retries(policy) },
+    timeout: ms(timeout_policy?.attempt_timeout_ms),
+    deadline: ms(timeout_policy?.execution_deadline_ms),
+    policy: max_reclaim_count === undefined ? undefined : { max_reclaim_count },
+  };
+}
+
+async function submit(client, given) {
+  const { idempotency_key, delay_ms, singleton, replacing, debounce, fair_by } = given;
+  const run = await client.submit(given.kind, payloadOf(given), {
+    ...policyOf(given),
+    ...{ idempotencyKey: idempotency_key, delay: ms(delay_ms), singleton, replacing, fairBy: fair_by },
+    debounce: debounce && { key: debounce.key, wait: ms(debounce.ms) },
+  });
+  return run.id;
+}
+
+const workers = new Map();
+
+const CALLS = {
+  async start_worker(call) {
+    const { url, slots, lease_ms, grace_ms, fair_lanes, schedules } = call;
+    const lanes = fair_lanes ? [...(call.lanes ?? []), ...fairLanes(fair_lanes.lane, fair_lanes.count)] : call.lanes;
+    const worker = new Worker(call.worker, { url, slots, lanes, lease: ms(lease_ms), grace: ms(grace_ms) });
+    register(worker, call);
+    if (schedules) worker.schedules(schedules.owner, schedules.schedules.map(toSchedule));
+    workers.set(call.worker, worker);
+    // `join_worker` answers with the error.
+    await Promise.allSettled([worker.start()]);
+  },
+  stop_worker: ({ worker }) => void workers.get(worker).stop(),
+  join_worker: ({ worker }) => workers.get(worker).join(),
+  submit: (call, client) => submit(client, call),
+  submit_many: ({ submissions }, client) => Promise.all(submissions.map((given) => submit(client, given))),
+  async result(call, client) {
+    const run = client.execution(call.execution, task("any", { output: call.bytes ? bytes : undefined }));
+    const result = await run.result({ timeout: ms(call.timeout_ms) });
+    return call.bytes ? Buffer.from(result).toString("base64") : result;
+  },
+  status: async (_call, _client, run) => (await run.status()).public_state,
+  steps: async (_call, _client, run) => (await run.steps()).map(({ kind }) => kind),
+  async follow(_call, _client, run) {
+    const attempts = [];
+    for await (const item of run.follow())
+      if (item.type === "frame") (attempts[item.attempt_index] ??= []).push(item.text);
+    return attempts.filter(Boolean);
+  },
+  send: ({ topic, value, key }, _client, run) => run.send(topic, value, { idempotencyKey: key }),
+  approve: ({ step, by }, _client, run) => run.approve(step, { by }),
+  reject: ({ step, by }, _client, run) => run.reject(step, { by }),
+  cancel: (_call, _client, run) => run.cancel(),
+  promote: (_call, _client, run) => run.promote(),
+  replay: (_call, _client, run) => run.replay(),
+  replay_from: ({ step }, _client, run) => run.replay({ from: step }),
+  async flow({ members }, client) {
+    const [flow, added] = [client.flow(KIND), new Map()];
+    for (const member of members) {
+      const [after, takes] = [member.after, member.takes].map((names) => names?.map((name) => added.get(name)));
+      const options = { ...policyOf(member), after, takes, quorum: member.quorum };
+      added.set(member.name, flow.add(member.name, member.kind, payloadOf(member), options));
+    }
+    return (await flow.submit()).ids;
+  },
+  put_schedule: async (call, client) => void (await client.putSchedule(toSchedule(call.schedule))),
+  pause_schedule: ({ name }, client) => client.pauseSchedule(name),
+  resume_schedule: ({ name }, client) => client.resumeSchedule(name),
+  trigger_schedule: async ({ name }, client) => void (await client.triggerSchedule(name)),
+  delete_schedule: async ({ name }, client) => void (await client.deleteSchedule(name)),
+};
+
+const KINDS = {
+  Refused: "refused",
+  Unreachable: "unreachable",
+  OutcomeUnknown: "outcome_unknown",
+  StillRunning: "still_running",
+  ExecutionFailed: "execution_failed",
+};
+
+const clients = new Map();
+
+async function serve(call) {
+  try {
+    if (!clients.has(call.url)) clients.set(call.url, new Client({ url: call.url }));
+    const client = clients.get(call.url);
+    write({ id: call.id, ok: (await CALLS[call.call](call, client, client.execution(call.execution))) ?? null });
+  } catch (error) {
+    const { name, message, code, state, reason } = error;
+    write({ id: call.id, error: { kind: KINDS[name] ?? "other", message, code, state, reason } });
+  }
+}
+
+createInterface({ input: process.stdin })
+  .on("line", (text) => {
+    const line = JSON.parse(text);
+    if (!("answer" in line)) return void serve(line);
+    questions.get(line.answer)(line.value);
+    questions.delete(line.answer);
+  })
+  .on("close", () => process.exit(0));
