@@ -1,0 +1,78 @@
+"""Durable tasks, steps and schedules on a Leasehold server."""
+
+from ._transport import VERSION as __version__
+from .client import AsyncClient, Client
+from .context import Context, Reserved, SyncContext, SyncReserved
+from .errors import (
+    BudgetExceeded,
+    Delay,
+    ExecutionFailed,
+    Interrupted,
+    LeaseholdError,
+    OutcomeUnknown,
+    Permanent,
+    Refused,
+    StepFailed,
+    StillRunning,
+    Transient,
+    Unreachable,
+)
+from .execution import AsyncExecution, AsyncFlowRun, Execution, FlowRun, StreamItem
+from .flow import Flow, Member, Upstreams
+from .schedule import Schedule
+from .steps.api import Spawned, Steps
+from .steps.blocking import SyncSpawned, SyncSteps
+from .steps.choice import Branch, Won
+from .steps.tries import Step
+from .task import Backoff, Child, Debounce, Options, SubmitOptions, Task
+from .wait import Resumed, Signal, Wait, Waitpoint
+from .worker import Worker
+
+__all__ = [
+    "AsyncClient",
+    "AsyncExecution",
+    "AsyncFlowRun",
+    "Backoff",
+    "Branch",
+    "BudgetExceeded",
+    "Child",
+    "Client",
+    "Context",
+    "Debounce",
+    "Delay",
+    "Execution",
+    "ExecutionFailed",
+    "Flow",
+    "FlowRun",
+    "Interrupted",
+    "LeaseholdError",
+    "Member",
+    "Options",
+    "OutcomeUnknown",
+    "Permanent",
+    "Refused",
+    "Reserved",
+    "Resumed",
+    "Schedule",
+    "Signal",
+    "Spawned",
+    "Step",
+    "StepFailed",
+    "Steps",
+    "StillRunning",
+    "StreamItem",
+    "SubmitOptions",
+    "SyncContext",
+    "SyncReserved",
+    "SyncSpawned",
+    "SyncSteps",
+    "Task",
+    "Transient",
+    "Unreachable",
+    "Upstreams",
+    "Wait",
+    "Waitpoint",
+    "Won",
+    "Worker",
+    "__version__",
+]

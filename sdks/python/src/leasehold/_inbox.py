@@ -1,0 +1,122 @@
+"""Creates executions inside the application's transaction, as rows of the store's inbox.
+
+The engine can only log a row that it refuses, so its checks are made here.
+"""
+
+from __future__ import annotations
+
+import binascii
+import os
+import re
+import secrets
+import time
+from typing import Any
+from uuid import UUID
+
+from ._sql import Sql
+from ._values import Json, dumps
+from .task import Request
+
+ELSEWHERE = "submit after the commit instead, as with Django's transaction.on_commit"
+
+
+async def create(connection: Any, schema: str | None, requests: list[Request], bodies: list[Json]) -> list[str]:
+    """Returns the ids. Nothing is inserted unless all are valid."""
+    for request, body in zip(requests, bodies, strict=True):
+        _check(request, body)
+    sql = Sql(connection)
+    if sql.dialect not in ("postgresql", "sqlite"):
+        raise ValueError(f"within needs the store's own PostgreSQL or SQLite, not {sql.dialect}; {ELSEWHERE}")
+    if not re.fullmatch(r"\w{1,63}", schema := schema or "leasehold", re.ASCII):
+        raise ValueError(f"schema: {schema!r} is not the name of a store's schema")
+    prefix = f'"{schema}".' if sql.dialect == "postgresql" else ""
+    if not (await sql.has_table(f"{prefix}inbox") and await sql.has_table(f"{prefix}meta")):
+        place = f"in the schema {schema}" if prefix else "in its file"
+        raise ValueError(f"this database holds no store of Leasehold {place}; {ELSEWHERE}")
+    ((count,),) = await sql.rows(f"SELECT flow_partitions FROM {prefix}meta")
+    ids = []
+    for request, body in zip(requests, bodies, strict=True):
+        id, key = _uuid7(), body.get("idempotency_key")
+        partition = partition_of(body.get("namespace", "default"), key, count) if key else secrets.randbelow(count)
+        policy = dumps(body["policy"]) if "policy" in body else None
+        row = encode(partition, id, body, request.payload.data, "json" if request.payload.is_json else None, policy)
+        insert = f"INSERT INTO {prefix}inbox (partition, execution, create_bytes) VALUES (?, ?, ?)"
+        await sql.rows(insert, partition, id if prefix else id.bytes, row)
+        ids.append(f"fp{partition}-{id}")
+    return ids
+
+
+def partition_of(namespace: str, key: str, count: int) -> int:
+    """Brings equal keys to one partition, by CRC-16/XMODEM."""
+    return binascii.crc_hqx(f"{namespace}\0{key}".encode(), 0) % count
+
+
+def _uuid7() -> UUID:
+    data = bytearray((time.time_ns() // 1_000_000).to_bytes(6) + os.urandom(10))
+    data[6], data[8] = 0x70 | data[6] & 0x0F, 0x80 | data[8] & 0x3F
+    return UUID(bytes=bytes(data))
+
+
+def encode(partition: int, id: UUID, body: Json, payload: bytes, encoding: str | None, policy: bytes | None) -> bytes:
+    """Writes version 1 of a row, which is bincode."""
+    tags = sorted((key.encode(), value.encode()) for key, value in body.get("tags", {}).items())
+    return b"".join(
+        [
+            b"\x01" + _count(partition) + id.bytes,
+            *map(_field, (body.get("namespace", "default"), body.get("lane_id", "default"), body["execution_kind"])),
+            _field(payload) + _optional(encoding) + _field(body.get("priority", 0)) + _field("client"),
+            _optional(body.get("idempotency_key")),
+            _count(len(tags)) + b"".join(_field(key) + _field(value) for key, value in tags),
+            *map(_optional, (policy, body.get("delay_until"), body.get("execution_deadline_at"))),
+        ]
+    )
+
+
+def _count(number: int) -> bytes:
+    if number < 251:
+        return bytes([number])
+    mark, size = (251, 2) if number < 1 << 16 else (252, 4) if number < 1 << 32 else (253, 8)
+    return bytes([mark]) + number.to_bytes(size, "little")
+
+
+def _field(value: int | str | bytes) -> bytes:
+    if isinstance(value, int):
+        return _count(2 * value if value >= 0 else -2 * value - 1)
+    data = value.encode() if isinstance(value, str) else value
+    return _count(len(data)) + data
+
+
+def _optional(value: int | str | bytes | None) -> bytes:
+    return b"\0" if value is None else b"\x01" + _field(value)
+
+
+def _check(request: Request, body: Json) -> None:
+    def require(holds: object, fault: str) -> None:
+        if not holds:
+            raise ValueError(fault)
+
+    def text(option: str, value: object, least: int = 1, most: int = 256) -> None:
+        fits = isinstance(value, str) and least <= len(value.encode()) <= most and "\0" not in value
+        require(fits, f"{option}: give a text of {least} to {most} bytes, without NUL")
+
+    policy, tags, priority = body.get("policy", {}), body.get("tags", {}), body.get("priority", 0)
+    require("policy" not in request.options, "within cannot check a raw policy; use the named options")
+    text("kind", body["execution_kind"])
+    text("namespace", body.get("namespace", "default"))
+    text("the key", body.get("idempotency_key", "none"))
+    require(re.fullmatch(r"[ -~]{1,64}", body.get("lane_id", "default")), "lane: give 1 to 64 characters of ASCII")
+    require(type(priority) is int and 0 <= priority <= 9000, f"priority: {priority!r}; give 0 to 9000")
+    require((size := len(request.payload.data)) <= 1 << 20, f"the payload has {size} bytes, at most {1 << 20}")
+    require(len(tags) <= 64, f"tags: there are {len(tags)}, at most 64")
+    for key, value in tags.items():
+        text("the key of a tag", key)
+        require(re.fullmatch(r"[a-z][a-z0-9_]*\.[a-z0-9_][a-z0-9_.]*", key), f"tags: {key!r} is not like shop.order")
+        text(f"the tag {key}", value, 0, 1024)
+    if "quota_key" in policy:
+        text("quota_key", policy["quota_key"])
+        require("quota_policy_id" in policy, "quota_key needs a quota")
+    capabilities = policy.get("routing_requirements", {}).get("required_capabilities", [])
+    are_words = all(re.fullmatch(r"[^\s,]+", word) and word.isprintable() for word in capabilities)
+    fit = len(capabilities) <= 256 and len(",".join(capabilities).encode()) <= 4096
+    require(are_words and fit, "requires: give at most 256 words without commas, of 4096 bytes together")
+    require(len(dumps(policy)) <= 64 << 10, "the policy has more than 64 KiB")

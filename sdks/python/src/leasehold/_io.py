@@ -1,0 +1,212 @@
+"""The two ways to wait for the network.
+
+Every rule of the client is a coroutine over an `Io`. Those of `BlockingIo` never suspend, so `drive` runs them
+to their end without an event loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import ssl
+import threading
+import time
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Iterator
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
+from dataclasses import dataclass
+from typing import Any, Protocol, TypeVar
+
+T = TypeVar("T")
+
+CONNECT_TIME = 5
+
+
+class Unanswered(Exception):
+    """A request has no answer. `was_sent` is false only if it cannot have arrived."""
+
+    def __init__(self, error: BaseException, *, was_sent: bool, is_late: bool = False) -> None:
+        while cause := error.__cause__:
+            error = cause
+        text = getattr(error, "strerror", None) or str(error) or type(error).__name__
+        super().__init__("no answer in time" if is_late else text)
+        self.was_sent, self.is_late, self.is_tls = was_sent, is_late, isinstance(error, ssl.SSLError)
+
+
+@dataclass(frozen=True, slots=True)
+class Response:
+    status: int
+    read: Callable[[], Awaitable[bytes]]
+    """Returns the whole body."""
+    read_some: Callable[[], Awaitable[bytes]]
+    """Returns the next bytes as they arrive, and none at the end."""
+
+
+class Event(Protocol):
+    def set(self) -> None: ...
+    async def wait(self) -> object: ...
+
+
+class Io(Protocol):
+    """The connections of one process, or of one event loop."""
+
+    def request(
+        self, method: str, url: str, headers: dict[str, str], body: bytes | None, timeout: float
+    ) -> AbstractAsyncContextManager[Response]: ...
+    async def sleep(self, seconds: float) -> None: ...
+    async def shield(self, work: Coroutine[Any, Any, None]) -> None: ...
+    def event(self) -> Event: ...
+    async def close(self) -> None: ...
+
+
+def drive(work: Awaitable[T]) -> T:
+    """Runs a coroutine that never suspends."""
+    steps = work.__await__()
+    try:
+        next(steps)
+    except StopIteration as stop:
+        result: T = stop.value
+        return result
+    steps.close()
+    raise TypeError("a blocking call got an object of asyncio; use AsyncClient or an async handler")
+
+
+def tls(ca_file: str | None) -> ssl.SSLContext:
+    try:
+        return ssl.create_default_context(cafile=ca_file)
+    except OSError as error:
+        raise ValueError(f"the CA file {ca_file} cannot be read ({error}); give a file of PEM certificates") from None
+
+
+class _BlockingEvent:
+    def __init__(self) -> None:
+        self._event = threading.Event()
+        self.set = self._event.set
+
+    async def wait(self) -> None:
+        self._event.wait()
+
+
+class BlockingIo:
+    owner = staticmethod(os.getpid)
+
+    def __init__(self, context: ssl.SSLContext | None, forget: Callable[[], object]) -> None:
+        import urllib3
+
+        self._pool = urllib3.PoolManager(maxsize=64, retries=False, ssl_context=context)
+        self._forget = forget
+
+    @asynccontextmanager
+    async def request(
+        self, method: str, url: str, headers: dict[str, str], body: bytes | None, timeout: float
+    ) -> AsyncIterator[Response]:
+        import urllib3
+
+        async def read() -> bytes:
+            return response.read()
+
+        async def read_some() -> bytes:
+            return response.read1(1 << 16) or b""
+
+        limits = urllib3.Timeout(connect=min(timeout, CONNECT_TIME), read=timeout)
+        with self._translated():
+            response = self._pool.urlopen(
+                method, url, redirect=False, body=body, headers=headers, timeout=limits, preload_content=False
+            )
+            try:
+                yield Response(response.status, read, read_some)
+            finally:
+                # A body that was read to its end has returned its connection already.
+                response.close()
+                response.release_conn()
+
+    @contextmanager
+    def _translated(self) -> Iterator[None]:
+        from urllib3 import exceptions
+
+        try:
+            yield
+        except (exceptions.NewConnectionError, exceptions.ConnectTimeoutError) as error:
+            raise Unanswered(error, was_sent=False) from None
+        except exceptions.SSLError as error:
+            cause = error.args[0] if isinstance(error.args[0], BaseException) else error
+            is_handshake = isinstance(cause, ssl.SSLCertVerificationError) or "WRONG_VERSION" in str(cause)
+            raise Unanswered(cause, was_sent=not is_handshake) from None
+        except exceptions.HTTPError as error:
+            raise Unanswered(error, was_sent=True, is_late=isinstance(error, exceptions.ReadTimeoutError)) from None
+
+    async def sleep(self, seconds: float) -> None:
+        if seconds:
+            time.sleep(seconds)
+
+    async def shield(self, work: Coroutine[Any, Any, None]) -> None:
+        await work
+
+    def event(self) -> Event:
+        return _BlockingEvent()
+
+    async def close(self) -> None:
+        self._forget()
+        self._pool.clear()
+
+
+class AsyncIo:
+    @staticmethod
+    def owner() -> object:
+        return os.getpid(), asyncio.get_running_loop()
+
+    def __init__(self, context: ssl.SSLContext | None, forget: Callable[[], object]) -> None:
+        import aiohttp
+
+        # A node that stops accepts requests on its open connections for a little longer than this.
+        connector = aiohttp.TCPConnector(limit=0, keepalive_timeout=3, ssl=context or True)
+        self._session = aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar())
+        self._life = self._live(forget)
+        drive(anext(self._life))
+
+    async def _live(self, forget: Callable[[], object]) -> AsyncGenerator[None]:
+        """Closes the session. An event loop closes its open generators when it ends."""
+        try:
+            yield
+        finally:
+            forget()
+            await self._session.close()
+
+    @asynccontextmanager
+    async def request(
+        self, method: str, url: str, headers: dict[str, str], body: bytes | None, timeout: float
+    ) -> AsyncIterator[Response]:
+        import aiohttp
+        from yarl import URL
+
+        limits = aiohttp.ClientTimeout(sock_connect=min(timeout, CONNECT_TIME))
+        try:
+            # The limit on silence is our own, because that of aiohttp begins only once the body is sent.
+            async with asyncio.timeout(timeout):
+                response = await self._session.request(
+                    method, URL(url, encoded=True), data=body, headers=headers, timeout=limits, allow_redirects=False
+                )
+
+            async def limited(read: Callable[[], Awaitable[bytes]]) -> bytes:
+                async with asyncio.timeout(timeout):
+                    return await read()
+
+            async with response:
+                yield Response(
+                    response.status, lambda: limited(response.read), lambda: limited(response.content.readany)
+                )
+        except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
+            raise Unanswered(error, was_sent=False) from None
+        except (aiohttp.ClientError, OSError) as error:
+            raise Unanswered(error, was_sent=True, is_late=isinstance(error, TimeoutError)) from None
+
+    async def sleep(self, seconds: float) -> None:
+        await asyncio.sleep(seconds)
+
+    async def shield(self, work: Coroutine[Any, Any, None]) -> None:
+        await asyncio.shield(work)
+
+    def event(self) -> Event:
+        return asyncio.Event()
+
+    async def close(self) -> None:
+        await self._life.aclose()

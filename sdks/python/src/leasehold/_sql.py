@@ -1,0 +1,131 @@
+"""Speaks to the application's database through whichever library it uses. No library is imported here."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
+from typing import Any
+
+LIBRARIES = ("psycopg", "psycopg_pool", "asyncpg", "sqlalchemy", "django", "sqlite3")
+
+
+def _library(thing: object) -> str | None:
+    roots = (kind.__module__.partition(".")[0] for kind in type(thing).__mro__)
+    return next((root for root in roots if root in LIBRARIES), None)
+
+
+def is_async(database: Any) -> bool:
+    """Returns true if the database is used with `await`."""
+    if library := _library(database):
+        return library == "asyncpg" or any(kind.__name__.lower().startswith("async") for kind in type(database).__mro__)
+    return inspect.iscoroutinefunction(database.func if isinstance(database, functools.partial) else database)
+
+
+async def _settled(value: Any) -> Any:
+    return await value if inspect.isawaitable(value) else value
+
+
+async def _enter(stack: AsyncExitStack, manager: Any) -> Any:
+    if hasattr(manager, "__aenter__"):
+        return await stack.enter_async_context(manager)
+    return stack.enter_context(manager)
+
+
+class Sql:
+    """Runs statements on a connection or a session, which is `handle`."""
+
+    def __init__(self, handle: Any) -> None:
+        self.handle, self._library = handle, _library(handle)
+        match self._library:
+            case "sqlalchemy" if hasattr(handle, "execute"):
+                self.dialect: str = (handle.get_bind() if hasattr(handle, "get_bind") else handle).dialect.name
+            case "django" if hasattr(handle, "vendor"):
+                self.dialect = handle.vendor
+            case "psycopg" | "asyncpg" if hasattr(handle, "transaction"):
+                self.dialect = "postgresql"
+            case "sqlite3" if hasattr(handle, "in_transaction"):
+                self.dialect = "sqlite"
+            case _:
+                known = "psycopg 3, asyncpg, SQLAlchemy, Django or sqlite3"
+                raise TypeError(f"{type(handle).__name__} is no connection or session of {known}")
+
+    async def rows(self, statement: str, *parameters: Any) -> list[tuple[Any, ...]]:
+        """Runs a statement, in which each `?` stands for a parameter."""
+        first, *parts = statement.split("?")
+        handle, mark = (
+            self.handle,
+            {"asyncpg": "${}", "sqlalchemy": ":p{}", "sqlite3": "?"}.get(self._library or "", "%s"),
+        )
+        statement = first + "".join(mark.format(number) + part for number, part in enumerate(parts, 1))
+        if self._library == "asyncpg":
+            return [tuple(row) for row in await handle.fetch(statement, *parameters)]
+        if self._library == "sqlalchemy":
+            from sqlalchemy import text
+
+            named = {f"p{number}": parameter for number, parameter in enumerate(parameters, 1)}
+            result = await _settled(handle.execute(text(statement), named))
+            return [tuple(row) for row in result] if result.returns_rows else []
+        cursor = handle.cursor()
+        try:
+            await _settled(cursor.execute(statement, parameters))
+            rows = await _settled(cursor.fetchall()) if cursor.description else []
+        finally:
+            await _settled(cursor.close())
+        return [tuple(row.values() if isinstance(row, dict) else row) for row in rows]
+
+    async def has_table(self, name: str) -> bool:
+        """Looks for a table without an error, which would end a transaction of PostgreSQL."""
+        if self.dialect == "sqlite":
+            return bool(await self.rows("SELECT 1 FROM sqlite_master WHERE name = ?", name))
+        return bool(await self.rows("SELECT 1 WHERE to_regclass(CAST(? AS text)) IS NOT NULL", name))
+
+
+@asynccontextmanager
+async def transaction(database: Any) -> AsyncIterator[Sql]:
+    """Begins a transaction that commits with the end of the block. `leasehold.transact` lists the databases."""
+    async with AsyncExitStack() as stack:
+        if callable(database) and _library(database) is None:
+            database = await _settled(database())
+            stack.push_async_callback(lambda opened: _settled(opened.close()), database)
+        match _library(database):
+            case "psycopg_pool":
+                database = await _enter(stack, database.connection())
+            case "asyncpg" if hasattr(database, "acquire"):
+                database = await _enter(stack, database.acquire())
+            case "sqlalchemy" if hasattr(database, "connect"):
+                database = await _enter(stack, database.connect())
+            case "sqlalchemy" if callable(database):
+                database = await _enter(stack, database())
+        sql = Sql(database)
+        if sql.dialect not in ("postgresql", "sqlite"):
+            raise TypeError(f"transact needs PostgreSQL or SQLite, not {sql.dialect}")
+        await _begin(stack, sql)
+        yield sql
+
+
+async def _begin(stack: AsyncExitStack, sql: Sql) -> None:
+    handle, is_open = sql.handle, "the connection is in a transaction already; give transact a pool or an idle one"
+    match _library(handle):
+        case "sqlite3":
+            if handle.in_transaction:
+                raise TypeError(is_open)
+            handle.execute("BEGIN IMMEDIATE")
+            stack.callback(lambda: handle.in_transaction and handle.execute("ROLLBACK"))
+            stack.push(lambda kind, *_: None if kind else handle.execute("COMMIT") and None)
+        case "django":
+            from django.db.transaction import atomic
+
+            if handle.in_atomic_block:
+                raise TypeError(is_open)
+            handle.close_if_unusable_or_obsolete()
+            stack.enter_context(atomic(using=handle.alias))
+        case "sqlalchemy":
+            if handle.in_transaction():
+                raise TypeError(is_open)
+            await _enter(stack, handle.begin())
+        case library:
+            if handle.is_in_transaction() if library == "asyncpg" else handle.info.transaction_status in (1, 2, 3):
+                raise TypeError(is_open)
+            await _enter(stack, handle.transaction())

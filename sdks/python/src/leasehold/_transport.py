@@ -1,0 +1,279 @@
+"""Chooses the address of a call, and decides if the call may be repeated."""
+
+from __future__ import annotations
+
+import json
+import os
+import time
+from collections.abc import AsyncGenerator, Callable
+from contextlib import suppress
+from difflib import get_close_matches
+from functools import cache
+from importlib import resources
+from typing import Any
+from urllib.parse import quote, urlencode, urlsplit
+
+from ._io import AsyncIo, BlockingIo, Io, Unanswered, tls
+from ._values import Json, dumps
+from .errors import LeaseholdError, OutcomeUnknown, Refused, Unreachable
+
+VERSION = "0.2.0"
+
+DEADLINE = 30
+"""The seconds that one address has to answer."""
+
+PATIENCE = 10
+"""The seconds for which a call goes on while partitions move, or a stream is interrupted."""
+
+BREAKS_MAX = 4
+"""The rounds over all addresses that a call makes while connections break."""
+
+WAIT_MAX = 25
+"""The seconds of one request that waits. Proxies end longer ones."""
+
+
+@cache
+def operations() -> dict[str, list[str]]:
+    """Returns the method, the path and the query parameters of each operation."""
+    table: dict[str, str] = json.loads(resources.files(__package__).joinpath("operations.json").read_bytes())
+    return {"advance_clock": ["POST", "/v1/test/advance"]} | {name: row.split() for name, row in table.items()}
+
+
+def is_outage(error: BaseException) -> bool:
+    """Returns true if the same call may succeed later."""
+    if isinstance(error, Refused):
+        return error.code != "unavailable" and (error.status >= 500 or error.status in (408, 429))
+    return isinstance(error, Unreachable | OutcomeUnknown)
+
+
+class Servers:
+    """The addresses of one engine, with its token."""
+
+    def __init__(self, url: str, token: str, ca_file: str | None) -> None:
+        self.urls = [_address(part) for part in url.split(",") if part.strip()] or [_address(url)]
+        self.ca_file = ca_file
+        self.headers = {"Content-Type": "application/json", "User-Agent": f"leasehold-python/{VERSION}"}
+        if token := token.strip():
+            if not all("!" <= character <= "~" for character in token):
+                raise ValueError("the token holds a character that no header can carry; check LEASEHOLD_TOKEN")
+            self.headers["Authorization"] = f"Bearer {token}"
+        self.preferred = 0
+        self.is_proven = False
+
+
+def _address(url: str) -> str:
+    url = url.strip().rstrip("/")
+    if "@" in url or "?" in url:
+        raise ValueError("the address holds a user, a password or a query; pass the token as LEASEHOLD_TOKEN")
+    with suppress(ValueError):
+        parts = urlsplit(url)
+        if parts.scheme in ("http", "https") and parts.hostname and parts.port != 0 and not {*url} & {" ", "#"}:
+            return parts.geturl()
+    raise ValueError(f"{url!r} is no address; give LEASEHOLD_URL the form http://host:port or https://host:port")
+
+
+class Transport:
+    """Sends calls. It reads the environment and opens connections only then, and anew after a fork."""
+
+    def __init__(self, io: type[AsyncIo | BlockingIo], url: str | None, token: str | None, ca_file: str | None) -> None:
+        self._io, self._given = io, (url, token, ca_file and os.fspath(ca_file))
+        self._servers: dict[tuple[str, str, str | None], Servers] = {}
+        self._open: dict[object, Io] = {}
+        if url is not None:
+            self.servers()
+
+    def servers(self) -> Servers:
+        url, token, ca_file = self._given
+        key = (
+            os.environ.get("LEASEHOLD_URL", "").strip() or "http://127.0.0.1:7420" if url is None else url,
+            os.environ.get("LEASEHOLD_TOKEN", "") if token is None else token,
+            ca_file or os.environ.get("LEASEHOLD_CA_FILE") or None,
+        )
+        return self._servers.get(key) or self._servers.setdefault(key, Servers(*key))
+
+    def io(self) -> Io:
+        owner = self._io.owner()
+        if owner not in self._open:
+            servers = self.servers()
+            context = tls(servers.ca_file) if any(url.startswith("https") for url in servers.urls) else None
+            return self._open.setdefault(owner, self._io(context, lambda: self._open.pop(owner, None)))
+        return self._open[owner]
+
+    async def close(self) -> None:
+        if io := self._open.get(self._io.owner()):
+            await io.close()
+
+    async def call(
+        self,
+        operation: str,
+        arguments: Json,
+        *,
+        repeat: bool = False,
+        deadline: float = DEADLINE,
+        read: Callable[[bytes], Any] = json.loads,
+    ) -> Any:
+        """Returns the answer, or none for an empty one. `repeat` says that a write may be sent twice."""
+        method, path, body = _request(operation, arguments)
+        servers, began = self.servers(), time.monotonic()
+        unknown: LeaseholdError | None = None
+        rounds = 0
+        while True:
+            pause, first = None, servers.preferred
+            for step in range(len(servers.urls)):
+                index = (first + step) % len(servers.urls)
+                url, error = servers.urls[index], None
+                try:
+                    return await self._exchange(servers, url, method, path, body, deadline, read)
+                except Unanswered as cause:
+                    error = _unanswered(operation, url, cause, is_write=method != "GET")
+                    if cause.was_sent and not cause.is_late and rounds + 1 < BREAKS_MAX:
+                        pause = 0.05 * rounds
+                except Refused as refusal:
+                    if not _is_a_move(refusal):
+                        # Such an answer does not judge the call, so an earlier try may still have taken effect.
+                        if unknown and (is_outage(refusal) or refusal.status == 401):
+                            raise unknown from None
+                        raise await self._explained(operation, url, refusal) from None
+                    error, pause = refusal, max(refusal.envelope.get("retry_after_ms") or 0, 50) / 1000
+                if servers.preferred == index:
+                    servers.preferred = (index + 1) % len(servers.urls)
+                if isinstance(error, OutcomeUnknown):
+                    unknown = error
+                    if not repeat:
+                        raise error
+            if pause is None or time.monotonic() + pause > began + PATIENCE + max(deadline - DEADLINE, 0):
+                assert error
+                raise unknown or error
+            rounds += 1
+            await self.io().sleep(pause)
+
+    async def _exchange(
+        self,
+        servers: Servers,
+        url: str,
+        method: str,
+        path: str,
+        body: bytes | None,
+        deadline: float,
+        read: Callable[[bytes], Any],
+    ) -> Any:
+        async with self.io().request(method, url + path, servers.headers, body, deadline) as response:
+            status, data = response.status, await response.read()
+        if not 200 <= status < 300:
+            raise _refusal(servers, url, status, data)
+        try:
+            answer = None if status == 204 else read(data)
+        except ValueError:
+            raise _foreign(url, status) from None
+        servers.is_proven = True
+        return answer
+
+    async def _explained(self, operation: str, url: str, refusal: Refused) -> Refused:
+        """Adds the remedy to a refusal that the token or the server's age has caused."""
+        if refusal.status == 401:
+            message = f"the server at {url} refuses the token; set LEASEHOLD_TOKEN to its http.token"
+            return Refused(401, {**refusal.envelope, "code": "unauthorized", "message": message})
+        is_unknown = any(sign in str(refusal) for sign in ("no route", "unknown field", "unknown variant"))
+        if is_unknown and operation != "capabilities":
+            with suppress(LeaseholdError):
+                version = (await self.call("capabilities", {}))["identity"]["version"]
+                numbers = [version["major"], version["minor"], version["patch"]]
+                if numbers < [int(number) for number in VERSION.split(".")]:
+                    message = (
+                        f"the server at {url} has version {'.'.join(map(str, numbers))}, which is too old for this "
+                        f"{operation} ({str(refusal).partition('. Known')[0]}); upgrade it to {VERSION}"
+                    )
+                    return Refused(refusal.status, {**refusal.envelope, "message": message})
+        return refusal
+
+    async def events(self, operation: str, arguments: Json) -> AsyncGenerator[Json]:
+        """Yields server-sent events without end. After an interruption it goes on from the last `cursor`."""
+        servers, heard = self.servers(), time.monotonic()
+        while True:
+            url = servers.urls[servers.preferred]
+            method, path, _ = _request(operation, arguments)
+            try:
+                async with self.io().request(method, url + path, servers.headers, None, 2 * DEADLINE) as response:
+                    if response.status != 200:
+                        raise _refusal(servers, url, response.status, await response.read())
+                    servers.is_proven, line = True, bytearray()
+                    while chunk := await response.read_some():
+                        *ends, rest = chunk.split(b"\n")
+                        for end in ends:
+                            line += end
+                            if line.startswith(b"data:"):
+                                event = json.loads(line[5:])
+                                if "cursor" not in event:
+                                    raise Refused(503 if event.get("retryable") else 409, event)
+                                arguments = {**arguments, "cursor": event["cursor"]}
+                                yield event
+                            line.clear()
+                        line += rest
+                        heard = time.monotonic()
+                raise Unanswered(EOFError("the stream has ended early"), was_sent=True)
+            except (Unanswered, Refused) as cause:
+                if isinstance(cause, Refused) and not is_outage(cause):
+                    raise await self._explained(operation, url, cause) from None
+                servers.preferred = (servers.preferred + 1) % len(servers.urls)
+                if time.monotonic() > heard + 3 * DEADLINE or not (servers.is_proven or servers.preferred):
+                    raise _unanswered(operation, url, cause, is_write=False) from None
+            await self.io().sleep(0.1)
+
+
+def _request(operation: str, arguments: Json) -> tuple[str, str, bytes | None]:
+    if operation not in operations():
+        hint = "".join(f"; did you mean {near!r}?" for near in get_close_matches(operation, operations(), 1))
+        raise ValueError(f"{operation!r} is no operation{hint}")
+    method, path, *query_names = operations()[operation]
+    rest = dict(arguments)
+    if "{" in path:
+        parts = path.split("/")
+        for at, part in enumerate(parts):
+            if part.startswith("{"):
+                given = rest.pop(part[1:-1], None)
+                if given in (None, "", ".", ".."):
+                    raise ValueError(f"{operation} needs {part[1:-1]}, which cannot be {given!r}")
+                parts[at] = quote(str(given), safe="")
+        path = "/".join(parts)
+    has_body = method not in ("GET", "DELETE")
+    query = {name: rest.pop(name) for name in list(rest) if name in query_names or not has_body}
+    query = {name: str(value).lower() if isinstance(value, bool) else value for name, value in query.items()}
+    if query := {name: value for name, value in query.items() if value is not None}:
+        path += "?" + urlencode(query, doseq=True, quote_via=quote)
+    return method, path, dumps(rest) if has_body else None
+
+
+def _refusal(servers: Servers, url: str, status: int, data: bytes) -> Refused | Unanswered:
+    envelope: Json = {}
+    with suppress(ValueError, TypeError):
+        envelope = dict(json.loads(data))
+    if "code" in envelope and "error" in envelope:
+        return Refused(status, envelope)
+    # A proxy's own page is not repeated, because it may echo the token.
+    if status >= 500 or (status == 404 and servers.is_proven and "error" not in envelope):
+        return Unanswered(OSError(f"a proxy answered {status}"), was_sent=True)
+    if str(envelope.get("error")).startswith("no route"):
+        return Refused(status, {**envelope, "code": "route_not_found"})
+    return _foreign(url, status)
+
+
+def _foreign(url: str, status: int) -> Refused:
+    message = f"{url} answered {status}, but not as a Leasehold server; check LEASEHOLD_URL and any proxy in between"
+    return Refused(status, {"message": message})
+
+
+def _is_a_move(refusal: Refused) -> bool:
+    """Returns true if a node did nothing, and another node or a later try may answer better."""
+    subject = (refusal.envelope.get("facts") or {}).get("subject")
+    return refusal.code in ("partition_unavailable", "too_many_connections") or subject in ("draining", "server")
+
+
+def _unanswered(operation: str, url: str, cause: Unanswered | Refused, *, is_write: bool) -> LeaseholdError:
+    if isinstance(cause, Refused):
+        return cause
+    if cause.was_sent and is_write:
+        return OutcomeUnknown(f"{operation} got no answer from {url} ({cause}), and may have taken effect")
+    remedy = "start one with `leasehold dev`, or correct LEASEHOLD_URL"
+    if cause.is_tls:
+        remedy = "check that it speaks TLS under this name, and give a private authority as LEASEHOLD_CA_FILE"
+    return Unreachable(f"no server answers at {url} ({cause}); {remedy}")

@@ -1,0 +1,185 @@
+"""Converts values, durations and times to and from the wire."""
+
+from __future__ import annotations
+
+import base64
+import json
+import math
+import re
+import secrets
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from functools import lru_cache
+from typing import Any
+
+import pydantic_core
+from pydantic import TypeAdapter, ValidationError
+
+Duration = float | timedelta
+"""Seconds, or a `timedelta`."""
+
+When = Duration | datetime
+"""A duration from now, or a time with a zone."""
+
+Json = dict[str, Any]
+
+EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+def ms(duration: Duration, option: str) -> int:
+    """Returns whole milliseconds, rounded up."""
+    seconds = duration.total_seconds() if isinstance(duration, timedelta) else duration
+    if not isinstance(seconds, int | float) or not 0 <= seconds < 1e12:
+        raise ValueError(f"{option}: {duration!r} is no duration; give seconds or a timedelta, 0 or more")
+    return math.ceil(round(seconds * 1000, 3))
+
+
+def instant(when: When, option: str, now: int = 0) -> int:
+    """Returns milliseconds since 1970. A duration counts from `now`."""
+    if not isinstance(when, datetime):
+        return now + ms(when, option)
+    if when.utcoffset() is None:
+        raise ValueError(f"{option}: the time {when} has no zone; give it one, as in datetime.now(UTC)")
+    return (when - EPOCH) // timedelta(milliseconds=1)
+
+
+def time_of(instant: int) -> datetime:
+    return EPOCH + timedelta(milliseconds=instant)
+
+
+def fitted(text: str, bytes_max: int) -> str:
+    """Returns a text that every store keeps. A long one loses its middle."""
+    data = text.replace("\0", "\ufffd").encode(errors="replace")
+    if len(data) > bytes_max:
+        half = (bytes_max - 7) // 2
+        data = data[:half] + b" [...] " + data[-half:]
+    return data.decode(errors="ignore")
+
+
+def present(**members: Any) -> Json:
+    """Drops the members that are not set, because an older server refuses those that it does not know."""
+    return {name: value for name, value in members.items() if value is not None}
+
+
+@dataclass(frozen=True, slots=True)
+class Encoded:
+    """A user's value as it is stored: JSON text, or other bytes."""
+
+    data: bytes
+    is_json: bool = True
+
+    def member(self, json_name: str, base64_name: str) -> Json:
+        return {json_name: Verbatim(self.data)} if self.is_json else {base64_name: base64.b64encode(self.data).decode()}
+
+
+class Misfit(ValueError):
+    """A value is not of its declared type. The message names the fields."""
+
+
+@lru_cache(maxsize=1024)
+def _cached_adapter(declared: Any) -> TypeAdapter[Any]:
+    return TypeAdapter(declared)
+
+
+def _adapter(declared: Any) -> TypeAdapter[Any]:
+    try:
+        return _cached_adapter(declared)
+    except TypeError:  # The metadata of Annotated may be unhashable.
+        return TypeAdapter(declared)
+
+
+def _misfit(error: Exception) -> Misfit:
+    """Names the fields, but not their values, which may be secret."""
+    if not isinstance(error, ValidationError):
+        return Misfit(str(error))
+    faults = [(".".join(map(str, fault["loc"])), fault["msg"]) for fault in error.errors()[:10]]
+    return Misfit("; ".join(f"{field}: {message}" if field else message for field, message in faults))
+
+
+def encode(value: Any, declared: Any = Any) -> Encoded:
+    """Checks a value against its type and encodes it. Raises `Misfit`."""
+    if declared in (Any, bytes) and isinstance(value, bytes | bytearray | memoryview):
+        return Encoded(bytes(value), is_json=False)
+    if declared is bytes:
+        raise Misfit(f"it is {type(value).__name__}, not bytes")
+    try:
+        if declared is Any:
+            data = pydantic_core.to_json(value)
+        else:
+            adapter = _adapter(declared)
+            data = adapter.dump_json(adapter.validate_python(value), by_alias=True, round_trip=True)
+        if b"NaN" in data or b"Infinity" in data:
+            pydantic_core.from_json(data, allow_inf_nan=False)
+    except (ValueError, pydantic_core.PydanticSerializationError) as error:
+        raise _misfit(error) from None
+    return Encoded(data)
+
+
+def decode(data: bytes | None, declared: Any = Any) -> Any:
+    """Reads a value, where none counts as `null`. Raises `Misfit`."""
+    if declared is bytes:
+        return data or b""
+    try:
+        if declared is Any:
+            return pydantic_core.from_json(data or b"null", allow_inf_nan=False)
+        return _adapter(declared).validate_json(data or b"null")
+    except ValidationError as error:
+        raise _misfit(error) from None
+    except ValueError as error:
+        raise Misfit(f"it is no JSON ({error}); declare it as bytes") from None
+
+
+class Verbatim:
+    """JSON text that `dumps` embeds unchanged."""
+
+    __slots__ = ("data",)
+
+    def __init__(self, data: bytes) -> None:
+        self.data = data
+
+
+_GAP = secrets.token_hex(16)
+
+
+def dumps(body: Any) -> bytes:
+    """Writes the body of a request."""
+    texts: list[bytes] = []
+
+    def gap(value: Any) -> str:
+        if not isinstance(value, Verbatim):
+            raise TypeError(f"{type(value).__name__} cannot be sent as JSON")
+        texts.append(value.data)
+        return _GAP
+
+    parts = pydantic_core.to_json(body, fallback=gap).split(f'"{_GAP}"'.encode())
+    return b"".join([piece for pair in zip(parts, [*texts, b""], strict=True) for piece in pair])
+
+
+_VALUE = re.compile(r'"value":(?<=[{,]"value":)\s*')
+_NESTING = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|[][{}]')
+_SKIPPER = json.JSONDecoder(parse_int=len)
+
+
+def loads_verbatim(data: bytes) -> Any:
+    """Reads an answer with entries of journals. Each `value` stays JSON text.
+
+    The declared type thus reads the stored digits, and one odd value cannot spoil the answer.
+    """
+    text, parts, at = data.decode(), [], 0
+    while found := _VALUE.search(text, at):
+        end = _end_of_value(text, found.end())
+        parts += [text[at : found.end()], json.dumps(text[found.end() : end], ensure_ascii=False)]
+        at = end
+    return json.loads("".join([*parts, text[at:]]))
+
+
+def _end_of_value(text: str, start: int) -> int:
+    try:
+        return _SKIPPER.raw_decode(text, start)[1]
+    except RecursionError:
+        depth = 0
+        for token in _NESTING.finditer(text, start):
+            depth += (token[0] in "[{") - (token[0] in "]}")
+            if depth == 0:
+                return token.end()
+        raise ValueError("a value does not end") from None

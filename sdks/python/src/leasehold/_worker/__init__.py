@@ -1,0 +1,10 @@
+"""The inside of a running worker. All of it lives on one event loop.
+
+```text
+service    polls for the free slots, and stops in order
+keeper     renews the leases from a child process, whatever blocks this one
+attempt    runs one task: its journal, its handler, its report
+lease      makes the calls of one task, through `batch` where it can
+threads    runs blocking handlers, and carries their calls to the loop
+```
+"""

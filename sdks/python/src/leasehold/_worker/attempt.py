@@ -1,0 +1,129 @@
+"""Runs one task: reads its journal, calls its handler, and reports the outcome."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+
+from .. import _tracing
+from .._transport import is_outage
+from ..errors import LeaseholdError, Permanent, Refused, Transient
+from ..steps.cache import Cache
+from ..steps.driver import drive
+from ..steps.journal import Journal
+from ..steps.run import Misuse, Rerun, Run
+from .handler import Handler, Middleware, Undecodable
+from .lease import Lease, LeaseLost
+from .outcome import GIVE_BACK, Report, completed, failed, later, raised_steps
+
+UNKNOWN_KIND_AGE_MS = 600_000
+"""The age up to which a task waits for a newer worker that knows its kind."""
+
+
+@dataclass
+class Attempts:
+    """What all tasks of a worker share."""
+
+    handlers: Mapping[str, Handler]
+    middleware: Sequence[Middleware]
+    cache: Cache
+    is_stopping: Callable[[], bool]
+    reruns: bool = False
+    on_misuse: Callable[[str], object] | None = None
+    """Set by a test. Misuse then fails the execution instead of parking it."""
+
+    async def run(self, lease: Lease, free_slot: Callable[[], None], *, is_late: bool, may_start: bool) -> None:
+        try:
+            if is_late:
+                await lease.call("renew")
+            report = await self._outcome(lease) if may_start else Report("give_back", {})
+            free_slot()
+            if report and not lease.is_lost:
+                await self._report(lease, report)
+        except LeaseLost:
+            lease.log.debug("%s has ended, or runs elsewhere", lease.id)
+        except LeaseholdError as error:
+            lease.log.warning("%s cannot be reported, so its lease lapses: %s", lease.id, error)
+        finally:
+            free_slot()
+
+    async def _outcome(self, lease: Lease) -> Report | None:
+        kind, steps = lease.task["execution_kind"], lease.task.get("steps")
+        handler = self.handlers.get(kind)
+        takes_steps = handler is not None and handler.takes_steps
+        if takes_steps and not steps:
+            return later(lease, "the server serves no steps; upgrade all its nodes, and run `leasehold migrate`")
+        if steps and (takes_steps or steps["length"]):
+            try:
+                journal = await self.cache.take(lease)
+            except LeaseholdError as error:
+                return later(lease, f"its journal cannot be read: {error}")
+            if handler and takes_steps:
+                return await self._with_steps(lease, handler, journal)
+            self.cache.put(lease, journal)
+            if journal.is_begun:
+                return later(lease, f"it has steps, but this worker has no handler for {kind!r} that takes steps")
+        if handler is None:
+            reason = f"this worker has no handler for the kind {kind!r}"
+            if lease.now() - lease.task["created_at"] < UNKNOWN_KIND_AGE_MS:
+                return later(lease, reason)
+            return failed(Transient(reason, category="runtime_no_handler"))
+        task = asyncio.create_task(self._handle(lease, handler, None))
+        lease.on_interrupt = task.cancel
+        await asyncio.wait([task])
+        return GIVE_BACK if lease.reason or task.cancelled() else task.result()
+
+    async def _with_steps(self, lease: Lease, handler: Handler, journal: Journal) -> Report | None:
+        ending = None
+        try:
+            while ending is None or isinstance(ending, Rerun):
+                run = Run(lease, journal, self.is_stopping, reruns=self.reruns)
+                task = run.start(self._handle(lease, handler, run))
+                ending = await drive(run, self.on_misuse)
+                if lease.reason != "parked":
+                    await asyncio.wait([task])
+        finally:
+            self.cache.put(lease, None if isinstance(ending, Report) and ending.operation == "complete" else journal)
+        return ending if isinstance(ending, Report) else None
+
+    async def _handle(self, lease: Lease, handler: Handler, run: Run | None) -> Report:
+        try:
+            lease.check()
+            with _tracing.run_span(lease.task):
+                try:
+                    value = await handler(lease, run, self.middleware)
+                finally:
+                    if not lease.reason:
+                        await lease.flush()
+            report = completed(value, handler.types[1])
+        except BaseException as error:
+            if lease.reason or (run and run.is_over):
+                if isinstance(error, Exception):
+                    lease.log.warning("the handler of %s raised while it was unwound", lease.id, exc_info=error)
+                return GIVE_BACK
+            report = failed(error, lease.now())
+            if report.operation == "fail":
+                trace = None if isinstance(error, Permanent | Transient) else error
+                lease.log.warning("%s (%s) has failed: %s", lease.id, handler.kind, error, exc_info=trace)
+            if run and isinstance(error, Undecodable) and run.journal.is_begun:
+                run.end(Misuse(f"the handler's arguments no longer fit: {error}"))
+            elif run and report.operation == "fail":
+                run.forget_failed(raised_steps(error))
+        if run:
+            run.end(report)
+        return report
+
+    async def _report(self, lease: Lease, report: Report) -> None:
+        lease.is_ending = True
+        try:
+            await lease.call(report.operation, report.arguments, report.size)
+        except Refused as refusal:
+            if report.operation == "fail" or is_outage(refusal) or refusal.status in (401, 403):
+                raise
+            if report.operation == "give_back":
+                # An older server lacks that call.
+                await lease.call("delay", {"delay_until": lease.claimed_at})
+            else:
+                reason = f"the {report.operation} was refused: {refusal}"
+                await self._report(lease, failed(Permanent(reason, category="handler_result")))

@@ -1,0 +1,110 @@
+"""Merges the calls that are ready together into one request. No timer fills a batch."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any
+
+from .._transport import Transport, is_outage
+from .._values import Json, loads_verbatim
+from ..errors import Refused
+
+CALLS_MAX = 512
+
+BYTES_MAX = 256 << 10
+"""Keeps a body below the 1 MiB that many proxies allow."""
+
+REQUESTS_MAX = 2
+"""The unanswered requests from which further calls gather."""
+
+GATHER_MAX = 0.02
+"""The seconds for which they gather, so that silent connections block nothing."""
+
+QUIET_TURNS = 3
+
+
+@dataclass(slots=True)
+class _Call:
+    operation: str
+    arguments: Callable[[], Json]
+    """Late, so that a poll counts the slots that became free meanwhile."""
+    size: int
+    answer: asyncio.Future[Any]
+
+    def item(self) -> Json:
+        arguments = self.arguments()
+        if self.operation == "poll_tasks":
+            arguments = {"worker_id": arguments.pop("worker_id"), "request": {**arguments, "max_wait_ms": 0}}
+        return {self.operation: arguments}
+
+    def settle(self, answer: Any) -> None:
+        if not self.answer.done():
+            (self.answer.set_exception if isinstance(answer, Exception) else self.answer.set_result)(answer)
+
+
+class Batcher:
+    OPERATIONS = ("complete", "fail", "renew", "write_steps", "poll_tasks")
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+        self._queue: deque[_Call] = deque()
+        self._gathering: asyncio.Task[None] | None = None
+        self._requests: set[asyncio.Task[None]] = set()
+        self._polls: set[asyncio.Task[None]] = set()
+
+    def call(self, operation: str, arguments: Callable[[], Json], size: int = 0) -> asyncio.Future[Any]:
+        call = _Call(operation, arguments, size + 512, asyncio.get_running_loop().create_future())
+        self._queue.append(call)
+        self._gathering = self._gathering or asyncio.create_task(self._gather())
+        return call.answer
+
+    async def alone(self, operation: str, arguments: Json) -> Any:
+        """Sends a call by its own route, where a poll may wait. A repeated poll would claim twice."""
+        return await self._transport.call(operation, arguments, repeat=operation != "poll_tasks", read=loads_verbatim)
+
+    def close(self) -> None:
+        for task in (self._gathering, *self._requests, *self._polls):
+            if task:
+                task.cancel()
+
+    async def _gather(self) -> None:
+        if len(self._requests) >= REQUESTS_MAX:
+            await asyncio.wait(self._requests, timeout=GATHER_MAX, return_when=asyncio.FIRST_COMPLETED)
+        quiet = 0
+        while quiet < QUIET_TURNS and (count := len(self._queue)) < CALLS_MAX:
+            await asyncio.sleep(0)
+            quiet = quiet + 1 if len(self._queue) == count else 0
+        self._gathering = None
+        while self._queue:
+            calls = [self._queue.popleft()]
+            size = calls[0].size
+            while self._queue and len(calls) < CALLS_MAX and (size := size + self._queue[0].size) <= BYTES_MAX:
+                calls.append(self._queue.popleft())
+            self._start(calls)
+
+    def _start(self, calls: list[_Call]) -> None:
+        tasks = self._polls if [call.operation for call in calls[:2]] == ["poll_tasks"] else self._requests
+        task = asyncio.create_task(self._send(calls))
+        tasks.add(task)
+        task.add_done_callback(tasks.discard)
+
+    async def _send(self, calls: list[_Call]) -> None:
+        try:
+            if len(calls) == 1:
+                return calls[0].settle(await self.alone(calls[0].operation, calls[0].arguments()))
+            repeat = all(call.operation != "poll_tasks" for call in calls)
+            body = {"items": [call.item() for call in calls]}
+            items = (await self._transport.call("batch", body, repeat=repeat, read=loads_verbatim))["items"]
+            for call, item in zip(calls, items, strict=True):
+                answer = item["answer"]
+                call.settle(Refused(answer["status"], answer) if item["outcome"] == "refused" else answer)
+        except Exception as error:
+            for call in calls:
+                # One malformed call spoils the request, so each gets its own answer.
+                if len(calls) > 1 and not is_outage(error):
+                    self._start([call])
+                else:
+                    call.settle(error)

@@ -1,0 +1,122 @@
+"""Renews the leases of its parent. It runs as a script on the standard library alone.
+
+    input    the settings as JSON, then `+ LEASE EXECUTION HANDLE`, `- LEASE`, and `t` as a sign of life
+    output   `LEASE ANSWER` for each lost lease, where ANSWER is the refusal as JSON
+
+It imports little before its first renewal, so it starts quickly.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+import threading
+import time
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+STALL = 5
+BATCH_MAX = 512
+LEASE_LOST = ("stale_lease", "lease_expired", "lease_revoked", "execution_not_active", "execution_not_found")
+
+
+class Keeper:
+    def __init__(self, lease: float, blocked_max: float, can_signal: bool) -> None:
+        self.lease, self.blocked_max, self.can_signal = lease, blocked_max, can_signal
+        self.settings = sys.stdin.readline()
+        self.held: dict[str, tuple[str, str]] = {}
+        self.renewed: dict[str, float] = {}
+        self.heard = time.monotonic()
+        self.preferred = 0
+
+    def listen(self) -> None:
+        try:
+            for line in sys.stdin:
+                self.heard = time.monotonic()
+                match line.split():
+                    case ["+", lease, execution, handle]:
+                        self.renewed[lease], self.held[lease] = self.heard, (execution, handle)
+                    case ["-", lease]:
+                        self.held.pop(lease, None)
+                        self.renewed.pop(lease, None)
+        finally:
+            os._exit(0)
+
+    def run(self) -> None:
+        period, reported = min(3, self.lease / 3), 0.0
+        pause = period
+        while True:
+            time.sleep(pause)
+            began, held = time.monotonic(), list(self.held.copy().items())
+            silence = began - self.heard
+            if silence > STALL and reported != self.heard:
+                reported = self.heard
+                self.report_stall([execution for _, (execution, _) in held], silence)
+            batches = [held[at : at + BATCH_MAX] for at in range(0, len(held), BATCH_MAX)]
+            is_done = silence > self.blocked_max or all([self.renew(batch) for batch in batches])  # noqa: C419
+            for lease, _ in held:
+                if self.renewed.get(lease, began) < began - self.lease:
+                    self.lose(lease, "{}")
+            pause = max(began + period - time.monotonic(), 0) if is_done else min(period, 0.2)
+
+    def report_stall(self, executions: list[str], silence: float) -> None:
+        tasks = ", ".join(executions[:20]) or "nothing"
+        advice = "move blocking calls into a plain def or asyncio.to_thread"
+        print(f"leasehold: the worker is blocked for {silence:.0f} s while it runs {tasks}; {advice}", file=sys.stderr)
+        if self.can_signal:
+            os.kill(os.getppid(), signal.SIGURG)
+
+    def lose(self, lease: str, answer: str) -> None:
+        self.renewed.pop(lease, None)
+        if self.held.pop(lease, None):
+            print(lease, answer, flush=True)
+
+    def renew(self, batch: list[tuple[str, tuple[str, str]]]) -> bool:
+        """Returns false if a lease needs another try."""
+        import json
+
+        sent, is_done = time.monotonic(), True
+        items = self.post([{"renew": {"execution_id": id, "handle": handle}} for _, (id, handle) in batch])
+        for (lease, _), item in zip(batch, items, strict=False):
+            if item["outcome"] == "renewed":
+                if lease in self.held:
+                    self.renewed[lease] = sent
+            elif item["answer"].get("code") in LEASE_LOST:
+                self.lose(lease, json.dumps(item["answer"]))
+            else:
+                is_done = False
+        return is_done and bool(items)
+
+    def post(self, items: list[Any]) -> list[Any]:
+        """Returns the answers, or none if this address fails. The parent's polls report the outage."""
+        import http.client
+        import json
+        import ssl
+        from urllib.parse import urlsplit
+
+        settings = json.loads(self.settings)
+        url, timeout = urlsplit(settings["urls"][self.preferred]), max(self.lease / 6, 1)
+        connection = http.client.HTTPConnection(url.netloc, timeout=timeout)
+        try:
+            if url.scheme == "https":
+                context = ssl.create_default_context(cafile=settings["ca_file"])
+                connection = http.client.HTTPSConnection(url.netloc, timeout=timeout, context=context)
+            connection.request("POST", f"{url.path}/v1/batch", json.dumps({"items": items}), settings["headers"])
+            return list(json.load(connection.getresponse())["items"])
+        except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
+            self.preferred = (self.preferred + 1) % len(settings["urls"])
+            return []
+        finally:
+            connection.close()
+
+
+if __name__ == "__main__":
+    # A signal to the whole group must leave the parent its leases while it stops.
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    keeper = Keeper(float(sys.argv[1]), float(sys.argv[2]), sys.argv[3] == "True")
+    threading.Thread(target=keeper.listen, daemon=True).start()
+    keeper.run()

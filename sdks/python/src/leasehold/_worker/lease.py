@@ -1,0 +1,138 @@
+"""One claimed task: the calls under its lease, its frames, and the reason why its handler must end."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import random
+import time
+from collections import deque
+from collections.abc import Callable, Mapping
+from typing import Any, Literal
+
+from .._transport import is_outage
+from .._values import Json
+from ..errors import LeaseholdError, Refused
+from .batch import Batcher
+from .keeper_process import LEASE_LOST
+
+Reason = Literal["cancelled", "timeout", "lease_lost", "parked", "shutdown"]
+
+FRAMES_MAX = 256
+FRAME_BYTES_MAX = 64 << 10
+APPEND_BYTES_MAX = 128 << 10
+
+
+class LeaseLost(asyncio.CancelledError):
+    """A call found that the lease has ended. It unwinds a handler as a cancellation does."""
+
+
+def is_full_store(error: LeaseholdError) -> bool:
+    return isinstance(error, Refused) and (error.envelope.get("facts") or {}).get("subject") == "store"
+
+
+class Lease:
+    def __init__(self, task: Json, batcher: Batcher, log: logging.Logger) -> None:
+        self.task, self._batcher, self._log = task, batcher, log
+        self.id: str = task["id"]
+        self.lease_id: str = task["lease_id"]
+        self.handle: str = task["handle"]
+        self.claimed_at: int = task["lease_expires_at"] - task["lease_ttl_ms"]
+        self.reason: Reason | None = None
+        self.on_interrupt: Callable[[], object] = lambda: None
+        self.is_lost = False
+        self.is_ending = False
+        """True while a call of our own may end the lease. A refused renewal then interrupts nothing."""
+        self.writes = 0
+        self._claimed = time.monotonic()
+        self._frames: deque[tuple[Json, int]] = deque()
+        self._appends = 0
+        self._appending: asyncio.Task[None] | None = None
+
+    @property
+    def log(self) -> logging.LoggerAdapter[logging.Logger]:
+        fields = {"execution_id": self.id, "kind": self.task["execution_kind"], "attempt": self.task["attempt_index"]}
+        return logging.LoggerAdapter(self._log, fields)
+
+    def now(self) -> int:
+        """Estimates the server's time, which may be far from this machine's."""
+        return self.claimed_at + int((time.monotonic() - self._claimed) * 1000)
+
+    def interrupt(self, reason: Reason) -> None:
+        if self.reason is None:
+            self.reason = reason
+            self.on_interrupt()
+
+    def lose(self, details: Mapping[str, Any]) -> None:
+        self.is_lost = True
+        if not self.is_ending:
+            match details.get("terminal_outcome"), details.get("lifecycle_phase"):
+                case "cancelled", _:
+                    self.interrupt("cancelled")
+                case ("expired", _) | (_, "runnable") if details.get("lease_epoch") == self.task["lease_epoch"]:
+                    self.interrupt("timeout")
+                case _:
+                    self.interrupt("lease_lost")
+
+    def check(self) -> None:
+        """Ends a handler that goes on after its run."""
+        if self.reason:
+            raise asyncio.CancelledError
+
+    async def call(self, operation: str, arguments: Json | None = None, size: int = 0) -> Any:
+        """Makes a call that the handle proves."""
+        return await self.repeat(operation, {"execution_id": self.id, "handle": self.handle, **(arguments or {})}, size)
+
+    async def repeat(self, operation: str, arguments: Json, size: int = 0) -> Any:
+        """Repeats a call during an outage, while the lease lasts. A full store refuses at once."""
+        pause = 0.02
+        while True:
+            # One try follows the loss. If an earlier try has ended the lease, the server recognises this one.
+            is_last = self.is_lost
+            try:
+                if operation in Batcher.OPERATIONS:
+                    return await self._batcher.call(operation, lambda: arguments, size)
+                return await self._batcher.alone(operation, arguments)
+            except LeaseholdError as error:
+                if isinstance(error, Refused) and error.code in (
+                    *LEASE_LOST,
+                    "stale_owner_cannot_append",
+                    "stream_closed",
+                ):
+                    self.lose(error.details)
+                    raise LeaseLost from None
+                if is_last or not is_outage(error) or is_full_store(error):
+                    raise
+            await asyncio.sleep(random.uniform(pause / 2, pause))
+            pause = min(pause * 2, 1)
+
+    async def append(self, frame: Json, size: int) -> None:
+        """Buffers a frame while one append is under way. Raises the refusal of an earlier one."""
+        if size > FRAME_BYTES_MAX:
+            raise ValueError(f"the frame has {size} bytes, at most {FRAME_BYTES_MAX}; emit it in parts")
+        while len(self._frames) >= FRAMES_MAX or (self._appending and self._appending.done()):
+            await self.flush()
+        self.check()
+        self._frames.append((frame, size))
+        self._appending = self._appending or asyncio.create_task(self._append_all())
+
+    async def flush(self) -> None:
+        """Waits until the frames that are buffered now are durable."""
+        if appending := self._appending:
+            await asyncio.wait([appending])
+            if self._appending is appending:
+                self._appending = None
+            if not appending.cancelled():
+                appending.result()
+
+    async def _append_all(self) -> None:
+        try:
+            while self._frames:
+                frames, room = [], APPEND_BYTES_MAX
+                while self._frames and (room := room - self._frames[0][1]) >= 0:
+                    frames.append(self._frames.popleft()[0])
+                self._appends += 1
+                await self.call("append_frame", {"frames": frames, "sequence": self._appends})
+            self._appending = None
+        finally:
+            self._frames.clear()

@@ -1,0 +1,94 @@
+"""Turns the end of a handler or a body into what the engine stores."""
+
+from __future__ import annotations
+
+import os
+import traceback
+from dataclasses import dataclass
+from typing import Any
+
+from .._values import Json, Misfit, encode, fitted, instant
+from ..errors import Delay, Permanent, StepFailed, Transient
+from .lease import Lease
+
+RESULT_BYTES_MAX = 1 << 20
+REASON_BYTES_MAX = 4096
+GIVE_BACK_MS = 5000
+
+_PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """The call that ends a run."""
+
+    operation: str
+    arguments: Json
+    size: int = 0
+
+
+GIVE_BACK = Report("give_back", {"started": True})
+
+
+def later(lease: Lease, reason: str) -> Report:
+    """Gives back a task that this worker cannot run now."""
+    lease.log.warning("%s is given back for 5 s: %s", lease.id, reason)
+    return Report("delay", {"delay_until": lease.claimed_at + GIVE_BACK_MS})
+
+
+def completed(value: Any, declared: Any) -> Report:
+    if value is None and declared in (Any, None, type(None)):
+        return Report("complete", {})
+    try:
+        result = encode(value, declared)
+    except Misfit as error:
+        return failed(Permanent(f"the result does not fit its task: {error}", category="handler_result"))
+    if (size := len(result.data)) > RESULT_BYTES_MAX:
+        remedy = "store it elsewhere and return a reference"
+        reason = f"payload_too_large: the result has {size} bytes, at most {RESULT_BYTES_MAX}; {remedy}"
+        return failed(Permanent(reason, category="handler_result"))
+    return Report("complete", result.member("result", "result_payload"), size)
+
+
+def failed(error: BaseException, now: int = 0) -> Report:
+    """Returns a `fail`, or a `delay` for `Delay`."""
+    # A TaskGroup wraps the errors of its branches.
+    error = min(leaves(error), key=lambda leaf: not isinstance(leaf, Permanent))
+    if isinstance(error, Delay):
+        try:
+            return Report("delay", {"delay_until": instant(error.when, "Delay", now)})
+        except ValueError as fault:
+            error = Permanent(str(fault), category="handler_result")
+    if isinstance(error, Permanent | Transient):
+        reason, category = str(error), getattr(error, "category", type(error).__name__)
+    else:
+        reason, category = _described(error), type(error).__name__
+    failure = {
+        "failure_reason": fitted(reason, REASON_BYTES_MAX),
+        "failure_category": fitted(category, 256),
+        "failure_class": "permanent" if isinstance(error, Permanent) else "transient",
+    }
+    return Report("fail", failure, REASON_BYTES_MAX)
+
+
+def leaves(error: BaseException) -> list[BaseException]:
+    if isinstance(error, BaseExceptionGroup):
+        return [leaf for inner in error.exceptions for leaf in leaves(inner)]
+    return [error]
+
+
+def raised_steps(error: BaseException) -> list[str]:
+    return [name for leaf in leaves(error) if isinstance(leaf, StepFailed) for name in leaf._names()]
+
+
+def _described(error: BaseException) -> str:
+    """Returns `Class: message`, and then the innermost frames that fit."""
+    trace = traceback.TracebackException.from_exception(error)
+    head = fitted(f"{type(error).__name__}: {trace}", REASON_BYTES_MAX // 2)
+    room, lines = REASON_BYTES_MAX - len(head.encode()) - 1, []
+    frames = traceback.StackSummary.from_list([f for f in trace.stack if not f.filename.startswith(_PACKAGE)])
+    for line in reversed(frames.format()):
+        if (room := room - len(line.encode(errors="replace"))) < 0:
+            break
+        lines.append(line)
+    return f"{head}\n{''.join(reversed(lines))}".rstrip()

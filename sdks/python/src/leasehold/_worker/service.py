@@ -1,0 +1,227 @@
+"""Polls for the free slots, keeps the worker listed and its schedules declared, and stops in order."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import secrets
+import socket
+import time
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+from .._transport import Transport, is_outage
+from .._values import Json, present
+from ..errors import LeaseholdError, Refused
+from ..steps.cache import Cache
+from .attempt import Attempts
+from .batch import Batcher
+from .keeper import Keeper
+from .keeper_process import STALL
+from .lease import Lease
+
+if TYPE_CHECKING:
+    from ..worker import Worker
+
+POLL_WAIT = 2
+"""The seconds of one poll. A stop reads the open poll to its end, because a proxy may hide a hang-up."""
+
+CANCEL_GRACE = 3
+"""The seconds that cancelled handlers have to unwind, and their tasks to be given back."""
+
+STUCK_MAX = 60
+"""The seconds for which cancelled handlers may hold all slots."""
+
+
+class Service:
+    """One life of a worker."""
+
+    def __init__(self, worker: Worker, transport: Transport) -> None:
+        if not worker._handlers:
+            raise ValueError(f"the worker {worker.name!r} has no handler; add one with @worker.on(task)")
+        self._worker, self._transport, self._log = worker, transport, worker._log
+        self.is_stopping = self._hangs_up = False
+        self.attempts = Attempts(worker._handlers, worker._middleware, Cache(worker._journal_cache), self._stops)
+        self._grace = worker._grace
+        self._loop = asyncio.get_running_loop()
+        self._batcher = Batcher(transport)
+        self._instance = f"{socket.gethostname()[:64]}-{os.getpid()}-{secrets.token_hex(4)}"
+        self._busy: set[Lease] = set()
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._freed, self._stopped = asyncio.Event(), asyncio.Event()
+        self._declared: set[str] = set()
+        self._error: BaseException | None = None
+
+    def _stops(self) -> bool:
+        return self.is_stopping
+
+    def stop(self, *, at_once: bool = False) -> None:
+        """Begins the stop. Any thread and a signal's handler may call it."""
+        self.is_stopping = True
+        if at_once:
+            self._grace, self._hangs_up = 0, True
+        with suppress(RuntimeError):  # It has ended already.
+            self._loop.call_soon_threadsafe(self._stopped.set)
+
+    async def run(self, on_start: Callable[[], object]) -> None:
+        """Works until it is stopped or cancelled. Raises the error that no repeat can mend."""
+        worker = self._worker
+        self._keeper = Keeper(self._transport.servers(), worker._lease_ms / 1000, worker._blocked_max, self._log)
+        chores = [self._chore(self._tick())]
+        try:
+            pause = await self._declare()
+            polling = self._chore(self._poll())
+            chores += [polling, self._chore(self._stay_listed()), self._chore(self._keep_declared(pause))]
+            self._log.info("worker %s polls %s", worker.name, ", ".join(worker.lanes))
+            on_start()
+            try:
+                await self._stopped.wait()
+            finally:
+                self.stop()
+                await self._drain(polling)
+        finally:
+            for task in (*chores, *self._tasks):
+                task.cancel()
+            self._batcher.close()
+            self._keeper.close()
+            await asyncio.wait(chores)
+            with suppress(LeaseholdError, TimeoutError):  # The entry expires by itself.
+                async with asyncio.timeout(1):
+                    gone = {"worker_instance_id": self._instance, "reason": "stopped"}
+                    await self._transport.call("mark_worker_dead", gone)
+            await self._transport.close()
+        if self._error:
+            raise self._error
+
+    def _chore(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        def stop_at_error(task: asyncio.Task[None]) -> None:
+            if not task.cancelled() and task.exception():
+                self._error = self._error or task.exception()
+                self.stop(at_once=True)
+
+        task = asyncio.create_task(work)
+        task.add_done_callback(stop_at_error)
+        return task
+
+    async def _drain(self, polling: asyncio.Task[None]) -> None:
+        self._freed.set()
+        poll_end = time.monotonic() + (0 if self._hangs_up else POLL_WAIT + 1)
+        if self._tasks:
+            await asyncio.wait(self._tasks, timeout=self._grace)
+        for lease in list(self._busy):
+            lease.interrupt("shutdown")
+        await asyncio.wait([polling], timeout=max(poll_end - time.monotonic(), 0))
+        polling.cancel()
+        if self._tasks:
+            await asyncio.wait(self._tasks, timeout=CANCEL_GRACE)
+        for lease in self._busy:
+            lease.log.warning("the handler of %s has not stopped; its lease lapses", lease.id)
+
+    def _offer(self) -> Json:
+        worker = self._worker
+        offer = {"worker_id": worker.name, "worker_instance_id": self._instance, "lanes": worker.lanes}
+        return present(**offer, capabilities=worker._offered() or None)
+
+    async def _poll(self) -> None:
+        slots, lease_ms = self._worker._slots, self._worker._lease_ms
+        fixed = {**self._offer(), "lease_ttl_ms": lease_ms, "max_wait_ms": POLL_WAIT * 1000, "payload_json": False}
+        credits, is_busy, outages = 0, False, 0
+
+        def request() -> Json:
+            nonlocal credits
+            credits = min(slots - len(self._busy), 1024)
+            return {**fixed, "credits": credits}
+
+        while not self.is_stopping:
+            if len(self._busy) >= slots:
+                self._freed.clear()
+                await self._freed.wait()
+                continue
+            sent = time.monotonic()
+            try:
+                batcher = self._batcher
+                answer = await (
+                    batcher.call("poll_tasks", request) if is_busy else batcher.alone("poll_tasks", request())
+                )
+            except LeaseholdError as error:
+                if not is_outage(error):
+                    raise
+                if not outages:
+                    self._log.warning("%s. The worker keeps trying", error)
+                outages, is_busy = outages + 1, False
+                await asyncio.sleep(min(0.02 * 2 ** min(outages, 10), 1))
+                continue
+            if outages:
+                self._log.info("the server answers again")
+            outages, is_busy = 0, len(answer["tasks"]) == credits
+            # An answer may have lain unread while the loop was blocked.
+            self._begin(answer["tasks"], is_late=time.monotonic() - sent > lease_ms / 3000)
+
+    def _begin(self, tasks: list[Json], *, is_late: bool) -> None:
+        leases = [Lease(task, self._batcher, self._log) for task in tasks]
+        if leases:
+            self._keeper.hold(leases)
+        self._busy.update(leases)
+        for lease in leases:
+            task = asyncio.create_task(self._attempt(lease, is_late))
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
+
+    async def _attempt(self, lease: Lease, is_late: bool) -> None:
+        def free_slot() -> None:
+            self._busy.discard(lease)
+            self._freed.set()
+
+        try:
+            await self.attempts.run(lease, free_slot, is_late=is_late, may_start=not self.is_stopping)
+        except Exception:
+            lease.log.exception("%s cannot be run, so its lease lapses", lease.id)
+        finally:
+            self._keeper.drop(lease)
+
+    async def _tick(self) -> None:
+        last = useful = time.monotonic()
+        while True:
+            await asyncio.sleep(min(self._worker._blocked_max / 3, 1))
+            now = time.monotonic()
+            self._keeper.tick()
+            if now - last > STALL:
+                self._log.warning("the event loop was blocked for %.0f s; standard error has the stacks", now - last)
+            if len(self._busy) < self._worker._slots or not all(lease.reason for lease in self._busy):
+                useful = now
+            elif now - useful > STUCK_MAX:
+                raise LeaseholdError("cancelled handlers hold all slots; let long handlers watch ctx.cancelled")
+            last = now
+
+    async def _stay_listed(self) -> None:
+        worker = self._worker
+        kinds = sorted(worker._handlers) if len(worker._handlers) <= 256 else None
+        entry = present(**self._offer(), kinds=kinds, slots=worker._slots, version=worker._version)
+        while True:
+            try:
+                await self._transport.call("register_worker", entry, repeat=True)
+            except LeaseholdError as error:
+                self._log.debug("the worker is not listed, and works all the same: %s", error)
+            await asyncio.sleep(10)
+
+    async def _keep_declared(self, pause: float) -> None:
+        """The repeats let the engine tell a rollback from an old worker."""
+        while self._worker._schedules:
+            await asyncio.sleep(pause)
+            pause = await self._declare()
+
+    async def _declare(self) -> float:
+        """Returns the pause before the next declaration. Raises the refusal of a set that was never accepted."""
+        pause = 60
+        for (owner, namespace), schedules in self._worker._schedules.items():
+            declaration = present(owner=owner, namespace=namespace, schedules=[one._body for one in schedules])
+            try:
+                await self._transport.call("declare_schedules", declaration, repeat=True, deadline=10)
+                self._declared.add(owner)
+            except LeaseholdError as error:
+                if isinstance(error, Refused) and not is_outage(error) and owner not in self._declared:
+                    raise
+                self._log.debug("the schedules of %s are not declared yet: %s", owner, error)
+                pause = 10
+        return pause

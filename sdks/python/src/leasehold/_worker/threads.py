@@ -1,0 +1,165 @@
+"""Runs blocking code in threads, and carries its calls to the event loop.
+
+All rules run on the loop. While a thread waits for one of its calls, it serves `invoke`.
+So the body of a step runs in its handler's thread, with that thread's database connections.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import os
+import sys
+import threading
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from contextvars import ContextVar, copy_context
+from queue import Empty, SimpleQueue
+from types import FrameType
+from typing import Any, TypeVar
+
+from ..errors import Interrupted
+
+T = TypeVar("T")
+
+Job = Callable[[], None]
+
+IDLE_MAX = 60
+
+
+class Guest:
+    """A thread that runs a handler or one of its branches."""
+
+    def __init__(self) -> None:
+        self.calls: set[asyncio.Task[Any]] = set()
+        self.is_interrupted = False
+
+
+guest: ContextVar[Guest | None] = ContextVar("guest", default=None)
+_caller: ContextVar[tuple[int, SimpleQueue[Any]] | None] = ContextVar("caller", default=None)
+
+_idle: dict[SimpleQueue[Job], None] = {}
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_idle.clear)
+
+
+def _serve(job: Job) -> None:
+    """Runs jobs until none comes. Unlike those of an executor, a stuck thread does not keep the process alive."""
+    jobs: SimpleQueue[Job] = SimpleQueue()
+    while True:
+        job()
+        del job
+        _idle[jobs] = None
+        try:
+            job = jobs.get(timeout=IDLE_MAX)
+        except Empty:
+            with suppress(KeyError):
+                del _idle[jobs]
+                return
+            job = jobs.get()
+
+
+def _start(job: Job) -> None:
+    threading.Thread(target=job, name="leasehold-handler", daemon=True).start()
+
+
+def _hand_over(job: Job) -> None:
+    try:
+        _idle.popitem()[0].put(job)
+    except KeyError:
+        _start(lambda: _serve(job))
+
+
+def _job(function: Callable[[], T]) -> tuple[Job, asyncio.Future[Callable[[], T]]]:
+    """Returns a job for another thread, and the future of a function that returns or raises as the job did."""
+    loop, context = asyncio.get_running_loop(), copy_context()
+    done: asyncio.Future[Callable[[], T]] = loop.create_future()
+
+    def job() -> None:
+        try:
+            value, error = context.run(function), None
+        except BaseException as raised:
+            error = asyncio.CancelledError() if isinstance(raised, Interrupted) else raised
+
+        def outcome() -> T:
+            if error:
+                raise error
+            return value
+
+        with suppress(RuntimeError):  # The worker has ended without this thread.
+            loop.call_soon_threadsafe(lambda: None if done.done() else done.set_result(outcome))
+
+    return job, done
+
+
+async def in_thread(function: Callable[[], T], *, is_fresh: bool = False) -> T:
+    """Runs a function in a thread. A cancellation makes its calls raise `Interrupted`, and waits for its end."""
+    own = Guest()
+    token = guest.set(own)
+    job, done = _job(function)
+    guest.reset(token)
+    (_start if is_fresh else _hand_over)(job)
+    try:
+        outcome = await asyncio.shield(done)
+    except asyncio.CancelledError:
+        own.is_interrupted = True
+        for call in own.calls:
+            call.cancel()
+        await done
+        raise
+    return outcome()
+
+
+def on_loop(loop: asyncio.AbstractEventLoop, work: Coroutine[Any, Any, T], *, always: bool = False) -> T:
+    """Blocks until `work` has run on the loop. With `always`, it runs even for a thread that was interrupted."""
+    if asyncio._get_running_loop() is loop:
+        work.close()
+        raise TypeError("a blocking call would stop the worker's event loop; declare the handler with async def")
+    inbox: SimpleQueue[Job | asyncio.Task[T]] = SimpleQueue()
+    own, context = (None if always else guest.get()) or Guest(), copy_context()
+    context.run(_caller.set, (threading.get_ident(), inbox))
+
+    def start() -> None:
+        task = loop.create_task(work, context=context)
+        task.add_done_callback(inbox.put)
+        task.add_done_callback(own.calls.discard)
+        own.calls.add(task)
+        if own.is_interrupted:
+            task.cancel()
+
+    try:
+        loop.call_soon_threadsafe(start)
+    except RuntimeError:  # The worker has ended.
+        work.close()
+        raise Interrupted from None
+    while not isinstance(item := inbox.get(), asyncio.Task):
+        item()
+    if item.cancelled():
+        raise Interrupted
+    return item.result()
+
+
+def is_called_from_thread() -> bool:
+    return _caller.get() is not None
+
+
+async def invoke(function: Callable[..., Any], *arguments: Any) -> Any:
+    """Calls a user's function where its handler runs, and awaits its result if that is awaitable."""
+    if caller := _caller.get():
+        job, done = _job(lambda: function(*arguments))
+        caller[1].put(job)
+        value = (await done)()
+    else:
+        value = function(*arguments)
+    return await value if inspect.isawaitable(value) else value
+
+
+def users_line() -> str:
+    """Returns the place of the user's code that makes the present call."""
+    caller, package = _caller.get(), os.path.dirname(os.path.dirname(__file__)) + os.sep
+    frame: FrameType | None = sys._current_frames().get(caller[0]) if caller else sys._getframe()
+    while frame and frame.f_code.co_filename.startswith(package):
+        frame = frame.f_back
+    is_known = frame and not frame.f_globals["__name__"].startswith("asyncio")
+    return f" at {frame.f_code.co_filename}:{frame.f_lineno}" if frame and is_known else ""

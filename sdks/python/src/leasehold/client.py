@@ -1,0 +1,265 @@
+"""Clients: they submit work and manage it."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
+from typing import Any, Literal, Self, Unpack
+from uuid import UUID, uuid4
+from weakref import WeakKeyDictionary
+
+from . import _inbox, _tracing
+from ._blocking import blocking
+from ._io import AsyncIo, BlockingIo, Io, drive
+from ._outbox import Create, Outbox
+from ._transport import DEADLINE, Transport, operations
+from ._values import Duration, Json, encode, ms, present
+from .execution import AsyncExecution, AsyncFlowRun, BlockingCalls, Execution, FlowRun
+from .flow import Flow
+from .schedule import Schedule
+from .task import In, Out, Request, SubmitOptions, Task, as_task, limit_id
+from .wait import Waitpoint
+
+REPEAT_WINDOW_MS = 600_000
+"""The life of the random key that makes any submit safe to repeat."""
+
+_NOT_JSON = ("get_execution_result", "backup", "metrics")
+
+
+class AsyncClient:
+    """A client for asyncio. It opens nothing before its first call, and serves any event loop.
+
+    The defaults are `LEASEHOLD_URL`, `LEASEHOLD_TOKEN` and `LEASEHOLD_CA_FILE`.
+    `url` may hold several addresses, with commas between them.
+    """
+
+    _io: type[AsyncIo | BlockingIo] = AsyncIo
+
+    def __init__(
+        self,
+        url: str | None = None,
+        *,
+        token: str | None = None,
+        ca_file: str | None = None,
+        namespace: str | None = None,
+    ) -> None:
+        self._transport = Transport(self._io, url, token, ca_file)
+        self._namespace = present(namespace=namespace)
+        self._outboxes: WeakKeyDictionary[Io, Outbox] = WeakKeyDictionary()
+        self._skip_time: Callable[[str, float], Awaitable[None]] | None = None
+
+    async def submit(
+        self, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[SubmitOptions]
+    ) -> AsyncExecution[Out]:
+        """Creates an execution. It is durable when this returns, or with the transaction of `within`."""
+        return (await self._submit(task, [payload], options))[0]
+
+    async def submit_many(
+        self, task: Task[In, Out] | str, payloads: Iterable[In], **options: Unpack[SubmitOptions]
+    ) -> list[AsyncExecution[Out]]:
+        """Creates an execution for each payload, in few requests. After an error, some of them may exist."""
+        return await self._submit(task, payloads, options)
+
+    async def _submit(
+        self, task: Task[Any, Out] | str, payloads: Iterable[Any], options: Mapping[str, Any]
+    ) -> list[AsyncExecution[Out]]:
+        task, options = as_task(task), {**self._namespace, **options}
+        requests = [Request.of(task, payload, options, SubmitOptions) for payload in payloads]
+        is_within, now = options.get("within") is not None, time.time_ns() // 1_000_000
+        if requests and requests[0].needs_now and not is_within:
+            now = (await self.call("server_time_ms"))["server_time_ms"]
+        bodies = [request.body(now) for request in requests]
+        if trace := _tracing.current():
+            for body in bodies:
+                body.setdefault("policy", {}).setdefault("trace_context", trace)
+        if is_within:
+            ids = await _inbox.create(options["within"], options.get("schema"), requests, bodies)
+            executions: list[AsyncExecution[Out]] = [AsyncExecution(self, id, task.output) for id in ids]
+            for execution in executions:
+                execution._is_in_inbox = True
+            return executions
+        is_keyed = any("idempotency_key" in body for body in bodies)
+        for body in () if is_keyed else bodies:
+            body["idempotency_key"] = uuid4().hex
+            body.setdefault("policy", {})["dedup_window_ms"] = REPEAT_WINDOW_MS
+        io = self._transport.io()
+        outbox = self._outboxes.get(io) or self._outboxes.setdefault(io, Outbox(self._transport))
+        creates = [Create(body, len(request.payload.data)) for request, body in zip(requests, bodies, strict=True)]
+        return [
+            AsyncExecution(self, created["id"], task.output, is_duplicate=is_keyed and outcome == "Duplicate")
+            for answer in await outbox.send(creates)
+            for outcome, created in answer.items()
+            if outcome in ("Created", "Duplicate")
+        ]
+
+    def execution(self, id: str, task: Task[Any, Out] | None = None) -> AsyncExecution[Out]:
+        """Returns the handle of a known execution. `task` gives its result a type."""
+        return AsyncExecution(self, id, task.output if task else Any)
+
+    def flow(self, kind: str, *, id: str | UUID | None = None) -> Flow[Coroutine[Any, Any, AsyncFlowRun]]:
+        """Begins a flow. A second submit under one `id` creates nothing."""
+        return Flow(kind, lambda flow: self._submit_flow(flow, id))
+
+    async def _submit_flow(self, flow: Flow[Any], id: str | UUID | None) -> AsyncFlowRun:
+        body = {"flow_id": str(id or uuid4()), **self._namespace, **flow._body()}
+        if trace := _tracing.current():
+            body["members"] = [
+                {**member, "policy": {"trace_context": trace, **member.get("policy", {})}} for member in body["members"]
+            ]
+        submitted, *_ = (await self._transport.call("create_flow", body, repeat=True)).values()
+        return AsyncFlowRun(self, submitted["flow_id"], submitted.get("ids") or {})
+
+    async def signal(self, to: Waitpoint, name: str, value: Any = None, *, by: str | None = None) -> None:
+        """Sends a signal to a waitpoint that the `tell` of a wait has passed on."""
+        address = {"execution_id": to.execution_id, "waitpoint_id": to.id, "waitpoint_token": to.token}
+        signal = present(signal_name=name, source_identity=by, idempotency_key=uuid4().hex)
+        payload = {} if value is None else encode(value).member("payload_json", "payload")
+        await self._transport.call("deliver_signal", address | signal | payload, repeat=True)
+
+    async def put_schedule(self, schedule: Schedule) -> Json:
+        """Creates or changes a schedule. The answer has its `outcome`, and the next times in `upcoming`."""
+        return dict(await self._transport.call("put_schedule", schedule._body | self._namespace, repeat=True))
+
+    async def get_schedule(self, name: str) -> Json:
+        """Returns the definition, the counts and the last runs. Here and below, an unknown name is a `LookupError`."""
+        return await self._on_schedule("get_schedule", name)
+
+    async def pause_schedule(self, name: str) -> None:
+        await self._on_schedule("pause_schedule", name)
+
+    async def resume_schedule(self, name: str) -> None:
+        await self._on_schedule("resume_schedule", name)
+
+    async def trigger_schedule(self, name: str, *, idempotency_key: str | None = None) -> str:
+        """Starts one run now, and returns the id of its execution or flow."""
+        run = await self._on_schedule("trigger_schedule", name, idempotency_key=idempotency_key or uuid4().hex)
+        return str(run.get("execution_id") or run["flow_id"])
+
+    async def delete_schedule(self, name: str) -> None:
+        """Removes a schedule, if it exists."""
+        await self._transport.call("delete_schedule", {"name": name, **self._namespace}, repeat=True)
+
+    async def _on_schedule(self, operation: str, name: str, **arguments: Any) -> Json:
+        answer: Json = await self._transport.call(
+            operation, {"name": name, **self._namespace, **arguments}, repeat=True
+        )
+        if answer["outcome"] == "not_found":
+            raise LookupError(f"no schedule is named {name!r}; a declared one is named OWNER:NAME")
+        return answer
+
+    async def create_budget(
+        self,
+        /,
+        id: str | UUID,
+        *,
+        reset_every: Duration | None = None,
+        reset_cron: str | None = None,
+        reset_time_zone: str | None = None,
+        stop_work: Literal["none", "suspend", "fail"] | None = None,
+        soft_limits: Mapping[str, int] | None = None,
+        **hard_limits: int,
+    ) -> Json:
+        """Creates a budget with limits such as `tokens=100_000`. A second call changes nothing, and has `warnings`."""
+        budget = present(
+            budget_id=limit_id(id, "id"),
+            hard_limits=hard_limits,
+            soft_limits=soft_limits,
+            reset_interval_ms=None if reset_every is None else ms(reset_every, "reset_every"),
+            reset_cron=reset_cron,
+            reset_time_zone=reset_time_zone,
+            stop_work=stop_work,
+        )
+        return dict(await self._transport.call("create_budget", budget, repeat=True))
+
+    async def create_quota(
+        self, id: str | UUID, *, max_concurrent: int | None = None, rate: int | None = None, per: Duration = 1
+    ) -> Json:
+        """Creates a quota policy. Each `quota_key` may run `max_concurrent` at once, and start `rate` within `per`."""
+        quota = present(quota_policy_id=limit_id(id, "id"), max_concurrent=max_concurrent)
+        if rate is not None:
+            quota |= {"max_requests_per_window": rate, "window_seconds": -(-ms(per, "per") // 1000)}
+        return dict(await self._transport.call("create_quota_policy", quota, repeat=True))
+
+    async def call(self, operation: str, arguments: Mapping[str, Any] | None = None, /, **more: Any) -> Any:
+        """Calls any operation of the HTTP API by its name. The arguments fill its path, its query and its body."""
+        given = {**(arguments or {}), **more}
+        if operation == "follow_execution" or operation.startswith("subscribe_"):
+            raise ValueError(f"{operation} is a stream, which call cannot return; see Execution.follow")
+        wait_ms = max(given.get(name) or 0 for name in ("timeout_ms", "wait_ms", "max_wait_ms", "block_ms"))
+        return await self._transport.call(
+            operation,
+            given,
+            repeat=operations().get(operation, [""])[0] == "PUT",
+            deadline=DEADLINE + (wait_ms / 1000 or 5),
+            read=bytes if operation in _NOT_JSON else json.loads,
+        )
+
+    async def close(self) -> None:
+        """Closes the connections. The end of the event loop or the process does so too."""
+        await self._transport.close()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self.close()
+
+
+class _OnBlockingIo(AsyncClient):
+    _io = BlockingIo
+
+
+class Client(BlockingCalls):
+    """The blocking form of `AsyncClient`. Threads may share one, and it survives a fork."""
+
+    def __init__(
+        self,
+        url: str | None = None,
+        *,
+        token: str | None = None,
+        ca_file: str | None = None,
+        namespace: str | None = None,
+    ) -> None:
+        self._async: AsyncClient = _OnBlockingIo(url, token=token, ca_file=ca_file, namespace=namespace)
+
+    def submit(
+        self, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[SubmitOptions]
+    ) -> Execution[Out]:
+        """Creates an execution. It is durable when this returns, or with the transaction of `within`."""
+        return Execution(self._await(self._async.submit(task, payload, **options)))
+
+    def submit_many(
+        self, task: Task[In, Out] | str, payloads: Iterable[In], **options: Unpack[SubmitOptions]
+    ) -> list[Execution[Out]]:
+        """Creates an execution for each payload, in few requests. After an error, some of them may exist."""
+        return [Execution(one) for one in self._await(self._async.submit_many(task, payloads, **options))]
+
+    def execution(self, id: str, task: Task[Any, Out] | None = None) -> Execution[Out]:
+        """Returns the handle of a known execution. `task` gives its result a type."""
+        return Execution(self._async.execution(id, task))
+
+    def flow(self, kind: str, *, id: str | UUID | None = None) -> Flow[FlowRun]:
+        """Begins a flow. A second submit under one `id` creates nothing."""
+        return Flow(kind, lambda flow: FlowRun(self._await(self._async._submit_flow(flow, id))))
+
+    signal = blocking(AsyncClient.signal)
+    put_schedule = blocking(AsyncClient.put_schedule)
+    get_schedule = blocking(AsyncClient.get_schedule)
+    pause_schedule = blocking(AsyncClient.pause_schedule)
+    resume_schedule = blocking(AsyncClient.resume_schedule)
+    trigger_schedule = blocking(AsyncClient.trigger_schedule)
+    delete_schedule = blocking(AsyncClient.delete_schedule)
+    create_budget = blocking(AsyncClient.create_budget)
+    create_quota = blocking(AsyncClient.create_quota)
+    call = blocking(AsyncClient.call)
+
+    def close(self) -> None:
+        """Closes the connections."""
+        drive(self._async.close())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

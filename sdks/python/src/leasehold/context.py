@@ -1,0 +1,167 @@
+"""The argument `ctx` of a handler: the facts of its task, its stream and its budgets."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import logging
+from collections.abc import AsyncIterator, Coroutine, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager
+from datetime import datetime
+from typing import Any, TypeVar
+from uuid import UUID, uuid4
+
+from ._blocking import blocking
+from ._values import Duration, Json, encode, ms, present
+from ._worker.lease import Lease, Reason
+from ._worker.threads import on_loop
+from .errors import BudgetExceeded, Delay
+from .task import limit_id
+
+T = TypeVar("T")
+
+
+class _Facts:
+    def __init__(self, lease: Lease) -> None:
+        self._lease, task = lease, lease.task
+        self.id: str = lease.id
+        self.kind: str = task["execution_kind"]
+        self.namespace: str = task["namespace"]
+        self.tags: Mapping[str, str] = task["tags"]
+        self.attempt: int = task["attempt_index"]
+        """Counts from 0. Retries, reclaims and replays raise it."""
+        self.retry_count: int = task["retry_count"]
+
+    @property
+    def reason(self) -> Reason | None:
+        """The cause for which this run must end, if it must."""
+        return self._lease.reason
+
+    @property
+    def cancelled(self) -> bool:
+        """True once this run must end. Whatever the handler then returns is dropped."""
+        return self._lease.reason is not None
+
+    @property
+    def log(self) -> logging.LoggerAdapter[logging.Logger]:
+        """The worker's logger. Its records have `execution_id`, `kind` and `attempt`."""
+        return self._lease.log
+
+
+class Context(_Facts):
+    """The `ctx` of an `async def` handler."""
+
+    async def emit(self, data: Any, *, type: str | None = None, ttl: Duration | None = None) -> None:
+        """Appends text, bytes or a value as JSON to the stream. It is durable before the next result.
+
+        With `ttl`, only readers that are at most so far behind get it.
+        """
+        raw = data.encode() if isinstance(data, str) else encode(data).data
+        try:
+            frame: Json = {"payload": raw.decode()}
+        except UnicodeDecodeError:
+            frame = {"payload": base64.b64encode(raw).decode(), "encoding": "base64"}
+        if ttl is not None:
+            frame |= {"mode": "best_effort", "ttl_ms": ms(ttl, "ttl")}
+        await self._lease.append(frame | present(frame_type=type), len(raw))
+
+    async def summarize(self, patch: Mapping[str, Any]) -> None:
+        """Merges a patch into the summary of the stream."""
+        raw = encode(patch).data
+        await self._lease.append({"payload": raw.decode(), "kind": "event", "mode": "summary"}, len(raw))
+
+    async def progress(self, percent: float | None = None, message: str | None = None) -> None:
+        """Stores the progress, which `Execution.status` shows."""
+        self._lease.check()
+        await self._lease.call("progress", present(percent=percent and round(percent), message=message))
+
+    async def spend(self, budget: str | UUID, /, **amounts: int) -> None:
+        """Counts amounts such as `tokens=350`, also after a cancellation. Raises `BudgetExceeded`."""
+        await _count(self._lease, "report_usage", limit_id(budget, "budget"), uuid4().hex, amounts)
+
+    @asynccontextmanager
+    async def reserve(self, budget: str | UUID, /, *, ttl: Duration = 600, **amounts: int) -> AsyncIterator[Reserved]:
+        """Sets amounts aside for the block. Without `settle` they all return.
+
+        Raises `BudgetExceeded`, or `Delay` if only the reservations of others are in the way.
+        """
+        reserved = await self._reserve(budget, ttl, amounts)
+        try:
+            yield reserved
+        finally:
+            await reserved._release()
+
+    async def _reserve(self, budget: str | UUID, ttl: Duration, amounts: Mapping[str, int]) -> Reserved:
+        self._lease.check()
+        id, key = limit_id(budget, "budget"), uuid4().hex
+        await _count(self._lease, "reserve_budget", id, key, amounts, ttl_ms=ms(ttl, "ttl"))
+        return Reserved(self._lease, id, key)
+
+
+class Reserved:
+    """Amounts that are set aside."""
+
+    def __init__(self, lease: Lease, budget: str, key: str) -> None:
+        self._lease, self._budget, self._key, self._is_settled = lease, budget, key, False
+
+    async def settle(self, /, **amounts: int) -> None:
+        """Replaces the reservation with the amounts that were spent, also after a cancellation."""
+        if self._is_settled:
+            raise RuntimeError("a reservation is settled once; count further amounts with ctx.spend")
+        self._is_settled = True
+        await _count(self._lease, "settle_budget", self._budget, self._key, amounts)
+
+    async def _release(self) -> None:
+        # The end of a lease releases its reservations.
+        if not self._is_settled and not self._lease.reason:
+            await self.settle()
+
+
+async def _count(lease: Lease, operation: str, budget: str, key: str, amounts: Mapping[str, int], **more: int) -> None:
+    answer = await lease.call(operation, {"budget_id": budget, "idempotency_key": key, "dimensions": amounts, **more})
+    for warning in answer.get("warnings") or ():
+        lease.log.warning("%s: %s", lease.id, warning)
+    if (retry_at := answer.get("retry_at")) is not None:
+        raise Delay(datetime.fromisoformat(retry_at))
+    if answer["outcome"] == "hard_breach":
+        raise BudgetExceeded(budget, answer["dimension"])
+
+
+class SyncContext(_Facts):
+    """The `ctx` of a plain `def` handler: the blocking form of `Context`. Any thread may use it."""
+
+    def __init__(self, context: Context) -> None:
+        super().__init__(context._lease)
+        self._async, self._loop = context, asyncio.get_running_loop()
+
+    def _await(self, work: Coroutine[Any, Any, T]) -> T:
+        return on_loop(self._loop, work)
+
+    emit = blocking(Context.emit)
+    summarize = blocking(Context.summarize)
+    progress = blocking(Context.progress)
+
+    def spend(self, budget: str | UUID, /, **amounts: int) -> None:
+        """See `Context.spend`."""
+        on_loop(self._loop, self._async.spend(budget, **amounts), always=True)
+
+    @contextmanager
+    def reserve(self, budget: str | UUID, /, *, ttl: Duration = 600, **amounts: int) -> Iterator[SyncReserved]:
+        """See `Context.reserve`."""
+        reserved = SyncReserved(self._await(self._async._reserve(budget, ttl, amounts)), self._loop)
+        try:
+            yield reserved
+        finally:
+            reserved._await(reserved._async._release())
+
+
+class SyncReserved:
+    """The blocking form of `Reserved`."""
+
+    def __init__(self, reserved: Reserved, loop: asyncio.AbstractEventLoop) -> None:
+        self._async, self._loop = reserved, loop
+
+    def _await(self, work: Coroutine[Any, Any, T]) -> T:
+        return on_loop(self._loop, work, always=True)
+
+    settle = blocking(Reserved.settle)

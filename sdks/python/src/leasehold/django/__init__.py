@@ -1,0 +1,54 @@
+"""The Django app. It adds `manage.py leasehold_worker MODULE:WORKER`."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AbstractAsyncContextManager, AbstractContextManager, asynccontextmanager, contextmanager
+
+import django
+from asgiref.sync import sync_to_async
+from django.apps import apps
+from django.db import close_old_connections, reset_queries
+
+from .. import _cli
+from ..context import Context, SyncContext
+from ..worker import Worker
+
+__all__ = ["fresh_connections"]
+
+
+def fresh_connections(ctx: Context | SyncContext) -> AbstractContextManager[None] | AbstractAsyncContextManager[None]:
+    """A middleware that closes dead and old database connections around each handler, as Django does for a request."""
+    return _in_own_thread() if isinstance(ctx, SyncContext) else _in_djangos_thread()
+
+
+def _clean() -> None:
+    reset_queries()
+    close_old_connections()
+
+
+@contextmanager
+def _in_own_thread() -> Iterator[None]:
+    _clean()
+    try:
+        yield
+    finally:
+        _clean()
+
+
+@asynccontextmanager
+async def _in_djangos_thread() -> AsyncIterator[None]:
+    await sync_to_async(_clean)()
+    try:
+        yield
+    finally:
+        await sync_to_async(_clean)()
+
+
+def _load(target: str) -> Worker:
+    if not apps.ready:  # A spawned process starts without Django.
+        django.setup()
+    worker = _cli.load(target)
+    if fresh_connections not in worker._middleware:
+        worker._middleware.insert(0, fresh_connections)
+    return worker

@@ -1,0 +1,102 @@
+"""The exceptions that callers catch, and those that handlers raise."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from ._values import When
+
+
+class LeaseholdError(Exception):
+    """The base of the errors of a call."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        # The default calls __init__ with the message alone, which breaks process pools.
+        return type(self).__new__, (type(self), *self.args), self.__dict__
+
+
+class Refused(LeaseholdError):
+    """The server refused a call. Programs read `code`."""
+
+    def __init__(self, status: int, envelope: Mapping[str, Any]) -> None:
+        super().__init__(envelope.get("message") or envelope.get("error"))
+        self.status = status
+        self.code: str = envelope.get("code") or ""
+        self.details: Mapping[str, Any] = envelope.get("details") or {}
+        self.envelope = envelope
+
+
+class Unreachable(LeaseholdError):
+    """No server answered, and the call had no effect."""
+
+
+class OutcomeUnknown(LeaseholdError):
+    """The answer was lost. The call may have taken effect."""
+
+
+class ExecutionFailed(LeaseholdError):
+    """The execution ended as `failed`, `cancelled`, `expired` or `skipped`."""
+
+    def __init__(self, id: str, state: str, category: str, reason: str) -> None:
+        super().__init__(f"{id} has ended as {state}: {reason}")
+        self.id, self.state, self.category, self.reason = id, state, category, reason
+
+
+class StillRunning(LeaseholdError, TimeoutError):
+    """The caller's timeout passed. Nothing was cancelled."""
+
+
+class Transient(Exception):
+    """Fails a try under a category of your choice. Any other exception does so under the name of its class."""
+
+    def __init__(self, reason: str = "", *, category: str | None = None) -> None:
+        super().__init__(reason)
+        self.category = category or ("handler_error" if type(self) is Transient else type(self).__name__)
+
+
+class Permanent(Exception):
+    """Fails a step or an execution without a retry."""
+
+    def __init__(self, reason: str = "", *, category: str | None = None) -> None:
+        super().__init__(reason)
+        self.category = category or ("handler_error" if type(self) is Permanent else type(self).__name__)
+
+
+class StepFailed(Permanent):
+    """The final error of a step or a child. `others` has the further failures of `Steps.all`."""
+
+    def __init__(self, name: str, reason: str, category: str) -> None:
+        super().__init__(reason, category=category)
+        self.name, self.reason = name, reason
+        self.others: Sequence[StepFailed] = ()
+        self._choice: Sequence[str] = ()
+
+    def __str__(self) -> str:
+        more = f" and {len(self.others)} more" if self.others else ""
+        return f'step "{self.name}"{more} failed: {self.reason}'
+
+    def _names(self) -> list[str]:
+        """Returns the steps that a replay must run again, with those of a choice that this failure decided."""
+        return [self.name, *(other.name for other in self.others), *self._choice]
+
+
+class BudgetExceeded(Permanent):
+    """An amount breached the hard limit of a budget."""
+
+    def __init__(self, budget: str, dimension: str) -> None:
+        super().__init__(f"budget {budget} is out of {dimension}", category="budget_exceeded")
+        self.budget, self.dimension = budget, dimension
+
+
+class Delay(Exception):
+    """Ends the run, and runs the handler again after a duration or at a time. It uses no retry."""
+
+    def __init__(self, when: When) -> None:
+        super().__init__(when)
+        self.when = when
+
+
+class Interrupted(BaseException):
+    """Unwinds the thread of a blocking handler whose run has ended. `ctx.reason` names the cause."""

@@ -1,0 +1,304 @@
+"""Handles of submitted executions and flows."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import math
+import time
+import warnings
+from collections.abc import AsyncGenerator, Awaitable, Iterator, Mapping
+from contextlib import aclosing
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from uuid import uuid4
+
+from ._blocking import blocking
+from ._io import drive
+from ._transport import DEADLINE, PATIENCE, WAIT_MAX, is_outage
+from ._values import Duration, Json, Misfit, decode, encode, ms, present
+from .errors import ExecutionFailed, LeaseholdError, Refused, StillRunning
+from .flow import Member
+from .task import Out
+
+if TYPE_CHECKING:
+    from .client import AsyncClient
+
+T = TypeVar("T")
+
+ENDS = ("completed", "failed", "cancelled", "expired", "skipped")
+
+OUTAGE_MAX = 90
+"""The seconds for which a wait outlasts a server that has answered before."""
+
+
+@dataclass(frozen=True)
+class StreamItem:
+    """An item of `follow`. Its `type` is `frame`, `skipped`, `closed` or `ended`, and only a frame has `data`."""
+
+    type: str
+    data: bytes
+    attempt: int | None
+    cursor: str
+    fields: Json = field(repr=False)
+    """All members, as the HTTP API names them."""
+
+    @property
+    def text(self) -> str:
+        return self.data.decode(errors="replace")
+
+
+def _end_of(timeout: Duration | None) -> float:
+    return math.inf if timeout is None else time.monotonic() + ms(timeout, "timeout") / 1000
+
+
+def _first_seq(entries: list[Json], wanted: str) -> int | None:
+    """Returns the first entry of a step or scope that is not forgotten, or else of the one that was forgotten last."""
+    kept, forgotten = dict[str, int](), None
+    for entry in entries:
+        if entry["kind"] == "forget":
+            names, since = set(entry.get("names") or ()), entry.get("from") or math.inf
+            gone = [name for name, seq in kept.items() if name in names or seq >= since]
+            forgotten = min(map(kept.pop, gone), default=forgotten)
+        elif (
+            entry["kind"] != "ended" and "undoes" not in entry and f"{entry.get('name', '')}/".startswith(f"{wanted}/")
+        ):
+            kept.setdefault(entry["name"], entry["seq"])
+    return min(kept.values(), default=forgotten)
+
+
+class AsyncExecution(Generic[Out]):
+    """An execution. `is_duplicate` is true if its submit found it under a key."""
+
+    def __init__(self, client: AsyncClient, id: str, output: Any = Any, *, is_duplicate: bool = False) -> None:
+        self.id, self.is_duplicate = id, is_duplicate
+        self._client, self._output = client, output
+        self._is_in_inbox = False
+
+    def __repr__(self) -> str:
+        return f"<Execution {self.id}>"
+
+    async def _call(self, operation: str, arguments: Json | None = None, **options: Any) -> Any:
+        arguments = {"execution_id": self.id, **present(**arguments or {})}
+        return await self._client._transport.call(operation, arguments, **options)
+
+    async def wait(self, timeout: Duration | None = None) -> str:
+        """Waits for the end, and returns the state. Raises `StillRunning` after the timeout."""
+        transport, end, heard = self._client._transport, _end_of(timeout), time.monotonic()
+        while True:
+            seconds = max(min(end - time.monotonic(), WAIT_MAX), 0)
+            try:
+                if self._client._skip_time:
+                    await self._client._skip_time(self.id, end)
+                wait = {"timeout_ms": math.ceil(seconds * 1000)}
+                if answer := await self._call("wait_terminal", wait, deadline=DEADLINE + seconds):
+                    return str(answer["public_state"])
+                heard = time.monotonic()
+            except LeaseholdError as error:
+                is_early = self._is_in_inbox and isinstance(error, Refused) and error.code == "execution_not_found"
+                patience = PATIENCE if is_early else OUTAGE_MAX * (is_outage(error) and transport.servers().is_proven)
+                if time.monotonic() >= min(heard + patience, end):
+                    raise
+                await transport.io().sleep(0.1)
+                continue
+            if time.monotonic() >= end:
+                raise StillRunning(f"{self.id} has not ended in time; `leasehold explain {self.id}` shows the cause")
+
+    async def result(self, timeout: Duration | None = None) -> Out:
+        """Waits for the result. Raises `ExecutionFailed` for any other end, and `StillRunning` after the timeout."""
+        if (state := await self.wait(timeout)) != "completed":
+            raise await self._failure(state)
+        try:
+            data = await self._call("get_execution_result", read=bytes)
+        except Refused as refusal:
+            if refusal.code != "result_not_found":
+                raise
+            data = None
+        try:
+            result: Out = decode(data, self._output)
+        except Misfit as error:
+            raise ValueError(f"the result of {self.id} does not fit its task: {error}") from None
+        return result
+
+    async def _failure(self, state: str) -> ExecutionFailed:
+        status = await self.status()
+        reason = status.get("failure_reason") or status.get("cancellation_reason") or status.get("reason") or state
+        last = status["current_attempt_index"]
+        attempts = (await self._call("list_attempts", {"cursor": last - 1 if last else None}))["attempts"]
+        category = attempts[-1].get("failure_category") if attempts and state in ("failed", "expired") else None
+        return ExecutionFailed(self.id, state, category or state, reason)
+
+    async def follow(self, cursor: str | None = None) -> AsyncGenerator[StreamItem]:
+        """Yields the frames of all attempts as they are written, up to the item `ended`."""
+        events = self._client._transport.events("follow_execution", {"execution_id": self.id, "cursor": cursor})
+        async with aclosing(events):
+            async for event in events:
+                payload = event.get("payload", "")
+                data = base64.b64decode(payload) if event.get("encoding") == "base64" else payload.encode()
+                yield StreamItem(event["type"], data, event.get("attempt_index"), event["cursor"], event)
+                if event["type"] == "ended":
+                    return
+
+    async def status(self) -> Json:
+        """Returns `public_state`, `progress`, the times and more."""
+        return dict(await self._call("read_execution_info"))
+
+    async def explain(self) -> Json:
+        """Returns the causes for which it does not run, with a `summary`."""
+        return dict(await self._call("explain_execution"))
+
+    async def steps(self) -> list[Json]:
+        """Returns the entries of its journal."""
+        page = await self._call("list_steps")
+        entries: list[Json] = page["items"]
+        while page.get("next") is not None:
+            page = await self._call("list_steps", {"after": page["next"]})
+            entries += page["items"]
+        return entries
+
+    async def send(self, topic: str, value: Any = None, *, idempotency_key: str | None = None) -> None:
+        """Sends a message, which is kept until `Steps.receive` takes it."""
+        message = {"topic": topic, "idempotency_key": idempotency_key or uuid4().hex}
+        await self._call("send_message", message | encode(value).member("value", "value_base64"), repeat=True)
+
+    async def approve(self, key: str, *, by: str | None = None, timeout: Duration = 10) -> None:
+        """Votes at the waitpoint with this key: the name of a step, or of an approver in a quorum.
+
+        It waits up to `timeout` for the execution to reach that wait. Authenticate the person `by` first.
+        """
+        await self._vote("approved", key, by, timeout)
+
+    async def reject(self, key: str, *, by: str | None = None, timeout: Duration = 10) -> None:
+        """Votes against; see `approve`."""
+        await self._vote("rejected", key, by, timeout)
+
+    async def _vote(self, name: str, key: str, by: str | None, timeout: Duration) -> None:
+        vote = {"signal_name": name, "source_identity": by, "idempotency_key": by or uuid4().hex}
+        end, pause = _end_of(timeout), 0.01
+        while True:
+            page = await self._call("list_pending_waitpoints", {"limit": 1000})
+            for waitpoint in page["waitpoints"]:
+                if waitpoint["waitpoint_key"] == key:
+                    # With the id, a repeat cannot count for a later wait under the same key.
+                    vote["waitpoint_id"] = waitpoint["waitpoint_id"]
+                    await self._call("deliver_approval_signal", vote, repeat=True)
+                    return
+            if page["waitpoints"] or time.monotonic() >= end or (await self.status())["public_state"] in ENDS:
+                # The server recognises a repeated vote, or names the cause of its refusal.
+                await self._call("deliver_approval_signal", {**vote, "waitpoint_key": key})
+                return
+            await self._client._transport.io().sleep(pause := min(pause * 2, 0.5))
+
+    async def cancel(self, reason: str | None = None) -> None:
+        """Ends it, whatever its state. Its undos run."""
+        await self._call("cancel_execution", {"reason": reason})
+
+    async def promote(self) -> None:
+        """Ends its delay, its backoff or its next sleep at once."""
+        await self._call("promote_delayed", {"now": True})
+
+    async def replay(self, *, from_step: str | None = None) -> None:
+        """Runs an ended execution again. With `from_step`, that step and all later ones run again."""
+        if from_step is None:
+            await self._call("replay_execution")
+            return
+        if (seq := _first_seq(await self.steps(), from_step)) is None:
+            raise ValueError(f"{self.id} has no step {from_step!r}; `leasehold steps {self.id}` lists its steps")
+        await self._call("replay_steps", {"from": seq})
+
+
+class AsyncFlowRun:
+    """A submitted flow. `run[member]` is the execution of a member."""
+
+    def __init__(self, client: AsyncClient, id: str, ids: Mapping[str, str]) -> None:
+        self.id, self.ids, self._client = id, ids, client
+
+    def __getitem__(self, member: Member[Out] | str) -> AsyncExecution[Out]:
+        name, output = (member, Any) if isinstance(member, str) else (member.name, member.task.output)
+        return AsyncExecution(self._client, self.ids[name], output)
+
+    async def wait(self, timeout: Duration | None = None) -> str:
+        """Waits for the end, and returns `completed`, `failed` or `cancelled`."""
+        end = _end_of(timeout)
+        for id in self.ids.values():
+            await AsyncExecution(self._client, id).wait(None if timeout is None else max(end - time.monotonic(), 0))
+        # The flow counts the end of its last member a moment later.
+        while (state := (await self.status())["public_flow_state"]) not in ENDS:
+            if time.monotonic() >= end:
+                raise StillRunning(f"the flow {self.id} has not ended in time")
+            await self._client._transport.io().sleep(0.02)
+        return str(state)
+
+    async def status(self) -> Json:
+        """Returns `public_flow_state`, the counts and the joins."""
+        return dict(await self._client.call("describe_flow", flow_id=self.id))
+
+    async def cancel(self, reason: str | None = None) -> None:
+        """Cancels all members."""
+        await self._client._transport.call("cancel_flow", present(flow_id=self.id, reason=reason), repeat=True)
+
+    async def replay(self) -> None:
+        """Runs the members again that have not succeeded."""
+        await self._client.call("replay_flow", flow_id=self.id)
+
+
+class BlockingCalls:
+    """Runs the coroutines of a client on `BlockingIo`."""
+
+    _async: Any
+
+    def _await(self, work: Awaitable[T]) -> T:
+        if asyncio._get_running_loop():
+            warnings.warn("Client blocks the running event loop; use AsyncClient", RuntimeWarning, stacklevel=3)
+        return drive(work)
+
+
+class Execution(BlockingCalls, Generic[Out]):
+    """The blocking form of `AsyncExecution`."""
+
+    def __init__(self, execution: AsyncExecution[Out]) -> None:
+        self._async: AsyncExecution[Out] = execution
+        self.id, self.is_duplicate = execution.id, execution.is_duplicate
+
+    def __repr__(self) -> str:
+        return repr(self._async)
+
+    def result(self, timeout: Duration | None = None) -> Out:
+        """Waits for the result. Raises `ExecutionFailed` for any other end, and `StillRunning` after the timeout."""
+        return self._await(self._async.result(timeout))
+
+    def follow(self, cursor: str | None = None) -> Iterator[StreamItem]:
+        """Yields the frames of all attempts as they are written, up to the item `ended`."""
+        items = self._async.follow(cursor)
+        try:
+            while item := self._await(anext(items, None)):
+                yield item
+        finally:
+            drive(items.aclose())
+
+    wait = blocking(AsyncExecution.wait)
+    status = blocking(AsyncExecution.status)
+    explain = blocking(AsyncExecution.explain)
+    steps = blocking(AsyncExecution.steps)
+    send = blocking(AsyncExecution.send)
+    approve = blocking(AsyncExecution.approve)
+    reject = blocking(AsyncExecution.reject)
+    cancel = blocking(AsyncExecution.cancel)
+    promote = blocking(AsyncExecution.promote)
+    replay = blocking(AsyncExecution.replay)
+
+
+class FlowRun(BlockingCalls):
+    """The blocking form of `AsyncFlowRun`."""
+
+    def __init__(self, run: AsyncFlowRun) -> None:
+        self._async: AsyncFlowRun = run
+        self.id, self.ids = run.id, run.ids
+
+    def __getitem__(self, member: Member[Out] | str) -> Execution[Out]:
+        return Execution(self._async[member])
+
+    wait = blocking(AsyncFlowRun.wait)
+    status = blocking(AsyncFlowRun.status)
+    cancel = blocking(AsyncFlowRun.cancel)
+    replay = blocking(AsyncFlowRun.replay)

@@ -1,0 +1,97 @@
+"""Flows: graphs of executions that are submitted as one."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Any, Generic, TypeVar, Unpack
+
+from pydantic import BaseModel
+
+from ._values import Json
+from .task import In, Options, Out, Request, Task, as_task, listed
+
+Submitted = TypeVar("Submitted")
+
+
+@dataclass(frozen=True)
+class Member(Generic[Out]):
+    """An execution of a flow."""
+
+    name: str
+    task: Task[Any, Out]
+
+
+Members = Member[Any] | str | Iterable[Member[Any] | str]
+
+
+class Upstreams(BaseModel):
+    """The input of a member that was added with `results=True`."""
+
+    payload: Any = None
+    results: dict[str, Any]
+    results_base64: dict[str, str] = {}
+    missing: dict[str, str] = {}
+    """The state of each upstream that has not succeeded."""
+    too_large: dict[str, str] = {}
+    """The execution of each result that did not fit."""
+
+
+class Flow(Generic[Submitted]):
+    """A flow that is not submitted yet; see `Client.flow`."""
+
+    def __init__(self, kind: str, submit: Callable[[Flow[Any]], Submitted]) -> None:
+        self.kind, self._submit = kind, submit
+        self._members: list[Json] = []
+        self._edges: list[Json] = []
+
+    def add(
+        self,
+        name: str,
+        task: Task[In, Out] | str,
+        payload: In | None = None,
+        *,
+        after: Members = (),
+        takes: Members = (),
+        any_of: Members = (),
+        quorum: int | None = None,
+        cancel_rest: bool = True,
+        always: bool = False,
+        results: bool = False,
+        **options: Unpack[Options],
+    ) -> Member[Out]:
+        """Adds a member that starts when its upstreams have succeeded.
+
+        `after` names upstreams, and `takes` those whose result becomes the payload. With `quorum`, that many suffice,
+        and `cancel_rest` cancels the others. `any_of` is `after` with a quorum of 1. With `always` they only need to
+        end. With `results` the handler gets `Upstreams`.
+        """
+        task, quorum = as_task(task), 1 if any_of else quorum
+        if any_of and (after or takes):
+            raise ValueError(f"{name}: any_of names all upstreams; beside after or takes, give quorum=1")
+        if always and quorum is not None:
+            raise ValueError(f"{name}: always cannot be combined with any_of or quorum")
+        is_filled_later = results or (takes and payload is None)
+        request = Request.of(Task(task.kind, **task.options) if is_filled_later else task, payload, options)
+        member = {"name": name, **request.body(), "after": _names(after) + _names(any_of)}
+        if quorum is not None:
+            join = {"kind": "any_of"} if quorum == 1 else {"kind": "quorum", "k": quorum}
+            member["join"] = {**join, "on_satisfied": "cancel_remaining" if cancel_rest else "let_run"}
+        if always:
+            member["run"] = "always"
+        if results:
+            member["results"] = True
+        self._members.append(member)
+        self._edges += [{"upstream": up, "downstream": name, "data_passing_ref": "result"} for up in _names(takes)]
+        return Member(name, task)
+
+    def submit(self) -> Submitted:
+        """Stores all members, or none."""
+        return self._submit(self)
+
+    def _body(self) -> Json:
+        return {"flow_kind": self.kind, "members": self._members, "edges": self._edges}
+
+
+def _names(members: Members) -> list[str]:
+    return [member if isinstance(member, str) else member.name for member in listed(members)]

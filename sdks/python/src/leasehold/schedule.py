@@ -1,0 +1,53 @@
+"""Schedules: executions or flows at set times."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Any, Literal, Unpack
+
+from ._values import Duration, instant, ms, present, time_of
+from .flow import Flow
+from .task import In, Options, Request, Task
+
+
+class Schedule:
+    """Submits a task or a flow at the times of a cron text, or every so often."""
+
+    def __init__(
+        self,
+        name: str,
+        task: Task[In, Any] | Flow[Any] | str,
+        payload: In | None = None,
+        *,
+        cron: str | None = None,
+        every: Duration | None = None,
+        time_zone: str | None = None,
+        overlap: Literal["skip", "allow", "queue", "replace"] | None = None,
+        catch_up: Literal["latest", "all"] | None = None,
+        catch_up_window: Duration | None = None,
+        jitter: Duration | None = None,
+        starts_at: datetime | None = None,
+        ends_at: datetime | None = None,
+        **options: Unpack[Options],
+    ) -> None:
+        if (cron is None) == (every is None):
+            raise ValueError(f"schedule {name!r}: give cron or every")
+        if isinstance(task, Flow) and (options or payload is not None):
+            raise ValueError(f"schedule {name!r}: give payloads and options to the members of the flow")
+        target = (
+            {"flow": task._body()}
+            if isinstance(task, Flow)
+            else {"execution": Request.of(task, payload, options).body()}
+        )
+        durations = present(every=every, catch_up_window=catch_up_window, jitter=jitter)
+        times = present(starts_at=starts_at, ends_at=ends_at)
+        self.name = name
+        self._body = {
+            **present(name=name, cron=cron, time_zone=time_zone and str(time_zone), overlap=overlap, catch_up=catch_up),
+            **{f"{option}_ms": ms(duration, option) for option, duration in durations.items()},
+            **{option: time_of(instant(time, option)).isoformat() for option, time in times.items()},
+            **target,
+        }
+
+    def __repr__(self) -> str:
+        return f"Schedule({self.name!r})"

@@ -1,0 +1,259 @@
+"""The argument `steps` of an `async def` handler."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
+from typing import Any, Generic, NoReturn, TypeVar, Unpack, overload
+
+from .._values import Encoded, Misfit, When, decode
+from .._worker.outcome import failed
+from .._worker.threads import invoke
+from ..errors import Permanent, StepFailed
+from ..task import In, Options, Out, Request, Task, as_task, check_options
+from ..wait import Resumed, Wait
+from .choice import Branch, Choice, Won, begin_sleep, child_result, slept, timer
+from .run import VALUE_BYTES_MAX, Entry, Misuse, Need, Restart, Run, other_kind
+from .suspend import Suspension
+from .transaction import Transaction
+from .tries import Step, StepOptions, Tries, storable
+
+T = TypeVar("T")
+
+Name = str | tuple[object, ...]
+"""A text, or a text with ids: `("page", 7)` is `page/7`. Each name is used once in a run."""
+
+_CHILD_REMEDY = "let the child return the type that its task declares"
+
+
+class Spawned(Generic[Out]):
+    """A child. Awaiting it waits until the child exists, not until it ends."""
+
+    def __init__(self, run: Run, name: str, output: Any) -> None:
+        self._run, self._name, self._output = run, name, output
+
+    def __await__(self) -> Generator[Any, None, Spawned[Out]]:
+        yield from self.id().__await__()
+        return self
+
+    async def id(self) -> str:
+        """Returns the child's id, once it exists."""
+
+        def check() -> str | Need:
+            record = self._run.journal.records.get(self._name)
+            if record and not record.child_id:
+                raise other_kind(self._name, record)
+            return (record and record.child_id) or Need("write", self._name)
+
+        return await self._run.until(self._name, check)
+
+    async def result(self) -> Out:
+        """Waits for the child's result. Raises `StepFailed` for any other end."""
+        return await self._decode(
+            await self._run.until(self._name, lambda: child_result(self._run.journal, self._name))
+        )
+
+    async def _decode(self, value: bytes | None) -> Out:
+        result: Out = await self._run.decode(self._name, value, self._output, _CHILD_REMEDY)
+        return result
+
+
+class Steps:
+    """The steps of one run. Each returns its stored outcome if the journal has one under its name."""
+
+    def __init__(self, run: Run, prefix: str = "") -> None:
+        self._run, self._prefix = run, prefix
+
+    def _claim(self, name: Name) -> str:
+        full = self._prefix + ("/".join(map(str, name)) if isinstance(name, tuple) else name)
+        self._run.claim(full)
+        return full
+
+    def scope(self, id: object) -> Steps:
+        """Returns steps whose names begin with `id` and a slash."""
+        return Steps(self._run, f"{self._prefix}{id}/")
+
+    @overload
+    async def run(
+        self, name: Name, body: Callable[[Step], Awaitable[T] | T], *, returns: type[T], **options: Unpack[StepOptions]
+    ) -> T: ...
+    @overload
+    async def run(
+        self, name: Name, body: Callable[[Step], object], *, returns: Any = ..., **options: Unpack[StepOptions]
+    ) -> Any: ...
+    async def run(
+        self, name: Name, body: Callable[[Step], object], *, returns: Any = Any, **options: Unpack[StepOptions]
+    ) -> Any:
+        """Calls `body` at least once, and returns its result when that is durable. Raises `StepFailed`.
+
+        Every run gets the stored form: of the type `returns`, or else plain JSON.
+        """
+        _check_body(body)
+
+        async def tried(step: Step) -> Encoded:
+            return storable(await invoke(body, step), returns)
+
+        return await Tries(self._run, self._claim(name), returns, options).outcome(tried)
+
+    @overload
+    async def transact(
+        self,
+        name: Name,
+        database: Any,
+        body: Callable[[Any], Awaitable[T] | T],
+        *,
+        returns: type[T],
+        **options: Unpack[StepOptions],
+    ) -> T: ...
+    @overload
+    async def transact(
+        self,
+        name: Name,
+        database: Any,
+        body: Callable[[Any], object],
+        *,
+        returns: Any = ...,
+        **options: Unpack[StepOptions],
+    ) -> Any: ...
+    async def transact(
+        self,
+        name: Name,
+        database: Any,
+        body: Callable[[Any], object],
+        *,
+        returns: Any = Any,
+        **options: Unpack[StepOptions],
+    ) -> Any:
+        """Calls `body` with a connection inside a transaction, whose changes commit exactly once.
+
+        See `leasehold.transact` for the databases and their two tables.
+        """
+        _check_body(body)
+        transaction = Transaction(self._run, database, body, returns)
+        return await Tries(self._run, self._claim(name), returns, options).outcome(transaction.tried)
+
+    async def sleep(self, name: Name, when: When) -> None:
+        """Sleeps for a duration or until a time. The run holds no slot meanwhile."""
+        run, branch, full = self._run, timer(when), self._claim(name)
+        await run.until(full, lambda: begin_sleep(run, full, branch))
+        await run.until(full, lambda: slept(run.journal, full))
+
+    def spawn(
+        self,
+        name: Name,
+        task: Task[In, Out] | str,
+        payload: In | None = None,
+        *,
+        detached: bool = False,
+        **options: Unpack[Options],
+    ) -> Spawned[Out]:
+        """Creates a child exactly once, also if nobody awaits it.
+
+        An end of this execution without success cancels the child, unless it is `detached`.
+        """
+        run, task, full = self._run, as_task(task), self._claim(name)
+        check_options(options, Options)
+        record = run.journal.records.get(full)
+        if record and record.kind != "child" and isinstance(error := other_kind(full, record), Misuse):
+            run.misuse(full, error)
+        elif not record and not run.ending:
+            try:
+                request = Request.of(task, payload, options)
+                if (size := len(request.payload.data)) > VALUE_BYTES_MAX:
+                    raise ValueError(f"payload_too_large: the payload has {size} bytes; pass a reference")
+                child = request.body() | ({"detached": True} if detached else {})
+                run.write(Entry({"kind": "spawn", "name": full, "child": child}, child_size=size))
+            except ValueError as fault:
+                run.write(run.refuse(full, fault))
+        return Spawned(run, full, task.output)
+
+    async def call(
+        self, name: Name, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[Options]
+    ) -> Out:
+        """Creates a child and returns its result. Raises `StepFailed` for any other end."""
+        return await self.spawn(name, task, payload, **options).result()
+
+    async def all(self, children: Iterable[Spawned[Out]]) -> list[Out]:
+        """Waits for every child, and wakes once. Returns the results in order, or raises the first failure."""
+        journal, children, ended = self._run.journal, list(children), 0
+        sources = [("spawn", child._name) for child in children]
+
+        def check() -> list[Any] | Need:
+            nonlocal ended
+            while ended < len(sources) and journal.ended_by(sources[ended][1]):
+                ended += 1
+            if ended < len(sources):
+                return Need("all", sources[ended][1], sources)
+            values, failures = [], []
+            for _, name in sources:
+                try:
+                    values.append(child_result(journal, name))
+                except StepFailed as failure:
+                    failures.append(failure)
+            if failures:
+                failures[0].others = failures[1:]
+                raise failures[0]
+            return values
+
+        values = await self._run.until("all", check)
+        return [await child._decode(value) for child, value in zip(children, values, strict=True)]
+
+    @overload
+    async def receive(self, name: Name, topic: str, *, returns: type[T], timeout: None = None) -> T: ...
+    @overload
+    async def receive(self, name: Name, topic: str, *, returns: type[T], timeout: When) -> T | None: ...
+    @overload
+    async def receive(self, name: Name, topic: str, *, returns: Any = ..., timeout: When | None = None) -> Any: ...
+    async def receive(self, name: Name, topic: str, *, returns: Any = Any, timeout: When | None = None) -> Any:
+        """Takes the oldest untaken message of a topic, or returns `None` after the timeout.
+
+        A message that does not fit `returns` is taken too, and raises `StepFailed`.
+        """
+        branches = {"message": self.message(topic, returns)} | ({} if timeout is None else {"timeout": timer(timeout)})
+        return (await self.first(name, branches)).value
+
+    async def first(self, name: Name, branches: Mapping[str, Branch | Spawned[Any]]) -> Won:
+        """Waits for the first of several messages, timers and children, and stores the choice."""
+        causes = {
+            label: Branch("spawn", branch._name, branch._output) if isinstance(branch, Spawned) else branch
+            for label, branch in branches.items()
+        }
+        return await Choice(self._run, self._claim(name), causes).make()
+
+    @staticmethod
+    def message(topic: str, returns: Any = Any) -> Branch:
+        """Returns a branch that takes the oldest untaken message of a topic."""
+        return Branch("message", topic, returns)
+
+    @staticmethod
+    def timer(when: When) -> Branch:
+        """Returns a branch that ends after a duration or at a time."""
+        return timer(when)
+
+    async def wait(self, name: Name, wait: Wait) -> Resumed:
+        """Suspends the execution until approvals or signals have come. Nothing else may be awaited beside it."""
+        return await Suspension(self._run, self._claim(name), wait).outcome()
+
+    def carried(self, default: Any = None, *, returns: Any = Any) -> Any:
+        """Returns the value of the last `restart`, or the default before the first."""
+        if (value := self._run.journal.carried) is None:
+            return default
+        try:
+            return decode(value, returns)
+        except Misfit as error:
+            self._run.misuse("carried", f"the stored value does not fit ({error}); keep its type readable")
+            raise asyncio.CancelledError from None
+
+    async def restart(self, value: Any = None) -> NoReturn:
+        """Runs the handler from its first line, with an empty journal and this value as `carried`."""
+        await self._run.until("restart", lambda: None)
+        try:
+            ending = Restart(storable(value, bytes if isinstance(value, bytes) else Any))
+        except Permanent as error:
+            await self._run.halt(failed(error))
+        await self._run.halt(ending)
+
+
+def _check_body(body: object) -> None:
+    if not callable(body):
+        raise TypeError(f"the body of a step is a function, not {type(body).__name__}; write lambda step: ...")

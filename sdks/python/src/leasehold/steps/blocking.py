@@ -1,0 +1,156 @@
+"""The argument `steps` of a plain `def` handler. Each call runs that of `Steps` on the worker's event loop."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Coroutine, Iterable, Mapping
+from typing import Any, Generic, NoReturn, TypeVar, Unpack, overload
+
+from .._blocking import blocking
+from .._values import When
+from .._worker.threads import guest, on_loop
+from ..errors import Interrupted
+from ..task import In, Options, Out, Task
+from .api import Name, Spawned, Steps
+from .choice import Branch, Won
+from .run import Run
+from .tries import Step, StepOptions
+
+T = TypeVar("T")
+
+
+class _OnLoop:
+    def __init__(self, run: Run) -> None:
+        self._run = run
+
+    def _await(self, work: Coroutine[Any, Any, T]) -> T:
+        run = self._run
+
+        async def counted() -> T:
+            if not guest.get():
+                run.misuse("", "it is called in a thread that the run cannot see; run branches with steps.gather")
+            run.count_threads(-1)
+            try:
+                return await work
+            finally:
+                run.count_threads(1)
+
+        try:
+            return on_loop(run.loop, counted())
+        except Interrupted:
+            work.close()  # It may not have begun.
+            raise
+
+
+class SyncSpawned(_OnLoop, Generic[Out]):
+    """The blocking form of `Spawned`."""
+
+    def __init__(self, child: Spawned[Out]) -> None:
+        super().__init__(child._run)
+        self._async = child
+
+    id = blocking(Spawned.id)
+
+    def result(self) -> Out:
+        """Waits for the child's result. Raises `StepFailed` for any other end."""
+        return self._await(self._async.result())
+
+
+class SyncSteps(_OnLoop):
+    """The blocking form of `Steps`, which describes each call. A body runs in the thread that calls its step."""
+
+    def __init__(self, steps: Steps) -> None:
+        super().__init__(steps._run)
+        self._async = steps
+
+    def scope(self, id: object) -> SyncSteps:
+        return SyncSteps(self._async.scope(id))
+
+    def gather(self, *branches: Callable[[], T]) -> list[T]:
+        """Runs each function in a thread of its own, and returns their results. The first error ends the others."""
+
+        async def gathered() -> list[T]:
+            # A fresh thread holds no database connection that an earlier handler has left.
+            tasks = [asyncio.create_task(self._run.in_thread(branch, is_fresh=True)) for branch in branches]
+            try:
+                return await asyncio.gather(*tasks)
+            except Exception:
+                await self._run.calm()
+                for task in tasks:
+                    task.cancel()
+                raise
+
+        return self._await(gathered())
+
+    @overload
+    def run(self, name: Name, body: Callable[[Step], T], *, returns: type[T], **options: Unpack[StepOptions]) -> T: ...
+    @overload
+    def run(
+        self, name: Name, body: Callable[[Step], object], *, returns: Any = ..., **options: Unpack[StepOptions]
+    ) -> Any: ...
+    def run(self, name: Name, body: Callable[[Step], object], **options: Any) -> Any:
+        return self._await(self._async.run(name, body, **options))
+
+    @overload
+    def transact(
+        self, name: Name, database: Any, body: Callable[[Any], T], *, returns: type[T], **options: Unpack[StepOptions]
+    ) -> T: ...
+    @overload
+    def transact(
+        self,
+        name: Name,
+        database: Any,
+        body: Callable[[Any], object],
+        *,
+        returns: Any = ...,
+        **options: Unpack[StepOptions],
+    ) -> Any: ...
+    def transact(self, name: Name, database: Any, body: Callable[[Any], object], **options: Any) -> Any:
+        return self._await(self._async.transact(name, database, body, **options))
+
+    def spawn(
+        self,
+        name: Name,
+        task: Task[In, Out] | str,
+        payload: In | None = None,
+        *,
+        detached: bool = False,
+        **options: Unpack[Options],
+    ) -> SyncSpawned[Out]:
+        return SyncSpawned(self._now(lambda: self._async.spawn(name, task, payload, detached=detached, **options)))
+
+    def call(self, name: Name, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[Options]) -> Out:
+        return self._await(self._async.call(name, task, payload, **options))
+
+    def all(self, children: Iterable[SyncSpawned[Out]]) -> list[Out]:
+        return self._await(self._async.all([child._async for child in children]))
+
+    @overload
+    def receive(self, name: Name, topic: str, *, returns: type[T], timeout: None = None) -> T: ...
+    @overload
+    def receive(self, name: Name, topic: str, *, returns: type[T], timeout: When) -> T | None: ...
+    @overload
+    def receive(self, name: Name, topic: str, *, returns: Any = ..., timeout: When | None = None) -> Any: ...
+    def receive(self, name: Name, topic: str, **options: Any) -> Any:
+        return self._await(self._async.receive(name, topic, **options))
+
+    def first(self, name: Name, branches: Mapping[str, Branch | SyncSpawned[Any]]) -> Won:
+        causes = {label: one._async if isinstance(one, SyncSpawned) else one for label, one in branches.items()}
+        return self._await(self._async.first(name, causes))
+
+    def carried(self, default: Any = None, *, returns: Any = Any) -> Any:
+        return self._now(lambda: self._async.carried(default, returns=returns))
+
+    def restart(self, value: Any = None) -> NoReturn:
+        self._await(self._async.restart(value))
+
+    sleep = blocking(Steps.sleep)
+    wait = blocking(Steps.wait)
+    message = staticmethod(Steps.message)
+    timer = staticmethod(Steps.timer)
+
+    def _now(self, function: Callable[[], T]) -> T:
+        async def called() -> T:
+            return function()
+
+        return self._await(called())

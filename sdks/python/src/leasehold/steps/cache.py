@@ -1,0 +1,77 @@
+"""Keeps journals between the runs of their executions, so that a worker reads each entry once."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import OrderedDict
+
+from .._values import Json
+from .._worker.lease import Lease
+from ..errors import LeaseholdError
+from .journal import Journal
+
+HANDOVER_MAX = 1
+"""The seconds that a run waits for the journal of one that is still parking."""
+
+
+async def read(lease: Lease, after: int) -> list[Json]:
+    page = await lease.repeat("list_steps", {"execution_id": lease.id, "after": after})
+    return list(page["items"])
+
+
+async def catch_up(lease: Lease, journal: Journal) -> list[Json]:
+    """Reads entries that are known to follow those of the journal."""
+    entries = await read(lease, journal.length)
+    if not entries or entries[0]["seq"] != journal.length + 1:
+        raise LeaseholdError(f"the journal has no entry {journal.length + 1}")
+    return entries
+
+
+class Cache:
+    """A run takes its journal out and puts it back. The one that has rested longest is dropped first."""
+
+    def __init__(self, size_max: int) -> None:
+        self._room = size_max
+        self._journals: OrderedDict[tuple[str, int], Journal] = OrderedDict()
+        self._lent: dict[tuple[str, int], tuple[Lease, asyncio.Future[None]]] = {}
+
+    async def take(self, lease: Lease) -> Journal:
+        """Returns the journal as of the claim. `put` must follow."""
+        key, steps = _key(lease), lease.task["steps"]
+        floor, length, items = steps["floor"], steps["length"], steps.get("items") or []
+        if (lent := self._lent.get(key)) and lent[0].is_ending:
+            await asyncio.wait([lent[1]], timeout=HANDOVER_MAX)
+        journal = Journal(floor)
+        if (cached := self._remove(key)) and floor <= cached.length <= length:
+            overlaps = any(entry["seq"] == cached.length for entry in items)
+            entries = items if overlaps else await read(lease, cached.length - 1)
+            # After a restored backup, the same numbers may stand for other entries.
+            if cached.is_continued_by(entries):
+                journal = cached
+                journal.extend(entries)
+        journal.extend(items)
+        while journal.length < length:
+            journal.extend([*await catch_up(lease, journal), *items])
+        self._lent[key] = lease, asyncio.get_running_loop().create_future()
+        return journal
+
+    def put(self, lease: Lease, journal: Journal | None) -> None:
+        key = _key(lease)
+        if (lent := self._lent.get(key)) and lent[0] is lease:
+            self._lent.pop(key)[1].set_result(None)
+        self._remove(key)
+        if journal and journal.length:
+            self._journals[key] = journal
+            self._room -= journal.size
+            while self._room < 0 and self._journals:
+                self._remove(next(iter(self._journals)))
+
+    def _remove(self, key: tuple[str, int]) -> Journal | None:
+        if journal := self._journals.pop(key, None):
+            self._room += journal.size
+        return journal
+
+
+def _key(lease: Lease) -> tuple[str, int]:
+    """An id may return, so the time of the creation belongs to it."""
+    return lease.id, lease.task["created_at"]

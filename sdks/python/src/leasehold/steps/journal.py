@@ -1,0 +1,182 @@
+"""Folds the entries of a journal into the outcome of each name. It reads no clock and calls nothing."""
+
+from __future__ import annotations
+
+import base64
+import heapq
+from collections import defaultdict
+from collections.abc import Container, Iterable
+from dataclasses import dataclass
+from typing import Literal
+
+from .._values import Json
+
+ENTRY_BYTES = 400
+"""The memory of an entry beside its value, roughly."""
+
+
+@dataclass(slots=True)
+class Record:
+    """The state of one name."""
+
+    kind: Literal["result", "failed", "backoff", "sleep", "child"]
+    seq: int
+    errors: int
+    ended_by: int | None = None
+    """The `seq` that has decided it."""
+    value: bytes | None = None
+    failure: tuple[str, str] | None = None
+    """The reason and the category."""
+    of: int | None = None
+    wake_at: int | None = None
+    child_id: str | None = None
+
+
+def value_of(entry: Json) -> bytes | None:
+    """Returns the bytes of an entry that `loads_verbatim` has read."""
+    if (encoded := entry.get("value_base64")) is not None:
+        return base64.b64decode(encoded)
+    value: str | bytes | None = entry.get("value")
+    return value.encode() if isinstance(value, str) else value
+
+
+class Journal:
+    """A journal from its floor up to `length`."""
+
+    def __init__(self, floor: int) -> None:
+        self.length = max(floor - 1, 0)
+        self.is_begun = False
+        """True once a worker has written to it."""
+        self.carried: bytes | None = None
+        self.messages: dict[int, tuple[str, bytes | None]] = {}
+        self._untaken: dict[str, dict[int, None]] = defaultdict(dict)
+        self._last: tuple[object, ...] | None = None
+        self._reset(0)
+
+    def _reset(self, restart: int) -> None:
+        """Keeps only the untaken messages."""
+        self.records: dict[str, Record] = {}
+        self.messages = {seq: message for seq, message in self.messages.items() if seq in self._untaken[message[0]]}
+        self.size = sum(ENTRY_BYTES + len(value or b"") for _, value in self.messages.values())
+        self.misuses = 0
+        """The misuses since a step was last stored."""
+        self._restart = restart
+        self._forgotten: dict[str, int] = {}
+        self._spawns: dict[int, str] = {}
+        self._timers: list[tuple[int, int, str]] = []
+
+    def is_continued_by(self, entries: Iterable[Json]) -> bool:
+        """Returns true if the entries hold the last known one unchanged."""
+        return any(entry["seq"] == self.length and _identity(entry) == self._last for entry in entries)
+
+    def extend(self, entries: Iterable[Json]) -> list[str]:
+        """Applies the entries that follow `length` without a gap. Returns the names whose state has changed."""
+        changed, last = [], None
+        for entry in entries:
+            if entry["seq"] == self.length + 1:
+                self.length, last, value = entry["seq"], entry, value_of(entry)
+                changed += self._pass_time(max(entry["at"], entry.get("until") or 0))
+                if name := self._apply(entry, value):
+                    changed.append(name)
+                self.size += ENTRY_BYTES + len(value or entry.get("reason") or "")
+        if last:
+            self._last = _identity(last)
+        return changed
+
+    def generation(self, name: str) -> int:
+        """Returns the `seq` that a step's key includes."""
+        return self._forgotten.get(name, self._restart)
+
+    def ended_by(self, name: str) -> int | None:
+        return record.ended_by if (record := self.records.get(name)) else None
+
+    def oldest_message(self, topic: str, chosen: Container[int]) -> int | None:
+        return next((seq for seq in self._untaken.get(topic, ()) if seq not in chosen), None)
+
+    def next_floor(self) -> int:
+        """Returns the highest floor that deletes no untaken message."""
+        return min((next(iter(seqs)) for seqs in self._untaken.values() if seqs), default=self.length + 1)
+
+    def _pass_time(self, now: int) -> list[str]:
+        ended = []
+        while self._timers and self._timers[0][0] <= now:
+            _, seq, name = heapq.heappop(self._timers)
+            if (record := self.records.get(name)) and record.seq == seq:
+                record.ended_by = self.length
+                ended.append(name)
+        return ended
+
+    def _apply(self, entry: Json, value: bytes | None) -> str | None:
+        seq, name = entry["seq"], entry.get("name")
+        match entry["kind"]:
+            case "result" if name:
+                self._store(name, Record("result", seq, 0, seq, value, of=entry.get("of")))
+            case "error" if name and entry.get("wake_at") is None:
+                self._store(name, Record("failed", seq, 1, seq, failure=_failure(entry)))
+            case "error" if name:
+                self._store(name, Record("backoff", seq, 1, wake_at=entry["wake_at"]))
+            case "error":
+                self.is_begun, self.misuses = True, self.misuses + 1
+            case "sleep" if name:
+                self._store(name, Record("sleep", seq, 0, wake_at=entry["wake_at"]))
+            case "spawn" if name and entry.get("undoes") is None:
+                self._store(name, Record("child", seq, 0, child_id=entry["child_id"]))
+            case "spawn" if name in self.records and self.records[name].seq == entry.get("undoes"):
+                self._forget(name)  # A step whose undo has started runs again.
+            case "ended":
+                return self._end_child(entry, value)
+            case "message":
+                self.messages[seq] = entry["topic"], value
+                self._untaken[entry["topic"]][seq] = None
+            case "forget" if entry.get("floor") is not None:
+                self._reset(seq)
+                self.is_begun, self.carried = True, value
+            case "forget":
+                since = entry.get("from")
+                later = [] if since is None else [name for name, record in self.records.items() if record.seq >= since]
+                for forgotten in (*(entry.get("names") or ()), *later):
+                    self._forget(forgotten)
+        return name
+
+    def _store(self, name: str, record: Record) -> None:
+        if before := self.records.get(name):
+            record.errors += before.errors
+            self._spawns.pop(before.seq, None)
+        if record.of in self.messages:
+            self._untaken[self.messages[record.of][0]].pop(record.of, None)
+        if record.wake_at is not None:
+            heapq.heappush(self._timers, (record.wake_at, record.seq, name))
+        if record.kind == "child":
+            self._spawns[record.seq] = name
+        self.records[name], self.is_begun, self.misuses = record, True, 0
+
+    def _forget(self, name: str) -> None:
+        """Makes a step run again. A result gives up its key and its message."""
+        if not (record := self.records.pop(name, None)):
+            return
+        self._spawns.pop(record.seq, None)
+        if record.kind == "result":
+            self._forgotten[name] = record.seq
+            if record.of in self.messages:
+                topic = self.messages[record.of][0]
+                self._untaken[topic] = dict.fromkeys(sorted([*self._untaken[topic], record.of]))
+
+    def _end_child(self, entry: Json, value: bytes | None) -> str | None:
+        name = self._spawns.pop(entry["of"], None)
+        if name and entry.get("by_parent"):
+            self._forget(name)
+        elif name:
+            record = self.records[name]
+            record.ended_by, record.value = entry["seq"], value
+            record.failure = None if entry["outcome"] == "completed" else _failure(entry)
+        return name
+
+
+def _identity(entry: Json) -> tuple[object, ...]:
+    return entry["at"], entry["kind"], entry.get("name"), value_of(entry)
+
+
+def _failure(entry: Json) -> tuple[str, str]:
+    state = entry.get("outcome") or "failed"
+    reason = entry.get("reason")
+    return f"the child has ended as {state}" if reason is None else reason, entry.get("category") or state

@@ -1,0 +1,113 @@
+"""Stores the outcome of a `Wait` as a step."""
+
+from __future__ import annotations
+
+from typing import Any
+from uuid import uuid4
+
+from .._transport import is_outage
+from .._values import Encoded, Json
+from .._worker.threads import invoke
+from ..errors import Permanent, Refused, Transient
+from ..wait import Resumed, Wait, Waitpoint, outcome_of
+from .run import Need, Parked, Run
+from .tries import Halt, Step, Tries, storable
+
+PENDING_MS = 3_600_000
+"""The life of a waitpoint that is made before its suspension."""
+
+UNTOLD_PAUSE_MS = 5000
+
+
+class Suspension:
+    """One call of `wait`. The pointer of its suspension is the step's key."""
+
+    def __init__(self, run: Run, name: str, wait: Wait) -> None:
+        self._run, self._lease, self._name, self._wait = run, run.lease, name, wait
+        self._known: Json | None = None
+
+    async def outcome(self) -> Resumed:
+        self._wait._suspension(self._name, 0)  # Refuses a time without a zone.
+        resumed: Resumed = await Tries(self._run, self._name, Resumed, {}).outcome(self._try, self._prepare)
+        return resumed
+
+    async def _prepare(self, step: Step) -> None:
+        """Finds the outcome, or else waits until this is the only wait of the run."""
+        run, task = self._run, self._lease.task
+        if "suspension" not in task:
+            run.bodies.add(self)
+            try:
+                task["suspension"] = await self._read()
+            finally:
+                run.end_body(self)
+        self._known = outcome_of(task["suspension"], step.key())
+
+        def alone() -> Need | None:
+            is_allowed, run.may_suspend = run.may_suspend, False
+            return None if is_allowed else Need("suspension", None, [("suspension", self._name)])
+
+        await run.until(self._name, (lambda: None) if self._known else alone)
+
+    async def _read(self) -> Json | None:
+        try:
+            return dict(await self._lease.repeat("read_suspension", {"execution_id": self._lease.id}))
+        except Refused as refusal:
+            if refusal.status != 404:
+                raise
+            return None
+
+    async def _try(self, step: Step) -> Encoded:
+        try:
+            outcome = self._known or outcome_of(await self._suspend(step.key()), step.key())
+        except Refused as refusal:
+            kind = Transient if is_outage(refusal) or refusal.status in (401, 403) else Permanent
+            raise kind(str(refusal), category="wait_refused") from None
+        if outcome is None:
+            raise Transient("the signals that ended the wait are gone", category="wait_refused")
+        return storable(outcome, Any)
+
+    async def _suspend(self, pointer: str) -> Json | None:
+        """Ends the run. If earlier signals satisfy the wait, returns its suspension instead."""
+        lease, tell, id = self._lease, self._wait.options.get("tell"), str(uuid4())
+        now = (await lease.repeat("server_time_ms", {}))["server_time_ms"] if "timeout" in self._wait.options else 0
+        request = self._wait._suspension(self._name, now)
+        request["continuation_metadata_pointer"] = pointer
+        if tell:
+            request |= {"suspension_id": id, "idempotency_key": id}
+        if tell and len(request["waitpoints"]) == 1:
+            # A lone waitpoint is told first, so nobody waits for an answer that nobody was asked for.
+            request["waitpoints"], tell = [await self._tell_first(request["waitpoints"][0]["fresh"])], None
+        await lease.flush()
+        lease.is_ending = True
+        try:
+            suspended = (await lease.call("suspend", request)).get("Suspended")
+        except BaseException:
+            lease.is_ending = False
+            if lease.is_lost:
+                lease.interrupt("lease_lost")
+            raise
+        if not suspended:
+            lease.is_ending = False
+            return await self._read()
+        try:
+            if tell:
+                await invoke(tell, [self._waitpoint(one) for one in (suspended, *suspended["additional_waitpoints"])])
+        except Exception:
+            lease.log.exception("nobody could be told of the wait %r of %s; it begins anew", self._name, lease.id)
+            resume = {"execution_id": lease.id, "trigger_type": "auto_resume", "resume_delay_ms": UNTOLD_PAUSE_MS}
+            await lease.repeat("resume_execution", resume)
+        raise Halt(Parked())
+
+    async def _tell_first(self, fresh: Json) -> Json:
+        lease = self._lease
+        created = (await lease.call("create_waitpoint", {**fresh, "expires_in_ms": PENDING_MS}))["Created"]
+        try:
+            await invoke(self._wait.options["tell"], [self._waitpoint(fresh | created)])
+        except Exception:
+            abandoned = {"execution_id": lease.id, "waitpoint_id": created["waitpoint_id"], "because": "abandonment"}
+            await lease.repeat("close_waitpoint", abandoned)
+            raise
+        return {"use_pending": {"waitpoint_id": created["waitpoint_id"]}}
+
+    def _waitpoint(self, issued: Json) -> Waitpoint:
+        return Waitpoint(self._lease.id, issued["waitpoint_id"], issued["waitpoint_key"], issued["waitpoint_token"])

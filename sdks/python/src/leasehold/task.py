@@ -1,0 +1,270 @@
+"""Tasks, and the options with which they are submitted."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from difflib import get_close_matches
+from typing import Any, Generic, TypedDict, TypeVar, Unpack, overload
+from uuid import UUID
+
+from ._values import Duration, Encoded, Json, Misfit, When, encode, instant, ms, present
+
+In = TypeVar("In")
+Out = TypeVar("Out")
+
+
+@dataclass(frozen=True)
+class Backoff:
+    """Pauses between tries that grow from `initial` to `maximum`. With `jitter`, each is a random part of that."""
+
+    initial: Duration = 1
+    maximum: Duration = 60
+    multiplier: float = 2
+    jitter: bool = False
+
+    def __post_init__(self) -> None:
+        if not 1 <= self.multiplier < 1e9:
+            raise ValueError(f"multiplier: {self.multiplier!r}; give 1 or more")
+        self._json()
+
+    def _json(self) -> Json:
+        pauses = {"initial_delay_ms": ms(self.initial, "initial"), "max_delay_ms": ms(self.maximum, "maximum")}
+        return {"type": "exponential", **pauses, "multiplier": self.multiplier, "jitter": bool(self.jitter)}
+
+
+@dataclass(frozen=True)
+class Debounce:
+    """Runs once no submit with this key has come for `wait`, but at most `at_most` after the first."""
+
+    key: str | int | UUID
+    wait: Duration
+    at_most: Duration | None = None
+
+
+class Options(TypedDict, total=False):
+    """The options of a task. Those of a submit, a child or a schedule override them."""
+
+    lane: str
+    priority: int
+    tags: Mapping[str, str]
+    retries: int
+    backoff: Backoff | Duration
+    """A duration is a fixed pause."""
+    retry_on: Sequence[str | type[BaseException]]
+    """The categories or exact classes that are retried. The default is all."""
+    timeout: Duration
+    """The limit of one run of the handler."""
+    deadline: When
+    """The limit of the whole execution."""
+    retention: Duration
+    budgets: Sequence[str | UUID]
+    quota: str | UUID
+    quota_key: str | int | UUID
+    requires: Sequence[str]
+    """The capabilities that a worker must offer."""
+    fair_lanes: int
+    """The number of lanes over which `fair_by` spreads the lane."""
+    fair_by: str | int | UUID
+    policy: Mapping[str, Any]
+    """Further members of the policy, in the form of the HTTP API."""
+
+
+class SubmitOptions(Options, total=False):
+    """The options of `Client.submit`."""
+
+    namespace: str
+    delay: When
+    idempotency_key: str | int | UUID
+    singleton: str | int | UUID
+    replacing: str | int | UUID
+    debounce: Debounce
+    within: Any
+    """A database connection, whose transaction creates the execution."""
+    schema: str
+    """The store's schema on PostgreSQL, for `within`."""
+
+
+class Task(Generic[In, Out]):
+    """A kind of work with the types of its payload and result, and its options.
+
+    A type is whatever Pydantic reads, and `bytes` pass unchanged. Without a type, values are plain JSON.
+    """
+
+    @overload
+    def __init__(self, kind: str, input: type[In], output: type[Out], **options: Unpack[Options]) -> None: ...
+    @overload
+    def __init__(
+        self: Task[In, Any], kind: str, input: type[In], output: Any = ..., **options: Unpack[Options]
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: Task[Any, Out], kind: str, input: Any, output: type[Out], **options: Unpack[Options]
+    ) -> None: ...
+    @overload
+    def __init__(
+        self: Task[Any, Any], kind: str, input: Any = ..., output: Any = ..., **options: Unpack[Options]
+    ) -> None: ...
+    def __init__(self, kind: str, input: Any = Any, output: Any = Any, **options: Unpack[Options]) -> None:
+        if not isinstance(kind, str):
+            raise TypeError(f"{kind!r} is no task; give a Task, or its kind as text")
+        policy_of(check_options(options, Options))
+        self.kind, self.input, self.output, self.options = kind, input, output, options
+
+    def __repr__(self) -> str:
+        return f"Task({self.kind!r})"
+
+
+class Child:
+    """A task with its payload, such as the undo of a step."""
+
+    def __init__(self, task: Task[In, Any] | str, payload: In | None = None, **options: Unpack[Options]) -> None:
+        self._request = Request.of(task, payload, options)
+
+
+def as_task(task: Task[In, Out] | str) -> Task[In, Out]:
+    return task if isinstance(task, Task) else Task(task)
+
+
+@dataclass(frozen=True)
+class Request:
+    """An execution that is to be created, however it is sent."""
+
+    task: Task[Any, Any]
+    payload: Encoded
+    options: Json
+
+    @classmethod
+    def of(cls, task: Task[Any, Any] | str, payload: Any, options: Mapping[str, Any], known: Any = Options) -> Request:
+        task = as_task(task)
+        merged = {**task.options, **check_options(options, known)}
+        if "tags" in task.options:
+            merged["tags"] = {**task.options["tags"], **merged["tags"]}
+        try:
+            return cls(task, encode(payload, task.input), present(**merged))
+        except Misfit as error:
+            raise ValueError(f"the payload does not fit {task.kind!r}: {error}") from None
+
+    @property
+    def needs_now(self) -> bool:
+        """True if `body` counts a duration from now."""
+        options = self.options
+        return "debounce" in options or ("delay" in options and not isinstance(options["delay"], datetime))
+
+    def body(self, now: int = 0) -> Json:
+        """Returns the members that creates, children, members of flows and schedules share."""
+        options, policy = self.options, policy_of(self.options)
+        key, delay, deadline = self._key(policy), options.get("delay"), options.get("deadline")
+        if "debounce" in options:
+            delay = options["debounce"].wait
+        return present(
+            execution_kind=self.task.kind,
+            **self.payload.member("payload", "input_payload"),
+            namespace=options.get("namespace"),
+            lane_id=_lane(options),
+            priority=options.get("priority"),
+            tags=dict(options["tags"]) if "tags" in options else None,
+            idempotency_key=key,
+            delay_until=None if delay is None else instant(delay, "delay", now),
+            execution_deadline_at=instant(deadline, "deadline") if isinstance(deadline, datetime) else None,
+            policy=policy or None,
+        )
+
+    def _key(self, policy: Json) -> str | None:
+        """Returns the idempotency key, and adds its mode to the policy."""
+        modes = [mode for mode in ("idempotency_key", "singleton", "replacing", "debounce") if mode in self.options]
+        if len(modes) > 1:
+            raise ValueError(f"{' and '.join(modes)}: give one of them")
+        if not modes:
+            return None
+        mode, given = modes[0], self.options[modes[0]]
+        key = str(given.key if mode == "debounce" else given)
+        if not key:
+            raise ValueError(f"{mode}: the key is empty")
+        if mode == "idempotency_key":
+            return key
+        if mode != "singleton":
+            policy["on_duplicate"] = "replace" if mode == "replacing" else "debounce"
+        if mode == "debounce" and given.at_most is not None:
+            policy["debounce_max_ms"] = ms(given.at_most, "at_most")
+        # The key lasts as long as its execution anyway. A namespace has one set of keys for all kinds.
+        policy["dedup_window_ms"] = policy.get("dedup_window_ms") or 1
+        return f"{self.task.kind}:{key}"
+
+
+def check_options(options: Mapping[str, Any], known: Any) -> Mapping[str, Any]:
+    for name in options.keys() - known.__optional_keys__:
+        hint = "".join(f"; did you mean {near!r}?" for near in get_close_matches(name, known.__optional_keys__, 1))
+        raise TypeError(f"{name!r} is no option here{hint}")
+    return options
+
+
+def limit_id(id: str | UUID, option: str) -> str:
+    try:
+        return str(UUID(str(id)))
+    except ValueError:
+        raise ValueError(f"{option}: {id!r} is no UUID; uuid.uuid5 makes one from a name") from None
+
+
+def listed(given: Any) -> list[Any]:
+    """Reads a single item as a list of one, so that a text is not split into its letters."""
+    return [given] if isinstance(given, str) or not hasattr(given, "__iter__") else list(given)
+
+
+def categories(retry_on: Sequence[str | type[BaseException]]) -> list[str]:
+    return [category if isinstance(category, str) else category.__name__ for category in listed(retry_on)]
+
+
+def policy_of(options: Mapping[str, Any]) -> Json:
+    policy, retry, limits = dict(options.get("policy") or {}), Json(), Json()
+    for name, given in options.items():
+        match name:
+            case _ if given is None:
+                pass
+            case "retries":
+                if type(given) is not int or not 0 <= given < 2**32:
+                    raise ValueError(f"retries: {given!r}; give a whole number, 0 or more")
+                retry["max_retries"] = given
+            case "backoff":
+                retry[name] = (
+                    given._json() if isinstance(given, Backoff) else {"type": "fixed", "delay_ms": ms(given, name)}
+                )
+            case "retry_on":
+                retry["retryable_categories"] = categories(given)
+            case "timeout":
+                limits["attempt_timeout_ms"] = ms(given, name)
+            case "deadline" if not isinstance(given, datetime):
+                limits["execution_deadline_ms"] = ms(given, name)
+            case "retention":
+                policy["retention_ms"] = ms(given, name)
+            case "budgets":
+                policy["budget_ids"] = [limit_id(id, name) for id in listed(given)]
+            case "quota":
+                policy["quota_policy_id"] = limit_id(given, name)
+            case "quota_key":
+                policy[name] = str(given)
+            case "requires":
+                policy["routing_requirements"] = {"required_capabilities": listed(given)}
+            case "fair_lanes" if not 1 <= given <= 64:
+                raise ValueError(f"fair_lanes: {given}; give 1 to 64")
+    for name, members in ("retry_policy", retry), ("timeout_policy", limits):
+        if members:
+            policy[name] = {**policy.get(name, {}), **members}
+    return policy
+
+
+def lanes_of(options: Mapping[str, Any]) -> list[str]:
+    """Returns the lanes in which a worker finds a task."""
+    lane = options.get("lane") or "default"
+    return [lane, *(f"{lane}.{number}" for number in range(options.get("fair_lanes") or 0))]
+
+
+def _lane(options: Mapping[str, Any]) -> str | None:
+    if "fair_by" not in options:
+        return options.get("lane")
+    if "fair_lanes" not in options:
+        raise ValueError("fair_by needs the number of lanes; give the task fair_lanes")
+    digest = hashlib.sha1(str(options["fair_by"]).encode(), usedforsecurity=False).digest()
+    return f"{options.get('lane', 'default')}.{int.from_bytes(digest[:4]) % options['fair_lanes']}"

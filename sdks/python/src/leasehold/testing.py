@@ -1,0 +1,156 @@
+"""Runs the real server for a test, on a clock that skips."""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import json
+import os
+import shutil
+import subprocess
+import sysconfig
+import tempfile
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import Future
+from datetime import datetime
+from functools import partial
+from typing import Any, Self
+
+from ._io import AsyncIo, drive
+from ._transport import VERSION, Transport
+from ._values import Json, When, instant, time_of
+from ._worker.handler import Handler
+from ._worker.service import Service
+from .client import AsyncClient, Client
+from .errors import LeaseholdError, StillRunning
+from .task import Task
+from .worker import Worker
+
+__all__ = ["Engine", "find_binary"]
+
+
+def find_binary() -> str:
+    """Returns the server's program: `LEASEHOLD_BINARY`, or else that of the package `leasehold` or the path."""
+    if named := os.environ.get("LEASEHOLD_BINARY"):
+        if found := shutil.which(named):
+            return found
+        raise LeaseholdError(f"LEASEHOLD_BINARY is {named}, which is no program; correct it or unset it")
+    scripts = [sysconfig.get_path("scripts"), sysconfig.get_path("scripts", sysconfig.get_preferred_scheme("user"))]
+    if found := shutil.which("leasehold", path=os.pathsep.join([*scripts, os.environ.get("PATH", "")])):
+        return found
+    raise LeaseholdError(
+        f"the server's program is missing; install the package leasehold for {sysconfig.get_platform()}, "
+        "or set LEASEHOLD_BINARY to its path"
+    )
+
+
+class Engine:
+    """A server with an empty store. `result` and `wait` of its clients skip time until the execution has ended.
+
+    `db` is a SQLite file in place of memory. `timeout` bounds the real seconds of each skip.
+    """
+
+    def __init__(
+        self, *, db: str | os.PathLike[str] | None = None, now: datetime | None = None, timeout: float = 30
+    ) -> None:
+        command = [find_binary(), "dev", "--test"]
+        command += ["--db", os.fspath(db)] if db else []
+        command += ["--now-ms", str(instant(now, "now"))] if now else []
+        self._timeout = timeout
+        self._errors = tempfile.TemporaryFile()  # noqa: SIM115
+        self._server = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._errors)
+        self._running: list[tuple[Worker, Service, threading.Thread]] = []
+        self._stubs: dict[str, Handler] = {}
+        self._faults: list[str] = []
+        assert self._server.stdout
+        if not (line := self._server.stdout.readline()):
+            self._errors.seek(0)
+            cause = self._errors.read().decode(errors="replace").strip().partition("\n")[0]
+            self._end_server()
+            remedy = f"it must have version {VERSION} or later" if "'dev'" in cause else "see its message"
+            raise LeaseholdError(f"{command[0]} does not start as a test server ({cause}); {remedy}")
+        self.url: str = json.loads(line)["url"]
+        self.client, self.async_client = Client(self.url, token=""), AsyncClient(self.url, token="")
+        for client in self.client._async, self.async_client:
+            client._skip_time = partial(self._skip_to_end, client)
+
+    def start(self, worker: Worker, *, rerun: bool = False) -> None:
+        """Runs a copy of the worker in a thread. With `rerun`, each step is followed by a new run of its handler."""
+        worker = copy.copy(worker)
+        worker._handlers = {**worker._handlers, **self._stubs}
+        ready: Future[Service] = Future()
+
+        async def serve() -> None:
+            service = Service(worker, Transport(AsyncIo, self.url, "", None))
+            service.attempts.reruns, service.attempts.on_misuse = rerun, self._faults.append
+            await service.run(lambda: ready.set_result(service))
+
+        def run() -> None:
+            try:
+                asyncio.run(serve())
+            except Exception as error:
+                self._faults.append(f"the worker has ended: {error}") if ready.done() else ready.set_exception(error)
+
+        thread = threading.Thread(target=run, name="leasehold-worker", daemon=True)
+        thread.start()
+        self._running.append((worker, ready.result(), thread))
+
+    def stub(self, task: Task[Any, Any] | str, function: Callable[..., Any]) -> None:
+        """Replaces the handler of a task for this test, or adds one. Add it before `start` if it has its own lane."""
+        handler = self._stubs[task if isinstance(task, str) else task.kind] = Handler(task, function)
+        for worker, _, _ in self._running:
+            worker._handlers[handler.kind] = handler
+
+    def now(self) -> datetime:
+        """Returns the server's time."""
+        return time_of(self.client.call("server_time_ms")["server_time_ms"])
+
+    def advance(self, when: When = 0) -> None:
+        """Skips a duration, or up to a time. All that is due meanwhile happens in order, before this returns."""
+        client, end = self.client._async, time.monotonic() + self._timeout
+        now = drive(self._skip(client, {}, end))["now_ms"]
+        if (goal := instant(when, "advance", now)) > now:
+            drive(self._skip(client, {"to_ms": goal}, end))
+
+    async def _skip_to_end(self, client: AsyncClient, id: str, end: float) -> None:
+        await self._skip(client, {"until": id}, min(end, time.monotonic() + self._timeout))
+
+    async def _skip(self, client: AsyncClient, goal: Json, end: float) -> Json:
+        while True:
+            lanes = sorted({lane for worker, _, _ in self._running for lane in worker.lanes})
+            answer: Json = await client._transport.call("advance_clock", {**goal, "lanes": lanes, "wait_ms": 250})
+            self._raise_faults()
+            if answer["outcome"] in ("reached", "ended"):
+                return answer
+            if answer["outcome"] != "busy" or time.monotonic() >= end:
+                ids = [goal["until"]] if "until" in goal else [lease["execution_id"] for lease in answer["leases"]]
+                causes = [f"{id}: {(await client.execution(id).explain())['summary']}" for id in ids[:10]]
+                raise StillRunning("\n".join([answer["message"], *causes]))
+
+    def _raise_faults(self) -> None:
+        if self._faults:
+            faults, self._faults[:] = "\n".join(self._faults), []
+            raise AssertionError(faults)
+
+    def close(self) -> None:
+        """Ends the workers and the server. Raises `AssertionError` for a misuse of steps that no call has shown."""
+        for _, service, _ in self._running:
+            service.stop(at_once=True)
+        for _, _, thread in self._running:
+            thread.join(self._timeout)
+        self.client.close()
+        self._end_server()
+        self._raise_faults()
+
+    def _end_server(self) -> None:
+        self._server.kill()
+        with self._server, self._errors:
+            pass
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()

@@ -1,0 +1,173 @@
+"""Waits for people and services, and their outcomes."""
+
+from __future__ import annotations
+
+import base64
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from typing import Any, Literal, TypedDict, Unpack
+
+from ._values import Json, When, decode, instant, present
+from .task import listed
+
+
+@dataclass(frozen=True)
+class Waitpoint:
+    """An address for signals. Whoever has its token may send one with `Client.signal`."""
+
+    execution_id: str
+    id: str
+    key: str
+    token: str = field(repr=False)
+
+
+class WaitOptions(TypedDict, total=False):
+    timeout: When
+    on_timeout: Literal["fail", "cancel", "expire", "escalate", "resume"]
+    """The fate of the execution at the timeout. The default is `fail`, and only `resume` lets the handler go on."""
+    named: str
+    """The name of the signals that count."""
+    tell: Callable[[list[Waitpoint]], object]
+    """Sends the waitpoints to those who answer. It is called once for each wait that begins."""
+
+
+@dataclass(frozen=True)
+class Wait:
+    """The condition of `Steps.wait`. A waitpoint has the name of the step, unless the wait names its own."""
+
+    reason: str
+    options: WaitOptions
+    count: int | None = None
+    keys: tuple[str, ...] | None = None
+
+    def __post_init__(self) -> None:
+        for name in self.options.keys() - WaitOptions.__optional_keys__:
+            raise TypeError(f"{name!r} is no option of a wait")
+
+    @classmethod
+    def approval(cls, **options: Unpack[WaitOptions]) -> Wait:
+        """Waits for the first vote, whatever it says."""
+        return cls("waiting_for_approval", options)
+
+    @classmethod
+    def quorum(cls, count: int, approvers: Iterable[str], **options: Unpack[WaitOptions]) -> Wait:
+        """Waits for the approvals of `count` of these approvers. Each has a waitpoint, and rejections do not count."""
+        return cls("waiting_for_approval", {"named": "approved", **options}, count, tuple(listed(approvers)))
+
+    @classmethod
+    def signal(cls, **options: Unpack[WaitOptions]) -> Wait:
+        """Waits for one signal."""
+        return cls("waiting_for_signal", options)
+
+    @classmethod
+    def callback(cls, **options: Unpack[WaitOptions]) -> Wait:
+        """Waits for the answer of another service."""
+        return cls("waiting_for_callback", options)
+
+    @classmethod
+    def sources(cls, count: int, **options: Unpack[WaitOptions]) -> Wait:
+        """Waits for signals of `count` different senders at one waitpoint."""
+        return cls("waiting_for_signal", options, count)
+
+    @classmethod
+    def some_of(cls, count: int, keys: Iterable[str], **options: Unpack[WaitOptions]) -> Wait:
+        """Waits for signals at `count` of these waitpoints."""
+        return cls("waiting_for_signal", options, count, tuple(listed(keys)))
+
+    @classmethod
+    def operator(cls, **options: Unpack[WaitOptions]) -> Wait:
+        """Waits until an operator resumes the execution."""
+        return cls("waiting_for_operator_review", options)
+
+    def _suspension(self, step: str, now: int) -> Json:
+        keys = [step] if self.keys is None else self.keys
+        matcher = {"by_name": self.options["named"]} if "named" in self.options else None
+        condition: Json | str = {"single": {"waitpoint_key": step, "matcher": matcher or "wildcard"}}
+        if self.reason == "waiting_for_operator_review":
+            condition = "operator_only"
+        elif self.count is not None:
+            counted = "distinct_sources" if self.keys is None else "distinct_waitpoints"
+            count = present(kind="count", n=self.count, count_kind=counted, matcher=matcher, waitpoints=keys)
+            condition = {"composite": count}
+        timeout, behavior = self.options.get("timeout"), self.options.get("on_timeout")
+        return present(
+            waitpoints=[{"fresh": {"waitpoint_key": key}} for key in keys],
+            resume_condition=condition,
+            reason_code=self.reason,
+            timeout_at=None if timeout is None else instant(timeout, "timeout", now),
+            timeout_behavior="auto_resume_with_timeout_signal" if behavior == "resume" else behavior,
+        )
+
+
+@dataclass(frozen=True)
+class Signal:
+    """A signal that counted. `key` names its waitpoint, and `source_identity` its sender."""
+
+    key: str
+    name: str
+    category: str
+    source_type: str
+    source_identity: str
+    accepted_at: int
+    correlation_id: str | None = None
+    payload: str | list[int] | None = None
+    """The payload as it is stored: text, or else the numbers of its bytes."""
+
+    def value(self, returns: Any = Any) -> Any:
+        """Reads the payload as JSON of a type, or as `bytes`."""
+        return decode(self.payload.encode() if isinstance(self.payload, str) else bytes(self.payload or ()), returns)
+
+
+@dataclass(frozen=True)
+class Resumed:
+    """The outcome of a wait, with the signals that counted."""
+
+    how: Literal["satisfied", "timed_out", "overridden"]
+    signals: list[Signal]
+
+    @property
+    def is_approved(self) -> bool:
+        """True if the condition is met and every vote that counted is an approval."""
+        return self.how == "satisfied" and all(signal.name == "approved" for signal in self.signals)
+
+    @property
+    def is_timed_out(self) -> bool:
+        return self.how == "timed_out"
+
+
+def outcome_of(suspension: Json | None, pointer: str) -> Json | None:
+    """Returns the stored form of `Resumed`, if the suspension has this pointer and has ended by a resume."""
+    if not suspension or suspension.get("continuation_metadata_pointer") != pointer:
+        return None
+    match suspension.get("closed"):
+        case {"reason": "resumed"} if suspension.get("satisfied_at") is not None:
+            how = "satisfied"
+        # A worker resumes with that trigger if it could not tell anybody of the wait.
+        case {"reason": "resumed", **closed} if closed.get("resume_trigger") != "auto_resume":
+            how = "overridden"
+        case {"reason": "timed_out_auto_resume"}:
+            how = "timed_out"
+        case _:
+            return None
+    signals = [signal for signal in suspension["signals"] if signal["signal_name"] != "__timeout__"]
+    return {"how": how, "signals": [_stored(signal) for signal in signals]}
+
+
+def _stored(signal: Json) -> Json:
+    payload: str | list[int] | None = None
+    if signal.get("payload") is not None:
+        data = base64.b64decode(signal["payload"])
+        try:
+            payload = data.decode()
+        except UnicodeDecodeError:
+            payload = list(data)
+    return present(
+        key=signal.get("waitpoint_key") or "",
+        name=signal["signal_name"],
+        category=signal["signal_category"],
+        source_type=signal["source_type"],
+        source_identity=signal["source_identity"],
+        correlation_id=signal.get("correlation_id"),
+        accepted_at=signal["accepted_at"],
+        payload=payload,
+    )

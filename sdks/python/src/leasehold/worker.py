@@ -1,0 +1,163 @@
+"""Workers: they run the handlers of tasks."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import signal
+import threading
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import asynccontextmanager
+from typing import Any, TypeVar
+
+from ._io import AsyncIo
+from ._transport import Transport
+from ._values import Duration, ms
+from ._worker.handler import Handler, Middleware
+from ._worker.service import Service
+from .errors import LeaseholdError
+from .schedule import Schedule
+from .task import Task, lanes_of, listed
+
+Function = TypeVar("Function", bound=Callable[..., Any])
+Wrapper = TypeVar("Wrapper", bound=Middleware)
+
+
+class Worker:
+    """Runs up to `slots` handlers at once. It opens nothing before it runs.
+
+    `url`, `token` and `ca_file` are those of `Client`. The default `lanes` are those of its tasks.
+    At a stop, handlers have `grace` to end. A worker that is blocked keeps its leases for `blocked_max`.
+    """
+
+    def __init__(
+        self,
+        name: str = "worker",
+        *,
+        slots: int = 32,
+        url: str | None = None,
+        token: str | None = None,
+        ca_file: str | None = None,
+        lanes: Iterable[str] | None = None,
+        capabilities: Iterable[str] = (),
+        lease: Duration = 30,
+        grace: Duration = 25,
+        blocked_max: Duration = 600,
+        journal_cache: int = 64 << 20,
+        version: str | None = None,
+        logger: logging.Logger | None = None,
+    ) -> None:
+        if type(slots) is not int or not 1 <= slots <= 65_536:
+            raise ValueError(f"slots: {slots!r}; give 1 to 65536")
+        if min(ms(lease, "lease"), ms(blocked_max, "blocked_max")) < 100:
+            raise ValueError("lease and blocked_max must be at least 0.1 s")
+        self.name, self._slots, self._version, self._journal_cache = name, slots, version, journal_cache
+        self._transport = Transport(AsyncIo, url, token, ca_file)
+        self._lanes = None if lanes is None else listed(lanes)
+        self._capabilities = listed(capabilities)
+        self._lease_ms = ms(lease, "lease")
+        self._grace, self._blocked_max = ms(grace, "grace") / 1000, ms(blocked_max, "blocked_max") / 1000
+        self._log = logger or logging.getLogger("leasehold")
+        self._handlers: dict[str, Handler] = {}
+        self._middleware: list[Middleware] = []
+        self._schedules: dict[tuple[str, str | None], list[Schedule]] = {}
+        self._service: Service | None = None
+        self._is_stopped_early = False
+
+    def on(self, task: Task[Any, Any] | str) -> Callable[[Function], Function]:
+        """Registers the handler of a task. With a kind as text, its annotations give the types.
+
+        It gets the payload, and `steps` and `ctx` if it has parameters of these names. A plain `def` runs in a thread.
+        """
+        if not isinstance(task, Task | str):
+            raise TypeError("on needs a task; write @worker.on(task)")
+
+        def register(function: Function) -> Function:
+            handler = Handler(task, function)
+            if handler.kind in self._handlers:
+                raise ValueError(f"{handler.kind!r} has a handler already; give each task its own kind")
+            self._handlers[handler.kind] = handler
+            return function
+
+        return register
+
+    def use(self, middleware: Wrapper) -> Wrapper:
+        """Wraps each run in the context manager that `middleware(ctx)` returns.
+
+        A plain one is entered where the handler runs, and an asynchronous one on the event loop.
+        """
+        self._middleware.append(middleware)
+        return middleware
+
+    def schedules(self, owner: str, schedules: Iterable[Schedule], *, namespace: str | None = None) -> None:
+        """Declares all schedules of an owner, as `owner:name`. One that is no longer declared is retired."""
+        self._schedules.setdefault((owner, namespace), []).extend(listed(schedules))
+
+    @property
+    def lanes(self) -> list[str]:
+        """The lanes that it polls."""
+        if self._lanes is not None:
+            return self._lanes
+        return sorted({lane for handler in self._handlers.values() for lane in lanes_of(handler.options)})
+
+    def _offered(self) -> list[str]:
+        takes_steps = any(handler.takes_steps for handler in self._handlers.values())
+        return [*self._capabilities, *["leasehold.steps"] * takes_steps]
+
+    def run(self) -> None:
+        """Works until SIGTERM, SIGINT or `stop`. An error that no repeat mends ends the program with its message."""
+
+        def stop(number: int, _: object) -> None:
+            self.stop()
+            if number == signal.SIGINT:  # A second Ctrl-C ends the process at once.
+                signal.signal(number, signal.SIG_DFL)
+
+        numbers = (signal.SIGTERM, signal.SIGINT) if threading.current_thread() is threading.main_thread() else ()
+        before = {number: signal.signal(number, stop) for number in numbers}
+        try:
+            asyncio.run(self.serve())
+        except (LeaseholdError, ValueError) as error:
+            raise SystemExit(f"leasehold: {error}") from error
+        finally:
+            for number, handler in before.items():
+                signal.signal(number, handler)
+
+    async def serve(self) -> None:
+        """Works on the running event loop until `stop`, or until it is cancelled. It leaves signals alone."""
+        await self._serve(lambda: None)
+
+    async def _serve(self, on_start: Callable[[], object]) -> None:
+        if self._service:
+            raise RuntimeError(f"the worker {self.name!r} runs already")
+        self._service = Service(self, self._transport)
+        try:
+            if not self._is_stopped_early:
+                await self._service.run(on_start)
+        finally:
+            self._service, self._is_stopped_early = None, False
+
+    def stop(self) -> None:
+        """Claims no more and begins no further step. It returns at once, and any thread may call it."""
+        self._is_stopped_early = True
+        if service := self._service:
+            service.stop()
+
+    @asynccontextmanager
+    async def lifespan(self, app: object = None) -> AsyncIterator[None]:
+        """Works beside an application on its event loop, as in `FastAPI(lifespan=worker.lifespan)`."""
+        started = asyncio.get_running_loop().create_future()
+        serving = asyncio.create_task(self._serve(lambda: started.set_result(None)))
+        await asyncio.wait([started, serving], return_when=asyncio.FIRST_COMPLETED)
+        if serving.done():
+            serving.result()
+        serving.add_done_callback(self._log_end)
+        try:
+            yield
+        finally:
+            if not serving.done():
+                self.stop()
+                await asyncio.wait([serving])
+
+    def _log_end(self, serving: asyncio.Task[None]) -> None:
+        if not serving.cancelled() and serving.exception():
+            self._log.error("the worker %s has ended: %s", self.name, serving.exception())
