@@ -1,7 +1,7 @@
 //! Workers and clients of an engine in the same process, or of a server.
 //!
 //! The feature `remote` adds `RemoteClient` and `RemoteWorker`. Without the default feature `engine`, the crate links
-//! no engine.
+//! no engine. `transact-postgres` and `transact-sqlite` add `Steps::transact`.
 //!
 //! A [`WorkerRuntime`] runs async functions whose arguments are extracted from
 //! the task; an application's own actor can be a handler too
@@ -48,6 +48,8 @@ pub use worker::{
     Rejection, Reserved, Spend, SpendError, TaskInfo, Trace, Upstreams, category,
 };
 
+#[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
+pub use steps::transact;
 pub use steps::{Branch, Child, Spawned, Step, StepFailed, Steps, Won};
 pub use waits::{Answer, Halt, How, Issued, Resumed, Wait, Waits};
 #[cfg(feature = "remote")]

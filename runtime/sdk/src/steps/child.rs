@@ -18,6 +18,7 @@ pub struct Child {
     policy: Option<Value>,
     budgets: Vec<BudgetId>,
     quota: Option<QuotaPolicyId>,
+    quota_key: Option<String>,
     /// The first refused argument.
     refused: Option<String>,
 }
@@ -26,7 +27,7 @@ impl Child {
     /// Returns a child of a kind, with a payload that is passed unchanged.
     pub fn new(kind: impl Into<String>, payload: impl Into<Bytes>) -> Self {
         let request = ChildRequest::new(kind).with_payload(payload);
-        Self { request, policy: None, budgets: Vec::new(), quota: None, refused: None }
+        Self { request, policy: None, budgets: Vec::new(), quota: None, quota_key: None, refused: None }
     }
 
     /// Returns a child of a kind, with a payload that is written as JSON.
@@ -89,6 +90,14 @@ impl Child {
         self
     }
 
+    /// Applies the limits of its quota policy to this key alone, in place of the parent's key.
+    ///
+    /// The policy is that of [`Self::quota`], or else the parent's. A key has 1 to 256 bytes.
+    pub fn quota_key(mut self, key: impl Into<String>) -> Self {
+        self.quota_key = Some(key.into());
+        self
+    }
+
     /// Lets the child run on when its parent ends without success. Such a child may also be replayed.
     pub const fn detached(mut self) -> Self {
         self.request.detached = true;
@@ -110,12 +119,15 @@ impl Child {
 
     /// Returns the request, or the reason why it is refused.
     pub(super) fn into_request(self) -> Result<Box<ChildRequest>, String> {
-        let Self { mut request, mut policy, budgets, quota, refused } = self;
+        let Self { mut request, mut policy, budgets, quota, quota_key, refused } = self;
         if let Some(reason) = refused {
             return Err(reason);
         }
         if !budgets.is_empty() || quota.is_some() {
             leasehold_input::attach_limits(policy.get_or_insert_with(|| serde_json::json!({})), &budgets, quota);
+        }
+        if let Some(key) = quota_key {
+            policy.get_or_insert_with(|| serde_json::json!({}))["quota_key"] = key.into();
         }
         request.policy = policy.and_then(|policy| JsonText::new(policy.to_string()));
         check_size("the child", request.size()).map(|()| Box::new(request))

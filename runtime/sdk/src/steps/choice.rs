@@ -8,11 +8,14 @@ use super::name::StepName;
 use super::site::{Blocked, Site};
 use super::state::{Need, Source, State, refusal_entry};
 use super::{Name, StepFuture};
+use crate::worker::category;
 use bytes::Bytes;
 use futures::FutureExt;
+use leasehold_core::command::{REASON_BYTES_MAX, fitted};
 use leasehold_core::steps::{EntryKind, NAME_BYTES_MAX, NewEntry};
 use leasehold_core::time::TimestampMs;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,8 +24,27 @@ use std::time::Duration;
 const MESSAGE: &str = "message";
 const TIMEOUT: &str = "timeout";
 
-/// The remedy for a message that does not decode.
-const REMEDY: &str = "receive a type that reads all senders' messages, such as serde_json::Value";
+/// The remedy for a message that an earlier run has read, and that no longer decodes.
+const REMEDY: &str = "keep the type readable for the messages that were taken";
+
+/// The value of a choice's `result`.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+enum Chosen {
+    Branch(String),
+    /// It has taken a message that does not decode. Storing that verdict tells a bad message from a bad deployment.
+    Unreadable {
+        unreadable: String,
+    },
+}
+
+/// Returns the reason why a message does not decode.
+type Check = fn(Option<Bytes>) -> Option<String>;
+
+fn misfit<T: DeserializeOwned>(message: Option<Bytes>) -> Option<String> {
+    let error = serde_json::from_slice::<T>(message.as_deref().unwrap_or(b"null")).err()?;
+    Some(fitted(&format!("the message is not a {}: {error}", std::any::type_name::<T>()), REASON_BYTES_MAX))
+}
 
 /// The end of a sleep. A [`Duration`] counts from the step's first call, on the engine's clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -111,13 +133,15 @@ impl Steps {
     }
 
     /// Takes the oldest untaken message of a topic, and reads it as JSON. It may have arrived before this call.
+    ///
+    /// A message that does not decode is taken too, and fails the step with the category `message_decode`.
     #[track_caller]
     pub fn receive<T: DeserializeOwned + 'static>(
         &self,
         name: impl Into<StepName>,
         topic: impl Into<String>,
     ) -> StepFuture<T> {
-        let choice = Choice::new(self.site(name.into()), vec![(MESSAGE.to_owned(), self.message(topic))]);
+        let choice = Choice::new(self.site(name.into()), vec![(MESSAGE.to_owned(), self.message(topic))], misfit::<T>);
         async move { choice.site.decode(choice.make().await?.value, REMEDY).await }.boxed()
     }
 
@@ -130,7 +154,7 @@ impl Steps {
         timeout: impl Into<When>,
     ) -> StepFuture<Option<T>> {
         let branches = vec![(MESSAGE.to_owned(), self.message(topic)), (TIMEOUT.to_owned(), self.timer(timeout))];
-        let choice = Choice::new(self.site(name.into()), branches);
+        let choice = Choice::new(self.site(name.into()), branches, misfit::<T>);
         async move {
             let won = choice.make().await?;
             if won.name == TIMEOUT { Ok(None) } else { choice.site.decode(won.value, REMEDY).await.map(Some) }
@@ -148,7 +172,7 @@ impl Steps {
         branches: impl IntoIterator<Item = (K, Branch)>,
     ) -> StepFuture<Won> {
         let branches = branches.into_iter().map(|(label, branch)| (label.into(), branch)).collect();
-        let choice = Choice::new(self.site(name.into()), branches);
+        let choice = Choice::new(self.site(name.into()), branches, |_| None);
         async move { choice.make().await }.boxed()
     }
 
@@ -188,10 +212,11 @@ struct Choice {
     labels: Vec<String>,
     sources: Arc<[Source]>,
     timers: Vec<(Name, When)>,
+    check: Check,
 }
 
 impl Choice {
-    fn new(site: Site, branches: Vec<(String, Branch)>) -> Self {
+    fn new(site: Site, branches: Vec<(String, Branch)>, check: Check) -> Self {
         let (mut labels, mut sources, mut timers) = (Vec::new(), Vec::new(), Vec::new());
         for (label, Branch(cause)) in branches {
             sources.push(match cause {
@@ -211,7 +236,7 @@ impl Choice {
         } else if sources.iter().any(|(_, topic)| topic.is_empty() || topic.len() > NAME_BYTES_MAX) {
             site.misuse(&mut site.run.state(), &format!("a topic has 1 to {NAME_BYTES_MAX} bytes"));
         }
-        Self { site, labels, sources: sources.into(), timers }
+        Self { site, labels, sources: sources.into(), timers, check }
     }
 
     async fn make(&self) -> Result<Won, StepFailed> {
@@ -237,18 +262,39 @@ impl Choice {
     /// Queues the choice, if a branch has ended.
     fn choose(&self, state: &mut State) -> bool {
         let Some((branch, seq)) = earliest(&state.journal, &self.sources, &state.taking) else { return false };
-        let label = serde_json::Value::from(&*self.labels[branch]).to_string();
-        let mut entry = NewEntry::named(EntryKind::Result, &*self.site.name).with_value(label);
-        entry.of = (self.sources[branch].0 == EntryKind::Message).then_some(seq);
+        let of = (self.sources[branch].0 == EntryKind::Message).then_some(seq);
+        let chosen = match of.and_then(|of| (self.check)(state.journal.message(of))) {
+            Some(unreadable) => Chosen::Unreadable { unreadable },
+            None => Chosen::Branch(self.labels[branch].clone()),
+        };
+        let value = serde_json::json!(chosen).to_string();
+        let mut entry = NewEntry::named(EntryKind::Result, &*self.site.name).with_value(value);
+        entry.of = of;
         state.taking.extend(entry.of);
         state.queue.push_back(entry);
         true
     }
 
-    /// Reads a stored choice.
-    fn won(&self, journal: &Journal, label: Option<&Bytes>, of: Option<u64>) -> Result<Won, Blocked> {
-        let label: Option<String> = label.and_then(|label| serde_json::from_slice(label).ok());
-        let branch = self.labels.iter().zip(self.sources.iter()).find(|(known, _)| Some(*known) == label.as_ref());
+    /// Reads a stored choice. Its entries are forgotten with a failure that has decided it.
+    fn won(&self, journal: &Journal, chosen: Option<&Bytes>, of: Option<u64>) -> Result<Won, Blocked> {
+        let won = match chosen.and_then(|chosen| serde_json::from_slice(chosen).ok()) {
+            Some(Chosen::Unreadable { unreadable }) if of.is_some() => {
+                Err(Blocked::Failed(Box::new(StepFailed::new(&self.site.name, &unreadable, category::MESSAGE_DECODE))))
+            }
+            Some(Chosen::Branch(label)) => self.branch(journal, Some(&label), of),
+            _ => self.branch(journal, None, of),
+        };
+        won.map_err(|mut blocked| {
+            if let Blocked::Failed(failed) = &mut blocked {
+                let names = self.timers.iter().map(|(name, _)| name).chain([&self.site.name]);
+                failed.choice = names.map(ToString::to_string).collect();
+            }
+            blocked
+        })
+    }
+
+    fn branch(&self, journal: &Journal, label: Option<&String>, of: Option<u64>) -> Result<Won, Blocked> {
+        let branch = self.labels.iter().zip(self.sources.iter()).find(|(known, _)| Some(*known) == label);
         let (label, value) = match (branch, of) {
             (Some((label, (EntryKind::Message, _))), Some(of)) => (label, Ok(journal.message(of))),
             (Some((label, (EntryKind::Spawn, name))), None) => (label, outcome(journal, name)),
@@ -260,13 +306,7 @@ impl Choice {
                 return Err(Blocked::Misuse(reason.to_owned()));
             }
         };
-        value.map(|value| Won { name: label.clone(), value }).map_err(|mut blocked| {
-            if let Blocked::Failed(failed) = &mut blocked {
-                let names = self.timers.iter().map(|(name, _)| name).chain([&self.site.name]);
-                failed.choice = names.map(ToString::to_string).collect();
-            }
-            blocked
-        })
+        value.map(|value| Won { name: label.clone(), value })
     }
 }
 

@@ -10,6 +10,7 @@ use crate::worker::{HandlerError, IntoOutcome, category, with_raised};
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::{EngineError, EngineResult, Task};
 use leasehold_core::steps::{EntryKind, NewEntry, StepsWritten, WriteOutcome};
+use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, HandlerContext, HandlerOutcome};
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::panic::AssertUnwindSafe;
@@ -30,7 +31,7 @@ pub(crate) async fn drive(context: HandlerContext, task: Task, cache: Arc<Cache>
     let key = (task.claimed.execution_id, task.created_at);
     let journal = match link::load(&context, &cache, key).await {
         Ok(journal) => journal,
-        Err(error) => return unreadable(&context, &error),
+        Err(error) => return unreadable(&context, &task, &error),
     };
     let run = Arc::new(Shared::new(context.clone(), task, journal));
     let turns = Turns::new(BODY.scope(None, handle(run.clone(), start)).boxed());
@@ -49,26 +50,35 @@ pub(crate) async fn give_back_if_begun(context: &HandlerContext, task: &Task, ca
         Ok(journal) if journal.is_begun => {
             cache.put(key, journal);
             let kind = &task.execution_kind;
-            Some(give_back(
-                context,
-                &format!("it has steps, but this worker has no handler for {kind:?} that takes Steps"),
-            ))
+            let reason = format!("it has steps, but this worker has no handler for {kind:?} that takes Steps");
+            Some(give_back(context, task, &reason))
         }
         Ok(_) => None,
-        Err(error) => Some(unreadable(context, &error)),
+        Err(error) => Some(unreadable(context, task, &error)),
     }
 }
 
-fn unreadable(context: &HandlerContext, error: &EngineError) -> HandlerOutcome {
+fn unreadable(context: &HandlerContext, task: &Task, error: &EngineError) -> HandlerOutcome {
     if context.steps().is_none() {
-        return give_back(context, "the engine serves no steps; upgrade all nodes, and run `leasehold migrate`");
+        return give_back(context, task, "the engine serves no steps; upgrade all nodes, and run `leasehold migrate`");
     }
-    give_back(context, &format!("its journal cannot be read: {error}"))
+    give_back(context, task, &format!("its journal cannot be read: {error}"))
 }
 
-fn give_back(context: &HandlerContext, reason: &str) -> HandlerOutcome {
+/// Gives a task back for 5 s. That uses no retry.
+pub(crate) fn give_back(context: &HandlerContext, task: &Task, reason: &str) -> HandlerOutcome {
+    HandlerOutcome::Delay(give_back_until(context, task, reason))
+}
+
+/// Logs that a task is given back, and returns the end of that delay.
+pub(super) fn give_back_until(context: &HandlerContext, task: &Task, reason: &str) -> TimestampMs {
     tracing::warn!(execution = %context.execution_id(), reason, "a task is given back for 5 s");
-    HandlerOutcome::Delay(context.now().plus(GIVE_BACK_MS))
+    engine_time(context, task).plus(GIVE_BACK_MS)
+}
+
+/// Returns the engine's time of the claim or the last renewal. A remote worker's own clock may differ by any amount.
+pub(crate) fn engine_time(context: &HandlerContext, task: &Task) -> TimestampMs {
+    context.lease_expires_at().minus(task.claimed.lease_ttl_ms)
 }
 
 /// Awaits the handler, and makes its end the end of the run.
@@ -211,7 +221,7 @@ impl Driver<'_> {
         }
         let failure = match error.code() {
             "resource_exhausted" => return Break(self.leave(error)),
-            "unavailable" => return Break(Stop::Report(give_back(context, &error.to_string()))),
+            "unavailable" => return Break(Stop::Report(give_back(context, &self.run.task, &error.to_string()))),
             "retention_limit_exceeded" => {
                 HandlerError::permanent(format!("the journal is full; shorten it with Steps::restart: {error}"))
             }

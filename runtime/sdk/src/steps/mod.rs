@@ -34,7 +34,7 @@
 //!
 //! * A name is used twice in one run, is empty, or has more than 256 bytes.
 //! * A step is called in the body of a step, or in a spawned task.
-//! * A stored entry no longer fits its call, or a value does not decode.
+//! * A stored entry no longer fits its call, or a stored value no longer decodes.
 //! * [`Steps::wait`] stands beside another wait, or the handler also takes [`Waits`](crate::Waits).
 //!
 //! # Model
@@ -61,6 +61,8 @@ mod run;
 mod site;
 mod state;
 mod suspend;
+#[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
+pub mod transact;
 mod turns;
 
 pub use child::Child;
@@ -72,7 +74,7 @@ pub use name::{Step, StepName};
 pub use run::Run;
 pub(crate) use {
     cache::Cache,
-    driver::{drive, give_back_if_begun},
+    driver::{drive, engine_time, give_back, give_back_if_begun},
     site::Shared,
 };
 

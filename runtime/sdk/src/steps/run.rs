@@ -46,23 +46,28 @@ impl Steps {
     /// A failed try is repeated by [`RetryPolicy::default`], and uses none of the execution's retries.
     /// A permanent error, the last error and a value that cannot be stored are a [`StepFailed`].
     #[track_caller]
-    pub fn run<'a, T, E, Fut>(
-        &self,
-        name: impl Into<StepName>,
-        mut body: impl FnMut(Step) -> Fut + Send + 'a,
-    ) -> Run<'a, T>
+    pub fn run<'a, T, E, Fut>(&self, name: impl Into<StepName>, body: impl FnMut(Step) -> Fut + Send + 'a) -> Run<'a, T>
     where
         Fut: Future<Output = Result<T, E>> + Send + 'a,
         T: Serialize + DeserializeOwned + Send + 'a,
         E: Into<HandlerError> + 'a,
     {
-        let body: Body<'a, T> = Box::new(move |step| body(step).map(|tried| tried.map_err(Into::into)).boxed());
-        let call = Some((self.site(name.into()), body));
-        Run { call, policy: RetryPolicy::default(), undo: None, running: std::future::pending().boxed() }
+        Run::new(self.site(name.into()), body)
     }
 }
 
 impl<'a, T> Run<'a, T> {
+    pub(super) fn new<E, Fut>(site: Site, mut body: impl FnMut(Step) -> Fut + Send + 'a) -> Self
+    where
+        Fut: Future<Output = Result<T, E>> + Send + 'a,
+        T: Send + 'a,
+        E: Into<HandlerError> + 'a,
+    {
+        let body: Body<'a, T> = Box::new(move |step| body(step).map(|tried| tried.map_err(Into::into)).boxed());
+        let running = std::future::pending().boxed();
+        Self { call: Some((site, body)), policy: RetryPolicy::default(), undo: None, running }
+    }
+
     /// Sets the number of tries after the first. The default is 3.
     pub const fn retries(mut self, retries: u32) -> Self {
         self.policy.max_retries = retries;
@@ -129,13 +134,18 @@ async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
     }
 }
 
-/// Returns the `result` of a value. Every run must be able to read it.
+/// Returns the `result` of a value.
 pub(super) fn result_entry<T: Serialize + DeserializeOwned>(step: &Step, value: &T) -> Result<NewEntry, HandlerError> {
-    let value = encode(value).map_err(unstorable)?;
-    if let Err(error) = serde_json::from_slice::<T>(&value) {
-        return Err(unstorable(format!("the value cannot be read back from its JSON: {error}")));
+    Ok(NewEntry::named(EntryKind::Result, step.name()).with_value(storable(value)?))
+}
+
+/// Encodes a value. Every run must be able to read it.
+pub(super) fn storable<T: Serialize + DeserializeOwned>(value: &T) -> Result<Bytes, HandlerError> {
+    let json = encode(value).map_err(unstorable)?;
+    match serde_json::from_slice::<T>(&json) {
+        Ok(_) => Ok(json),
+        Err(error) => Err(unstorable(format!("the value cannot be read back from its JSON: {error}"))),
     }
-    Ok(NewEntry::named(EntryKind::Result, step.name()).with_value(value))
 }
 
 fn unstorable(reason: String) -> HandlerError {

@@ -43,5 +43,8 @@ pub const STEP_MISUSED: &str = "step_misused";
 /// A step's value, undo, child or time cannot be stored, or the journal is full.
 pub const STEP_REFUSED: &str = "step_refused";
 
+/// A message is not what its step asks for.
+pub const MESSAGE_DECODE: &str = "message_decode";
+
 /// A hard limit of a budget was breached.
 pub const BUDGET_EXCEEDED: &str = "budget_exceeded";

@@ -11,6 +11,7 @@ use leasehold_fleet::{FleetOptions, HandlerOutcome};
 use std::collections::HashMap;
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// A handler of one kind of execution.
 pub trait KindHandler: Send + Sync + 'static {
@@ -41,6 +42,8 @@ impl IntoHandler<()> for Arc<dyn KindHandler> {
 pub(crate) struct Handlers {
     pub by_kind: HashMap<Arc<str>, Arc<dyn KindHandler>>,
     pub journals: Arc<Cache>,
+    /// The age up to which a task of an unknown kind is given back.
+    pub unknown_age_max: Duration,
     data: Arc<DataMap>,
 }
 
@@ -66,6 +69,10 @@ impl Handlers {
             };
             return steps::drive(context, task, self.journals.clone(), Box::new(start)).boxed();
         }
+        if handler.is_none() && self.awaits_handler(&call) {
+            let reason = format!("this worker has no handler for {:?}", call.task.execution_kind);
+            return std::future::ready(steps::give_back(&call.erased(), &call.task, &reason)).boxed();
+        }
         if !call.has_entries() {
             return call_plainly(handler, call);
         }
@@ -77,6 +84,12 @@ impl Handlers {
             }
         }
         .boxed()
+    }
+
+    /// Returns true if the task is so young that a newer worker may still be starting.
+    fn awaits_handler(&self, call: &Call) -> bool {
+        let age_ms = steps::engine_time(&call.erased(), &call.task).0.saturating_sub(call.task.created_at.0);
+        Duration::from_millis(u64::try_from(age_ms).unwrap_or(0)) < self.unknown_age_max
     }
 }
 

@@ -148,6 +148,14 @@ impl WorkerBuilder {
         self
     }
 
+    /// Gives a task of an unknown kind back for 5 s at a time, until its execution has this age. Ten minutes suit
+    /// most deployments, in which a newer worker may be starting. By default such an attempt fails at once.
+    #[must_use]
+    pub fn wait_for_handlers(mut self, age: Duration) -> Self {
+        self.handlers.unknown_age_max = age;
+        self
+    }
+
     /// Shares a value with all handlers, which extract it as `Data<T>`. One
     /// of each type.
     #[must_use]

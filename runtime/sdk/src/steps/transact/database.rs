@@ -1,0 +1,66 @@
+//! Defines the differences between PostgreSQL and SQLite.
+
+use futures::future::{BoxFuture, FutureExt};
+use sqlx::Row;
+
+/// A database that can hold the tables: `sqlx::Postgres` or `sqlx::Sqlite`.
+pub trait Database: Dialect {}
+
+/// Seals [`Database`].
+pub trait Dialect: sqlx::Database {
+    /// Begins a transaction that will write.
+    const BEGIN: &'static str;
+
+    const IS_POSTGRES: bool;
+
+    /// Runs a statement whose parameters are texts, and then perhaps a number.
+    fn rows<'c>(
+        connection: &'c mut Self::Connection,
+        statement: &'static str,
+        texts: &[&str],
+        number: Option<i64>,
+    ) -> BoxFuture<'c, sqlx::Result<Vec<Self::Row>>>;
+
+    /// Reads the first column.
+    fn text(row: &Self::Row) -> sqlx::Result<String>;
+}
+
+/// The functions are `inline`, so that only programs that call them compile them.
+macro_rules! dialect {
+    ($database:ty, $begin:literal, $is_postgres:literal) => {
+        impl Database for $database {}
+
+        impl Dialect for $database {
+            const BEGIN: &'static str = $begin;
+            const IS_POSTGRES: bool = $is_postgres;
+
+            #[inline]
+            fn rows<'c>(
+                connection: &'c mut Self::Connection,
+                statement: &'static str,
+                texts: &[&str],
+                number: Option<i64>,
+            ) -> BoxFuture<'c, sqlx::Result<Vec<Self::Row>>> {
+                let query = texts.iter().fold(sqlx::query::<Self>(statement), |query, text| query.bind(*text));
+                number.into_iter().fold(query, sqlx::query::Query::bind).fetch_all(connection).boxed()
+            }
+
+            #[inline]
+            fn text(row: &Self::Row) -> sqlx::Result<String> {
+                row.try_get(0)
+            }
+        }
+    };
+}
+
+#[cfg(feature = "transact-postgres")]
+dialect!(sqlx::Postgres, "BEGIN", true);
+
+#[cfg(feature = "transact-sqlite")]
+dialect!(sqlx::Sqlite, "BEGIN IMMEDIATE", false);
+
+/// Returns true if a statement has named a table that does not exist.
+pub(super) fn lacks_table(error: &sqlx::Error) -> bool {
+    let Some(error) = error.as_database_error() else { return false };
+    error.code().as_deref() == Some("42P01") || error.message().starts_with("no such table")
+}
