@@ -36,5 +36,14 @@ mod steps {}
 #[doc = include_str!("../../../docs/streams.md")]
 mod streams {}
 
+#[doc = include_str!("../../../docs/testing.md")]
+mod testing {}
+
+#[doc = include_str!("../../../docs/transactions.md")]
+mod transactions {}
+
+#[doc = include_str!("../../../docs/tutorial.md")]
+mod tutorial {}
+
 #[doc = include_str!("../../../docs/workers.md")]
 mod workers {}

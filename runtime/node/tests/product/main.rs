@@ -5,3 +5,4 @@ mod demo;
 mod embed;
 mod serve;
 mod stores;
+mod testing;

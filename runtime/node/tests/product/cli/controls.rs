@@ -1,6 +1,8 @@
 //! Holds and lanes.
 
 use crate::cli::Server;
+use leasehold_cli::http_client::HttpClient;
+use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hold_shows_its_reason() {
@@ -36,4 +38,30 @@ async fn held_work_is_listed_named_and_awaited_by_a_drain() {
     let (drain, cancel) = (["lane", "drain", "night", "--wait"], ["cancel", &id]);
     assert_eq!(tokio::join!(server.json(&drain), server.json(&cancel)).0["open"], 0);
     server.run(&["priority", &id, "1"]).await.says(1, "it is cancelled");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_flow_shows_a_hold_without_a_reason() {
+    let server = Server::start().await;
+    let client = server.node.client();
+    let flow = client.flow("deploy").node("build", client.submit("build", "")).send().await.unwrap();
+    server.json(&["hold", &flow.members["build"].to_string()]).await;
+    let shown = server.run(&["flow", "show", &flow.flow_id.to_string()]).await.data;
+    assert!(shown.contains("build  waiting  (held)"), "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slot_that_a_cancelled_handler_keeps_needs_no_higher_limit() {
+    const QUOTA: &str = "00000000-0000-0000-0000-000000000007";
+    let server = Server::start().await;
+    server.json(&["quota", "create", "--quota-policy", QUOTA, "--max-concurrent", "1"]).await;
+    let first = server.submit(&["mail", "--quota", QUOTA]).await;
+    let poll = json!({"worker_instance_id": "w-1", "lanes": ["default"], "credits": 1, "lease_ttl_ms": 600_000, "max_wait_ms": 30_000});
+    HttpClient::new(&server.url(), None).unwrap().post("/v1/workers/w/claim", &poll).await.unwrap();
+    let explain = ["explain", &server.submit(&["mail", "--quota", QUOTA]).await];
+    assert!(server.run(&explain).await.data.contains("--max-concurrent 2"));
+    server.json(&["cancel", &first]).await;
+    let blocker = &server.json(&explain).await["blockers"][0];
+    assert_eq!((&blocker["cause"], &blocker["command"]), (&json!("concurrency_limit"), &json!(null)));
+    assert!(blocker["changes_at"].is_string() && blocker.to_string().contains("handlers stop: 1"), "{blocker}");
 }

@@ -1,5 +1,6 @@
 //! `leasehold serve` as a process: what it refuses, what it says, how it ends.
 
+mod dev;
 mod file;
 mod metrics;
 mod process;

@@ -1,0 +1,100 @@
+//! The test kit: a node whose clock skips time.
+
+use futures::FutureExt;
+use leasehold::state::PublicState;
+use leasehold::testing::{self, TestNode};
+use leasehold::time::TimestampMs;
+use leasehold::{Child, HandlerError, Json, Payload, Schedule, Steps};
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+const DAY: Duration = Duration::from_hours(24);
+
+/// 2001-09-09T01:46:40Z
+const START: TimestampMs = TimestampMs(1_000_000_000_000);
+
+async fn trial(Payload(days): Payload<u32>, steps: Steps) -> Result<Json<u32>, HandlerError> {
+    steps.sleep("trial", DAY * days).await?;
+    Ok(Json(days))
+}
+
+async fn listen(steps: Steps) -> Result<Json<u32>, HandlerError> {
+    Ok(Json(steps.receive("number", "numbers").await?))
+}
+
+async fn panic_of<T>(call: impl Future<Output = T>) -> String {
+    *AssertUnwindSafe(call).catch_unwind().await.err().expect("a panic").downcast().unwrap()
+}
+
+#[tokio::test]
+async fn a_handler_alone_sleeps_for_years_and_may_fail() {
+    assert_eq!(testing::run(trial, &3000).await.json::<u32>().unwrap(), 3000);
+    assert_eq!(testing::run(trial, "no number").await.public_state, PublicState::Failed);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn time_passes_through_sleeps_and_children_in_order_and_no_further() {
+    async fn parent(steps: Steps) -> Result<Json<u32>, HandlerError> {
+        steps.sleep("first", DAY).await?;
+        Ok(Json(steps.call("child", Child::json("trial", &400)).await?))
+    }
+    let node = TestNode::start_at(START).await;
+    node.worker("w").on("parent", parent).on("trial", trial).start().await.unwrap();
+    let client = node.client();
+    let id = client.submit_json("parent", &()).await.unwrap().execution_id;
+    node.advance(DAY * 400).await;
+    assert_eq!(client.result(id).await.unwrap(), None);
+    assert_eq!(node.result::<u32>(id).await, 400);
+    assert_eq!(node.now().since(START) / 86_400_000, 401);
+    node.advance(DAY * 400).await;
+    assert!(client.inspect(id).await.unwrap().is_some(), "retention removes nothing");
+}
+
+#[tokio::test]
+async fn a_schedule_runs_at_each_of_its_times() {
+    let (node, runs) = (TestNode::start_at(START).await, Arc::new(AtomicU32::new(0)));
+    let counted = runs.clone();
+    let count = move || std::future::ready(Json(counted.fetch_add(1, Ordering::Relaxed)));
+    let nightly = Schedule::cron("nightly", "30 2 * * *").submit("count", &());
+    node.worker("w").on("count", count).schedules("reports", [nightly]).start().await.unwrap();
+    node.advance(DAY * 30).await;
+    assert_eq!(runs.load(Ordering::Relaxed), 30);
+}
+
+#[tokio::test]
+async fn what_no_time_ends_is_explained_at_once() {
+    let node = TestNode::start_at(START).await;
+    node.worker("w").on("listen", listen).on("trial", trial).start().await.unwrap();
+    let client = node.client();
+    let id = client.submit_json("listen", &()).await.unwrap().execution_id;
+    let told = panic_of(node.outcome(id)).await;
+    assert!(told.starts_with("no time ends") && told.contains("numbers"), "{told}");
+    client.send(id, "numbers", &7).await.unwrap();
+    assert_eq!(node.result::<u32>(id).await, 7);
+
+    let elsewhere = client.submit_json("trial", &1).lane("other").await.unwrap().execution_id;
+    assert!(panic_of(node.outcome(elsewhere)).await.contains("no_worker"));
+    let policy = r#"{"routing_requirements": {"required_capabilities": ["gpu"]}}"#;
+    let unfit = client.submit_json("trial", &1).policy_json(policy).await.unwrap().execution_id;
+    assert!(panic_of(node.outcome(unfit)).await.contains("gpu"));
+    let failed = client.submit_json("trial", &"text").await.unwrap().execution_id;
+    assert!(panic_of(node.result::<u32>(failed)).await.contains("invalid type"));
+}
+
+#[tokio::test]
+async fn no_time_is_skipped_while_a_handler_runs() {
+    let (node, (began, mut begins)) = (TestNode::start_at(START).await, tokio::sync::mpsc::unbounded_channel());
+    let hang = move || {
+        began.send(()).unwrap();
+        std::future::pending::<Json<u32>>()
+    };
+    node.worker("w").on("hang", hang).start().await.unwrap();
+    let id = node.client().submit_json("hang", &()).await.unwrap().execution_id;
+    begins.recv().await;
+    let node = node.patience(Duration::from_millis(50));
+    let told = panic_of(node.advance(DAY)).await;
+    assert!(told.contains(&format!("worker w still runs {id}")) && told.contains("runs on worker"), "{told}");
+    assert!(node.now() < START.plus(3_600_000));
+}
