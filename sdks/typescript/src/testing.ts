@@ -45,7 +45,9 @@ export async function startEngine({ now, db }: EngineOptions = {}): Promise<Engi
   });
   createInterface(server.stdout).once("line", ready.resolve);
   const { url } = JSON.parse(await ready.promise) as { url: string };
-  server.stderr.off("data", collect).on("data", (chunk: Buffer) => process.stderr.write(chunk));
+  // The worker logs a failed execution itself.
+  const forward = (line: string) => line.includes("failure_log") || console.error(line);
+  createInterface(server.stderr.off("data", collect)).on("line", forward);
   return new Engine(server, url);
 }
 

@@ -1,0 +1,163 @@
+import { readFileSync } from "node:fs";
+import { Client, fairLanes, schedule, StillRunning, task, Unreachable } from "leasehold";
+import { expect, test } from "vitest";
+import { fairLane } from "../src/client/submit.js";
+import { encodeRow, type InboxCreate, partitionOf } from "../src/database/inbox.js";
+import { stepKey } from "../src/steps/run.js";
+import { engine, mock, serve, until, worker } from "./rig.js";
+
+/** A client that sends by `fetch`, and the requests that it has sent. */
+function spied(url: string) {
+  const sent: { url: URL; init: RequestInit }[] = [];
+  const spy: typeof fetch = (input, init) => (
+    sent.push({ url: new URL(input as string), init: init! }),
+    fetch(input, init)
+  );
+  return { client: new Client({ url, fetch: spy }), sent };
+}
+
+test("concurrent submits share a request, and a bad one fails alone", async () => {
+  const { client, sent } = spied((await engine()).url);
+  const runs = await Promise.all(Array.from({ length: 50 }, (_, at) => client.submit("job", at)));
+  expect(new Set(runs.map((run) => run.id)).size).toBe(50);
+  expect(sent).toMatchObject([{ url: { pathname: "/v1/executions/bulk" }, init: { cache: "no-store" } }]);
+  for (const bad of [{ priority: 9001 }, { priority: "high" as never }]) {
+    const both = await Promise.allSettled([client.submit("job", 1, bad), client.submit("job", 2)]);
+    expect(both).toMatchObject([{ reason: { name: "Refused" } }, { status: "fulfilled" }]);
+  }
+});
+
+test("a long wait repeats requests of 25 s, and a timeout cancels nothing", async () => {
+  const asked: string[] = [];
+  const url = await mock((request, response) => {
+    if (asked.push(request.url!) < 3) response.writeHead(204).end();
+    else response.end('{"public_state":"completed"}');
+  });
+  expect(await new Client({ url }).execution("x").wait({ timeout: { hours: 1 } })).toBe("completed");
+  expect(asked).toEqual(Array(3).fill("/v1/executions/x/wait?timeout_ms=25000"));
+  const run = await new Client({ url: (await engine()).url }).submit("job");
+  await expect(run.result({ timeout: { milliseconds: 20 } })).rejects.toThrow(StillRunning);
+  expect((await run.status()).public_state).toBe("waiting");
+});
+
+test("a wrong address gets one sentence with the remedy", async () => {
+  const e = await engine();
+  await e.stop();
+  const submit = (url: string) => new Client({ url }).submit("job");
+  await expect(submit(e.url)).rejects.toThrow(Unreachable);
+  await expect(submit(e.url)).rejects.toThrow(/^No answer from .*ECONNREFUSED.*`leasehold dev`.*LEASEHOLD_URL[^.]*\.$/);
+  await expect(spied(e.url).client.submit("job")).rejects.toThrow(/ECONNREFUSED.*LEASEHOLD_URL/);
+  await expect(submit("localhost:7420")).rejects.toThrow(/no usable address; set LEASEHOLD_URL to one like http:/);
+  await expect(submit("http://ann:secret@localhost")).rejects.toThrow(/^"http:\/\/localhost" is no usable/);
+  const page = await mock((_, response) => response.end("<html>"));
+  await expect(submit(page)).rejects.toThrow(/not as Leasehold does; set LEASEHOLD_URL/);
+  await expect(
+    worker({ url: page })
+      .on("job", () => {})
+      .start(),
+  ).rejects.toThrow(/not as Leasehold does/);
+  await expect(submit(page.replace("http", "https"))).rejects.toThrow(/check that it serves TLS/);
+  const w = worker({ url: e.url }).on("job", () => {});
+  await w.start();
+  await until(() => expect(w.lines).toEqual([expect.stringMatching(/LEASEHOLD_URL.* keeps trying/)]));
+});
+
+test("a wrong token ends a call and a worker at once", async () => {
+  const [url, token] = [await serve('kind = "memory"', 'token = "0123456789abcdef"'), "wrong"];
+  const sentence = `The server at ${url} refuses the token; set LEASEHOLD_TOKEN to its http.token.`;
+  await expect(new Client({ url, token }).submit("job")).rejects.toMatchObject({ message: sentence, status: 401 });
+  await expect(
+    worker({ url, token })
+      .on("job", () => {})
+      .run(),
+  ).rejects.toThrow(sentence);
+  await new Client({ url: ` ${url}/ `, token: "0123456789abcdef\r\n" }).submit("job");
+});
+
+test("an older server is named as the cause", async () => {
+  const url = await mock((_, response) => {
+    response.writeHead(404).end('{"error":"route_not_found","code":"route_not_found","message":"no route"}');
+  });
+  const put = new Client({ url }).putSchedule(schedule("s", "job", null, { every: { hours: 1 } }));
+  await expect(put).rejects.toThrow(/lacks this call; upgrade it to /);
+});
+
+test("a mistake in the options is refused before anything is sent", async () => {
+  const { client, sent } = spied("http://127.0.0.1:1");
+  // @ts-expect-error The option is `retries`.
+  expect(() => task("job", { retry: 3 })).toThrow('has no option "retry"');
+  // @ts-expect-error A number has no unit.
+  expect(() => task("job", { timeout: 60 })).toThrow("timeout must be a duration");
+  // @ts-expect-error The unit is `minutes`.
+  await expect(client.submit("job", 1, { delay: { minute: 1 } })).rejects.toThrow("delay must be a duration");
+  // @ts-expect-error The payload is a number.
+  await expect(client.submit(task<number>("job"), "x".repeat(1 << 20))).rejects.toThrow("pass a reference");
+  await expect(client.submit("job", 1, { singleton: "a", replacing: "a" })).rejects.toThrow(
+    "either singleton or replacing",
+  );
+  await expect(client.pauseSchedule("..")).rejects.toThrow("name must be");
+  expect(sent).toEqual([]);
+});
+
+test("a schedule of any name runs a flow, until it is deleted", async () => {
+  const [e, name, seen] = [await engine({ now: new Date("2030-01-01T00:00Z") }), "a/b ?&#é", [] as unknown[]];
+  await e.start(worker().on("note", (payload) => seen.push(payload)));
+  const flow = e.client.flow("pair");
+  flow.add("second", "note", "own", { after: flow.add("first", "note", 1), always: true, results: true });
+  await e.client.putSchedule(schedule(name, flow, null, { cron: "30 2 * * *", timeZone: "Europe/Berlin" }));
+  expect((await e.client.getSchedule(name)).upcoming[0]).toBe("2030-01-01T01:30:00.000Z");
+  await e.advance({ days: 1 });
+  expect(seen).toEqual([1, { payload: "own", results: { first: 1 } }]);
+  expect([await e.client.deleteSchedule(name), await e.client.deleteSchedule(name)]).toEqual([true, false]);
+  await expect(e.client.triggerSchedule(name)).rejects.toMatchObject({ code: "not_found" });
+  expect(await (await flow.submit()).wait()).toEqual({ first: "completed", second: "completed" });
+});
+
+test("a quota limits each key alone, and a debounce runs the last payload", async () => {
+  const [e, quota, seen] = [await engine(), crypto.randomUUID(), [] as unknown[]];
+  await e.client.createQuota(quota, { rate: { limit: 1, per: { hours: 1 } } });
+  await e.start(worker({ lanes: ["default", ...fairLanes("default", 4)] }).on("note", (payload) => seen.push(payload)));
+  for (const key of ["a", "a", "b"])
+    await e.client.submit("note", key, { quota, quotaKey: key, fairBy: { key, lanes: 4 } });
+  for (const draft of [1, 2]) await e.client.submit("note", draft, { debounce: { key: "doc", wait: { minutes: 10 } } });
+  await e.advance({ minutes: 5 });
+  expect(seen.splice(0).sort()).toEqual(["a", "b"]);
+  await e.advance({ hours: 2 });
+  expect(seen).toEqual([2, "a"]);
+});
+
+test("keys, lanes, partitions and rows equal those of the other SDKs", async () => {
+  const read = <T>(name: string) => {
+    const vectors = JSON.parse(
+      readFileSync(new URL(`../../../tests/sdks/vectors/${name}.json`, import.meta.url), "utf8"),
+    ) as T[];
+    expect(vectors.length).toBeGreaterThan(0);
+    return vectors;
+  };
+  type Texts<Name extends string> = Record<Name, string>;
+  for (const v of read<Texts<"execution_id" | "name" | "key"> & { created_at: number; generation: number }>(
+    "step_keys",
+  )) {
+    expect(stepKey(v.execution_id, v.created_at, v.generation, v.name)).toBe(v.key);
+  }
+  for (const v of read<Texts<"lane" | "key" | "chosen"> & { count: number }>("fair_lanes")) {
+    expect(await fairLane(v.lane, v.key, v.count)).toBe(v.chosen);
+  }
+  for (const v of read<Texts<"namespace" | "key"> & { count: number; partition: number }>("partitions")) {
+    expect(partitionOf(v.namespace, v.key, v.count)).toBe(v.partition);
+  }
+  for (const v of read<Texts<"uuid" | "lane" | "kind" | "payload" | "row"> & { partition: number; deadline_at: null }>(
+    "inbox_rows",
+  )) {
+    const named = { ...v, lane_id: v.lane, execution_kind: v.kind, execution_deadline_at: v.deadline_at };
+    const create = Object.entries({ ...named, payload: Buffer.from(v.payload, "base64") }).filter(
+      ([, value]) => value !== null,
+    );
+    const row = encodeRow(
+      v.partition,
+      Buffer.from(v.uuid.replaceAll("-", ""), "hex"),
+      Object.fromEntries(create) as unknown as InboxCreate,
+    );
+    expect(Buffer.from(row).toString("base64")).toBe(v.row);
+  }
+});

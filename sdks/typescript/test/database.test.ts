@@ -1,0 +1,169 @@
+import { join } from "node:path";
+import { Client, createTables, type Database, Permanent, postgres, prune, type Query, sqlite } from "leasehold";
+import Sqlite from "libsql";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { database, engine, folder, serve, signal, worker } from "./rig.js";
+
+function open(file: string) {
+  const db = new Sqlite(file, { timeout: 60_000 });
+  onTestFinished(() => void db.close());
+  return db;
+}
+
+/** A database whose bodies get a function that runs statements. */
+async function application(dialect: string) {
+  const inner: Database<unknown> =
+    dialect === "postgres" ? postgres((await database()).pool) : sqlite(open(join(folder(), "app.db")));
+  const db: Database<Query> = { ...inner, transaction: (work) => inner.transaction((_, query) => work(query, query)) };
+  const sql = (text: string) => db.transaction(async (query) => query(text, []));
+  await sql("CREATE TABLE seats (name TEXT)");
+  return { db, sql, seats: async () => (await sql("SELECT name FROM seats ORDER BY name")).map((row) => row.name) };
+}
+
+describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
+  test("a body commits once: after a failed try, a lost commit and a lost answer", async () => {
+    const [e, { db, sql, seats }] = [await engine(), await application(dialect)];
+    await Promise.all([createTables(db), createTables(db)]);
+    let [tries, fault] = [0, ""];
+    const faulty: Database<Query> = {
+      dialect: db.dialect,
+      async transaction(work) {
+        const value = await db.transaction(async (tx, query) => {
+          const value = await work(tx, query);
+          if (fault === "commit") throw new Error(`lost ${[fault, (fault = "")][0]}`);
+          return value;
+        });
+        if (fault === "answer") throw new Error(`lost ${[fault, (fault = "")][0]}`);
+        return value;
+      },
+    };
+    const w = worker().on("book", async (_, steps) => {
+      const book = async (query: Query) => {
+        await query(`INSERT INTO seats VALUES ('try ${++tries}')`, []);
+        if (tries === 1) throw new Error("full");
+        fault = tries === 2 ? "commit" : "answer";
+        return tries;
+      };
+      return await steps.transact("book", faulty, book);
+    });
+    await e.start(w);
+    const run = await e.client.submit("book");
+    expect([await run.result(), await seats()]).toEqual([3, ["try 3"]]);
+    expect((await run.steps()).flatMap(({ reason }) => reason?.split("\n")[0] ?? [])).toEqual([
+      "Error: full",
+      "Error: lost commit",
+    ]);
+    await sql("INSERT INTO leasehold_fences VALUES ('{fp:0}:01234567-89ab-7def-8123-456789abcdef@1', 1)");
+    expect(await prune(e.client, db)).toBe(1);
+    await e.advance({ hours: 25 });
+    expect([await prune(e.client, db), await sql("SELECT key FROM leasehold_steps")]).toEqual([1, []]);
+  });
+
+  test("a stale worker is fenced out, and its successor adopts what a stale worker has committed", async () => {
+    const [e, { db, seats }] = [await engine(), await application(dialect)];
+    await createTables(db);
+    for (const isLate of [true, false]) {
+      const [held, release, over, bodies] = [signal(), signal(), signal(), [] as string[]];
+      const hold = () => (held.resolve(), release);
+      const stale: Database<Query> = {
+        dialect: db.dialect,
+        async transaction(work) {
+          if (isLate) await hold();
+          const value = await db.transaction(work).finally(over.resolve);
+          return isLate ? value : hold().then(() => value);
+        },
+      };
+      let runs = 0;
+      e.stub("book", (_, steps) => {
+        const [name, target] = runs++ === 0 ? ["stale", stale] : ["successor", db];
+        return steps.transact("book", target, async (query) => {
+          bodies.push(name);
+          await query(`INSERT INTO seats VALUES ('${name}')`, []);
+          return name;
+        });
+      });
+      if (isLate) await e.start(worker());
+      const run = await e.client.submit("book");
+      await held;
+      await e.client.call("revoke_lease", { execution_id: run.id, reason: "test" });
+      const winner = isLate ? "successor" : "stale";
+      expect(await run.result()).toBe(winner);
+      release.resolve();
+      await over;
+      expect(bodies).toEqual([winner]);
+    }
+    expect(await seats()).toEqual(["stale", "successor"]);
+  });
+
+  test("missing tables are misuse, and a step in the body rolls it back", async () => {
+    const [first, second, { db, seats }] = [await engine(), await engine(), await application(dialect)];
+    const w = worker().on("book", (_, steps) =>
+      steps.transact("book", db, async (query) => {
+        await query("INSERT INTO seats VALUES ('nested')", []);
+        await steps.run("inner", () => 1);
+      }),
+    );
+    await first.start(w);
+    await expect((await first.client.submit("book")).result()).rejects.toThrow("call createTables once");
+    await first.stop();
+    await createTables(db);
+    await second.start(w);
+    await expect((await second.client.submit("book")).result()).rejects.toThrow("in the body of another step");
+    expect(await seats()).toEqual([]);
+  });
+});
+
+test("a connection that PostgreSQL ends in a body is a failed try, and is not used again", async () => {
+  const [e, { pool }] = [await engine(), await database()];
+  const db = postgres(pool);
+  await createTables(db);
+  const w = worker().on("book", (_, steps) =>
+    steps.transact("book", db, async (tx, { retryCount }) => {
+      const { rows } = await tx.query<{ pid: number }>("SELECT pg_backend_pid() AS pid");
+      if (retryCount > 1) throw new Permanent("the connection was used again");
+      if (retryCount === 0) await pool.query("SELECT pg_terminate_backend($1, 60000)", [rows[0]!.pid]);
+      return retryCount;
+    }),
+  );
+  await e.start(w);
+  expect(await (await e.client.submit("book")).result()).toBe(1);
+});
+
+test.for(["postgres", "sqlite"])(
+  "a create within a transaction on %s exists only after its commit",
+  async (dialect) => {
+    let url, within;
+    if (dialect === "postgres") {
+      const { pool, url: address } = await database();
+      const tx = await pool.connect();
+      onTestFinished(() => tx.release());
+      [url, within] = [await serve(`kind = "postgres"\npostgres.url = "${address}"`), postgres(tx)];
+      await expect(new Client().submit("ship", 1, { within: postgres(pool) as never })).rejects.toThrow("not a pool");
+      const elsewhere = new Client().submit("ship", 1, { within: postgres(tx, { schema: "shop" }) });
+      await expect(elsewhere).rejects.toThrow("submit after the commit");
+    } else {
+      const db = join(folder(), "store.db");
+      [url, within] = [(await engine({ db })).url, sqlite(open(db))];
+    }
+    const client = new Client({ url });
+    await worker({ url, lanes: ["post"] })
+      .on("ship", (order, _steps, { tags }) => [order, tags])
+      .start();
+    const tags = { "shop.order": "größe" };
+    const policy = { lane: "post", tags, retries: 2, backoff: { initial: { seconds: 2 } }, timeout: { hours: 1 } };
+    const create = async (order: string, end: string) => {
+      await within.query("BEGIN", []);
+      await expect(client.submit("ship", 1, { within, tags: { order } })).rejects.toThrow("the tag order");
+      const run = await client.submit("ship", order, { within, idempotencyKey: order, ...policy });
+      await within.query(end, []);
+      return run;
+    };
+    const [dropped, kept] = [await create("dropped", "ROLLBACK"), await create("kept", "COMMIT")];
+    expect(await kept.result()).toEqual(["kept", tags]);
+    await expect(dropped.status()).rejects.toMatchObject({ code: "execution_not_found" });
+    expect(await client.submit("ship", "kept", { idempotencyKey: "kept" })).toMatchObject({
+      id: kept.id,
+      duplicate: true,
+    });
+  },
+);

@@ -1,0 +1,92 @@
+// The package as it is installed: its manifest, its launcher, and the ways in which it is loaded.
+import { execFileSync } from "node:child_process";
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { runInNewContext } from "node:vm";
+import { build } from "esbuild";
+import type * as leasehold from "leasehold";
+import { startEngine } from "leasehold/testing";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { VERSION } from "../src/api/connection.js";
+import { engine, folder, mock, node, required, root, worker } from "./rig.js";
+
+const read = (path: string) => readFileSync(join(root, path), "utf8");
+
+/** Returns a project that has the package and nothing else. */
+function project(): string {
+  const cwd = folder();
+  for (const part of ["package.json", "bin", "dist"]) {
+    cpSync(join(root, part), join(cwd, "node_modules/leasehold", part), { recursive: true });
+  }
+  return cwd;
+}
+
+test("the package has the workspace's version, no dependencies and no install script", () => {
+  const manifest = JSON.parse(read("package.json")) as { version: string; scripts: object };
+  expect([manifest.version, VERSION]).toEqual(Array(2).fill(/^version = "(.*)"/m.exec(read("../../Cargo.toml"))![1]));
+  expect(Object.keys(manifest).filter((key) => /dependencies/i.test(key))).toEqual(["devDependencies"]);
+  expect(Object.keys(manifest.scripts).filter((key) => /install|prepare/.test(key))).toEqual([]);
+  expect(read("package-lock.json")).not.toContain('"resolved"');
+});
+
+test("the table of operations is current; `npm run generate` renews it", () => {
+  const made = execFileSync(process.execPath, ["scripts/operations.js"], { cwd: root, encoding: "utf8" });
+  expect(read("src/api/operations.ts")).toBe(made);
+});
+
+test("require loads it, and constructing opens nothing", async () => {
+  let requests = 0;
+  const LEASEHOLD_URL = await mock((_, response) => response.end(String(++requests)));
+  const code = `const { Client, Worker, task } = require("leasehold"); require("leasehold/testing");
+    new Client(); new Worker("w").on(task("t"), () => {});`;
+  const script = node(["-e", code], { LEASEHOLD_URL, LEASEHOLD_CA_FILE: "missing" }, project());
+  expect([await script.closed, script.stderr, requests]).toEqual([0, "", 0]);
+});
+
+test("the client runs in a minified bundle without Node", async () => {
+  const options = { bundle: true, minify: true, write: false, globalName: "leasehold" } as const;
+  const { outputFiles } = await build({ entryPoints: [join(root, "dist/index.js")], platform: "browser", ...options });
+  const web = { fetch, crypto, performance, setTimeout, clearTimeout, atob, btoa, URL, URLSearchParams };
+  const globals = { ...web, TextEncoder, TextDecoder, AbortController, AbortSignal, DOMException };
+  const { Client } = runInNewContext(`${outputFiles[0]!.text}; leasehold`, globals) as typeof leasehold;
+  const e = await engine();
+  await e.start(worker().on("echo", (text, _steps, ctx) => ctx.emit(text).then(() => text)));
+  const [run, texts] = [await new Client({ url: e.url }).submit("echo", "größe"), [] as string[]];
+  for await (const item of run.follow()) texts.push(item.text);
+  expect([texts.join(""), await run.result()]).toEqual(["größe", "größe"]);
+});
+
+test("the launcher names a missing package, and otherwise passes arguments, signals and the exit code on", async () => {
+  const [cwd, name] = [project(), `@leasehold/${process.platform}-${process.arch}`];
+  const launch = (args: string[], env = {}) => node(["node_modules/leasehold/bin/leasehold.js", ...args], env, cwd);
+  const missing = launch(["dev"]);
+  expect(await missing.closed).toBe(1);
+  expect(missing.stderr).toMatch(new RegExp(`^leasehold: .*${name} is missing; .*LEASEHOLD_BINARY.*\\n$`));
+  mkdirSync(join(cwd, "node_modules", name, "bin"), { recursive: true });
+  symlinkSync(required("LEASEHOLD_BINARY"), join(cwd, "node_modules", name, "bin/leasehold"));
+  const wrong = launch(["dev"], { LEASEHOLD_BINARY: "/no/such/file" });
+  expect([await wrong.closed, wrong.stderr]).toEqual([
+    1,
+    expect.stringMatching(/file does not exist; set LEASEHOLD_BINARY/),
+  ]);
+  expect(await launch(["no-such-command"]).closed).toBe(2);
+  const standIn = launch(
+    ["-e", 'process.on("SIGTERM", () => process.exit(7)); console.log("ready"); process.stdin.resume()'],
+    {
+      LEASEHOLD_BINARY: process.execPath,
+    },
+  );
+  expect(await standIn.line()).toBe("ready");
+  standIn.child.kill("SIGTERM");
+  expect(await standIn.closed).toBe(7);
+});
+
+test("the kit names a missing or an older binary", async () => {
+  const old = join(folder(), "old");
+  writeFileSync(old, `#!/bin/sh\necho "error: unrecognized subcommand 'dev'" >&2; exit 2`, { mode: 0o755 });
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv("LEASEHOLD_BINARY", old);
+  await expect(startEngine()).rejects.toThrow(`The server ${old} is older than this SDK; use version ${VERSION}.`);
+  vi.stubEnv("LEASEHOLD_BINARY", `${old}er`);
+  await expect(startEngine()).rejects.toThrow("does not exist; set LEASEHOLD_BINARY");
+});

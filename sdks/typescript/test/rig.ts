@@ -1,0 +1,103 @@
+// Servers, processes and databases for the tests. Each ends with its test.
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer, type RequestListener } from "node:http";
+import type { AddressInfo } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
+import { Worker, type WorkerOptions } from "leasehold";
+import { type EngineOptions, startEngine } from "leasehold/testing";
+import pg from "pg";
+import { onTestFinished, vi } from "vitest";
+
+export const root = fileURLToPath(new URL("..", import.meta.url));
+
+export function required(name: string): string {
+  const value = process.env[name];
+  if (!value) throw new Error(`Set ${name}; \`cargo xtask sdks\` does`);
+  return value;
+}
+
+export async function engine(options?: EngineOptions) {
+  const started = await startEngine(options);
+  onTestFinished(() => started.stop());
+  return started;
+}
+
+/** A worker that logs into `lines`. */
+export function worker(options?: WorkerOptions) {
+  const lines: string[] = [];
+  const log = (line: string) => void lines.push(line);
+  const made = new Worker("test", { logger: { info: log, warn: log, error: log }, ...options });
+  onTestFinished(() => made.stop({ grace: { seconds: 0 } }));
+  return Object.assign(made, { lines });
+}
+
+export function signal<T = void>() {
+  let resolve!: (value: T) => void;
+  return Object.assign(new Promise<T>((given) => (resolve = given)), { resolve });
+}
+
+/** Repeats a check until it holds. */
+export const until = <T>(check: () => T | Promise<T>) => vi.waitFor(check, { timeout: 100_000, interval: 25 });
+
+export function folder(): string {
+  const path = mkdtempSync(join(tmpdir(), "leasehold-"));
+  onTestFinished(() => rmSync(path, { recursive: true }));
+  return path;
+}
+
+export function start(program: string, args: string[], env: NodeJS.ProcessEnv = {}, cwd = root) {
+  const child = spawn(program, args, { cwd, env: { PATH: process.env.PATH, ...env } });
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  const closed = once(child, "close").then(([code, signal]) => (code ?? signal) as number | string);
+  const started = {
+    child,
+    closed,
+    stderr: "",
+    async line(): Promise<string> {
+      const next = await lines.next();
+      if (next.done) throw new Error(`${program} has ended with ${await closed}: ${started.stderr}`);
+      return next.value;
+    },
+  };
+  child.stderr.on("data", (chunk: Buffer) => (started.stderr += chunk.toString()));
+  onTestFinished(async () => void (child.kill("SIGKILL"), await closed));
+  return started;
+}
+
+export const node = (args: string[], env?: NodeJS.ProcessEnv, cwd?: string) => start(process.execPath, args, env, cwd);
+
+/** Starts `leasehold serve` on a free port, and returns its address. */
+export async function serve(store: string, http = ""): Promise<string> {
+  const cwd = folder();
+  writeFileSync(join(cwd, "cluster.toml"), `[store]\n${store}\n[http]\nlisten = "127.0.0.1:0"\n${http}\n`);
+  const line = await start(required("LEASEHOLD_BINARY"), ["serve", "--json"], {}, cwd).line();
+  return `http://${/127\.0\.0\.1:\d+/.exec(line)![0]}`;
+}
+
+export async function mock(listener: RequestListener): Promise<string> {
+  const server = createServer(listener).listen(0, "127.0.0.1");
+  onTestFinished(() => void server.close().closeAllConnections());
+  await once(server, "listening");
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** Creates an empty database on PostgreSQL. */
+export async function database() {
+  const url = new URL(required("LEASEHOLD_TEST_POSTGRES"));
+  const admin = new pg.Pool({ connectionString: url.href });
+  const name = `typescript_${crypto.randomUUID().replaceAll("-", "")}`;
+  await admin.query(`CREATE DATABASE ${name}`);
+  url.pathname = name;
+  const pool = new pg.Pool({ connectionString: url.href }).on("error", () => {});
+  onTestFinished(async () => {
+    await pool.end();
+    await admin.query(`DROP DATABASE ${name} WITH (FORCE)`);
+    await admin.end();
+  });
+  return { url: url.href, pool };
+}

@@ -1,0 +1,170 @@
+import { once } from "node:events";
+import { join } from "node:path";
+import * as otel from "@opentelemetry/api";
+import { build } from "esbuild";
+import { Client, task, type Telemetry } from "leasehold";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { engine, folder, node, root, signal, until, worker } from "./rig.js";
+
+const APP = join(root, "test/fixtures/app.js");
+
+test("in a minified bundle, a handler that blocks the event loop for three leases keeps its lease and runs once", async () => {
+  const [e, cwd] = [await engine(), folder()];
+  await build({ entryPoints: [APP], outfile: join(cwd, "app.cjs"), bundle: true, minify: true, platform: "node" });
+  const app = node(["app.cjs"], { LEASEHOLD_URL: e.url, LEASE: "3" }, cwd);
+  const run = await e.client.submit("block");
+  expect(await app.line()).toBe("blocks");
+  const blockedAt = +(await e.now());
+  await until(() => expect(app.stderr).toContain(`Running: block ${run.id}`));
+  await until(async () => expect(+(await e.now()) - blockedAt).toBeGreaterThan(9000));
+  app.child.stdin.write("x");
+  expect(await new Client({ url: e.url }).execution(run.id).result()).toBe("done");
+  expect((await e.client.call("list_attempts", { execution_id: run.id })).attempts).toHaveLength(1);
+});
+
+test("SIGTERM cancels a handler, gives its task back without a retry, and ends the process", async () => {
+  const e = await engine();
+  const [app, run] = [node([APP], { LEASEHOLD_URL: e.url }), await e.client.submit("obey")];
+  expect(await app.line()).toBe("waits");
+  app.child.kill("SIGTERM");
+  expect([await app.line(), await app.closed]).toEqual(["shutdown", 0]);
+  await e.start(worker().on("obey", (_payload, _steps, ctx) => [ctx.attempt, ctx.retryCount]));
+  expect(await run.result()).toEqual([0, 0]);
+});
+
+test("SIGTERM leaves no handler running that ignores its signal", async () => {
+  const e = await engine();
+  const [app, run] = [node([APP], { LEASEHOLD_URL: e.url }), await e.client.submit("ignore")];
+  expect(await app.line()).toBe("waits");
+  app.child.kill("SIGTERM");
+  expect(await app.closed).toBe(1);
+  expect(app.stderr).toMatch(new RegExp(`${run.id}.* has not stopped in time`));
+});
+
+test("a second start under one name stops the first worker", async () => {
+  const { url, client } = await engine();
+  const [old, fresh] = ["old", "new"].map((code) => worker({ url }).on("version", () => code));
+  await old!.start();
+  await fresh!.start();
+  await old!.join();
+  const runs = await Promise.all([1, 2, 3].map(() => client.submit("version")));
+  expect(await Promise.all(runs.map((run) => new Client({ url }).execution(run.id).result()))).toEqual([
+    "new",
+    "new",
+    "new",
+  ]);
+});
+
+test("a handler learns why it must stop", async () => {
+  const [e, reasons, begun] = [await engine(), new Map<unknown, unknown>(), signal()];
+  const w = worker().on("long", async (name, _steps, ctx) => {
+    if (name === "cancelled") begun.resolve();
+    await once(ctx.signal, "abort");
+    reasons.set(name, ctx.reason);
+  });
+  await e.start(w);
+  await e.client.submit("long", "attempt", { timeout: { seconds: 2 } });
+  await e.client.submit("long", "retried", { timeout: { seconds: 2 }, retries: 1, backoff: { days: 1 } });
+  const run = await e.client.submit("long", "cancelled");
+  await begun;
+  await run.cancel();
+  await until(() => expect(reasons.size).toBe(3));
+  expect(Object.fromEntries(reasons)).toEqual({ attempt: "timeout", retried: "timeout", cancelled: "cancelled" });
+});
+
+test("a failure names its class or its field, and only a transient one is retried", async () => {
+  class CardDeclined extends Error {}
+  const input = z.object({ items: z.array(z.object({ cents: z.int() })) });
+  const pay = task("pay", { input, output: z.object({ paid: z.int() }), retries: 2 });
+  const e = await engine();
+  const w = worker().on(pay, ({ items }) => {
+    if (items.length > 0) return { paid: 0.5 };
+    throw new CardDeclined("broken \ud800 text", { cause: new Error("no funds") });
+  });
+  await e.start(w);
+  const cases: [unknown, string, RegExp, number][] = [
+    [
+      { items: [{ cents: "7" }] },
+      "extractor_payload_decode",
+      /^the payload does not fit its schema: items\.0\.cents: /,
+      1,
+    ],
+    [Buffer.from("\ufeff{}", "utf16le"), "extractor_payload_decode", /no JSON in UTF-8/, 1],
+    [
+      Buffer.from('\ufeff{"items":[{"cents":7}]}\r\n'),
+      "handler_result",
+      /^the result does not fit its schema: paid: /,
+      1,
+    ],
+    [
+      { items: [] },
+      "CardDeclined",
+      /^CardDeclined: broken \ufffd text\ncaused by Error: no funds\n.*worker\.test\.ts/,
+      3,
+    ],
+  ];
+  for (const [payload, category, reason, attempts] of cases) {
+    const run = await e.client.submit(pay, payload as never);
+    const failure = {
+      name: "ExecutionFailed",
+      state: "failed",
+      category,
+      reason: expect.stringMatching(reason) as string,
+    };
+    await expect(run.result()).rejects.toMatchObject(failure);
+    expect((await run.status()).current_attempt_index).toBe(attempts - 1);
+  }
+});
+
+test("frames that nobody awaits are stored in order, before the result", async () => {
+  const [e, tokens] = [await engine(), Array.from({ length: 700 }, (_, at) => `${at} ${"é".repeat(at)}`)];
+  await e.start(worker().on("talk", (_payload, _steps, { emit }) => tokens.forEach((token) => void emit(token))));
+  const texts = [];
+  for await (const item of (await e.client.submit("talk")).follow()) if (item.type === "frame") texts.push(item.text);
+  expect(texts).toEqual(tokens);
+});
+
+test("a reservation waits for room without a retry, and returns when it is disposed", async () => {
+  const [e, budget] = [await engine(), crypto.randomUUID()];
+  await e.client.createBudget(budget, { limits: { tokens: 100 } });
+  await e.client.call("reserve_budget", {
+    budget_id: budget,
+    key: "other",
+    dimensions: { tokens: 50 },
+    ttl_ms: 60_000,
+  });
+  let runs = 0;
+  const w = worker().on("spend", async (_payload, _steps, ctx) => {
+    runs++;
+    await using reserved = await ctx.reserve(budget, { tokens: 80 });
+    await reserved[Symbol.asyncDispose]();
+    await ctx.spend(budget, { tokens: 90 });
+    await expect(ctx.spend(budget, { tokens: 90 })).rejects.toMatchObject({ category: "budget_exceeded" });
+    return ctx.retryCount;
+  });
+  await e.start(w);
+  expect(await (await e.client.submit("spend", null, { budgets: [budget] })).result()).toBe(0);
+  expect(runs).toBeGreaterThan(1);
+});
+
+test("a run is a span with a link to its submit, around the middleware and the bodies", async () => {
+  const [e, seen] = [await engine(), [] as unknown[]];
+  const submit = { traceId: "1".repeat(32), spanId: "2".repeat(16), traceFlags: 1 };
+  const real: Telemetry = otel;
+  const telemetry: Telemetry = {
+    trace: {
+      getActiveSpan: () => otel.trace.wrapSpanContext(submit),
+      getTracer: (name) => ({
+        startActiveSpan(span, options, work) {
+          seen.push([span, options.links]);
+          return real.trace.getTracer(name).startActiveSpan(span, options, work);
+        },
+      }),
+    },
+  };
+  const w = worker({ telemetry }).on("traced", (_, steps) => steps.run("a", () => 1));
+  await e.start(w.use((ctx, next) => (seen.push(ctx.kind), next())));
+  await (await new Client({ url: e.url, telemetry }).submit("traced")).result();
+  expect(seen).toEqual([["run", [{ context: submit }]], "traced", ["step", undefined]]);
+});
