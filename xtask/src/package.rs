@@ -50,7 +50,7 @@ fn unpack(workspace: &Workspace, folder: &Path) -> Outcome<String> {
 /// Commits the working tree to a repository below the build directory, and returns its address.
 ///
 /// The checkout itself may be shallow or have uncommitted changes.
-fn snapshot(workspace: &Workspace) -> Outcome<String> {
+pub fn snapshot(workspace: &Workspace) -> Outcome<String> {
     let repository = workspace.target().join("outside/leasehold.git");
     execute(workspace.git(&["init", "--quiet", "--bare", "--initial-branch=main"]).arg(&repository))?;
     let settings = ["-c", "user.name=xtask", "-c", "user.email=xtask@example.invalid", "-c", "commit.gpgsign=false"];
