@@ -2,12 +2,12 @@
 
 use leasehold_services::{Kind, Services};
 
-use crate::cluster;
 use crate::failure::{During, Failure, Outcome};
 use crate::workspace::{Workspace, profile};
+use crate::{cluster, upgrade};
 
 /// Every benchmark, in the order in which `bench all` runs them.
-const NAMES: [&str; 18] = [
+const NAMES: [&str; 23] = [
     "throughput",
     "latency",
     "remote",
@@ -23,6 +23,11 @@ const NAMES: [&str; 18] = [
     "subscribe",
     "search",
     "lanes",
+    "steps",
+    "journal",
+    "children",
+    "schedules",
+    "keys",
     "suspend",
     "suspended",
     "waiting",
@@ -31,8 +36,11 @@ const NAMES: [&str; 18] = [
 /// The benches of a cluster. They need a store on a server.
 const OF_CLUSTERS: [&str; 7] = ["moves", "rolling", "forward", "elsewhere", "scale", "alone", "idle-cluster"];
 
-/// The bench of one node process. It takes no store and is no part of `bench all`.
-const FLOOD: &str = "flood";
+/// The benches of processes that choose their own stores. They are no part of `bench all`.
+const APART: [&str; 3] = ["flood", "orders", "fires"];
+
+/// Those of them that also need the older program.
+const WITH_OLDER: [&str; 2] = ["older", "footprint"];
 
 /// Those that measure what not every store has, with the stores that do.
 const NOT_EVERYWHERE: [(&str, &[&str]); 3] =
@@ -43,12 +51,15 @@ const NOT_EVERYWHERE: [(&str, &[&str]); 3] =
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let (profile, args) = profile(args, "dist");
     let Some((name, rest)) = args.split_first() else {
-        let names = [&NAMES[..], &[FLOOD], &OF_CLUSTERS].concat().join(", ");
+        let names = [&NAMES[..], &APART, &WITH_OLDER, &OF_CLUSTERS].concat().join(", ");
         return Err(Failure::usage(&format!("bench NAME|all [args...]; names: {names}")));
     };
     let flag = [format!("--{profile}")];
     let rest = &[rest, &flag].concat();
-    if name == FLOOD || OF_CLUSTERS.contains(&name.as_str()) {
+    if WITH_OLDER.contains(&name.as_str()) {
+        return upgrade::run_mode(workspace, name, rest);
+    }
+    if APART.contains(&name.as_str()) || OF_CLUSTERS.contains(&name.as_str()) {
         return cluster::run_mode(workspace, name, rest);
     }
     let backend = backend(rest);

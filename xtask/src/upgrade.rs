@@ -14,12 +14,17 @@ const OLDER: &str = "--older";
 
 /// Runs the upgrade. With `--older PATH` it builds no older program.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
+    run_mode(workspace, "upgrade", args)
+}
+
+/// Runs a mode of `bench` that takes the older program.
+pub fn run_mode(workspace: &Workspace, mode: &str, args: &[String]) -> Outcome {
     let mut args = args.to_vec();
     if !args.iter().any(|word| matches!(word.split('=').next(), Some(OLDER | "--help" | "-h"))) {
         let program = build_older(workspace, args.iter().any(|word| word == DEBUG))?;
         args.extend([OLDER.to_owned(), program.display().to_string()]);
     }
-    cluster::run_mode(workspace, "upgrade", &args)
+    cluster::run_mode(workspace, mode, &args)
 }
 
 fn build_older(workspace: &Workspace, is_debug: bool) -> Outcome<PathBuf> {

@@ -4,16 +4,20 @@
 //! A figure of one machine says little about another, so every bench measures
 //! its raw counterpart next to itself and the ratio is what counts. No bench
 //! is a test: a slow machine fails nothing. What fails a bench is a store that
-//! does not show what the bench believes to have done.
+//! does not show what the bench believes to have done, or a count beyond its bound.
 
 mod admission;
 mod cancel;
+mod children;
 mod cluster;
+mod crew;
 mod fill;
 mod flow;
 mod history;
 mod idle;
 mod inbox;
+mod journal;
+mod keys;
 mod lanes;
 mod latency;
 mod machine;
@@ -22,8 +26,10 @@ mod remote;
 mod report;
 mod retention;
 mod rig;
+mod schedules;
 mod search;
 mod shape;
+mod steps;
 mod stores;
 mod streams;
 mod subscribe;
@@ -92,6 +98,11 @@ async fn run(options: Options) -> BenchResult<()> {
         Command::Streams(args) => streams::run(args).await,
         Command::Admission(args) => admission::run(args).await,
         Command::Cancel(args) => cancel::run(args).await,
+        Command::Steps(args) => steps::run(args).await,
+        Command::Journal(args) => journal::run(args).await,
+        Command::Children(args) => children::run(args).await,
+        Command::Schedules(args) => schedules::run(args).await,
+        Command::Keys(args) => keys::run(args).await,
         Command::Suspend(args) => suspend::run(args).await,
         Command::Suspended(args) => suspended::run(args),
         Command::SuspendedNode(args) => suspended::node(args).await,

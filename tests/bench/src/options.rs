@@ -43,6 +43,16 @@ pub(super) enum Command {
     Streams(Streams),
     /// Drains under limits that do not bind.
     Admission(Admission),
+    /// Executions of ten steps, in the node and over HTTP.
+    Steps(super::steps::Args),
+    /// One execution with very many steps and sleeps.
+    Journal(super::journal::Args),
+    /// The call of one child, and very many children at once.
+    Children(super::children::Args),
+    /// Very many schedules at rest, and all due at once.
+    Schedules(super::schedules::Args),
+    /// Drains under a limit for each key.
+    Keys(super::keys::Args),
     /// Suspend, signal, resume and complete.
     Suspend(Suspend),
     /// Resident memory with suspended executions at rest, and one deadline that
@@ -62,7 +72,7 @@ pub(super) enum Command {
 
 /// The kinds of store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum BackendName {
+pub(crate) enum BackendName {
     /// One SQLite file.
     Sqlite,
     /// A private PostgreSQL server, started for the bench.

@@ -1,7 +1,9 @@
 //! Metrics, as a table or as lines of JSON.
 
+use super::BenchResult;
 use super::options::Common;
 use serde_json::{Map, Value, json};
+use std::ops::{Bound, RangeBounds};
 
 /// The measurements of a bench.
 #[derive(Debug)]
@@ -10,6 +12,8 @@ pub(super) struct Report {
     backend: &'static str,
     json: bool,
     rows: Vec<Row>,
+    /// The metrics that lie outside their bounds.
+    broken: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -28,12 +32,29 @@ impl Report {
 
     /// Begins a report on a store of any name.
     pub(super) fn on(bench: &'static str, backend: &'static str, json: bool) -> Self {
-        Self { bench, backend, json, rows: Vec::new() }
+        Self { bench, backend, json, rows: Vec::new(), broken: Vec::new() }
     }
 
     /// Adds a metric with the parameters it was measured under.
     pub(super) fn add(&mut self, metric: &str, value: f64, unit: &'static str, parameters: &[(&'static str, Value)]) {
         self.rows.push(Row { metric: metric.to_owned(), value, unit, parameters: parameters.to_vec() });
+    }
+
+    /// Adds a count that fails the [verdict](Self::verdict) outside its inclusive bounds.
+    pub(super) fn must(&mut self, metric: &str, value: f64, unit: &'static str, bounds: impl RangeBounds<f64>) {
+        let shown = |(name, bound): (_, Bound<&f64>)| match bound {
+            Bound::Included(bound) => Some((name, json!(bound))),
+            _ => None,
+        };
+        let ends = [("at_least", bounds.start_bound()), ("at_most", bounds.end_bound())];
+        self.add(metric, value, unit, &ends.into_iter().filter_map(shown).collect::<Vec<_>>());
+        self.broken.extend((!bounds.contains(&value)).then(|| metric.to_owned()));
+    }
+
+    /// Prints everything, and fails if a count lies outside its bounds.
+    pub(super) fn verdict(&self) -> BenchResult<()> {
+        self.print();
+        if self.broken.is_empty() { Ok(()) } else { Err(format!("out of bounds: {}", self.broken.join(", ")).into()) }
     }
 
     /// Says something for people while the bench runs.

@@ -1,18 +1,19 @@
 //! A node on a store, the payloads and the handler of the benches.
 
 use super::stores::{Place, Store};
-use super::{BenchError, BenchResult};
+use super::{BenchError, BenchResult, verify};
 use bytes::Bytes;
 use leasehold::{Client, Node, PayloadBytes, WorkerBuilder};
 use leasehold_actors::cluster::ClusterOptions;
 use leasehold_backend::{Backend, Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_contract::EngineResult;
 use leasehold_core::partition::fnv1a64;
+use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
 use leasehold_sdk::worker::KindHandler;
-use leasehold_sdk::{HandlerError, IntoHandler, Submission, Submitted};
-use std::sync::Arc;
+use leasehold_sdk::{HandlerError, IntoHandler, Outcome, Submission, Submitted};
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -35,7 +36,10 @@ const BULK_CALLERS: usize = 4;
 const BULK: usize = 500;
 
 /// Grace period for handlers at shutdown. All of them finish much sooner.
-const GRACE: Duration = Duration::from_mins(1);
+pub(super) const GRACE: Duration = Duration::from_mins(1);
+
+/// The longest wait for the end of any work. Nothing is measured by it.
+pub(super) const PATIENCE: Duration = Duration::from_mins(30);
 
 /// A running node with its store at hand.
 pub(super) struct Rig {
@@ -99,6 +103,12 @@ impl Rig {
     /// Time since some moment of this process.
     pub(super) fn elapsed(&self) -> Duration {
         self.clock.monotonic()
+    }
+
+    /// Lets real time pass.
+    pub(super) async fn pause(&self, time: Duration) {
+        // tidy: sleep because the node's timers and duties signal nothing
+        self.clock.sleep(time).await;
     }
 
     /// Submits singly from many callers at once; the rate per second.
@@ -175,6 +185,28 @@ impl Rig {
     pub(super) fn worker(&self, slots: u32) -> WorkerBuilder {
         self.node.worker("bench").slots(slots)
     }
+}
+
+/// Returns the rate of a drain of executions without any policy, on a new store.
+pub(super) async fn plain_drain(place: &dyn Place, count: usize, slots: u32) -> BenchResult<f64> {
+    let rig = Rig::fresh(place).await?;
+    rig.submit_in_bulk(count).await?;
+    let rate = rig.drain(count, slots).await?;
+    verify::all_ended_once(&*rig.backend, rig.partitions(), count, 0).await?;
+    rig.remove().await?;
+    Ok(rate)
+}
+
+/// Fails unless the execution has completed.
+pub(super) fn completed(outcome: Outcome) -> BenchResult<()> {
+    match outcome.public_state {
+        PublicState::Completed => Ok(()),
+        other => Err(format!("an execution is {}", other.as_str()).into()),
+    }
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Sends submissions together and fails on the first refusal.

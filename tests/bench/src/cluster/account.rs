@@ -14,9 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
-/// The most problems that an error lists.
-const PROBLEMS_SHOWN: usize = 10;
-
 /// The acknowledgements that the clients have received.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
@@ -100,11 +97,7 @@ impl Account {
 
     /// Fails unless every execution has ended once and as planned, in a sound store.
     pub fn verdict(&self) -> BenchResult<()> {
-        if self.problems.is_empty() {
-            return Ok(());
-        }
-        let shown = &self.problems[..self.problems.len().min(PROBLEMS_SHOWN)];
-        Err(format!("{} problems, first:\n{}", self.problems.len(), shown.join("\n")).into())
+        super::verdict(&self.problems)
     }
 }
 

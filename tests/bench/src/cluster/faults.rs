@@ -21,8 +21,8 @@ const TAKEOVER_MAX: Duration = Duration::from_secs(2);
 /// The time before a killed process starts again.
 const DOWN: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Copy)]
-enum Fault {
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Fault {
     Kill,
     ShortFreeze,
     LongFreeze,
@@ -30,9 +30,9 @@ enum Fault {
 }
 
 impl Fault {
-    const ALL: [Self; 4] = [Self::Kill, Self::ShortFreeze, Self::LongFreeze, Self::Terminate];
+    pub const ALL: [Self; 4] = [Self::Kill, Self::ShortFreeze, Self::LongFreeze, Self::Terminate];
 
-    const fn as_str(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Kill => "SIGKILL",
             Self::ShortFreeze => "SIGSTOP, short",
@@ -42,7 +42,7 @@ impl Fault {
     }
 
     /// Causes the fault, and brings the node back.
-    async fn strike(self, seat: &mut Seat, lease: Duration) -> BenchResult<()> {
+    pub async fn strike(self, seat: &mut Seat, lease: Duration) -> BenchResult<()> {
         match self {
             Self::Kill => {
                 seat.end(Signal::KILL).await?;

@@ -36,6 +36,7 @@ pub(super) async fn run(args: &Idle) -> BenchResult<()> {
     time::pause(SETTLE).await;
     let length = Duration::from_secs(args.seconds.get().into());
     let requests = match &site {
+        Site::Folder(_) => return Err("SQLite serves no cluster".into()),
         Site::Postgres(server) => statements(server, length).await,
         Site::Valkey(server) => commands(server, length).await?,
         Site::ValkeyCluster(servers) => {

@@ -1,6 +1,7 @@
-//! Tests and measures several nodes on one store.
+//! Tests and measures node processes, most of them several on one store.
 //!
-//! `cluster`, `upgrade` and `proxies` are tests. The other modes are benches that print each figure beside its bound.
+//! `cluster`, `upgrade`, `proxies`, `orders`, `fires` and `older` are tests.
+//! The other modes are benches that print each figure beside its bound.
 //! All but `scale` and `alone` start the `leasehold` program that lies beside this one.
 //! Nodes reach each other by TCP on 127.0.0.1.
 
@@ -8,12 +9,16 @@ mod account;
 mod alone;
 mod faults;
 mod figures;
+mod fires;
 mod flood;
+mod footprint;
 mod hops;
 mod idle;
 mod load;
 mod nodes;
+mod older;
 mod options;
+mod orders;
 mod owners;
 mod probes;
 mod programs;
@@ -29,11 +34,12 @@ mod work;
 pub(super) use options::Command;
 
 use super::BenchResult;
+use super::rig::lock;
 use leasehold_actors::cluster::ClusterOptions;
 use leasehold_link::Tcp;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use std::net::Ipv4Addr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Runs one mode.
@@ -45,6 +51,11 @@ pub(super) async fn run(command: &Command) -> BenchResult<()> {
         Command::Cluster(args) => faults::run(args).await,
         Command::Upgrade(args) => upgrade::run(args).await,
         Command::Proxies(args) => proxies::run(args).await,
+        Command::Orders(args) => orders::run(args).await,
+        Command::OrderWorker(args) => orders::worker::run(args).await,
+        Command::Fires(args) => fires::run(args).await,
+        Command::Older(args) => older::run(args).await,
+        Command::Footprint(args) => footprint::run(args).await,
         Command::Flood(args) => flood::run(args).await,
         Command::Moves(args) => restarts::moves(args).await,
         Command::Rolling(args) => restarts::rolling(args).await,
@@ -65,6 +76,10 @@ async fn listening() -> BenchResult<ClusterOptions> {
     Ok(options)
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+/// Fails with the first ten problems, if there is one.
+fn verdict(problems: &[String]) -> BenchResult<()> {
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(format!("{} problems, first:\n{}", problems.len(), problems[..problems.len().min(10)].join("\n")).into())
 }

@@ -190,14 +190,19 @@ impl Nodes {
 
     /// Keeps the nodes' logs in a file after a failure, and adds its name to the error.
     pub fn explain<T>(&self, result: BenchResult<T>) -> BenchResult<T> {
-        result.or_else(|error| {
-            let (mut file, path) = tempfile::Builder::new().prefix("leasehold-cluster-").tempfile()?.keep()?;
-            for (number, seat) in self.seats.iter().enumerate() {
-                writeln!(file, "== seat {number}, {}\n{}", seat.url(), seat.log())?;
-            }
-            Err(format!("{error}\nthe logs of the nodes are in {}", path.display()).into())
-        })
+        explain(&self.seats, result)
     }
+}
+
+/// Keeps the logs of these seats in a file after a failure, and adds its name to the error.
+pub(super) fn explain<T>(seats: &[Seat], result: BenchResult<T>) -> BenchResult<T> {
+    result.or_else(|error| {
+        let (mut file, path) = tempfile::Builder::new().prefix("leasehold-cluster-").tempfile()?.keep()?;
+        for (number, seat) in seats.iter().enumerate() {
+            writeln!(file, "== seat {number}, {}\n{}", seat.url(), seat.log())?;
+        }
+        Err(format!("{error}\nthe logs of the nodes are in {}", path.display()).into())
+    })
 }
 
 /// Returns the absolute path of a `leasehold` program: the named one, or else the one beside this program.

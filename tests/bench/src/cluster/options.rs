@@ -1,6 +1,6 @@
 //! The command line of the cluster's tests and benches.
 
-use crate::options::Common;
+use crate::options::{BackendName, Common};
 use clap::{Args, Subcommand, ValueEnum, value_parser};
 use leasehold_core::partition::PartitionConfig;
 use std::num::{NonZeroU32, NonZeroUsize};
@@ -15,6 +15,17 @@ pub(crate) enum Command {
     Upgrade(Upgrade),
     /// Restarts node processes in turn behind nginx and HAProxy, with waits, feeds and polls open.
     Proxies(Proxies),
+    /// Kills workers and their node under orders with steps, changes the code midway, and accounts for every step.
+    Orders(Orders),
+    /// One worker process of `orders`.
+    #[command(hide = true)]
+    OrderWorker(OrderWorker),
+    /// Kills, freezes and restarts node processes under schedules, and accounts for every time.
+    Fires(Fires),
+    /// Runs a worker of an older program beside workers with steps.
+    Older(Older),
+    /// The rows and bytes that plain executions write, against an older program.
+    Footprint(Footprint),
     /// The memory of one node process under a flood of large bulks.
     Flood(Flood),
     /// The pause of a partition in a planned move.
@@ -154,6 +165,96 @@ pub(crate) struct Proxies {
     /// Submissions a second.
     #[arg(long, default_value = "100")]
     pub rate: NonZeroU32,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Orders {
+    /// The stores. Several run side by side.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "sqlite,postgres,redis")]
+    pub backend: Vec<BackendName>,
+    /// Orders on each store. One in four is rejected after its last step, and undone.
+    #[arg(long, default_value = "1000")]
+    pub orders: NonZeroU32,
+    /// Kills of a worker, and as many of the node.
+    #[arg(long, default_value = "50")]
+    pub kills: NonZeroU32,
+    /// Gives the workers a mistake, which must fail the run.
+    #[arg(long, value_enum)]
+    pub flaw: Option<Flaw>,
+    /// The `leasehold` program; by default the one beside this program.
+    #[arg(long)]
+    pub program: Option<PathBuf>,
+}
+
+/// A mistake in the handler of orders.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Flaw {
+    /// A body also runs outside its step.
+    Body,
+    /// The new code renames the child.
+    Child,
+    /// Two steps have the same undo.
+    Undo,
+}
+
+#[derive(Clone, Debug, Args)]
+pub(crate) struct OrderWorker {
+    /// The node.
+    #[arg(long)]
+    pub url: String,
+    /// The version of the handler.
+    #[arg(long, value_parser = value_parser!(u8).range(1..=2))]
+    pub code_version: u8,
+    /// A mistake in the handler.
+    #[arg(long, value_enum)]
+    pub flaw: Option<Flaw>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Fires {
+    /// The stores, one after the other.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "postgres,redis")]
+    pub backend: Vec<Server>,
+    #[command(flatten)]
+    pub shape: Shape,
+    /// The number of schedules.
+    #[arg(long, default_value = "100")]
+    pub schedules: NonZeroU32,
+    /// The times of each schedule, one a second. The faults last as long.
+    #[arg(long, default_value = "120")]
+    pub seconds: NonZeroU32,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Older {
+    /// The older `leasehold` program.
+    #[arg(long)]
+    pub older: PathBuf,
+    /// The stores, one after the other.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "sqlite,postgres,redis")]
+    pub backend: Vec<BackendName>,
+    /// Executions of each of the three phases.
+    #[arg(long, default_value = "200", value_parser = value_parser!(u32).range(4..=1000))]
+    pub executions: u32,
+    /// The `leasehold` program; by default the one beside this program.
+    #[arg(long)]
+    pub program: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Footprint {
+    /// The older `leasehold` program.
+    #[arg(long)]
+    pub older: PathBuf,
+    /// Executions of each program.
+    #[arg(long, default_value = "1000")]
+    pub executions: NonZeroU32,
+    /// The `leasehold` program; by default the one beside this program.
+    #[arg(long)]
+    pub program: Option<PathBuf>,
+    /// One line of JSON per metric instead of a table.
+    #[arg(long)]
+    pub json: bool,
 }
 
 #[derive(Debug, Args)]

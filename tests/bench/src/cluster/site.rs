@@ -2,15 +2,20 @@
 
 use super::options::Server;
 use crate::BenchResult;
-use leasehold::{PostgresOptions, RedisOptions};
-use leasehold_backend::Backend;
+use crate::options::BackendName;
+use leasehold::{PostgresOptions, RedisOptions, SqliteOptions};
+use leasehold_backend::{Backend, SystemClock};
 use leasehold_postgres::PostgresBackend;
 use leasehold_redis::RedisBackend;
 use leasehold_services::{Flavour, Postgres, PostgresConfig, Redis, RedisConfig, ValkeyCluster};
+use leasehold_sqlite::SqliteBackend;
+use std::path::PathBuf;
 use std::sync::Arc;
+use tempfile::TempDir;
 
-/// A running server that keeps its data on a disk.
+/// A running server that keeps its data on a disk, or a folder for SQLite.
 pub(super) enum Site {
+    Folder(TempDir),
     Postgres(Postgres),
     Valkey(Redis),
     ValkeyCluster(ValkeyCluster),
@@ -31,10 +36,20 @@ impl Site {
         })
     }
 
-    /// Returns the store with this schema or prefix.
+    /// Prepares any kind of store for one node.
+    pub fn for_one_node(backend: BackendName) -> BenchResult<Self> {
+        match backend {
+            BackendName::Sqlite => Ok(Self::Folder(tempfile::tempdir_in("/var/tmp")?)),
+            BackendName::Postgres => Self::start(Server::Postgres, 1),
+            BackendName::Redis => Self::start(Server::Redis, 1),
+        }
+    }
+
+    /// Returns the store with this file name, schema or prefix.
     pub fn store(&self, name: &str) -> Store {
         let name = name.to_owned();
         match self {
+            Self::Folder(folder) => Store::Sqlite(folder.path().join(name)),
             Self::Postgres(server) => Store::Postgres { url: server.url(), schema: name },
             Self::Valkey(server) => Store::Redis { urls: vec![server.url()], prefix: name },
             Self::ValkeyCluster(servers) => Store::Redis { urls: servers.primary_urls(), prefix: name },
@@ -44,6 +59,7 @@ impl Site {
 
 /// The address of a store.
 pub(super) enum Store {
+    Sqlite(PathBuf),
     Postgres { url: String, schema: String },
     Redis { urls: Vec<String>, prefix: String },
 }
@@ -52,6 +68,9 @@ impl Store {
     /// Connects with the defaults of the product.
     pub async fn open(&self) -> BenchResult<Arc<dyn Backend>> {
         Ok(match self {
+            Self::Sqlite(path) => {
+                Arc::new(SqliteBackend::open(SqliteOptions::new(path), Arc::new(SystemClock::default())).await?)
+            }
             Self::Postgres { url, schema } => {
                 let options = PostgresOptions { schema: schema.clone(), ..PostgresOptions::new(url) };
                 Arc::new(PostgresBackend::open(options).await?)
@@ -64,14 +83,15 @@ impl Store {
     }
 
     /// Returns the keys that point a node to it, as its variables spell them.
-    pub fn settings(&self) -> [(&'static str, String); 3] {
+    pub fn settings(&self) -> Vec<(&'static str, String)> {
         match self {
-            Self::Postgres { url, schema } => [
+            Self::Sqlite(path) => vec![("STORE__PATH", path.display().to_string())],
+            Self::Postgres { url, schema } => vec![
                 ("STORE__KIND", "postgres".to_owned()),
                 ("STORE__POSTGRES__URL", url.clone()),
                 ("STORE__POSTGRES__SCHEMA", schema.clone()),
             ],
-            Self::Redis { urls, prefix } => [
+            Self::Redis { urls, prefix } => vec![
                 ("STORE__KIND", "redis".to_owned()),
                 ("STORE__REDIS__URL", urls.join(",")),
                 ("STORE__REDIS__PREFIX", prefix.clone()),

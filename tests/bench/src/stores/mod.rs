@@ -30,6 +30,20 @@ pub(super) struct RawRates {
     pub(super) batch_rows: Option<f64>,
 }
 
+/// The calls of one node to its store so far, as the store's crate counts them.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Activity {
+    /// Batches that were committed.
+    pub(super) commits: u64,
+    /// Reads. On Valkey every command outside a commit counts.
+    pub(super) reads: u64,
+    /// Statements or commands of all kinds.
+    pub(super) requests: u64,
+}
+
+/// Returns the activity without a call to the store, so that a handler may ask.
+pub(super) type Meter = Arc<dyn Fn() -> Activity + Send + Sync>;
+
 /// The folder or server that holds the stores of a bench.
 #[async_trait]
 pub(super) trait Place: Send + Sync {
@@ -65,6 +79,9 @@ pub(super) trait Store: Send + Sync {
 
     /// Returns the write counts so far. Cheap, and exact while nothing is being written.
     async fn counts(&self) -> BenchResult<Counts>;
+
+    /// Returns the meter of the open store.
+    fn meter(&self) -> BenchResult<Meter>;
 
     /// Statements or commands of all kinds so far, as the server counts them
     /// where there is one. Exact when the last of them is some seconds old.

@@ -3,7 +3,7 @@
 mod raw;
 mod replay;
 
-use super::{Check, Counts, Outsider, Place, RawCommits, RawRates, Store, Tally};
+use super::{Activity, Check, Counts, Meter, Outsider, Place, RawCommits, RawRates, Store, Tally};
 use crate::{BenchResult, machine};
 use async_trait::async_trait;
 use leasehold::PostgresOptions;
@@ -158,6 +158,14 @@ impl Store for Database {
             bytes: Some(Self::number(&self.postgres.url(), log).await?),
             server_cpu_us: self.server_cpu_us()?,
         })
+    }
+
+    fn meter(&self) -> BenchResult<Meter> {
+        let backend = self.backend.clone().ok_or("the store is not open")?;
+        Ok(Arc::new(move || {
+            let stats = backend.stats();
+            Activity { commits: stats.commits, reads: stats.reads, requests: stats.statements }
+        }))
     }
 
     /// Outside of a takeover every statement is a transaction of its own.

@@ -4,7 +4,7 @@
 mod info;
 mod raw;
 
-use super::{Check, Counts, Outsider, Place, RawCommits, RawRates, Store, Tally};
+use super::{Activity, Check, Counts, Meter, Outsider, Place, RawCommits, RawRates, Store, Tally};
 use crate::{BenchResult, machine};
 use async_trait::async_trait;
 use info::Info;
@@ -140,6 +140,18 @@ impl Store for Keyspace {
             bytes: Some(info.number("aof_current_size")?),
             server_cpu_us: self.server_cpu_us()?,
         })
+    }
+
+    fn meter(&self) -> BenchResult<Meter> {
+        let backend = self.backend.clone().ok_or("the store is not open")?;
+        Ok(Arc::new(move || {
+            let stats = backend.stats();
+            Activity {
+                commits: stats.commits,
+                reads: stats.commands.saturating_sub(stats.parts),
+                requests: stats.commands,
+            }
+        }))
     }
 
     /// The commands that functions call are among them; the look itself is

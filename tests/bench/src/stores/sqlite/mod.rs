@@ -3,7 +3,7 @@
 mod raw;
 mod replay;
 
-use super::{Check, Counts, Outsider, Place, RawCommits, RawRates, Store, Tally};
+use super::{Activity, Check, Counts, Meter, Outsider, Place, RawCommits, RawRates, Store, Tally};
 use crate::{BenchResult, machine};
 use async_trait::async_trait;
 use leasehold::SqliteOptions;
@@ -134,6 +134,14 @@ impl Store for File {
             bytes: Some(machine::bytes_written()?),
             server_cpu_us: None,
         })
+    }
+
+    fn meter(&self) -> BenchResult<Meter> {
+        let backend = self.backend.clone().ok_or("the store is not open")?;
+        Ok(Arc::new(move || {
+            let stats = backend.stats();
+            Activity { commits: stats.commits, reads: stats.reads, requests: stats.statements + stats.reads }
+        }))
     }
 
     async fn asked(&self) -> BenchResult<f64> {

@@ -1,0 +1,136 @@
+//! `bench journal`: one execution with many steps of 1 KiB and many sleeps, on one worker over HTTP.
+//!
+//! Each sleep parks the execution, and its handler runs again from the first line. A relay counts every byte that the
+//! server sends to the worker, heads of answers included. The size of the journal is the one that its limit counts.
+
+use super::crew::{Crew, Door};
+use super::options::Common;
+use super::report::Report;
+use super::rig::{PATIENCE, PAYLOAD_BYTES, Rig, completed, lock, ms};
+use super::summary::median;
+use super::{BenchResult, machine, stores};
+use leasehold::{Data, HandlerError, Payload, RemoteWorker, Steps};
+use leasehold_backend::Clock;
+use leasehold_contract::{EntryKind, StepEntry};
+use serde_json::json;
+use std::net::SocketAddr;
+use std::num::NonZeroU32;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_util::task::AbortOnDropHandle;
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Args {
+    #[command(flatten)]
+    common: Common,
+    /// Sleeps of a millisecond.
+    #[arg(long, default_value = "1000")]
+    sleeps: NonZeroU32,
+    /// Steps before each sleep.
+    #[arg(long, default_value = "10")]
+    between: NonZeroU32,
+    /// The worker's memory for journals. One that is too small fails the bench.
+    #[arg(long, default_value_t = 64)]
+    cache_mib: u16,
+}
+
+/// Times in ms, in the order of their occurrence.
+struct Shared {
+    clock: Arc<dyn Clock>,
+    /// From the start of a body until its result is durable.
+    steps: Mutex<Vec<f64>>,
+    /// From the first line of a run to its first body.
+    catch_ups: Mutex<Vec<f64>>,
+}
+
+/// Runs the bench. Fails if more than twice the journal reaches the worker, or if a body runs twice.
+pub(super) async fn run(args: &Args) -> BenchResult<()> {
+    let place = stores::open(&args.common)?;
+    let mut report = Report::new("journal", &args.common);
+    report.note(&place.settings().await?);
+    let rig = Rig::fresh(&*place).await?;
+    let (door, listener) = (Door::open(&rig).await?, TcpListener::bind("127.0.0.1:0").await?);
+    let (url, received) = (format!("http://{}", listener.local_addr()?), Arc::new(AtomicUsize::new(0)));
+    let relay = AbortOnDropHandle::new(tokio::spawn(relay(listener, door.address, received.clone())));
+    let shared = Arc::new(Shared { clock: rig.clock.clone(), steps: Mutex::default(), catch_ups: Mutex::default() });
+    let worker = RemoteWorker::new(&url, None)?.journal_cache(usize::from(args.cache_mib) << 20);
+    let crew = Crew::remote(worker.data(shared.clone()).on("long", long))?;
+
+    let (client, began) = (rig.node.client(), rig.elapsed());
+    let id = client.submit_json("long", &(args.sleeps, args.between)).await?.execution_id;
+    crew.during(async { completed(client.wait(id, PATIENCE).await?) }).await?;
+    let seconds = rig.elapsed().saturating_sub(began).as_secs_f64();
+    let entries = client.steps(id).await?;
+    drop((relay, door));
+    rig.remove().await?;
+
+    report.note(&format!("load {}", machine::load()));
+    let (sleeps, steps) = (f64::from(args.sleeps.get()), f64::from(args.sleeps.get()) * f64::from(args.between.get()));
+    let stored = |kind| entries.iter().filter(|entry| entry.kind == kind).count() as f64;
+    report.must("results", stored(EntryKind::Result), "entries", steps..=steps);
+    report.must("sleeps", stored(EntryKind::Sleep), "entries", sleeps..=sleeps);
+    report.must("bodies", lock(&shared.steps).len() as f64, "bodies", steps..=steps);
+    let (bytes, received) = (entries.iter().map(StepEntry::size).sum::<usize>(), received.load(Ordering::Relaxed));
+    report.add("journal_bytes", bytes as f64, "bytes", &[]);
+    report.add("received_bytes", received as f64, "bytes", &[]);
+    report.must("received_by_journal", received as f64 / bytes as f64, "ratio", ..=2.0);
+    let [first, last] = ends(&lock(&shared.steps));
+    report.add("first_steps_p50_ms", first, "ms", &[]);
+    report.add("last_steps_p50_ms", last, "ms", &[]);
+    report.add("last_by_first", last / first, "ratio", &[("aim", json!(1.0))]);
+    let [first, last] = ends(&lock(&shared.catch_ups));
+    report.add("first_catch_ups_p50_ms", first, "ms", &[]);
+    report.add("last_catch_ups_p50_ms", last, "ms", &[]);
+    report.add("total_s", seconds, "s", &[]);
+    report.verdict()
+}
+
+/// Returns the medians of the first and of the last tenth.
+fn ends(times: &[f64]) -> [f64; 2] {
+    let tenth = times.len().div_ceil(10);
+    [median(&times[..tenth]), median(&times[times.len() - tenth..])]
+}
+
+async fn long(size: Payload<(u32, u32)>, steps: Steps, shared: Data<Arc<Shared>>) -> Result<(), HandlerError> {
+    let (Payload((sleeps, between)), mut run_began) = (size, Some(shared.clock.monotonic()));
+    for round in 0..sleeps {
+        for number in 0..between {
+            let mut body_began = None;
+            let body = |_| {
+                body_began = Some(shared.clock.monotonic());
+                std::future::ready(Ok::<_, HandlerError>("x".repeat(PAYLOAD_BYTES)))
+            };
+            steps.run(("step", round, number), body).await?;
+            if let Some(began) = body_began {
+                lock(&shared.steps).push(ms(shared.clock.monotonic().saturating_sub(began)));
+                lock(&shared.catch_ups).extend(run_began.take().map(|run| ms(began.saturating_sub(run))));
+            }
+        }
+        // tidy: sleep because it is a step of the handler
+        steps.sleep(("sleep", round), Duration::from_millis(1)).await?;
+    }
+    Ok(())
+}
+
+/// Passes connections on to the server, and counts the bytes that come back.
+async fn relay(listener: TcpListener, server: SocketAddr, received: Arc<AtomicUsize>) -> std::io::Result<()> {
+    loop {
+        let (near, far) = (listener.accept().await?.0, TcpStream::connect(server).await?);
+        near.set_nodelay(true)?;
+        far.set_nodelay(true)?;
+        let ((mut requests, mut to_worker), (mut answers, mut to_server)) = (near.into_split(), far.into_split());
+        let received = received.clone();
+        tokio::spawn(async move { tokio::io::copy(&mut requests, &mut to_server).await });
+        tokio::spawn(async move {
+            let mut buffer = vec![0; 1 << 16];
+            while let length @ 1.. = answers.read(&mut buffer).await? {
+                received.fetch_add(length, Ordering::Relaxed);
+                to_worker.write_all(&buffer[..length]).await?;
+            }
+            std::io::Result::Ok(())
+        });
+    }
+}
