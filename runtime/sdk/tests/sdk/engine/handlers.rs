@@ -11,6 +11,7 @@ use leasehold_sdk::{
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::mpsc;
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -223,4 +224,19 @@ async fn an_actor_is_a_handler_and_its_death_fails_its_attempts_at_once() {
     assert!(failures.len() >= 2 && failures[0].as_deref() == Some("actor_died"), "{failures:?}");
     second.stop(None);
     assert_eq!(rig.outcome(keeps_it).await.public_state, PublicState::Failed);
+}
+
+#[tokio::test]
+async fn an_unknown_kind_waits_for_a_newer_worker_until_it_is_too_old() {
+    let rig = Rig::start().await;
+    let old = rig.worker().wait_for_handlers(Duration::from_secs(12)).on("known", || async {}).start().await.unwrap();
+    let stray = rig.submit("stray", &plain()).await;
+    assert_eq!(rig.outcome(stray).await.public_state, PublicState::Failed);
+    assert_eq!((rig.failures(stray).await, rig.clock_ms()), (vec![Some("runtime_no_handler".to_owned())], 15_000));
+    let new = rig.submit("new", &plain()).await;
+    rig.pass(Duration::from_secs(7)).await;
+    rig.until(old.drain(Duration::ZERO)).await;
+    rig.worker().on("new", || async {}).start().await.unwrap();
+    assert!(rig.outcome(new).await.is_success());
+    assert_eq!(rig.failures(new).await, [None]);
 }

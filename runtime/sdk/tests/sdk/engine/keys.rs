@@ -1,8 +1,10 @@
 //! The keys of a submission.
 
-use crate::engine::rig::Rig;
+use crate::engine::rig::{Rig, plain};
+use leasehold_contract::{CreateQuotaPolicy, Quotas};
+use leasehold_core::ids::QuotaPolicyId;
 use leasehold_core::state::PublicState;
-use leasehold_sdk::{Json, Payload};
+use leasehold_sdk::{Child, HandlerError, Json, Payload, Steps};
 use std::time::Duration;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -82,4 +84,32 @@ async fn a_wrong_key_is_refused_with_its_remedy() {
         let error = submission.await.unwrap_err();
         assert!(error.code() == "invalid_input" && error.to_string().contains(remedy), "{error}");
     }
+}
+
+#[tokio::test]
+async fn children_with_their_own_quota_keys_run_beside_each_other() {
+    let (rig, quota) = (Rig::start().await, QuotaPolicyId::from_uuid(uuid::Uuid::nil()));
+    rig.engine
+        .create_quota_policy(CreateQuotaPolicy { max_concurrent: 1, ..CreateQuotaPolicy::new(quota) })
+        .await
+        .unwrap();
+    let parent = |steps: Steps| async move {
+        for (number, key) in ["acme", "acme", "globex"].into_iter().enumerate() {
+            steps.spawn(("export", number), Child::json("export", key).quota_key(key)).await?;
+        }
+        Ok::<_, HandlerError>(())
+    };
+    let (sender, mut begun) = tokio::sync::mpsc::unbounded_channel();
+    let export = move |Payload(key): Payload<String>| {
+        sender.send(key).unwrap();
+        std::future::pending::<()>()
+    };
+    rig.worker().on("parent", parent).on("export", export).start().await.unwrap();
+    rig.client.submit("parent", "").quota(quota).quota_key("all").await.unwrap();
+    let without_quota = rig.submit("parent", &plain()).await;
+    rig.pass(SECOND).await;
+    let mut running: Vec<_> = std::iter::from_fn(|| begun.try_recv().ok()).collect();
+    running.sort();
+    assert_eq!(running, ["acme", "globex"]);
+    assert_eq!(rig.failures(without_quota).await, [Some("step_refused".to_owned())]);
 }

@@ -12,5 +12,7 @@ mod rig;
 mod schedules;
 mod spans;
 mod steps;
+#[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
+pub mod transact;
 mod trips;
 mod waits;

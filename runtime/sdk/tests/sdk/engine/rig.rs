@@ -31,17 +31,22 @@ pub struct Rig {
 
 impl Rig {
     pub async fn start() -> Self {
-        Self::on(MemoryStore::new(), 7).await
+        Self::on(MemoryStore::new(), 7, Duration::ZERO).await
     }
 
     /// Returns a new node on the same store, with nothing in memory.
     pub async fn restarted(self) -> Self {
-        self.engine.shutdown().await;
-        Self::on(self.backend.store().clone(), self.engine.env().entropy.next_u64()).await
+        self.restarted_after(Duration::ZERO).await
     }
 
-    async fn on(store: MemoryStore, seed: u64) -> Self {
-        let clock = Arc::new(ManualClock::new(TimestampMs(1_700_000_000_000)));
+    /// As [`Self::restarted`], so long after the start of the first node.
+    pub async fn restarted_after(self, time: Duration) -> Self {
+        self.engine.shutdown().await;
+        Self::on(self.backend.store().clone(), self.engine.env().entropy.next_u64(), time).await
+    }
+
+    async fn on(store: MemoryStore, seed: u64, time: Duration) -> Self {
+        let clock = Arc::new(ManualClock::new(TimestampMs(1_700_000_000_000).plus(time.as_millis() as u64)));
         let faults = FaultPlan::new();
         let backend = Arc::new(MemoryBackend::with_faults(store, clock.clone(), faults.clone()).exclusively());
         let options = EngineOptions {

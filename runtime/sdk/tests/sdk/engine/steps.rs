@@ -3,8 +3,12 @@
 use crate::engine::rig::{Rig, plain};
 use crate::engine::waits::Desk;
 use futures::FutureExt;
+use leasehold_backend::prelude::*;
+use leasehold_backend::{Batch, Clock, Expected, Part, PartOutcome};
 use leasehold_contract::{EntryKind, Reads, StepEntry};
-use leasehold_core::ids::ExecutionId;
+use leasehold_core::decision::{Change, ChangeSet};
+use leasehold_core::ids::{ExecutionId, NodeId};
+use leasehold_core::record::{Record, RecordKey};
 use leasehold_core::state::PublicState;
 use leasehold_memory::CommitFault;
 use leasehold_sdk::{Cancel, Child, Data, HandlerError, Issued, Json, Payload, Steps, Wait, Waits};
@@ -271,4 +275,76 @@ async fn a_cached_journal_is_dropped_after_a_restored_backup() {
     first.resume();
     rig.client.send(id, "go", &()).await.unwrap();
     assert_eq!(rig.outcome(id).await.json::<u8>().unwrap(), 2);
+}
+
+#[tokio::test]
+async fn a_bad_message_fails_its_step_but_code_that_cannot_read_a_taken_one_is_misuse() {
+    let rig = Rig::start().await;
+    let old = |steps: Steps| async move {
+        let failed = steps.receive_within::<u8>("first", "count", Duration::from_hours(1)).await.unwrap_err();
+        assert!(failed.category == "message_decode" && failed.reason.contains("not a u8"), "{failed:?}");
+        let count: u8 = steps.receive("second", "count").await?;
+        Ended::Ok(Json(count + steps.receive::<u8>("third", "count").await?))
+    };
+    let worker = rig.worker().on("job", old).start().await.unwrap();
+    let [caught, raised, changed] = [begin(&rig, "job").await, begin(&rig, "job").await, begin(&rig, "job").await];
+    for id in [caught, raised, changed] {
+        rig.client.send(id, "count", &"many").await.unwrap();
+        rig.client.send(id, "count", &2).await.unwrap();
+    }
+    rig.client.send(caught, "count", &3).await.unwrap();
+    rig.client.send(raised, "count", &-1).await.unwrap();
+    assert_eq!(rig.outcome(caught).await.json::<u8>().unwrap(), 5);
+    assert_eq!(rig.outcome(raised).await.public_state, PublicState::Failed);
+    assert_eq!(rig.failures(raised).await, [Some("message_decode".to_owned())]);
+
+    rig.until(worker.drain(Duration::ZERO)).await;
+    let new = |steps: Steps| async move { Ended::<bool>::Ok(Json(steps.receive("second", "count").await?)) };
+    rig.worker().on("job", new).start().await.unwrap();
+    rig.client.send(changed, "count", &3).await.unwrap();
+    rig.pass(Duration::from_millis(100)).await;
+    assert!(misuse(&rig, changed).await.contains("not a bool"));
+}
+
+/// Leaves a journal no room, between two lives of the engine. Real entries would take a gigabyte.
+async fn fill_journal(rig: Rig, id: ExecutionId) -> Rig {
+    rig.engine.shutdown().await;
+    let (store, node, partition) = (&rig.backend, NodeId::from_uuid(id.uuid()), id.home());
+    let key = RecordKey::Execution(id.uuid());
+    let old = store.load(partition, std::slice::from_ref(&key), &[]).await.unwrap().records.remove(0);
+    let Some(Record::Execution(mut execution)) = old.clone() else { panic!("no execution: {old:?}") };
+    let mut head = execution.journal().unwrap().unwrap();
+    head.bytes = leasehold_core::steps::JOURNAL_BYTES_MAX - 100;
+    std::sync::Arc::make_mut(&mut execution).extras.change(|extras| extras.extensions.set(&head).unwrap());
+    let changes = vec![Change { key, old, new: Some(Record::Execution(execution)) }];
+    store.register_node(node, 1000).await.unwrap();
+    let epoch = store.take_partitions(node, 1, &[partition], 0).await.unwrap()[0].epoch;
+    let (expected, changes) =
+        (Expected { partition, epoch, nonce: 1, seq: 0 }, ChangeSet { changes, ..ChangeSet::default() });
+    let parts = vec![Part { expected, time: rig.clock.now(), first_event: 1, changes }];
+    assert_eq!(store.commit(&Batch { node, seq: 0, parts }).await.unwrap(), [PartOutcome::Applied]);
+    store.bury_node(node, true).await.unwrap();
+    rig.restarted_after(Duration::from_mins(2)).await
+}
+
+#[tokio::test]
+async fn a_full_journal_fails_the_execution_for_good_and_its_undo_still_runs() {
+    let rig = Rig::start().await;
+    let handler = |steps: Steps| async move {
+        steps.run("paid", |_| ok(())).undo(|()| Child::json("refund", &())).await?;
+        // tidy: sleep because it is a step
+        steps.sleep("rest", Duration::from_mins(1)).await?;
+        Ended::Ok(Json(steps.run("large", |_| ok("x".repeat(200))).await.is_ok()))
+    };
+    rig.worker().on("job", handler).start().await.unwrap();
+    let id = rig.submit("job", &crate::engine::rig::retries(3)).await;
+    rig.pass(Duration::from_millis(100)).await;
+    let rig = fill_journal(rig, id).await;
+    rig.worker().on("job", handler).on("refund", || async {}).start().await.unwrap();
+    assert_eq!(rig.outcome(id).await.public_state, PublicState::Failed);
+    assert_eq!(rig.failures(id).await, [Some("step_refused".to_owned())]);
+    let reason = rig.attempts(id).await.remove(0).failure_reason.unwrap();
+    assert!(reason.contains("the journal is full; shorten it with Steps::restart"), "{reason}");
+    rig.pass(Duration::from_secs(1)).await;
+    assert_eq!(entries(&rig, id, EntryKind::Ended).await[0].outcome, Some(PublicState::Completed));
 }

@@ -5,6 +5,8 @@ mod client;
 mod proxy;
 mod schedules;
 mod traces;
+#[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
+mod transact;
 
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{SystemClock, SystemEntropy};
