@@ -1,12 +1,10 @@
-//! Runs the commands of `docs/http.md` in order and compares their output.
+//! Runs the commands of `docs/http.md` and `docs/workers.md` in order and compares their output.
 
 use crate::ConnectionLimits;
 use crate::testing::{Harness, listen};
 use leasehold_services::Kind;
 use std::collections::HashMap;
 use tokio::process::Command;
-
-const PAGE: &str = include_str!("../../../../docs/http.md");
 
 /// Compares an output with the page's, in which `…` stands for any text.
 fn fits(output: &str, shown: &str) -> bool {
@@ -18,11 +16,21 @@ fn fits(output: &str, shown: &str) -> bool {
 
 #[tokio::test]
 async fn every_curl_command_prints_what_the_page_shows() {
-    let curl = Kind::Curl.programs().unwrap();
+    run_page(include_str!("../../../../docs/http.md"), Harness::new().await).await;
+}
+
+#[tokio::test]
+async fn a_task_runs_through_a_reservation_a_frame_a_step_and_a_wait_by_curl() {
     let api = Harness::new().await;
+    api.seed().await;
+    run_page(include_str!("../../../../docs/workers.md"), api).await;
+}
+
+async fn run_page(page: &str, api: Harness) {
+    let curl = Kind::Curl.programs().unwrap();
     let address = format!("localhost:{}", listen(api.router.clone(), ConnectionLimits::default()).await.port());
-    let examples: Vec<_> = super::blocks(PAGE, "console").flat_map(|block| block.split("\n$ ").skip(1)).collect();
-    assert_eq!(examples.len(), PAGE.matches("curl ").count());
+    let examples: Vec<_> = super::blocks(page, "console").flat_map(|block| block.split("\n$ ").skip(1)).collect();
+    assert_eq!(examples.len(), page.matches("curl ").count());
     let mut variables = HashMap::from([("no_proxy", "*".to_owned())]);
     for example in examples {
         let (command, shown) = example.trim_end().rsplit_once('\n').unwrap();

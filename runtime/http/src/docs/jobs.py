@@ -1,4 +1,4 @@
-# Appended to the documented worker, in place of its last two lines: handlers for its test.
+# Appended to worker.py: handlers for its test.
 # Each run prints its id. A `long` one lasts until the test writes a line to standard input.
 
 LEASE_MS = int(os.environ["LEASE_MS"])

@@ -1,4 +1,4 @@
-# Appended to the documented worker: passes each request and answer through the generated types.
+# Appended to worker.py: passes each request and answer through the generated types.
 # The worker stops after it has made each of the four calls.
 import models
 

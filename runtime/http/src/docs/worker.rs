@@ -1,4 +1,4 @@
-//! Runs the worker of `docs/workers.md` behind a proxy that breaks connections.
+//! Runs `worker.py`, which follows the rules of `docs/workers.md`, behind a proxy that breaks connections.
 //!
 //! The engine's clock moves only while every slot is in long work, and only after
 //! each has renewed. So that work outlasts its lease on a machine of any speed.
@@ -32,10 +32,9 @@ fn start(server: SocketAddr, token: &str) -> Child {
 
 /// Builds the command that runs the worker with another ending.
 fn command(server: SocketAddr, token: &str, ending: &str) -> Command {
-    let (worker, _) = super::blocks(PAGE, "python").next().unwrap().split_once("if __name__").unwrap();
     let mut command = Command::new("python3");
     command.envs(Kind::Python.programs().unwrap().variables());
-    command.arg("-c").arg([worker, ending].concat()).kill_on_drop(true);
+    command.arg("-c").arg([include_str!("worker.py"), ending].concat()).kill_on_drop(true);
     command.env("LEASEHOLD_URL", format!("http://{server}")).env("LEASEHOLD_TOKEN", token);
     command.env("LEASE_MS", LEASE_MS.to_string()).env("no_proxy", "*");
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
