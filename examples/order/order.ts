@@ -1,0 +1,41 @@
+// An order that reserves stock, charges a card and ships. If it cannot end well, the engine undoes what was done.
+import { child, Permanent, task, Worker } from "leasehold";
+import { bank, carrier, stock } from "./services.js";
+
+export interface Order {
+  /** Each names its step, so none may stand twice. */
+  items: string[];
+  cents: number;
+  address: string;
+}
+
+export const order = task<Order, string>("order");
+export const ship = task<Order, string>("ship", { retries: 3 });
+export const release = task<string, null>("release");
+export const refund = task<string, null>("refund");
+
+export const worker = new Worker("shop");
+
+worker.on(order, async (placed, steps) => {
+  for (const item of placed.items) {
+    await steps.run(["reserve", item], (step) => stock.reserve(item, step.key()), {
+      undo: (hold) => child(release, hold),
+    });
+  }
+  await steps.run("charge", (step) => bank.charge(placed.cents, step.key()), {
+    retries: 5,
+    undo: (payment) => child(refund, payment),
+  });
+  // The customer may cancel the execution meanwhile. That starts the undos too.
+  await steps.sleep("cool-off", { minutes: 30 });
+  return steps.call("ship", ship, placed);
+});
+
+worker.on(ship, ({ address }, _steps, ctx) => {
+  if (!carrier.serves(address)) throw new Permanent(`nobody delivers to ${address}`);
+  return carrier.send(address, ctx.id);
+});
+
+// Undos are tasks of their own, with retries. They run newest first.
+worker.on(release, (hold) => stock.release(hold));
+worker.on(refund, (payment) => bank.refund(payment));
