@@ -143,7 +143,7 @@ pub enum PartitionMsg {
     /// Runs the watchdog, which counts stuck executions by reason.
     Stuck(oneshot::Sender<Option<[(&'static str, u64); 4]>>),
     /// Requests what the partition does and waits for.
-    Outlook(oneshot::Sender<super::partition::Outlook>),
+    Outlook(oneshot::Sender<Outlook>),
     /// An outbound request to another partition has ended.
     Errand {
         /// Its result.
@@ -220,6 +220,24 @@ impl PartitionHandle {
     pub fn unavailable(&self) -> EngineError {
         EngineError::PartitionUnavailable { partition: self.partition.index, retry_after_ms: 100 }
     }
+}
+
+/// The state of a partition between two messages.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Outlook {
+    /// True while a load, a commit, a delivery or a step of a flow is under way.
+    pub is_busy: bool,
+    /// Differs after every staged change.
+    pub version: (u64, u64),
+    /// The first timer, except those of leases.
+    pub timer: Option<TimestampMs>,
+    /// The monotonic time at which the actor wakes next. It may have nothing to do then.
+    pub alarm: Option<Duration>,
+    /// The leased executions, each with the promised expiry.
+    pub leased: Vec<(Arc<Execution>, TimestampMs)>,
+    /// The lanes that have work to hand out.
+    pub ready: Vec<LaneId>,
 }
 
 /// The state that recovery loads from the store.

@@ -68,8 +68,9 @@ pub use cors::{Cors, CorsError};
 pub use guard::{Hosts, HostsError};
 pub use listener::{InsecureListener, check_listener};
 pub use metrics::Metrics;
-pub use options::{BackupSource, BodyLimits, Extras, HealthCheck, HealthDetails, HttpOptions, StoreTrouble};
+pub use options::{
+    AdvanceRequest, BackupSource, BodyLimits, Extras, HealthCheck, HealthDetails, HttpOptions, StoreTrouble, TestClock,
+};
 pub use router::{router, router_with};
 pub use secret::{Secret, SecretError};
 pub use serve::{ConnectionLimits, serve, serve_lingering, serve_with};
-pub use test_clock::{AdvanceRequest, TestClock};

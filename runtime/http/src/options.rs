@@ -4,12 +4,12 @@ use crate::cors::Cors;
 use crate::guard::Hosts;
 use crate::metrics::Metrics;
 use crate::secret::Secret;
-use crate::test_clock::TestClock;
 use futures::future::BoxFuture;
 use leasehold_backend::Entropy;
 use leasehold_core::error::EngineError;
-use leasehold_core::ids::Homes;
+use leasehold_core::ids::{ExecutionId, Homes, LaneId, LeaseId};
 use leasehold_core::partition::PartitionConfig;
+use serde::Deserialize;
 use serde_json::{Map, Value};
 use std::fmt;
 use std::fs::File;
@@ -105,6 +105,39 @@ pub type HealthDetails = Arc<dyn Fn() -> BoxFuture<'static, Map<String, Value>> 
 
 /// Returns the cause that currently keeps the store from working.
 pub type StoreTrouble = Arc<dyn Fn() -> Option<String> + Send + Sync>;
+
+/// The request of `POST /v1/test/advance`. `docs/testing.md` describes it.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct AdvanceRequest {
+    /// Skips so long.
+    pub by_ms: Option<u64>,
+    /// Skips up to this Unix time.
+    pub to_ms: Option<i64>,
+    /// Stops once this execution has ended.
+    pub until: Option<ExecutionId>,
+    /// Stops after so many jumps to a timer.
+    pub max_jumps: Option<u32>,
+    /// The lanes that have a worker.
+    pub lanes: Option<Vec<LaneId>>,
+    /// The most real time that the call takes.
+    pub wait_ms: u64,
+    /// Leases that are renewed as time passes.
+    pub keep: Vec<LeaseId>,
+    /// Leases that expire as time passes.
+    pub lapse: Vec<LeaseId>,
+}
+
+impl Default for AdvanceRequest {
+    fn default() -> Self {
+        let (by_ms, to_ms, until, max_jumps, lanes, keep, lapse) = Default::default();
+        Self { by_ms, to_ms, until, max_jumps, lanes, wait_ms: 10_000, keep, lapse }
+    }
+}
+
+/// Skips time, and returns the answer of `POST /v1/test/advance`.
+pub type TestClock = Arc<dyn Fn(AdvanceRequest) -> BoxFuture<'static, Result<Value, EngineError>> + Send + Sync>;
 
 /// Optional settings and hooks of [`router_with`](crate::router_with).
 #[derive(Clone)]

@@ -1,29 +1,9 @@
 //! Describes what a partition does and waits for, so that a test's clock can skip idle time (ADR 0054).
 
 use super::state::State;
-use leasehold_core::ids::LaneId;
-use leasehold_core::record::{Execution, RecordKey};
-use leasehold_core::time::TimestampMs;
+use crate::write::messages::Outlook;
+use leasehold_core::record::RecordKey;
 use std::sync::Arc;
-use std::time::Duration;
-
-/// The state of a partition between two messages.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
-pub struct Outlook {
-    /// True while a load, a commit, a delivery or a step of a flow is under way.
-    pub is_busy: bool,
-    /// Differs after every staged change.
-    pub version: (u64, u64),
-    /// The first timer, except those of leases.
-    pub timer: Option<TimestampMs>,
-    /// The monotonic time at which the actor wakes next. It may have nothing to do then.
-    pub alarm: Option<Duration>,
-    /// The leased executions, each with the promised expiry.
-    pub leased: Vec<(Arc<Execution>, TimestampMs)>,
-    /// The lanes that have work to hand out.
-    pub ready: Vec<LaneId>,
-}
 
 impl State {
     pub(super) fn outlook(&mut self) -> Outlook {

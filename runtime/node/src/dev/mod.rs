@@ -42,7 +42,7 @@ const STOP_GRACE: Duration = Duration::from_secs(30);
 const IDLE_WAIT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_millis(5));
 
 pub async fn run(args: DevArgs) -> ExitCode {
-    start(&args).await.unwrap_or_else(|error| {
+    Box::pin(start(&args)).await.unwrap_or_else(|error| {
         output::note(&format!("error: {error}"));
         ExitCode::FAILURE
     })
