@@ -134,6 +134,10 @@ impl Skipper {
             let detail = format!("the clock ends at {}; skip less, and count in milliseconds", Rfc3339(NEVER));
             return Err(EngineError::invalid_input(detail));
         }
+        if let Some(id) = skip.until {
+            // This takes the execution in from the inbox, which must precede the first look.
+            self.engine.wait_terminal(id, Duration::ZERO).await?;
+        }
         let mut course = Course { skip, to: skip.to, jumps: 0, timers: 0 };
         let began = Instant::now();
         let mut moved = began;

@@ -16,6 +16,7 @@ const DAY: Duration = Duration::from_hours(24);
 const START: TimestampMs = TimestampMs(1_000_000_000_000);
 
 async fn trial(Payload(days): Payload<u32>, steps: Steps) -> Result<Json<u32>, HandlerError> {
+    // tidy: sleep because the test's clock skips it
     steps.sleep("trial", DAY * days).await?;
     Ok(Json(days))
 }
@@ -37,6 +38,7 @@ async fn a_handler_alone_sleeps_for_years_and_may_fail() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn time_passes_through_sleeps_and_children_in_order_and_no_further() {
     async fn parent(steps: Steps) -> Result<Json<u32>, HandlerError> {
+        // tidy: sleep because the test's clock skips it
         steps.sleep("first", DAY).await?;
         Ok(Json(steps.call("child", Child::json("trial", &400)).await?))
     }
@@ -50,6 +52,19 @@ async fn time_passes_through_sleeps_and_children_in_order_and_no_further() {
     assert_eq!(node.now().since(START) / 86_400_000, 401);
     node.advance(DAY * 400).await;
     assert!(client.inspect(id).await.unwrap().is_some(), "retention removes nothing");
+}
+
+#[tokio::test]
+async fn the_backoff_of_a_retry_is_skipped() {
+    let (node, tries) = (TestNode::start_at(START).await, AtomicU32::new(0));
+    let flaky = move || {
+        let before = tries.fetch_add(1, Ordering::Relaxed);
+        std::future::ready(if before < 2 { Err(HandlerError::transient("down")) } else { Ok(Json(before)) })
+    };
+    node.worker("w").on("flaky", flaky).start().await.unwrap();
+    let policy = r#"{"retry_policy": {"max_retries": 2, "backoff": {"type": "fixed", "delay_ms": 3600000}}}"#;
+    let id = node.client().submit_json("flaky", &()).policy_json(policy).await.unwrap().execution_id;
+    assert_eq!((node.result::<u32>(id).await, node.now().since(START) / 3_600_000), (2, 2));
 }
 
 #[tokio::test]
