@@ -1,7 +1,7 @@
 //! Audits a run from the contents of the store alone, without counters kept during the run.
 
 use super::check;
-use leasehold::event::Fact;
+use leasehold::event::{Fact, LeaseFact, UNCLAIMED};
 use leasehold_actors::EngineHandle;
 use leasehold_contract::{AttemptView, EngineResult, Reads};
 use leasehold_core::error::{BackendErrorKind, EngineError};
@@ -203,6 +203,8 @@ async fn stories(
         }
     }
     let mut after = None;
+    // The executions whose last claim was a reclaim.
+    let mut reclaimed = BTreeSet::new();
     loop {
         let events =
             engine.env().backend.read_events(Partition::flow(partition), after, PAGE).await.map_err(unreadable)?;
@@ -216,12 +218,21 @@ async fn stories(
             for fact in &logged.event.facts {
                 match fact {
                     Fact::Completed { outcome, .. } => story.endings.push(*outcome),
-                    Fact::Lease { what: leasehold::event::LeaseFact::Reclaimed { .. }, .. } => {
+                    Fact::Lease { what: LeaseFact::Reclaimed { .. }, .. } => {
                         story.reclaim_events += 1;
                         story.reclaims_in_a_row += 1;
+                        reclaimed.insert(story.execution.id);
                     }
-                    Fact::Lease { what: leasehold::event::LeaseFact::Acquired { .. }, .. } => {
+                    Fact::Lease { what: LeaseFact::Acquired { .. }, .. } => {
                         story.reclaims_in_a_row = 0;
+                        reclaimed.remove(&story.execution.id);
+                    }
+                    // A claim whose worker has gone is undone, with its attempt.
+                    Fact::Lease { what: LeaseFact::Released { reason }, .. }
+                        if reason == UNCLAIMED && reclaimed.remove(&story.execution.id) =>
+                    {
+                        story.reclaim_events -= 1;
+                        story.reclaims_in_a_row -= 1;
                     }
                     _ => {}
                 }
