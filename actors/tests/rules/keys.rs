@@ -224,17 +224,59 @@ async fn the_last_debounced_payload_runs_once_also_after_a_crash() {
     assert_eq!(by_key(&drain(&node).await), [("4", 1)].into());
 }
 
+/// Leaves a create under one idempotency key in the inbox.
+fn leave(node: &Fixture, mode: &str, payload: &'static str) -> ExecutionId {
+    let policy_json = Some(json!({"on_duplicate": mode}).to_string().into());
+    let args = CreateExecution { policy_json, input_payload: payload.into(), ..node.create_args(node.id()) };
+    inbox::create(&node.store, &CreateExecution { idempotency_key: Some("doc".into()), ..args }).unwrap()
+}
+
+#[tokio::test]
+async fn an_entry_that_stays_in_the_inbox_holds_up_the_later_ones_of_its_key_and_no_other() {
+    for mode in ["replace", "debounce"] {
+        let node = Fixture::open_to_outside_writers().await;
+        settle().await;
+        let [first, _, last] = ["a", "b", "c"].map(|payload| leave(&node, mode, payload));
+        inbox::create(&node.store, &node.create_args(node.id())).unwrap();
+        node.plan.poison(first);
+        let engine = node.engine.clone();
+        let read = spawn(async move { engine.read_execution_state(last).await });
+        settle().await;
+        while !read.is_finished() {
+            node.clock.advance(25);
+            settle().await;
+        }
+        assert_eq!(read.await.unwrap().map_err(|error| error.code()), Err("resource_exhausted"));
+        assert_eq!(by_key(&drain(&node).await), [("payload", 1)].into());
+        node.plan.cure(first);
+        node.pass(10).await;
+        assert_eq!(by_key(&drain(&node).await), [("c", 1)].into());
+    }
+}
+
+#[tokio::test]
+async fn the_last_entry_of_a_key_wins_across_the_pages_of_the_inbox() {
+    let node = Fixture::open_to_outside_writers().await;
+    settle().await;
+    for payload in std::iter::repeat_n("early", 300).chain(["last"]) {
+        leave(&node, "debounce", payload);
+    }
+    node.engine.announce();
+    for _ in 0..1000 {
+        if node.backend.inbox(None, 1).await.unwrap().is_empty() {
+            break;
+        }
+        settle().await;
+    }
+    assert_eq!(by_key(&drain(&node).await), [("last", 1)].into());
+}
+
 #[tokio::test]
 async fn a_read_of_the_last_entry_of_the_inbox_does_not_let_an_earlier_one_win() {
     for mode in ["replace", "debounce"] {
         let node = Fixture::open_to_outside_writers().await;
         settle().await;
-        let leave = |payload: &'static str| {
-            let policy_json = Some(json!({"on_duplicate": mode}).to_string().into());
-            let args = CreateExecution { policy_json, input_payload: payload.into(), ..node.create_args(node.id()) };
-            inbox::create(&node.store, &CreateExecution { idempotency_key: Some("doc".into()), ..args }).unwrap()
-        };
-        let ([_, _, last], engine) = (["a", "b", "c"].map(leave), node.engine.clone());
+        let (last, engine) = (["a", "b", "c"].map(|payload| leave(&node, mode, payload))[2], node.engine.clone());
         let read = spawn(async move { engine.read_execution_state(last).await });
         settle().await;
         node.pass(2).await;

@@ -12,7 +12,7 @@
 //!
 //! Each sweep starts at the beginning, because a low entry number may become visible after a higher one. It
 //! skips partitions that this node does not serve. It also skips entries in flight, and those answered while
-//! the page was being read.
+//! the page was being read. Entries that replace or debounce keep the order of their key.
 //!
 //! # Bounds
 //!
@@ -31,6 +31,7 @@
 //! logged each time. The `admit` command refuses an entry that can never become an execution, and records an
 //! event.
 
+use super::turns::{Item, Turns};
 use crate::env::Env;
 use crate::write::router::Router;
 use leasehold_backend::{Hints, InboxEntry, StoreResult};
@@ -134,6 +135,7 @@ pub struct InboxState {
     /// Entries that were answered while a page was being read.
     settled_meanwhile: BTreeSet<i64>,
     put_off: BTreeMap<i64, PutOff>,
+    turns: Turns,
     alarm: Option<Task>,
     _listener: Task,
 }
@@ -160,6 +162,7 @@ impl Actor for InboxActor {
             in_flight: BTreeMap::new(),
             settled_meanwhile: BTreeSet::new(),
             put_off: BTreeMap::new(),
+            turns: Turns::default(),
             alarm: None,
             _listener: listener,
         };
@@ -217,6 +220,7 @@ impl InboxState {
         self.after = None;
         self.again = false;
         self.crowded = false;
+        self.turns.begin_sweep();
         self.read();
     }
 
@@ -271,63 +275,87 @@ impl InboxState {
 
     /// Sends what is not on its way already, by partition.
     fn send(&mut self, entries: Vec<InboxEntry>) {
-        let now = self.env.clock.monotonic();
-        let mut groups: BTreeMap<Partition, Vec<InboxEntry>> = BTreeMap::new();
-        for entry in entries {
-            let partition = entry.execution.home();
-            let known = self.in_flight.contains_key(&entry.number) || self.settled_meanwhile.contains(&entry.number);
-            let put_off = self.put_off.get(&entry.number).is_some_and(|put_off| now < put_off.until);
-            if known || put_off {
+        let mut groups: BTreeMap<Partition, Vec<Item>> = BTreeMap::new();
+        for InboxEntry { number, execution, create } in entries {
+            if self.in_flight.contains_key(&number) || self.settled_meanwhile.contains(&number) {
                 continue;
             }
-            if partition.index >= self.router.flow_count() {
-                // Written by hand: no node will ever serve it.
-                self.put_off(entry.number, entry.execution, &EngineError::execution_not_found());
+            let (partition, item) = (execution.home(), (execution, Admit::new(number, execution, &create)));
+            if self.turns.must_stay(&item) || !self.can_send(number, execution) {
+                self.turns.leave(&item);
                 continue;
             }
-            if self.router.routes().get(partition).is_none() {
-                continue;
+            self.in_flight.insert(number, partition);
+            if let Some(item) = self.turns.enter(item) {
+                groups.entry(partition).or_default().push(item);
             }
-            if self.in_flight.values().filter(|other| **other == partition).count() >= PARTITION_MAX {
-                self.crowded = true;
-                continue;
-            }
-            self.in_flight.insert(entry.number, partition);
-            groups.entry(partition).or_default().push(entry);
         }
-        for group in groups.into_values() {
-            let (router, myself) = (self.router.clone(), self.myself.clone());
-            tokio::spawn(async move {
-                let names: Vec<_> = group.iter().map(|entry| (entry.number, entry.execution)).collect();
-                let admit = |entry: InboxEntry| Admit::new(entry.number, entry.execution, &entry.create);
-                let commands = group.into_iter().map(|entry| (admit(entry).into_command(), false)).collect();
-                let replies = router.submit_bulk(commands).await;
-                let answers = names.into_iter().zip(replies).map(|((number, id), reply)| (number, id, reply)).collect();
-                if myself.cast(InboxMsg::Settled(answers)).is_err() {
-                    tracing::debug!("entries of the inbox were dealt with after its actor had gone");
-                }
-            });
+        groups.into_values().for_each(|group| self.submit(group));
+    }
+
+    /// Returns false for an entry that is put off, or whose partition is elsewhere or has no room.
+    fn can_send(&mut self, number: i64, id: ExecutionId) -> bool {
+        let (partition, now) = (id.home(), self.env.clock.monotonic());
+        if self.put_off.get(&number).is_some_and(|put_off| now < put_off.until) {
+            return false;
         }
+        if partition.index >= self.router.flow_count() {
+            // Written by hand: no node will ever serve it.
+            self.put_off(number, id, &EngineError::execution_not_found());
+            return false;
+        }
+        if self.router.routes().get(partition).is_none() {
+            return false;
+        }
+        let has_room = self.in_flight.values().filter(|other| **other == partition).count() < PARTITION_MAX;
+        self.crowded |= !has_room;
+        has_room
+    }
+
+    /// Submits entries of one partition together.
+    fn submit(&self, group: Vec<Item>) {
+        let (router, myself) = (self.router.clone(), self.myself.clone());
+        tokio::spawn(async move {
+            let names: Vec<_> = group.iter().map(|(id, admit)| (admit.number(), *id)).collect();
+            let commands = group.into_iter().map(|(_, admit)| (admit.into_command(), false)).collect();
+            let replies = router.submit_bulk(commands).await;
+            let answers = names.into_iter().zip(replies).map(|((number, id), reply)| (number, id, reply)).collect();
+            if myself.cast(InboxMsg::Settled(answers)).is_err() {
+                tracing::debug!("entries of the inbox were dealt with after its actor had gone");
+            }
+        });
     }
 
     fn settled(&mut self, answers: Vec<(i64, ExecutionId, EngineResult<Reply>)>) {
-        let mut moved = false;
+        let (mut moved, mut successors) = (false, Vec::new());
         for (number, id, reply) in answers {
             self.in_flight.remove(&number);
             if self.stage == Stage::Reading {
                 self.settled_meanwhile.insert(number);
             }
-            match reply {
+            let error = match reply {
                 Ok(reply) => {
-                    moved = true;
+                    let next = self.turns.succeed(number);
+                    // A sweep for each entry of a long queue would find room for only one more.
+                    moved |= next.is_none();
+                    successors.extend(next);
                     self.put_off.remove(&number);
                     tell(number, id, reply);
+                    continue;
                 }
-                Err(error) if error.is_retryable() => {
-                    tracing::debug!(number, execution = %id, %error, "an entry of the inbox stays for now");
-                }
-                Err(error) => self.put_off(number, id, &error),
+                Err(error) => error,
+            };
+            for (_, admit) in self.turns.fail(number) {
+                self.in_flight.remove(&admit.number());
             }
+            if error.is_retryable() {
+                tracing::debug!(number, execution = %id, %error, "an entry of the inbox stays for now");
+            } else {
+                self.put_off(number, id, &error);
+            }
+        }
+        if !successors.is_empty() {
+            self.submit(successors);
         }
         match self.stage {
             Stage::Full if self.in_flight.len() <= IN_FLIGHT_MAX / 2 => self.read(),

@@ -5,6 +5,7 @@
 //! created directly. The extra read happens only on a miss, and only on stores with outside writers.
 
 pub mod actor;
+mod turns;
 
 use crate::engine::EngineHandle;
 use crate::write::permits;
@@ -43,8 +44,8 @@ impl EngineHandle {
         let Some(entry) = entry else { return Ok(()) };
         let admit = Admit::new(entry.number, entry.execution, &entry.create);
         // Out of turn, it would lose against an earlier entry of its key. Decided twice, it would undo a later one.
-        if admit.create().is_ok_and(CreateExecution::changes_holder) && self.is_swept(op, id).await? {
-            return Ok(());
+        if admit.create().is_ok_and(CreateExecution::changes_holder) {
+            return self.await_sweep(op, id).await;
         }
         if let AdmitOutcome::Refused { error } = self.router.submit(admit).await? {
             tracing::warn!(execution = %id, number = entry.number, %error, "a create in the inbox was refused");
@@ -52,16 +53,16 @@ impl EngineHandle {
         Ok(())
     }
 
-    /// Waits for the sweep to take an entry in. Returns false if that does not happen in time.
-    async fn is_swept(&self, op: &'static str, id: ExecutionId) -> EngineResult<bool> {
+    /// Waits for the sweep to take an entry in. Fails with `resource_exhausted` if that does not happen in time.
+    async fn await_sweep(&self, op: &'static str, id: ExecutionId) -> EngineResult<()> {
         self.announce();
         for _ in 0..LOOKS {
             self.env.clock.sleep(LOOK_EVERY).await;
             if self.env.backend.inbox_of(id).await.map_err(self.store_failed(op))?.is_none() {
-                return Ok(true);
+                return Ok(());
             }
         }
-        Ok(false)
+        Err(EngineError::ResourceExhausted { pool: "inbox", max: 0, retry_after_ms: Some(1000) })
     }
 
     /// Waits until an execution has ended; the execution as it ended.
