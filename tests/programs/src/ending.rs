@@ -5,17 +5,25 @@ use crate::call::Call;
 use crate::dice::Dice;
 use crate::held::Held;
 use crate::model::Model;
-use leasehold_contract::{CancelExecution, CommandSource, FenceTriple, PollTasks, ResumeExecution, UnblockExecution};
+use leasehold_contract::{
+    CancelExecution, CommandSource, FenceTriple, PollTasks, RescheduleExecution, ResumeExecution, UnblockExecution,
+};
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::record::{Execution, ResumeTrigger};
 use leasehold_core::state::{EligibilityState, LifecyclePhase};
+use leasehold_core::steps::NEVER;
 use std::time::Duration;
 
-/// Returns the call that an execution needs if it is suspended or blocked from outside.
+/// Returns the call that an execution needs if it is suspended, parked or blocked from outside.
 pub fn release(model: &Model, execution: &Execution) -> Option<Call> {
     let execution_id = execution.id;
     if execution.vector().lifecycle_phase() == LifecyclePhase::Suspended {
         return Some(ResumeExecution { execution_id, trigger: ResumeTrigger::Operator, resume_delay_ms: 0 }.into());
+    }
+    if execution.vector().eligibility_state() == EligibilityState::NotEligibleUntilTime
+        && execution.delay_until == Some(NEVER)
+    {
+        return Some(RescheduleExecution { execution_id, delay_until: None }.into());
     }
     is_blocked(execution).then(|| {
         // A derived command may set a block that `unblock_execution` does not lift.

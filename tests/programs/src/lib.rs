@@ -24,29 +24,11 @@ pub use held::Held;
 pub use model::{KnownWaitpoint, Model, State};
 pub use shapes::Declared;
 
-const SCHEDULED: &str = "a schedule creates executions under ids that the model does not know";
-
 /// Operations that are never drawn, each with its reason.
 pub const EXEMPT: &[(&str, &str)] = &[
     ("shutdown_prepare", "it ends the engine's service; the differential calls it before a restart"),
     ("find_executions", "`search_executions`, which is drawn, is this call without limits and holds"),
     ("watch_lane", "`describe_lane`, which is drawn, is this call without a wait"),
     ("deliver_approval", "it looks up a key and calls `deliver_approval_signal`, which is drawn"),
-    ("put_schedule", SCHEDULED),
-    ("get_schedule", SCHEDULED),
-    ("list_schedules", SCHEDULED),
-    ("delete_schedule", SCHEDULED),
-    ("pause_schedule", SCHEDULED),
-    ("resume_schedule", SCHEDULED),
-    ("trigger_schedule", SCHEDULED),
-    ("backfill_schedule", SCHEDULED),
-    ("declare_schedules", SCHEDULED),
-    ("reconcile_schedules", SCHEDULED),
-    ("poll_assignments", "`poll_tasks`, which is drawn, calls it"),
-    ("check_journals", "it reads what the checker reads after each program"),
-    ("write_steps", "a write needs the journal that its worker has seen"),
-    ("list_steps", "no program writes steps"),
-    ("send_message", "no program writes steps"),
-    ("replay_steps", "no program writes steps"),
     ("set_retention_rule", "`set_retention`, which is drawn, calls it; older servers refuse its further arguments"),
 ];

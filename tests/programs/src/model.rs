@@ -6,8 +6,8 @@ use crate::call::{Call, Reply};
 use crate::held::Held;
 use crate::shapes::Declared;
 use leasehold_contract::{
-    CreateOutcome, DeliverSignal, EngineResult, MarkExpiredOutcome, RevokeOutcome, StageDependencyEdge, SuspendArgs,
-    SuspendOutcome,
+    DeliverSignal, EngineResult, MarkExpiredOutcome, RevokeOutcome, StageDependencyEdge, SuspendArgs, SuspendOutcome,
+    WriteOutcome,
 };
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{ExecutionId, FlowId, LaneId, RequestId, WaitpointId};
@@ -73,7 +73,7 @@ impl KnownWaitpoint {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct KnownFlow {
     pub flow_id: FlowId,
     /// True if it was submitted as a whole.
@@ -83,10 +83,14 @@ pub(crate) struct KnownFlow {
 }
 
 /// The facts collected so far. Lists are oldest first.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Model {
     /// Leases that were issued and are not known to have ended.
     pub held: Vec<Held>,
+    /// The last known length of each journal.
+    pub journals: BTreeMap<ExecutionId, u64>,
+    /// The `sequence` of the last write of steps.
+    pub(crate) writes: u64,
     /// Waitpoints.
     pub(crate) waitpoints: Vec<KnownWaitpoint>,
     /// Signals that were drawn.
@@ -146,6 +150,7 @@ impl Model {
                     self.set(id, state);
                 }
                 self.learn_lists(call, reply);
+                self.learn_journals(call, reply);
             }
             Err(error) => {
                 let state = match error.code() {
@@ -162,8 +167,11 @@ impl Model {
 
     fn learn_lists(&mut self, call: &Call, reply: &Reply) {
         match (call, reply) {
-            (_, Reply::CreateExecution(outcome)) => self.created(outcome),
-            (_, Reply::CreateExecutions(all)) => all.iter().flatten().for_each(|outcome| self.created(outcome)),
+            (_, Reply::CreateExecution(outcome)) => self.created(outcome.execution_id()),
+            (_, Reply::CreateExecutions(all)) => {
+                all.iter().flatten().for_each(|outcome| self.created(outcome.execution_id()))
+            }
+            (_, Reply::TriggerSchedule(run)) => run.execution_id.into_iter().for_each(|id| self.created(id)),
             (_, Reply::ScanEligibleExecutions(ids)) => ids.iter().for_each(|id| self.set(*id, State::Eligible)),
             (_, Reply::ListExpiredLeases(page)) => {
                 // The list may look ahead, so the holders keep their leases.
@@ -191,9 +199,28 @@ impl Model {
         }
     }
 
-    fn created(&mut self, outcome: &CreateOutcome) {
-        if !self.states.contains_key(&outcome.execution_id()) {
-            self.set(outcome.execution_id(), State::Eligible);
+    /// Takes no entries from a write or a task, because those depend on the engine's cache.
+    fn learn_journals(&mut self, call: &Call, reply: &Reply) {
+        match (call, reply) {
+            (Call::WriteSteps(args), Reply::WriteSteps(written)) => {
+                self.journals.insert(args.execution_id, written.length);
+            }
+            (Call::ListSteps(args), Reply::ListSteps(page)) if page.length > 0 => {
+                self.journals.insert(args.execution_id, page.length);
+                page.items.iter().filter_map(|entry| entry.child_id).for_each(|child| self.created(child));
+            }
+            (_, Reply::PollAssignments(tasks)) => {
+                let lengths =
+                    tasks.iter().filter_map(|task| Some((task.claimed.execution_id, task.steps.as_ref()?.length)));
+                self.journals.extend(lengths.filter(|(_, length)| *length > 0));
+            }
+            _ => {}
+        }
+    }
+
+    fn created(&mut self, id: ExecutionId) {
+        if !self.states.contains_key(&id) {
+            self.set(id, State::Eligible);
         }
     }
 
@@ -244,6 +271,10 @@ fn transition(call: &Call, reply: &Reply) -> Option<(ExecutionId, State)> {
         (Call::BlockExecution(args), _) => (args.execution_id, State::Blocked),
         (Call::UnblockExecution(args), _) => (args.execution_id, State::Eligible),
         (Call::ReplayExecution(args), _) => (args.execution_id, State::Eligible),
+        (Call::ReplaySteps(args), _) => (args.execution_id, State::Eligible),
+        (Call::WriteSteps(args), Reply::WriteSteps(written)) if written.outcome == WriteOutcome::Parked => {
+            (args.execution_id, State::Interrupted)
+        }
         _ => return None,
     })
 }

@@ -7,7 +7,7 @@
 
 use clap::Parser;
 use leasehold_tests::differential::play;
-use leasehold_tests::differential::program::Program;
+use leasehold_tests::differential::program::{PROGRAMS_FOR_ALL, Program};
 use leasehold_tests::differential::shrink::shrink;
 use leasehold_tests::differential::transcript::{Transcript, compare};
 use leasehold_tests::harness::Target;
@@ -17,8 +17,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-/// A run of so many programs must see every operation succeed. It plays up to `EXTRA_MAX` more until each has.
-const PROGRAMS_FOR_ALL: u64 = 50;
+/// A run of `PROGRAMS_FOR_ALL` programs must see every operation succeed. It plays up to so many more until each has.
 const EXTRA_MAX: u64 = 150;
 
 /// Transcripts a target may be ahead of the slowest.

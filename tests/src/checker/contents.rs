@@ -7,7 +7,7 @@ use leasehold_backend::{
 };
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Attempt, Blob, BlobKey, BlobKind, Execution};
+use leasehold_core::record::{Attempt, Blob, BlobKey, BlobKind, Execution, Named, Record};
 use leasehold_core::time::TimestampMs;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
@@ -117,6 +117,16 @@ impl<T, P: Ord + Clone + Debug> Pages<T, P> {
         self.more = !page.is_empty() && (start.is_none() || start < self.after);
         self.all.extend(page);
     }
+}
+
+/// Reads all records of a listed kind in a flow partition.
+pub async fn listed<T: Named>(backend: &dyn Backend, partition: u16, report: &mut Report) -> Vec<Arc<T>> {
+    let mut pages = Pages::new(Rule::PageOrder, "scan_kept", Record::key);
+    while pages.more() {
+        let after = pages.after();
+        pages.add(backend.scan_kept(Partition::flow(partition), T::KEPT.into(), after.as_ref(), PAGE).await, report);
+    }
+    pages.into_all().iter().filter_map(Record::named).collect()
 }
 
 /// Reads what belongs to no single partition.

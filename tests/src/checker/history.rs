@@ -1,11 +1,13 @@
 //! Folds the events of each execution into a history and compares it with the record.
 
 use super::contents::{Contents, Stored};
+use super::journals::Journals;
 use super::{Assumptions, Report, Rule};
 use leasehold_core::event::{Event, Fact, LeaseFact, UNCLAIMED};
 use leasehold_core::ids::{AttemptId, AttemptIndex, ExecutionId, LeaseEpoch, LeaseId, WorkerInstanceId};
 use leasehold_core::record::Attempt;
 use leasehold_core::state::{OwnershipState, TerminalOutcome};
+use leasehold_core::steps::{EntryKind, StepEntry};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -42,15 +44,15 @@ struct History {
     completions: u32,
     outcome: Option<TerminalOutcome>,
     replays: u32,
-    /// In a row.
-    reclaims: u32,
+    /// The times of those in a row.
+    reclaims: Vec<TimestampMs>,
     /// Since the last replay.
     retries: u32,
     priority: Option<i32>,
 }
 
 /// Checks the log of a partition.
-pub fn check(contents: &Contents, assumptions: Assumptions, report: &mut Report) {
+pub fn check(contents: &Contents, journals: &Journals, assumptions: Assumptions, report: &mut Report) {
     let mut histories: BTreeMap<Uuid, History> = BTreeMap::new();
     let mut last: Option<TimestampMs> = None;
     for logged in &contents.events {
@@ -70,7 +72,9 @@ pub fn check(contents: &Contents, assumptions: Assumptions, report: &mut Report)
     }
     for (id, stored) in &contents.executions {
         if !contents.may_lack_events(*id, assumptions) {
-            histories.remove(id).unwrap_or_default().compare(stored, report);
+            let history = histories.remove(id).unwrap_or_default();
+            history.compare(stored, report);
+            history.compare_reclaims(stored, journals.get(id).map_or(&[], Vec::as_slice), assumptions, report);
         }
     }
 }
@@ -93,7 +97,7 @@ impl History {
                         attempt_id: *attempt_id,
                         worker_instance_id: worker_instance_id.clone(),
                     };
-                    self.lease(id, what, told, report);
+                    self.lease(event, what, told, report);
                 }
                 Fact::Completed { outcome, .. } => self.complete(id, *outcome, report),
                 Fact::PriorityChanged { old, new } => {
@@ -105,7 +109,7 @@ impl History {
                 Fact::Replayed { replay_count, .. } => {
                     self.replays += 1;
                     self.retries = 0;
-                    self.reclaims = 0;
+                    self.reclaims.clear();
                     self.ended = false;
                     report.ensure(*replay_count == self.replays, id, Rule::ReplayCount, || {
                         format!("replay {replay_count} is told as number {}", self.replays)
@@ -125,9 +129,10 @@ impl History {
         self.ended = true;
     }
 
-    fn lease(&mut self, id: ExecutionId, what: &LeaseFact, told: Told, report: &mut Report) {
+    fn lease(&mut self, event: &Event, what: &LeaseFact, told: Told, report: &mut Report) {
+        let id = event.execution_id;
         if matches!(what, LeaseFact::Acquired { .. } | LeaseFact::Reclaimed { .. }) {
-            return self.open(id, what, told, report);
+            return self.open(event, what, told, report);
         }
         let Some(lease) = self.leases.last_mut().filter(|lease| lease.told.lease_id == told.lease_id) else {
             return report.add(Some(id), Rule::LeaseOpening, format!("{} of {} unopened", what.kind(), told.lease_id));
@@ -146,7 +151,9 @@ impl History {
                 self.retries += u32::from(reason == "failed_retry_scheduled");
                 let before = self.leases.iter().rev().nth(1);
                 if reason == UNCLAIMED && before.is_none_or(|before| before.told.attempt_id != told.attempt_id) {
-                    self.reclaims -= u32::from(before.is_some_and(|before| !before.released));
+                    if before.is_some_and(|before| !before.released) {
+                        self.reclaims.pop();
+                    }
                     self.withdrawn.extend(self.leases.pop());
                 }
             }
@@ -154,7 +161,8 @@ impl History {
         }
     }
 
-    fn open(&mut self, id: ExecutionId, what: &LeaseFact, told: Told, report: &mut Report) {
+    fn open(&mut self, event: &Event, what: &LeaseFact, told: Told, report: &mut Report) {
+        let id = event.execution_id;
         let same = |lease: &&Lease| lease.told.lease_id == told.lease_id || lease.told.lease_epoch == told.lease_epoch;
         let twice = self.leases.iter().chain(&self.withdrawn).find(same);
         report.ensure(twice.is_none(), id, Rule::LeaseIdentity, || format!("{told:?} after {twice:?}"));
@@ -165,12 +173,12 @@ impl History {
         });
         let follows = match (what, last) {
             (LeaseFact::Reclaimed { old_lease_epoch }, Some(last)) => {
-                self.reclaims += 1;
+                self.reclaims.push(event.at);
                 *old_lease_epoch == last.told.lease_epoch && (last.expired || last.revoked) && !last.released
             }
             (LeaseFact::Reclaimed { .. }, None) => false,
             (_, last) => {
-                self.reclaims = 0;
+                self.reclaims.clear();
                 last.is_none_or(|last| last.released)
             }
         };
@@ -204,12 +212,8 @@ impl History {
         );
         self.compare_lease(stored, report);
         self.compare_attempts(stored, report);
-        // A stored step ends a row of reclaims, and has no event.
-        let has_steps = matches!(execution.journal(), Ok(Some(_)));
-        let reclaims = if has_steps { self.reclaims.min(execution.lease_reclaim_count) } else { self.reclaims };
         for (rule, told, counted) in [
             (Rule::RetryCount, self.retries, execution.retry_count),
-            (Rule::ReclaimCount, reclaims, execution.lease_reclaim_count),
             (Rule::ReplayCount, self.replays, execution.replay_count),
         ] {
             report.ensure(told == counted, id, rule, || format!("{told} told, {counted} counted"));
@@ -217,6 +221,21 @@ impl History {
         report.ensure(self.priority.is_none_or(|told| told == execution.priority), id, Rule::Priority, || {
             format!("{:?} told, {} stored", self.priority, execution.priority)
         });
+    }
+
+    /// A stored result ends a row of reclaims. It has no event, so only its time places it among them.
+    fn compare_reclaims(&self, stored: &Stored, entries: &[StepEntry], assumptions: Assumptions, report: &mut Report) {
+        let (all, counted) = (self.reclaims.len(), stored.execution.lease_reclaim_count as usize);
+        let count = |is_later: &dyn Fn(TimestampMs) -> bool| self.reclaims.iter().filter(|at| is_later(**at)).count();
+        let told = match entries.iter().rfind(|entry| entry.kind == EntryKind::Result || entry.floor.is_some()) {
+            None => all..=all,
+            Some(_) if assumptions.clock_stepped_back => 0..=all,
+            // A restart may have deleted a result.
+            Some(last) if last.floor.is_some() => count(&|at| at > last.at)..=all,
+            Some(last) => count(&|at| at > last.at)..=count(&|at| at >= last.at),
+        };
+        let id = stored.execution.id;
+        report.ensure(told.contains(&counted), id, Rule::ReclaimCount, || format!("{told:?} told, {counted} counted"));
     }
 
     fn compare_lease(&self, stored: &Stored, report: &mut Report) {

@@ -59,6 +59,11 @@ pub async fn check(backend: &dyn Backend, config: PartitionConfig) -> Vec<String
         ensure(quota.active == slots as u64, "slots are counted", quota);
         ensure(slots == 0 || quota.audit_at.is_some(), "slots will be audited", quota);
         ensure(quota.head.waiting == waiting(LimitId::Quota(quota.id)), "waiters are counted", quota);
+        if let Some(key) = quota.quota_key().transpose() {
+            ensure(key.is_ok_and(|key| key.id() == quota.id), "the id of a key derives from it", quota);
+            let is_held = quota.head.waiting == 0 && (quota.active > 0 || quota.has_own_terms());
+            ensure(is_held || quota.head.due_at.is_some(), "a key with waiters or without use is reviewed", quota);
+        }
     }
     let of_limits = budgets.iter().map(|budget| budget.alarm()).chain(quotas.iter().map(|quota| quota.alarm()));
     for alarm in

@@ -15,12 +15,14 @@ pub mod counts;
 pub mod flows;
 mod history;
 mod indexes;
+mod journals;
 mod lanes;
 pub mod limits;
 pub mod log;
 mod records;
 mod retention;
 mod rule;
+mod schedules;
 mod streams;
 #[cfg(test)]
 mod tests;
@@ -129,7 +131,10 @@ pub async fn check_store_assuming(backend: &dyn Backend, partitions: u16, assump
         retention::check(backend, &mut contents, assumptions, &mut report).await;
         records::check(&contents, assumptions, &mut report);
         indexes::check(&contents, &global, &mut report);
-        history::check(&contents, assumptions, &mut report);
+        let timers = contents::listed(backend, partition, &mut report).await;
+        let journals = journals::check(backend, &contents, &timers, &mut report).await;
+        schedules::check(backend, partition, &timers, &mut report).await;
+        history::check(&contents, &journals, assumptions, &mut report);
         streams::check(backend, &contents, &mut report).await;
         flows::check(backend, &contents, &mut report).await;
         waits::check(backend, &contents, assumptions, &mut report).await;

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 /// The kinds whose names begin with an execution.
-const UNDER_EXECUTIONS: [KeptKind; 8] = {
+const UNDER_EXECUTIONS: [KeptKind; 11] = {
     use KeptKind as K;
     [
         K::Waitpoint,
@@ -23,6 +23,9 @@ const UNDER_EXECUTIONS: [KeptKind; 8] = {
         K::StreamHead,
         K::StreamSummary,
         K::StoredFrame,
+        K::StepEntry,
+        K::StepBytes,
+        K::MessageKey,
     ]
 };
 
@@ -68,7 +71,10 @@ pub async fn check(backend: &dyn Backend, contents: &mut Contents, assumptions: 
         for record in pages.into_all() {
             let belongs = match record.named::<Reminder>().as_deref() {
                 Some(reminder @ Reminder { of: Reminded::Execution(id), .. }) => {
-                    stored(id.uuid()).and_then(|owner| Reminder::derived(&owner)).as_ref() == Some(reminder)
+                    // A sweep also leaves one for an execution that unwinds or trims its journal.
+                    let owner = contents.executions.get(&id.uuid());
+                    owner.is_some_and(|owner| matches!(owner.execution.journal(), Ok(Some(_))))
+                        || stored(id.uuid()).and_then(|owner| Reminder::derived(&owner)).as_ref() == Some(reminder)
                 }
                 Some(reminder) => !matches!(reminder.of, Reminded::Remains(_) | Reminded::FlowRemains(_)),
                 None => {

@@ -68,6 +68,10 @@ rules! {
     Priority: "Changes of priority lead to the priority that is stored.",
     // Streams.
     Stream: "A stream has the frames and the summary that its head counts, and an attempt.",
+    // Journals and schedules.
+    Journal: "A journal has the entries, the bytes and the timer that its head counts.",
+    Children: "Each spawn has one end or an open child, which its parent counts. Each undo starts once.",
+    Schedule: "A schedule has its target, and one timer exactly while a time is to come.",
     // Flows.
     Flow: "A flow counts its members and its dependencies, and its revision both.",
     FlowMember: "A flow lists each of its members once, and each keeps the rules of its join.",

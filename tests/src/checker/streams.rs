@@ -1,30 +1,18 @@
 //! Checks frames and summaries against the heads of their streams.
 
-use super::contents::{Contents, Pages};
+use super::contents::{Contents, listed};
 use super::{Report, Rule};
 use leasehold_backend::Backend;
-use leasehold_core::partition::Partition;
-use leasehold_core::record::{Named, Record};
 use leasehold_core::stream::{StoredFrame, StreamHead, StreamId, StreamMode, StreamSummary};
 use std::collections::BTreeSet;
-use std::sync::Arc;
-
-async fn all<T: Named>(backend: &dyn Backend, partition: u16, report: &mut Report) -> Vec<Arc<T>> {
-    let mut pages = Pages::new(Rule::PageOrder, "scan_kept", Record::key);
-    while pages.more() {
-        let after = pages.after();
-        pages.add(backend.scan_kept(Partition::flow(partition), T::KEPT.into(), after.as_ref(), 100).await, report);
-    }
-    pages.into_all().iter().filter_map(Record::named).collect()
-}
 
 pub(super) async fn check(backend: &dyn Backend, contents: &Contents, report: &mut Report) {
     if contents.executions.is_empty() && contents.events.is_empty() {
         return;
     }
-    let heads = all::<StreamHead>(backend, contents.partition, report).await;
-    let frames = all::<StoredFrame>(backend, contents.partition, report).await;
-    let summaries = all::<StreamSummary>(backend, contents.partition, report).await;
+    let heads = listed::<StreamHead>(backend, contents.partition, report).await;
+    let frames = listed::<StoredFrame>(backend, contents.partition, report).await;
+    let summaries = listed::<StreamSummary>(backend, contents.partition, report).await;
     let mut streams: BTreeSet<StreamId> = heads.iter().map(|head| head.stream).collect();
     streams.extend(frames.iter().map(|frame| frame.stream).chain(summaries.iter().map(|summary| summary.stream)));
     for stream in streams {

@@ -1,6 +1,6 @@
 //! Formats the result of a call as text that does not name the store.
 
-use leasehold_contract::{EngineError, EngineResult, Prepared, SuspendOutcome};
+use leasehold_contract::{EngineError, EngineResult, Prepared, SuspendOutcome, TaskSteps};
 use leasehold_core::error::ValidationKind;
 use leasehold_core::handle::BackendTag;
 use leasehold_programs::{Held, Reply};
@@ -26,6 +26,12 @@ pub fn describe(result: &EngineResult<Reply>, tag: BackendTag) -> String {
         // Its count and its cursor depend on the layout of the store.
         Ok(Reply::ReconcileIndex(checked)) => format!("flaws {:?}", checked.flaws),
         Ok(Reply::PollTasks(tasks)) => format!("{tasks:?}"),
+        // The entries that come with these two depend on the engine's cache.
+        Ok(Reply::PollAssignments(tasks)) => {
+            let bounds = |steps: &TaskSteps| (steps.floor, steps.length);
+            format!("{:?}", tasks.iter().map(|one| (&one.task, one.steps.as_ref().map(bounds))).collect::<Vec<_>>())
+        }
+        Ok(Reply::WriteSteps(written)) => format!("{:?} {}", written.outcome, written.length),
         Ok(reply) => match &reply.leases(tag)[..] {
             [] => format!("{reply:?}"),
             leases => format!("{leases:?}"),

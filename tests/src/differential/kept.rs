@@ -1,4 +1,4 @@
-//! Formats the stored records of suspensions and flows as text.
+//! Formats the stored records of suspensions, streams, journals, schedules and flows as text.
 
 use crate::sim::kept;
 use leasehold_backend::Backend;
@@ -18,6 +18,11 @@ pub async fn describe(backend: &dyn Backend, partitions: u16) -> Vec<String> {
             KeptKind::StreamHead,
             KeptKind::StreamSummary,
             KeptKind::StoredFrame,
+            KeptKind::StepEntry,
+            KeptKind::StepBytes,
+            KeptKind::MessageKey,
+            KeptKind::Schedule,
+            KeptKind::Timer,
         ] {
             for record in kept::scan(backend, partition, kind).await {
                 lines.push(format!("partition {partition} lists {record:?}"));

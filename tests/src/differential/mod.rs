@@ -15,7 +15,7 @@
 //! * at the end, after an orderly restart, everything in the store: records,
 //!   attempts, index entries as stored, digests of payloads and results, each
 //!   scan in its order, lanes, lapsing leases, the log of each partition in
-//!   its order, and what is kept of suspensions, signals and flows;
+//!   its order, and what is kept of suspensions, signals, journals, schedules and flows;
 //! * that the [checker](crate::checker) finds every store sound.
 //!
 //! # What is not
@@ -26,6 +26,7 @@
 //!   that the jitter of a retry does not depend on that either.
 //! * Ownership epochs: an event's place is (rank of the epoch, number), since
 //!   epochs only have to grow.
+//! * The entries that come with a task or with the answer to a write, since they depend on the cache.
 //! * The name of the store: in handles, in `backend_label`, in `capabilities`
 //!   and in the message about a handle of another store.
 //!
@@ -36,7 +37,8 @@
 //! waiting worker, the outcome is nobody's promise, so such a worker hangs up
 //! when the engine rests (with one partition it waits on), and takes one task
 //! at a time unless all of it comes from one window. Creates that run at once
-//! have no key in common. Kills come at rest; killing in the middle of
+//! have no key in common. The timers of journals and schedules fire within the step
+//! that sets them, since they have no order beside those of executions. Kills come at rest; killing in the middle of
 //! something is what the [simulation](crate::sim) does.
 
 pub mod answer;

@@ -21,6 +21,13 @@ const GRACE: Duration = Duration::from_secs(1);
 /// Commands that are given while the engine takes nothing new.
 const WHILE_DRAINING: usize = 3;
 
+/// The time within which the timers of a step's journals and schedules have fired.
+const TIMERS_MS: u64 = 20;
+
+/// The most times that a sought operation is sent, and the most draws for each.
+const SEEK_TRIES: usize = 8;
+const SEEK_DRAWS: usize = 20_000;
+
 /// Plays a program; `change` may alter the options it is played with.
 pub async fn play(program: &Program, target: Target, change: impl FnOnce(&mut Options)) -> Transcript {
     let mut options = program.setup.options();
@@ -108,19 +115,9 @@ impl Player<'_> {
             self.note(&format!("{step:?}"));
         }
         match step {
-            Step::Commands(seed) => {
-                for call in self.chooser(&Dice::new(seed)).choose() {
-                    let job = if let Call::StartBulk(args) = &call { args.bulk_id } else { None };
-                    self.run(call).await;
-                    // A drawn id rarely names a job.
-                    if let Some(job) = job {
-                        self.run(DescribeBulk::new(job).into()).await;
-                        self.run(CancelBulk::new(job).into()).await;
-                    }
-                }
-                // Each call has come to rest.
-                return;
-            }
+            // Each call comes to rest.
+            Step::Commands(seed) => return self.commands(seed).await,
+            Step::Seek(name, seed) => return self.seek(name, &Dice::new(seed)).await,
             Step::Together(seed) => {
                 let calls = self.chooser(&Dice::new(seed)).creates_together();
                 for call in calls {
@@ -138,9 +135,7 @@ impl Player<'_> {
                 self.hang_up().await;
                 self.run(Call::ShutdownPrepare(GRACE)).await;
                 for number in 0..WHILE_DRAINING as u64 {
-                    for call in self.chooser(&Dice::new(seed.wrapping_add(number))).choose() {
-                        self.run(call).await;
-                    }
+                    self.commands(seed.wrapping_add(number)).await;
                 }
                 self.hang_up().await;
                 self.harness.restart().await;
@@ -151,6 +146,40 @@ impl Player<'_> {
             }
         }
         self.harness.settle().await;
+    }
+
+    async fn commands(&mut self, seed: u64) {
+        let calls = self.chooser(&Dice::new(seed)).choose();
+        let sets_timer = calls.iter().any(|call| matches!(call, Call::WriteSteps(_) | Call::PutSchedule(_)));
+        for call in calls {
+            let job = if let Call::StartBulk(args) = &call { args.bulk_id } else { None };
+            self.run(call).await;
+            // A drawn id rarely names a job.
+            if let Some(job) = job {
+                self.run(DescribeBulk::new(job).into()).await;
+                self.run(CancelBulk::new(job).into()).await;
+            }
+        }
+        if sets_timer {
+            self.harness.pass(TIMERS_MS).await;
+        }
+    }
+
+    /// Runs drawn commands that include an operation, until it has succeeded.
+    async fn seek(&mut self, name: &str, dice: &Dice) {
+        for _ in 0..SEEK_TRIES {
+            if self.transcript.granted.contains_key(name) {
+                return;
+            }
+            // A draw changes the model, also if its calls are not sent.
+            let (mut model, profile, now) = (self.model.clone(), self.setup.profile(), self.harness.now());
+            let has_it = |seed: &u64| {
+                let calls = Chooser { dice: &Dice::new(*seed), model: &mut model, profile, now }.choose();
+                calls.iter().any(|call| call.name() == name)
+            };
+            let Some(seed) = std::iter::repeat_with(|| dice.number()).take(SEEK_DRAWS).find(has_it) else { return };
+            self.commands(seed).await;
+        }
     }
 
     fn chooser<'a>(&'a mut self, dice: &'a Dice) -> Chooser<'a> {
@@ -226,5 +255,5 @@ impl Player<'_> {
 
 /// Returns true if the call takes the first available work. Work in several partitions races for such a call.
 const fn takes_what_comes(call: &Call) -> bool {
-    matches!(call, Call::Claim(..) | Call::PollTasks(_))
+    matches!(call, Call::Claim(..) | Call::PollTasks(_) | Call::PollAssignments(_))
 }

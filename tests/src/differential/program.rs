@@ -9,7 +9,7 @@ use crate::harness::Options;
 use leasehold_actors::EngineOptions;
 use leasehold_core::command::flow::Limits;
 use leasehold_core::partition::PartitionConfig;
-use leasehold_programs::{Batches, Dice, Profile};
+use leasehold_programs::{Batches, Dice, EXEMPT, Profile};
 use std::time::Duration;
 
 /// The fewest and the most steps of a program.
@@ -18,11 +18,16 @@ const STEPS: (u64, u64) = (60, 110);
 /// The longest the clock runs in one step.
 const PASS_MS_MAX: u64 = 20_000;
 
+/// So many programs in a row seek every operation once.
+pub const PROGRAMS_FOR_ALL: u64 = 12;
+
 /// One step of a program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// A command, or a few that belong together, one after another.
     Commands(u64),
+    /// Commands that include this operation, unless it has succeeded already.
+    Seek(&'static str, u64),
     /// Several creates at once. They leave no events and touch different
     /// executions, so that their order shows nowhere.
     Together(u64),
@@ -77,9 +82,19 @@ impl Program {
         let length = STEPS.0 + dice.below(STEPS.1 - STEPS.0 + 1);
         // There is little to be done while nothing exists.
         let beginning = (0..3).map(|_| Step::Together(dice.number()));
-        let steps = beginning.chain((0..length).map(|_| step(&dice))).collect();
+        // Chance alone needs a hundred programs for the rarest operations.
+        let sought = drawn().skip((seed % PROGRAMS_FOR_ALL) as usize).step_by(PROGRAMS_FOR_ALL as usize);
+        // A seed is refused once a partition has a key.
+        let (early, late): (Vec<_>, Vec<_>) = sought.partition(|name| *name == "seed_waitpoint_hmac_secret");
+        let [early, late] = [early, late].map(|names| names.into_iter().map(|name| Step::Seek(name, dice.number())));
+        let steps = beginning.chain(early).chain((0..length).map(|_| step(&dice))).chain(late).collect();
         Self { seed, setup, steps }
     }
+}
+
+/// Returns the names of the operations that programs have.
+fn drawn() -> impl Iterator<Item = &'static str> {
+    leasehold_operations::all().map(|row| row.name).filter(|name| EXEMPT.iter().all(|(exempt, _)| exempt != name))
 }
 
 fn step(dice: &Dice) -> Step {

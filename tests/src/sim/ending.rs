@@ -1,16 +1,19 @@
 //! The last phase of a seed: finds unfinished work and drives it to its end.
 
 use super::kept;
-use super::world::PARTITIONS;
+use super::world::{PARTITIONS, START};
 use leasehold_backend::Backend;
 use leasehold_contract::ApplyDependencyToChild;
 use leasehold_core::flow::{SUCCESS_ONLY, SlotState};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Record;
 use leasehold_core::record::flow::{FlowKey, FlowRecord};
-use leasehold_core::record::{KeptKind, LaneOrder};
+use leasehold_core::record::{KeptKind, LaneOrder, Timer};
 use leasehold_core::state::LaneState;
 use leasehold_programs::{Call, Model, ending};
+
+/// A timer that is due so long after the start belongs to a schedule that has no time in any seed.
+const FAR_MS: u64 = 30 * 86_400_000;
 
 /// Returns commands for executions that only a caller can advance: blocked by an operator, suspended, or behind a
 /// dependency that was staged and never applied. The engine alone must release those that wait for dependencies.
@@ -71,6 +74,11 @@ pub async fn left(backend: &dyn Backend) -> Vec<String> {
         .collect();
     for stored in kept::flows(backend, PARTITIONS).await {
         left.extend(stored.left.iter().map(|record| format!("{record:?}")));
+    }
+    for partition in 0..PARTITIONS {
+        let timers = kept::scan(backend, partition, KeptKind::Timer).await;
+        let soon = timers.iter().filter_map(Record::named::<Timer>).filter(|timer| timer.at < START.plus(FAR_MS));
+        left.extend(soon.map(|timer| format!("{timer:?}")));
     }
     let jobs = backend.scan_kept(Partition::SYSTEM, KeptKind::BulkRoll.into(), None, 1).await;
     let roll = jobs.expect("nothing goes wrong here").iter().find_map(Record::named::<leasehold_core::bulk::BulkRoll>);

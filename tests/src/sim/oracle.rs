@@ -2,6 +2,7 @@
 
 mod calls;
 mod flows;
+mod journals;
 mod streams;
 mod waits;
 
@@ -40,6 +41,7 @@ pub struct Oracle {
     /// Of flows.
     flows: FlowsOracle,
     streams: streams::StreamsOracle,
+    journals: journals::JournalsOracle,
 }
 
 impl Oracle {
@@ -74,6 +76,7 @@ impl Oracle {
         let executions = kept::executions(backend, PARTITIONS).await;
         found.extend(self.waits.judge(backend, &log, &executions, judged).await);
         found.extend(self.streams.judge(backend).await);
+        found.extend(self.journals.judge(backend, &executions).await);
         let flows = kept::flows(backend, PARTITIONS).await;
         found.extend(self.flows.judge(&flows));
         for flow in &flows {

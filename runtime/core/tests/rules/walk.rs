@@ -9,12 +9,17 @@ mod waits;
 
 use crate::fixture::World;
 use crate::waits::fixture::K2;
-use leasehold_core::command::{ClaimOutcome, Command, CommandSource, FenceTriple, Operation, Reply, Settle, Subject};
+use leasehold_core::command::{
+    AdmitOutcome, ClaimOutcome, Command, CommandSource, CreateExecution, CreateOutcome, FenceTriple, Operation, Reply,
+    RunDeferred, Settle, Subject,
+};
 use leasehold_core::decision::Decision;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::index::{Queue, index_entries, next_due};
 use leasehold_core::partition::PartitionConfig;
-use leasehold_core::record::{Execution, Record, RecordKey};
+use leasehold_core::record::{Execution, Record, RecordKey, Timer};
+use leasehold_core::steps::NEVER;
+use leasehold_core::wire::decode_request;
 use leasehold_programs::arguments::{WORKERS, worker};
 use leasehold_programs::{Batches, Call, Chooser, Dice, Model, Profile, ending};
 use ledger::Ledger;
@@ -44,9 +49,11 @@ fn every_rule_holds_along_random_walks() {
         refusals += walk.refusals;
         effective.append(&mut walk.effective);
     }
-    // The clock of a walk never steps, so nothing is rebased. Journals have a walk of their own.
-    let elsewhere = ["rebase", "write_steps", "send_message", "replay_steps"];
-    let expected = Command::NAMES.iter().copied().filter(|name| !elsewhere.contains(name)).collect();
+    // The clock of a walk never steps, so nothing is rebased.
+    let further = ["put_schedule", "change_schedule", "trigger_schedule", "backfill_schedule"];
+    let timers = ["advance_journal", "fire_schedule"];
+    let expected =
+        Command::NAMES.iter().copied().filter(|name| *name != "rebase").chain(further).chain(timers).collect();
     assert_eq!(effective, expected, "every operation had its effect somewhere");
     // A walk that goes nowhere would pass in silence.
     assert!(ended > 20 * SEEDS as usize, "{ended} ends");
@@ -78,6 +85,7 @@ struct Walk {
     history: History,
     /// The executions that have not ended.
     open: BTreeMap<ExecutionId, Arc<Execution>>,
+    timers: BTreeMap<RecordKey, Arc<Timer>>,
     ledger: Ledger,
     refusals: usize,
     effective: BTreeSet<&'static str>,
@@ -105,6 +113,7 @@ impl Walk {
             },
             history: History::default(),
             open: BTreeMap::new(),
+            timers: BTreeMap::new(),
             ledger: Ledger::default(),
             refusals: 0,
             effective: BTreeSet::new(),
@@ -121,6 +130,9 @@ impl Walk {
             }
             self.perform(&command);
         }
+        if self.dice.one_in(3) {
+            self.fire();
+        }
         for call in self.chooser().choose() {
             self.promise();
             self.call(call);
@@ -131,6 +143,16 @@ impl Walk {
             assert_eligible_order(&self.world);
             ledger::check_attempts(&self.world);
         }
+    }
+
+    /// Fires one of the stored timers that are due. Returns false if there is none.
+    fn fire(&mut self) -> bool {
+        let due: Vec<_> = self.timers.values().filter(|timer| timer.at <= self.world.now).cloned().collect();
+        let Some(timer) = self.dice.any(&due) else { return false };
+        let command: Command = decode_request(timer.command.bytes()).unwrap();
+        self.effective.insert(command.name());
+        self.perform(&RunDeferred::new(command, Some(timer)).into_command()).outcome.unwrap();
+        true
     }
 
     fn chooser(&mut self) -> Chooser<'_> {
@@ -153,7 +175,7 @@ impl Walk {
                 let dues = self.open().into_iter().flat_map(|execution| {
                     [next_due(&execution).map(|(at, _)| at), execution.lease.as_ref().map(|lease| lease.expires_at)]
                 });
-                if let Some(due) = dues.flatten().filter(|due| *due > self.world.now).min() {
+                if let Some(due) = dues.flatten().filter(|due| *due > self.world.now && *due < NEVER).min() {
                     self.world.now = due.minus(self.dice.below(2));
                 }
             }
@@ -173,11 +195,10 @@ impl Walk {
     }
 
     fn perform(&mut self, command: &Command) -> Decision {
-        let Subject::Execution(id) = command.subject() else { panic!("{command:?} is about no execution") };
-        let before = self.find(id);
+        let before = if let Subject::Execution(id) = command.subject() { self.find(id) } else { None };
         let decision = self.world.decide(command);
         self.refusals += usize::from(decision.outcome.is_err());
-        if decision.outcome.is_ok() && !decision.changes.is_empty() {
+        if decision.outcome.is_ok() && !decision.changes.is_empty() && !matches!(command, Command::RunDeferred(_)) {
             self.effective.insert(command.name());
         }
         self.assert_fenced(command, before.as_deref(), &decision);
@@ -186,13 +207,17 @@ impl Walk {
             self.history.observe(command, before, &decision, &self.world);
         }
         self.world.apply(&decision.changes);
-        match self.find(id).filter(|execution| !execution.vector().is_terminal()) {
-            Some(execution) => self.open.insert(id, execution),
-            None => self.open.remove(&id),
-        };
+        for change in &decision.changes.changes {
+            self.timers.remove(&change.key);
+            match &change.new {
+                Some(Record::Execution(new)) if new.vector().is_terminal() => _ = self.open.remove(&new.id),
+                Some(Record::Execution(new)) => _ = self.open.insert(new.id, new.clone()),
+                new => self.timers.extend(new.as_ref().and_then(Record::named).map(|new| (change.key.clone(), new))),
+            }
+        }
         engine::learn(&mut self.model, &decision.changes);
-        if let Command::Settle(_) = command {
-            let left = self.world.find_waits(id).and_then(|waits| waits.due_at());
+        if let Command::Settle(settle) = command {
+            let left = self.world.find_waits(settle.execution_id).and_then(|waits| waits.due_at());
             assert!(left.is_none_or(|at| at > self.world.now), "{left:?} is still due");
         }
         assert_derived(&decision);
@@ -224,8 +249,7 @@ impl Walk {
     /// A repeat at once leaves the state of one application. Renewals and
     /// progress only write the same once more.
     fn assert_repeatable(&self, command: &Command, first: &Decision) {
-        // Only a numbered append may be repeated.
-        if first.changes.is_empty() || matches!(command, Command::AppendFrame(args) if args.sequence.is_none()) {
+        if first.changes.is_empty() || !is_repeatable(command, first) {
             return;
         }
         let repeat = self.world.decide(command);
@@ -248,9 +272,11 @@ impl Walk {
 
     /// Whatever state the walk left, capable workers bring it to its end.
     fn finish_everything(&mut self) {
-        for _ in 0..20 {
+        for _ in 0..40 {
+            while self.fire() {}
             let open: Vec<_> = self.open().iter().map(|execution| execution.id).collect();
-            if open.is_empty() {
+            if open.is_empty() && self.timers.is_empty() {
+                self.world.records.values().filter_map(Record::as_execution).for_each(|one| self.world.audit(one.id));
                 return self.ledger.check_ends(&self.world);
             }
             for id in open {
@@ -278,6 +304,23 @@ impl Walk {
     }
 }
 
+/// Returns false for a command that counts anew each time, and for a timer, which may have set itself again.
+fn is_repeatable(command: &Command, first: &Decision) -> bool {
+    let is_absorbed = matches!(
+        first.outcome,
+        Ok(Reply::CreateExecution(CreateOutcome::Duplicate { .. })
+            | Reply::Admit(AdmitOutcome::Admitted(CreateOutcome::Duplicate { .. })))
+    );
+    match command {
+        Command::AppendFrame(args) => args.sequence.is_some(),
+        Command::SendMessage(args) => args.idempotency_key.is_some(),
+        Command::CreateExecution(args) => !(is_absorbed && args.changes_holder()),
+        Command::Admit(args) => !(is_absorbed && args.create().is_ok_and(CreateExecution::changes_holder)),
+        Command::RunDeferred(_) => false,
+        _ => true,
+    }
+}
+
 /// The fence a call proves itself by, where it needs one.
 fn fence_of(command: &Command) -> Option<(FenceTriple, CommandSource)> {
     let holder = CommandSource::LeaseHolder;
@@ -289,6 +332,7 @@ fn fence_of(command: &Command) -> Option<(FenceTriple, CommandSource)> {
         Command::Delay(args) => Some((args.fence, args.source.clone())),
         Command::WaitChildren(args) => Some((args.fence, args.source.clone())),
         Command::Suspend(args) => Some((args.fence, holder)),
+        Command::AppendSteps(args) => Some((args.write.fence.into(), holder)),
         Command::CreateWaitpoint(args) => Some((args.fence, holder)),
         Command::CancelExecution(args) if args.source.is_worker() => Some((args.fence, holder)),
         _ => None,

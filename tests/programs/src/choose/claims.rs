@@ -68,6 +68,10 @@ impl Chooser<'_> {
     }
 
     pub(super) fn poll(&mut self) -> Call {
+        Call::PollTasks(self.poll_args())
+    }
+
+    pub(super) fn poll_args(&mut self) -> PollTasks {
         let (worker_id, worker_instance_id, capabilities) = self.worker();
         let one_queue = self.profile.batches == Batches::OneQueue && self.dice.one_in(2);
         let several = one_queue || self.profile.batches == Batches::Any;
@@ -77,7 +81,7 @@ impl Chooser<'_> {
             LANES[..2].iter().copied().map(LaneId::new).collect()
         };
         let capabilities = if one_queue { CapabilitySet::EMPTY } else { capabilities };
-        Call::PollTasks(PollTasks {
+        PollTasks {
             lanes,
             worker_id,
             worker_instance_id,
@@ -86,7 +90,7 @@ impl Chooser<'_> {
             lease_ttl_ms: self.ttl_ms(),
             max_wait: self.wait(),
             request_id: self.request_id(),
-        })
+        }
     }
 
     /// Chooses the user of a grant, most likely its worker.

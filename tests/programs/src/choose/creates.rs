@@ -5,7 +5,7 @@ use crate::arguments;
 use crate::call::Call;
 use bytes::Bytes;
 use leasehold_contract::CreateExecution;
-use leasehold_core::ids::Namespace;
+use leasehold_core::ids::{ExecutionId, Namespace};
 use std::collections::BTreeMap;
 
 /// Policies beyond those of [`arguments::create`]; the last ones are refused.
@@ -24,12 +24,26 @@ const POLICIES: &[&str] = &[
 /// A policy under which an idempotency key soon becomes free.
 const BRIEF: &str = r#"{"timeout_policy":{"execution_deadline_ms":5000},"dedup_window_ms":400}"#;
 
+/// Policies under which a create changes the holder of its idempotency key.
+const MODES: &[&str] = &[
+    r#"{"on_duplicate":"replace"}"#,
+    r#"{"on_duplicate":"debounce"}"#,
+    r#"{"on_duplicate":"debounce","debounce_max_ms":1500}"#,
+];
+
 const TAG_KEYS: &[&str] = &["team.name", "team.name_2", "a.b.c", "z9.x", "Not A Key", "team"];
 
 impl Chooser<'_> {
-    /// One create, at times under an id that exists.
+    /// One create, at times under an id that exists, or one that replaces or debounces.
     pub(super) fn create(&mut self) -> Call {
-        let args = self.creation();
+        let (dice, mut args) = (self.dice, self.creation());
+        if dice.one_in(6) {
+            let id = ExecutionId::from_parts(0, dice.ordered_uuid(self.now.0));
+            self.model.lanes.insert(id, args.lane_id.clone());
+            (args.execution_id, args.namespace) = (id, Namespace::new("sim"));
+            (args.idempotency_key, args.policy_json) = (Some("changing".into()), Some(dice.pick(MODES).into()));
+            args.execution_kind = if dice.one_in(8) { "other" } else { "work" }.into();
+        }
         Call::CreateExecution(args)
     }
 

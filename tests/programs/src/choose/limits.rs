@@ -21,7 +21,8 @@ impl Chooser<'_> {
         let (mut calls, mut ends) = (vec![self.limit_call(uuid, spender, dice.below(2))], Vec::new());
         for _ in 0..attached {
             let mut args = arguments::create(dice, self.now, &self.profile.partitions);
-            let policy = format!(r#"{{"budget_ids":["{uuid}"],"quota_policy_id":"{uuid}","max_replay_count":0}}"#);
+            let key = dice.pick(&["", r#","quota_key":"a""#, r#","quota_key":"ä b""#]);
+            let policy = format!(r#"{{"budget_ids":["{uuid}"],"quota_policy_id":"{uuid}","max_replay_count":0{key}}}"#);
             (args.policy_json, args.idempotency_key, args.lane_id) =
                 (Some(policy.into()), None, LaneId::new("limited"));
             spender = args.execution_id;

@@ -12,6 +12,8 @@ mod limits;
 mod looking;
 mod operator;
 mod outside;
+mod schedules;
+mod steps;
 mod streams;
 mod waits;
 mod workers;
@@ -41,7 +43,7 @@ pub enum Batches {
     Never,
     /// Those that name one queue. Tasks of two queues come in two commits, and the first ends the wait.
     OneQueue,
-    /// All.
+    /// All. Such a program also admits timers that race with each other.
     Any,
 }
 
@@ -96,7 +98,13 @@ impl Chooser<'_> {
         {
             return calls;
         }
-        let Profile { waits, flows, reads, population, .. } = self.profile;
+        let Profile { waits, flows, reads, .. } = self.profile;
+        match self.dice.below(100) {
+            0..=6 => return self.journaling(),
+            7 if self.has_room() => return self.tree(),
+            8 if self.has_room() => return self.scheduling(),
+            _ => {}
+        }
         match self.dice.below(100) {
             roll if roll < waits => return self.waiting(),
             roll if roll < waits + flows => return self.flowing(),
@@ -105,14 +113,17 @@ impl Chooser<'_> {
             _ => {}
         }
         let holders = !self.model.held.is_empty() || self.dice.one_in(4);
-        let room = || self.model.states.values().filter(|state| **state != State::Ended).count() < population;
         match self.dice.below(if holders { 100 } else { 64 }) {
-            0..=11 if room() => vec![self.create()],
-            12 | 13 if room() => vec![self.create_many()],
+            0..=11 if self.has_room() => vec![self.create()],
+            12 | 13 if self.has_room() => vec![self.create_many()],
             0..=44 => self.claiming(),
             45..=63 => vec![self.outside()],
             _ => vec![self.holding()],
         }
+    }
+
+    fn has_room(&self) -> bool {
+        self.model.states.values().filter(|state| **state != State::Ended).count() < self.profile.population
     }
 
     /// Chooses an execution, most likely one in this state.

@@ -2,6 +2,7 @@
 
 mod broken;
 mod flows;
+mod steps;
 mod waits;
 mod workbench;
 
@@ -40,7 +41,9 @@ fn every_rule_is_broken_by_some_test() {
     // to show its token. The rule of bulk jobs has its test beside it.
     let elsewhere = [Rule::Bulk, Rule::PageOrder, Rule::EventOrder, Rule::Secrecy];
     let tested = |rule: &&Rule| {
-        [broken::BROKEN, flows::BROKEN, waits::BROKEN, &elsewhere].iter().any(|rules| rules.contains(rule))
+        [broken::BROKEN, flows::BROKEN, steps::BROKEN, waits::BROKEN, &elsewhere]
+            .iter()
+            .any(|rules| rules.contains(rule))
     };
     assert_eq!(Rule::ALL.iter().find(|rule| !tested(rule)), None);
 }

@@ -5,7 +5,7 @@ use super::flows::ToldEdge;
 use super::waits::ToldSignal;
 use leasehold_contract::{
     CancelFlowOutcome, CancelHeaderOutcome, CloseWaitpointOutcome, EngineError, EngineResult, FailOutcome, FenceTriple,
-    FlowSpec, SignalOutcome, SuspendArgs, SuspendOutcome,
+    FlowSpec, SignalOutcome, SuspendArgs, SuspendOutcome, WriteOutcome,
 };
 use leasehold_core::error::{ContentionKind, ErrorClass, ValidationKind};
 use leasehold_core::handle::BackendTag;
@@ -42,6 +42,7 @@ impl Oracle {
                 self.of_executions(call, reply);
                 self.of_waits(call, reply);
                 self.streams.answered(call, reply)?;
+                self.journals.answered(call, reply);
                 self.of_flows(call, reply);
                 Ok(())
             }
@@ -96,6 +97,10 @@ impl Oracle {
             (Call::Cancel(held, _), _) => _ = self.cancelled.insert(held.lease.execution_id),
             (Call::CancelExecution(args), _) => _ = self.cancelled.insert(args.execution_id),
             (Call::ReplayExecution(args), _) => *self.replayed.entry(args.execution_id).or_default() += 1,
+            (Call::ReplaySteps(args), _) => *self.replayed.entry(args.execution_id).or_default() += 1,
+            (Call::WriteSteps(args), Reply::WriteSteps(written)) if written.outcome == WriteOutcome::Parked => {
+                self.release(args.fence.into(), "parked");
+            }
             _ => {}
         }
     }

@@ -1,19 +1,21 @@
 //! Stands in for the engine: turns calls into commands, fires timers, and shows the records to the generator.
 
 use leasehold_core::capability::CapabilitySet;
+use leasehold_core::command::schedules::{BackfillRuns, ChangeSchedule, ScheduleChange, StoreSchedule, TriggerRun};
 use leasehold_core::command::{
-    Admit, CancelExecution, Claim, Command, CompleteExecution, CreateWaitpoint, Delay, ExpireSuspension, FailExecution,
-    Operation, RenewLease, Settle, StoreRenewal, UpdateProgress, WaitChildren,
+    Admit, AppendSteps, CancelExecution, Claim, Command, CompleteExecution, CreateWaitpoint, Delay, ExpireSuspension,
+    FailExecution, Operation, RenewLease, Settle, StoreRenewal, UpdateProgress, WaitChildren,
 };
 use leasehold_core::decision::ChangeSet;
 use leasehold_core::handle::{BackendTag, Handle, HandleKind, HandlePayload};
-use leasehold_core::ids::{ExecutionId, WorkerId, WorkerInstanceId};
+use leasehold_core::ids::{ExecutionId, Namespace, WorkerId, WorkerInstanceId};
 use leasehold_core::inbox;
 use leasehold_core::record::{Execution, Holder, Record, WaitRecord, WaitpointState};
+use leasehold_core::schedule::{Address, Conduct, Definition, Target, Timing};
 use leasehold_core::state::AttemptState;
 use leasehold_programs::{Call, Chooser, Dice, Held, KnownWaitpoint, Model, State, ending};
 
-/// Returns the command of a call, if the call is a write on one execution.
+/// Returns the command of a call, if the call is a write on one execution or one schedule.
 pub fn command(call: Call, draw: &Chooser<'_>) -> Option<Command> {
     let dice = draw.dice;
     if let Some(held) = call.held().cloned() {
@@ -31,14 +33,50 @@ pub fn command(call: Call, draw: &Chooser<'_>) -> Option<Command> {
         Call::Claim(_, offered, by) => {
             claim(dice, head(), (by.worker_id, by.worker_instance_id, offered), by.lease_ttl_ms.into())
         }
-        Call::PollTasks(by) => {
+        Call::PollTasks(by) | Call::PollAssignments(by) => {
             claim(dice, head(), (by.worker_id, by.worker_instance_id, by.capabilities), by.lease_ttl_ms)
         }
         Call::SuspendByTriple(id, fence, args) => args.into_command(id, fence, None).into_command(),
         Call::ExpireSuspension(execution_id) => {
             ExpireSuspension { execution_id, timeout_signal_id: dice.uuid().into() }.into_command()
         }
-        call => call.command()?,
+        Call::WriteSteps(write) => {
+            let child_ids = (0..write.spawns()).map(|_| dice.uuid()).collect();
+            AppendSteps::new(write, child_ids).into_command()
+        }
+        Call::SendMessage(args) => args.into_command(),
+        Call::ReplaySteps(args) => args.into_command(),
+        call => call.command().or_else(|| of_schedule(call, dice))?,
+    })
+}
+
+/// Returns the command of a call that changes one schedule.
+fn of_schedule(call: Call, dice: &Dice) -> Option<Command> {
+    let address = |name| Address::new(1, Namespace::new("default"), name);
+    let change = |name, change| ChangeSchedule { address: address(name), change }.into_command();
+    Some(match call {
+        Call::PutSchedule(args) => {
+            let [starts_at, ends_at] = [args.starts_at, args.ends_at].map(|at| at.map(|at| at.0));
+            let timing = Timing { every_ms: args.every_ms, starts_at, ends_at, ..Timing::default() };
+            let (overlap, catch_up, jitter_ms) = (args.overlap, args.catch_up, args.jitter_ms);
+            let conduct = Conduct { overlap, catch_up, catch_up_window_ms: args.catch_up_window_ms, jitter_ms };
+            let target = args.execution.map(Target::Execution).or(args.flow.map(Target::Flow))?;
+            let definition = Definition::new(&timing, conduct, &target).ok()?;
+            StoreSchedule { address: address(args.name), definition, salt: dice.uuid(), set_number: None }
+                .into_command()
+        }
+        Call::PauseSchedule(args) => change(args.name, ScheduleChange::Pause),
+        Call::ResumeSchedule(args) => change(args.name, ScheduleChange::Resume),
+        Call::DeleteSchedule(args) => change(args.name, ScheduleChange::Delete),
+        Call::TriggerSchedule(args) => {
+            let key = args.idempotency_key.unwrap_or_else(|| dice.uuid().to_string());
+            TriggerRun { address: address(args.name), key, minted_at: None }.into_command()
+        }
+        Call::BackfillSchedule(args) => {
+            let (from_at, until_at) = (args.from_at.0, args.until_at.0);
+            BackfillRuns { address: address(args.name), from_at, until_at, again: false, limit: 16 }.into_command()
+        }
+        _ => return None,
     })
 }
 
@@ -114,10 +152,13 @@ pub fn timer(draw: &Chooser<'_>, execution: &Execution) -> Command {
 pub fn learn(model: &mut Model, set: &ChangeSet) {
     for record in set.changes.iter().filter_map(|change| change.new.as_ref()) {
         match record {
-            Record::Execution(execution) => match state(execution) {
-                State::Leased => model.hold(held(execution)),
-                state => model.set(execution.id, state),
-            },
+            Record::Execution(execution) => {
+                model.journals.extend(execution.journal().unwrap().map(|journal| (execution.id, journal.length)));
+                match state(execution) {
+                    State::Leased => model.hold(held(execution)),
+                    state => model.set(execution.id, state),
+                }
+            }
             Record::Wait(WaitRecord::Waitpoint(waitpoint)) if waitpoint.is_open() => model.waitpoint(KnownWaitpoint {
                 execution_id: waitpoint.execution_id,
                 waitpoint_id: waitpoint.waitpoint_id,

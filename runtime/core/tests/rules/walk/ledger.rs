@@ -105,6 +105,9 @@ impl Ledger {
             }
             _ => return,
         };
+        if args.changes_holder() {
+            return;
+        }
         let Some(key) = args.idempotency_key.as_ref().filter(|key| !key.is_empty()) else { return };
         let key = format!("{}/{key}", args.namespace);
         let known =
