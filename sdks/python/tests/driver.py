@@ -11,6 +11,7 @@ import itertools
 import json
 import logging
 import os
+import re
 import sys
 import threading
 from concurrent.futures import Future, ThreadPoolExecutor, wait
@@ -57,6 +58,11 @@ def native(coroutine):
     raise AssertionError("a blocking call has suspended")
 
 
+def braced(id):
+    """Returns the spelling of an id that the runner uses."""
+    return re.sub(r"^fp(\d+)-", r"{fp:\1}:", id)
+
+
 def span(ms):
     return None if ms is None else timedelta(milliseconds=ms)
 
@@ -80,7 +86,7 @@ class Interpreter:
         number, answer = next(numbers), Future()
         answer.set_running_or_notify_cancel()
         answers[number] = answer
-        say({"ask": number, "worker": self.worker, "execution": self.ctx.id, **question})
+        say({"ask": number, "worker": self.worker, "execution": braced(self.ctx.id), **question})
         if IS_ASYNC:
             return await asyncio.wrap_future(answer)
         while watches and not wait([answer], 0.01).done:
@@ -295,7 +301,7 @@ def client_of(url):
 
 async def submit(client, given):
     kind, payload, options = submission(given)
-    return (await done(client.submit(kind, payload, **options))).id
+    return braced((await done(client.submit(kind, payload, **options))).id)
 
 
 async def serve(call):
@@ -343,7 +349,7 @@ async def serve(call):
                 kind, payload, options = submission(member)
                 links = {name: member[name] for name in ("after", "takes", "quorum") if name in member}
                 flow.add(member["name"], kind, payload, **links, **options)
-            return (await done(flow.submit())).ids
+            return {name: braced(id) for name, id in (await done(flow.submit())).ids.items()}
         case "put_schedule":
             await done(client.put_schedule(schedule(call["schedule"])))
         case "pause_schedule" | "resume_schedule" | "trigger_schedule" | "delete_schedule" as name:

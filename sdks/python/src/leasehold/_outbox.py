@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import threading
 from collections import deque
-from contextlib import suppress
 from dataclasses import dataclass
 
 from ._io import Event
@@ -21,8 +20,6 @@ class Create:
     body: Json
     size: int
     answer: Json | Exception | None = None
-    turn: Event | None = None
-    """Set when the create has its answer, or when its caller must send the next request."""
 
 
 class Outbox:
@@ -33,6 +30,8 @@ class Outbox:
         self._lock = threading.Lock()
         self._queue: deque[Create] = deque()
         self._is_sending = False
+        self._waiting: dict[Create, Event] = {}
+        """Each event is set when its create has an answer, or when its caller must send the next request."""
 
     async def send(self, creates: list[Create]) -> list[Json]:
         """Returns the answers in order, or raises the first error once all are sent."""
@@ -43,15 +42,15 @@ class Outbox:
             await io.sleep(0)
             for create in creates:
                 while create.answer is None:
-                    if batch := self._take(create):
-                        await io.shield(self._send(batch))
-                    elif create.turn:
-                        await create.turn.wait()
+                    if not isinstance(work := self._take(create), list):
+                        await work.wait()
+                    elif work:
+                        await io.shield(self._send(work))
         except BaseException:
             with self._lock:
-                for create in creates:
-                    with suppress(ValueError):
-                        self._queue.remove(create)
+                own = set(creates)
+                self._queue = deque(create for create in self._queue if create not in own)
+                self._waiting = {create: turn for create, turn in self._waiting.items() if create not in own}
             self._pass_turn()
             raise
         answers = []
@@ -61,16 +60,16 @@ class Outbox:
             answers.append(create.answer)
         return answers
 
-    def _take(self, own: Create) -> list[Create]:
-        """Returns the next request, or nothing if `own` has to wait for its turn."""
-        batch: list[Create] = []
+    def _take(self, own: Create) -> list[Create] | Event:
+        """Returns the next request, or the event for which `own` has to wait."""
+        batch, size = list[Create](), 0
         with self._lock:
-            own.turn = self._transport.io().event() if self._is_sending and own.answer is None else None
-            size = 0
-            while not self._is_sending and self._queue and len(batch) < CREATES_MAX and size < BYTES_MAX:
+            if self._is_sending:
+                return self._waiting.setdefault(own, self._transport.io().event()) if own.answer is None else []
+            while self._queue and len(batch) < CREATES_MAX and size < BYTES_MAX:
                 batch.append(self._queue.popleft())
                 size += batch[-1].size
-            self._is_sending |= bool(batch)
+            self._is_sending = bool(batch)
         return batch
 
     async def _send(self, batch: list[Create]) -> None:
@@ -81,14 +80,14 @@ class Outbox:
                 self._is_sending = False
                 for create in batch:
                     create.answer = create.answer or OutcomeUnknown("the submit was interrupted")
-                    if create.turn:
-                        create.turn.set()
+                    if turn := self._waiting.pop(create, None):
+                        turn.set()
             self._pass_turn()
 
     def _pass_turn(self) -> None:
         with self._lock:
-            if turn := next((create.turn for create in self._queue if create.turn), None):
-                turn.set()
+            if self._waiting:
+                self._waiting.pop(next(iter(self._waiting))).set()
 
     async def _answer(self, batch: list[Create]) -> None:
         items: list[Json] = [{}] * len(batch)

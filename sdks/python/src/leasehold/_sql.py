@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import functools
 import inspect
-from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack, asynccontextmanager
+from collections.abc import AsyncIterator, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from typing import Any
 
 LIBRARIES = ("psycopg", "psycopg_pool", "asyncpg", "sqlalchemy", "django", "sqlite3")
@@ -105,15 +105,24 @@ async def transaction(database: Any) -> AsyncIterator[Sql]:
         yield sql
 
 
+@contextmanager
+def _immediate(connection: Any) -> Iterator[None]:
+    connection.execute("BEGIN IMMEDIATE")
+    try:
+        yield
+        connection.execute("COMMIT")
+    finally:
+        if connection.in_transaction:
+            connection.execute("ROLLBACK")
+
+
 async def _begin(stack: AsyncExitStack, sql: Sql) -> None:
     handle, is_open = sql.handle, "the connection is in a transaction already; give transact a pool or an idle one"
     match _library(handle):
         case "sqlite3":
             if handle.in_transaction:
                 raise TypeError(is_open)
-            handle.execute("BEGIN IMMEDIATE")
-            stack.callback(lambda: handle.in_transaction and handle.execute("ROLLBACK"))
-            stack.push(lambda kind, *_: None if kind else handle.execute("COMMIT") and None)
+            stack.enter_context(_immediate(handle))
         case "django":
             from django.db.transaction import atomic
 

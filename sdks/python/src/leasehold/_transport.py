@@ -23,10 +23,13 @@ DEADLINE = 30
 """The seconds that one address has to answer."""
 
 PATIENCE = 10
-"""The seconds for which a call goes on while partitions move, or a stream is interrupted."""
+"""The seconds for which a call goes on while partitions move."""
 
 BREAKS_MAX = 4
 """The rounds over all addresses that a call makes while connections break."""
+
+OUTAGE_MAX = 90
+"""The seconds for which a wait or a stream outlasts a server that has answered before."""
 
 WAIT_MAX = 25
 """The seconds of one request that waits. Proxies end longer ones."""
@@ -163,8 +166,8 @@ class Transport:
             raise _refusal(servers, url, status, data)
         try:
             answer = None if status == 204 else read(data)
-        except ValueError:
-            raise _foreign(url, status) from None
+        except ValueError as error:
+            raise Unanswered(error, was_sent=True) if servers.is_proven else _foreign(url, status) from None
         servers.is_proven = True
         return answer
 
@@ -187,35 +190,34 @@ class Transport:
         return refusal
 
     async def events(self, operation: str, arguments: Json) -> AsyncGenerator[Json]:
-        """Yields server-sent events without end. After an interruption it goes on from the last `cursor`."""
+        """Yields server-sent events. After an interruption it goes on from the last `cursor`."""
         servers, heard = self.servers(), time.monotonic()
         while True:
             url = servers.urls[servers.preferred]
             method, path, _ = _request(operation, arguments)
             try:
                 async with self.io().request(method, url + path, servers.headers, None, 2 * DEADLINE) as response:
+                    if response.status == 204:
+                        return
                     if response.status != 200:
                         raise _refusal(servers, url, response.status, await response.read())
-                    servers.is_proven, line = True, bytearray()
+                    rest = b""
                     while chunk := await response.read_some():
-                        *ends, rest = chunk.split(b"\n")
-                        for end in ends:
-                            line += end
+                        *lines, rest = (rest + chunk).split(b"\n")
+                        for line in lines:
                             if line.startswith(b"data:"):
-                                event = json.loads(line[5:])
-                                if "cursor" not in event:
+                                if "cursor" not in (event := json.loads(line[5:])):
                                     raise Refused(503 if event.get("retryable") else 409, event)
                                 arguments = {**arguments, "cursor": event["cursor"]}
                                 yield event
-                            line.clear()
-                        line += rest
-                        heard = time.monotonic()
+                            if line.startswith((b"data:", b":")):  # A colon opens a sign of life.
+                                servers.is_proven, heard = True, time.monotonic()
                 raise Unanswered(EOFError("the stream has ended early"), was_sent=True)
             except (Unanswered, Refused) as cause:
                 if isinstance(cause, Refused) and not is_outage(cause):
                     raise await self._explained(operation, url, cause) from None
                 servers.preferred = (servers.preferred + 1) % len(servers.urls)
-                if time.monotonic() > heard + 3 * DEADLINE or not (servers.is_proven or servers.preferred):
+                if time.monotonic() > heard + (OUTAGE_MAX if servers.is_proven else 1):
                     raise _unanswered(operation, url, cause, is_write=False) from None
             await self.io().sleep(0.1)
 

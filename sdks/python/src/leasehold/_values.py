@@ -108,6 +108,8 @@ def encode(value: Any, declared: Any = Any) -> Encoded:
         else:
             adapter = _adapter(declared)
             data = adapter.dump_json(adapter.validate_python(value), by_alias=True, round_trip=True)
+            if b"null" in data:  # Pydantic writes NaN so, and cannot read that back.
+                adapter.validate_json(data)
         if b"NaN" in data or b"Infinity" in data:
             pydantic_core.from_json(data, allow_inf_nan=False)
     except (ValueError, pydantic_core.PydanticSerializationError) as error:

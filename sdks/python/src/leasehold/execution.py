@@ -15,7 +15,7 @@ from uuid import uuid4
 
 from ._blocking import blocking
 from ._io import drive
-from ._transport import DEADLINE, PATIENCE, WAIT_MAX, is_outage
+from ._transport import DEADLINE, OUTAGE_MAX, PATIENCE, WAIT_MAX, is_outage
 from ._values import Duration, Json, Misfit, decode, encode, ms, present
 from .errors import ExecutionFailed, LeaseholdError, Refused, StillRunning
 from .flow import Member
@@ -28,8 +28,6 @@ T = TypeVar("T")
 
 ENDS = ("completed", "failed", "cancelled", "expired", "skipped")
 
-OUTAGE_MAX = 90
-"""The seconds for which a wait outlasts a server that has answered before."""
 
 
 @dataclass(frozen=True)

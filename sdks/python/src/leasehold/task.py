@@ -141,7 +141,7 @@ class Request:
         task = as_task(task)
         merged = {**task.options, **check_options(options, known)}
         if "tags" in task.options:
-            merged["tags"] = {**task.options["tags"], **merged["tags"]}
+            merged["tags"] = {**task.options["tags"], **(merged["tags"] or {})}
         try:
             return cls(task, encode(payload, task.input), present(**merged))
         except Misfit as error:

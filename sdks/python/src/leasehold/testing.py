@@ -78,8 +78,9 @@ class Engine:
 
     def start(self, worker: Worker, *, rerun: bool = False) -> None:
         """Runs a copy of the worker in a thread. With `rerun`, each step is followed by a new run of its handler."""
-        worker = copy.copy(worker)
+        lanes, worker = worker.lanes, copy.copy(worker)
         worker._handlers = {**worker._handlers, **self._stubs}
+        worker._lanes = sorted({*lanes, *worker.lanes})
         ready: Future[Service] = Future()
 
         async def serve() -> None:
@@ -118,13 +119,16 @@ class Engine:
         await self._skip(client, {"until": id}, min(end, time.monotonic() + self._timeout))
 
     async def _skip(self, client: AsyncClient, goal: Json, end: float) -> Json:
+        was_stuck = False
         while True:
             lanes = sorted({lane for worker, _, _ in self._running for lane in worker.lanes})
             answer: Json = await client._transport.call("advance_clock", {**goal, "lanes": lanes, "wait_ms": 250})
             self._raise_faults()
             if answer["outcome"] in ("reached", "ended"):
                 return answer
-            if answer["outcome"] != "busy" or time.monotonic() >= end:
+            if answer["outcome"] == "stuck" and not was_stuck:
+                was_stuck = True  # The server may have read its inbox only just now.
+            elif answer["outcome"] != "busy" or time.monotonic() >= end:
                 ids = [goal["until"]] if "until" in goal else [lease["execution_id"] for lease in answer["leases"]]
                 causes = [f"{id}: {(await client.execution(id).explain())['summary']}" for id in ids[:10]]
                 raise StillRunning("\n".join([answer["message"], *causes]))

@@ -77,7 +77,9 @@ class Handler:
             raise Undecodable(reason, category="extractor_payload_decode") from None
         steps, ctx = Steps(run) if run else None, Context(lease)
         if not self.is_async:
-            return await self._in_thread(payload, steps and SyncSteps(steps), SyncContext(ctx), run, middleware)
+            return await self._in_thread(
+                payload, SyncSteps(steps) if steps else None, SyncContext(ctx), run, middleware
+            )
         positional, named = self._arguments(payload, steps, ctx)
         if not middleware:
             return await self.function(*positional, **named)

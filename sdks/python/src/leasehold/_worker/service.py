@@ -67,6 +67,7 @@ class Service:
     async def run(self, on_start: Callable[[], object]) -> None:
         """Works until it is stopped or cancelled. Raises the error that no repeat can mend."""
         worker = self._worker
+        self._transport.io()  # Imports aiohttp, which must not count as a blocked loop.
         self._keeper = Keeper(self._transport.servers(), worker._lease_ms / 1000, worker._blocked_max, self._log)
         chores = [self._chore(self._tick())]
         try:

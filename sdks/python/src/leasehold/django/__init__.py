@@ -7,7 +7,7 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager, asyn
 
 import django
 from asgiref.sync import sync_to_async
-from django.apps import apps
+from django.apps import apps as registry
 from django.db import close_old_connections, reset_queries
 
 from .. import _cli
@@ -46,7 +46,7 @@ async def _in_djangos_thread() -> AsyncIterator[None]:
 
 
 def _load(target: str) -> Worker:
-    if not apps.ready:  # A spawned process starts without Django.
+    if not registry.ready:  # A spawned process starts without Django.
         django.setup()
     worker = _cli.load(target)
     if fresh_connections not in worker._middleware:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
+from types import UnionType
 from typing import Any, Generic, NoReturn, TypeVar, Unpack, overload
 
 from .._values import Encoded, Misfit, When, decode
@@ -79,7 +80,7 @@ class Steps:
     ) -> T: ...
     @overload
     async def run(
-        self, name: Name, body: Callable[[Step], object], *, returns: Any = ..., **options: Unpack[StepOptions]
+        self, name: Name, body: Callable[[Step], object], *, returns: UnionType | None = ..., **options: Unpack[StepOptions]
     ) -> Any: ...
     async def run(
         self, name: Name, body: Callable[[Step], object], *, returns: Any = Any, **options: Unpack[StepOptions]
@@ -112,7 +113,7 @@ class Steps:
         database: Any,
         body: Callable[[Any], object],
         *,
-        returns: Any = ...,
+        returns: UnionType | None = ...,
         **options: Unpack[StepOptions],
     ) -> Any: ...
     async def transact(

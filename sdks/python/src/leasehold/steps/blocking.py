@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Mapping
+from types import UnionType
 from typing import Any, Generic, NoReturn, TypeVar, Unpack, overload
 
 from .._blocking import blocking
@@ -86,7 +87,7 @@ class SyncSteps(_OnLoop):
     def run(self, name: Name, body: Callable[[Step], T], *, returns: type[T], **options: Unpack[StepOptions]) -> T: ...
     @overload
     def run(
-        self, name: Name, body: Callable[[Step], object], *, returns: Any = ..., **options: Unpack[StepOptions]
+        self, name: Name, body: Callable[[Step], object], *, returns: UnionType | None = ..., **options: Unpack[StepOptions]
     ) -> Any: ...
     def run(self, name: Name, body: Callable[[Step], object], **options: Any) -> Any:
         return self._await(self._async.run(name, body, **options))
@@ -102,7 +103,7 @@ class SyncSteps(_OnLoop):
         database: Any,
         body: Callable[[Any], object],
         *,
-        returns: Any = ...,
+        returns: UnionType | None = ...,
         **options: Unpack[StepOptions],
     ) -> Any: ...
     def transact(self, name: Name, database: Any, body: Callable[[Any], object], **options: Any) -> Any:

@@ -42,12 +42,12 @@ async def drive(run: Run, on_misuse: Callable[[str], object] | None) -> Ending:
             ending = await driver.write([entry], None, may_park=True) or GIVE_BACK
         if isinstance(ending, Parked):
             lease.interrupt("parked")
+        elif ending is GIVE_BACK:
+            lease.interrupt("shutdown" if run.is_stopping() else "lease_lost")
         return ending
     except (LeaseLost, LeaseholdError) as error:
-        if not lease.is_lost:
-            lease.log.warning("%s is given back, because its journal cannot be reached: %s", lease.id, error)
         lease.interrupt("lease_lost")
-        return GIVE_BACK
+        return GIVE_BACK if lease.is_lost else later(lease, f"its journal or stream cannot be written: {error}")
     finally:
         driver.drop_news()
         run.close()

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import Any, TypedDict
 
 from .. import _tracing
-from .._values import Duration, Encoded, Misfit, decode, encode, ms
+from .._values import Duration, Encoded, Misfit, decode, encode, ms, present
 from .._worker.outcome import GIVE_BACK, failed
 from ..errors import Permanent, Transient
 from ..task import Backoff, Child, categories, check_options, policy_of
@@ -27,11 +27,14 @@ class Step:
 
     name: str
     retry_count: int
-    _identity: str = field(repr=False)
+    _execution_id: str = field(repr=False)
+    _created_at: int = field(repr=False)
+    _generation: int = field(repr=False)
 
     def key(self) -> str:
         """Returns an idempotency key for outside services. All tries have the same, on every worker."""
-        return str(uuid.uuid5(uuid.UUID(int=0), f"{self._identity}\n{self.name}"))
+        text = f"{self._execution_id}\n{self._created_at}\n{self._generation}\n{self.name}"
+        return str(uuid.uuid5(uuid.UUID(int=0), text))
 
 
 class StepOptions(TypedDict, total=False):
@@ -70,8 +73,8 @@ class Tries:
 
     def __init__(self, run: Run, name: str, returns: Any, options: StepOptions) -> None:
         if options:
-            policy_of(check_options(options, StepOptions))
-        self._run, self._name, self._returns, self._options = run, name, returns, options
+            policy_of(check_options(options, StepOptions))  # Refuses a wrong value before the body runs.
+        self._run, self._name, self._returns, self._options = run, name, returns, present(**options)
         self._queued: tuple[int | None, Need] | None = None
         """The `seq` of the name's entry before the queued one, and the need until that changes."""
 
@@ -99,9 +102,8 @@ class Tries:
             raise other_kind(name, record)
         if record and not record.ended_by:
             return Need.one("error", name)
-        task = run.lease.task
-        identity = f"{task['execution_id']}\n{task['created_at']}\n{run.journal.generation(name)}"
-        return Step(name, record.errors if record else 0, identity)
+        task, errors = run.lease.task, record.errors if record else 0
+        return Step(name, errors, task["execution_id"], task["created_at"], run.journal.generation(name))
 
     async def _try(self, step: Step, body: Callable[[Step], Awaitable[Encoded]]) -> None:
         """Runs one try, and queues its `result` or its `error`."""

@@ -1,0 +1,73 @@
+"""Measures the SDK against the server at LEASEHOLD_URL, and prints one line of JSON.
+
+    python tests/bench.py drain|steps [COUNT] [asyncio|blocking]
+
+drain   COUNT tasks of 1 KiB are submitted first. The time runs from the worker's start to the last completion.
+steps   16 callers each submit a task of ten steps and wait for its result, COUNT in all.
+"""
+
+import asyncio
+import json
+import sys
+import time
+from uuid import uuid4
+
+from leasehold import AsyncClient, Task, Worker
+
+scenario = sys.argv[1]
+count = int(sys.argv[2]) if len(sys.argv) > 2 else {"drain": 20_000, "steps": 1000}[scenario]
+style = sys.argv[3] if len(sys.argv) > 3 else "asyncio"
+task, payload = Task(scenario, str, lane=f"bench-{uuid4().hex}"), "x" * 1022
+client, worker = AsyncClient(), Worker("bench", slots=256 if style == "asyncio" else 64)
+
+
+async def drain():
+    left, all_ran, loop = iter(range(count - 1, -1, -1)), asyncio.Event(), asyncio.get_running_loop()
+
+    def in_thread(_):
+        if not next(left):
+            loop.call_soon_threadsafe(all_ran.set)
+
+    async def on_loop(payload):
+        in_thread(payload)
+
+    worker.on(task)(on_loop if style == "asyncio" else in_thread)
+    await client.submit_many(task, [payload] * count)
+    began = time.perf_counter(), time.process_time()
+    async with worker.lifespan():
+        await all_ran.wait()
+        while (await client.call("search_executions", lane=task.options["lane"], state="active", limit=1))["items"]:
+            pass
+        report(began)
+
+
+async def steps():
+    async def on_loop(_, steps):
+        return sum([await steps.run(("step", n), lambda _, n=n: n) for n in range(10)])
+
+    def in_thread(_, steps):
+        return sum(steps.run(("step", n), lambda _, n=n: n) for n in range(10))
+
+    async def call(numbers):
+        for _ in numbers:
+            assert await (await client.submit(task, payload)).result() == 45
+
+    async def run(count):
+        numbers = iter(range(count))
+        await asyncio.gather(*[call(numbers) for _ in range(16)])
+
+    worker.on(task)(on_loop if style == "asyncio" else in_thread)
+    async with worker.lifespan():
+        await run(16)
+        began = time.perf_counter(), time.process_time()
+        await run(count)
+        report(began)
+
+
+def report(began):
+    seconds, processor = time.perf_counter() - began[0], time.process_time() - began[1]
+    figures = {"throughput_per_s": round(count / seconds, 1), "cpu_us_per_job": round(processor * 1e6 / count)}
+    print(json.dumps({"system": "leasehold-python", "scenario": scenario, "style": style, "n": count, **figures}))
+
+
+asyncio.run({"drain": drain, "steps": steps}[scenario]())

@@ -1,0 +1,101 @@
+import json
+import os
+import queue
+import subprocess
+import sys
+import threading
+from contextlib import ExitStack, contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from leasehold.testing import find_binary
+
+PATIENCE = 60
+
+
+class Program:
+    """A process whose lines of output a test waits for."""
+
+    def __init__(self, command, **options):
+        pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
+        self.process = subprocess.Popen(command, **pipes, **options)
+        self.seen, self._lines = [], queue.SimpleQueue()
+        threading.Thread(target=self._read, daemon=True).start()
+
+    def _read(self):
+        with self.process.stdout as lines:
+            for line in lines:
+                self.seen.append(line)
+                self._lines.put(line)
+        self._lines.put(None)
+
+    def line(self, part):
+        while line := self._lines.get(timeout=PATIENCE):
+            if part in line:
+                return line.strip()
+        raise AssertionError(f"no line has {part!r}:\n{''.join(self.seen)}")
+
+    def end(self):
+        """Waits until it and all its children have closed their output."""
+        while self._lines.get(timeout=PATIENCE):
+            pass
+        return self.process.wait(PATIENCE)
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
+
+
+@pytest.fixture
+def python(tmp_path):
+    """Starts Python in a folder that holds the given files."""
+    with ExitStack() as programs:
+
+        def start(*arguments, **files):
+            for name, text in files.items():
+                (tmp_path / f"{name}.py").write_text(text)
+            return programs.enter_context(Program([sys.executable, "-u", *arguments], cwd=tmp_path))
+
+        yield start
+
+
+@contextmanager
+def serve(folder, **settings):
+    """Runs `leasehold serve` on a free port, and yields its address."""
+    settings = {"http__listen": "127.0.0.1:0", "partitions__flow": "16", **settings}
+    environment = os.environ | {f"LEASEHOLD_{key.upper()}": value for key, value in settings.items()}
+    with Program([find_binary(), "serve", "--json"], cwd=folder, env=environment) as server:
+        yield json.loads(server.line('{"url"'))["url"]
+
+
+@pytest.fixture
+def mock_server():
+    """Serves `answer(path, body)`, which returns a status and a body."""
+    servers = []
+
+    def start(answer):
+        class Handler(BaseHTTPRequestHandler):
+            def do_GET(self):
+                body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+                status, content = answer(self.path, json.loads(body or "null"))
+                self.send_response(status)
+                self.end_headers()
+                self.wfile.write(content if isinstance(content, bytes) else json.dumps(content).encode())
+
+            do_POST = do_PUT = do_GET
+
+            def log_message(self, *_):
+                pass
+
+        servers.append(ThreadingHTTPServer(("127.0.0.1", 0), Handler))
+        threading.Thread(target=servers[-1].serve_forever, args=[0.01], daemon=True).start()
+        return f"http://127.0.0.1:{servers[-1].server_port}"
+
+    yield start
+    for server in servers:
+        server.shutdown()
+        server.server_close()

@@ -1,0 +1,184 @@
+import asyncio
+import socket
+from concurrent.futures import ThreadPoolExecutor
+from datetime import timedelta
+from uuid import uuid4
+
+import pytest
+from conftest import serve
+
+from leasehold import (
+    AsyncClient,
+    Client,
+    ExecutionFailed,
+    LeaseholdError,
+    OutcomeUnknown,
+    Refused,
+    Schedule,
+    StillRunning,
+    Task,
+    Unreachable,
+    Upstreams,
+    Worker,
+)
+from leasehold.testing import Engine
+
+double = Task("double", int, int)
+worker = Worker()
+worker.on(double)(lambda number: 2 * number)
+
+
+@worker.on("report")
+def report(upstreams: Upstreams):
+    return [upstreams.payload, upstreams.results, upstreams.missing]
+
+
+@worker.on("boom")
+async def boom():
+    raise KeyError("gone")
+
+
+def test_a_wrong_address_is_one_sentence(mock_server):
+    with socket.socket() as unused:
+        unused.bind(("127.0.0.1", 0))
+        url = f"http://127.0.0.1:{unused.getsockname()[1]}"
+        for submit in lambda: Client(url).submit("t"), lambda: asyncio.run(AsyncClient(url).submit("t")):
+            with pytest.raises(Unreachable, match=f"^no server answers at {url} .*LEASEHOLD_URL$") as raised:
+                submit()
+            assert raised.value.__cause__ is None
+    for status in 200, 404:
+        with pytest.raises(Refused, match="not as a Leasehold server; check LEASEHOLD_URL"):
+            Client(mock_server(lambda *_, status=status: (status, b"<html>"))).submit("t")
+    with pytest.raises(Unreachable, match="speaks TLS"):
+        Client(mock_server(lambda *_: (200, {})).replace("http", "https")).submit("t")
+
+
+def test_a_wrong_token_is_one_sentence_and_ends_a_worker(tmp_path):
+    with serve(tmp_path, http__token="0123456789abcdef0123", store__kind="memory") as url:
+        assert Client(url, token="0123456789abcdef0123\r\n").submit("t").id
+        with pytest.raises(Refused, match="refuses the token; set LEASEHOLD_TOKEN"):
+            Client(url, token="wrong").submit("t")
+        refused = Worker(url=url, token="wrong")
+        refused.on("t")(lambda: None)
+        with pytest.raises(SystemExit, match="refuses the token; set LEASEHOLD_TOKEN"):
+            refused.run()
+
+
+def test_an_older_server_is_one_sentence(mock_server):
+    def older(path, _):
+        if path == "/v1/capabilities":
+            return 200, {"identity": {"version": {"major": 0, "minor": 1, "patch": 0}}}
+        return 404, {"error": f"no route: {path}"}
+
+    with pytest.raises(Refused, match=r"has version 0\.1\.0, which is too old .* upgrade it to"):
+        Client(mock_server(older)).put_schedule(Schedule("s", "t", every=60))
+
+
+def test_a_missing_binary_is_one_sentence_and_nothing_is_downloaded(monkeypatch, tmp_path):
+    monkeypatch.setenv("LEASEHOLD_BINARY", str(tmp_path / "none"))
+    with pytest.raises(LeaseholdError, match=r"LEASEHOLD_BINARY is .*none, which is no program"):
+        Engine()
+    monkeypatch.delenv("LEASEHOLD_BINARY")
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr("sysconfig.get_path", lambda *_: str(tmp_path))
+    with pytest.raises(LeaseholdError, match=r"install the package leasehold for \w+.*LEASEHOLD_BINARY"):
+        Engine()
+
+
+def test_a_long_wait_is_made_of_short_calls_and_an_unsafe_call_is_not_repeated(mock_server):
+    paths = []
+
+    def slow(path, _):
+        paths.append(path.rpartition("/")[2])
+        return (502, b"") if "cancel" in path else (204, b"") if len(paths) < 3 else (200, {"public_state": "failed"})
+
+    run = Client(mock_server(slow)).execution("e")
+    assert run.wait(timedelta(hours=1)) == "failed"
+    with pytest.raises(OutcomeUnknown):
+        run.cancel()
+    assert paths == ["wait?timeout_ms=25000"] * 3 + ["cancel"]
+
+
+def test_concurrent_submits_share_requests(mock_server):
+    sizes = []
+
+    def created(_, body):
+        sizes.append(len(body["executions"]))
+        return 200, [{"Created": {"id": str(one["payload"])}} for one in body["executions"]]
+
+    async def submit(client):
+        return await asyncio.gather(*[client.submit("t", number) for number in range(600)])
+
+    assert [run.id for run in asyncio.run(submit(AsyncClient(mock_server(created))))] == list(map(str, range(600)))
+    assert sizes == [500, 100]
+
+
+def test_one_refused_submit_spoils_no_other(leasehold):
+    def submit(number):
+        try:
+            return leasehold.client.submit(double, number, policy={"retrys": 1} if number % 10 == 0 else {})
+        except Refused as refusal:
+            return refusal
+
+    leasehold.start(worker)
+    with ThreadPoolExecutor(16) as threads:
+        runs = list(threads.map(submit, range(60)))
+    assert [number for number, run in enumerate(runs) if isinstance(run, Refused)] == list(range(0, 60, 10))
+    assert (runs[59].result(), len(leasehold.client.call("search_executions", limit=100)["items"])) == (118, 54)
+
+
+def test_a_client_survives_a_fork_and_warns_inside_a_loop(leasehold, python):
+    forks = """
+import os, leasehold
+client = leasehold.Client()
+run = client.submit("t")
+child = os.fork()
+assert all(client.execution(id).status()["id"] == id for id in [client.submit("t").id for _ in range(20)])
+os._exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) if child else 0)
+"""
+    assert python("forks.py", forks=forks).end() == 0
+
+    async def blocks():
+        with pytest.warns(RuntimeWarning, match="use AsyncClient") as warned:
+            Client().submit("t")
+        assert warned[0].filename == __file__
+
+    asyncio.run(blocks())
+
+
+def test_failures_and_duplicates_are_told_apart(leasehold):
+    leasehold.start(worker)
+    client = leasehold.client
+    with pytest.raises(ExecutionFailed) as failed:
+        client.submit("boom", retries=2).result()
+    assert (failed.value.state, failed.value.category) == ("failed", "KeyError")
+    assert failed.value.reason.startswith(f"KeyError: 'gone'\n  File \"{__file__}\"")
+    first, second = (client.submit(double, 1, idempotency_key=7, lane="nobody") for _ in range(2))
+    assert (first.id, first.is_duplicate, second.is_duplicate) == (second.id, False, True)
+    with pytest.raises(StillRunning, match="worker"):
+        first.result()
+
+
+def test_flows_schedules_and_limits_work_on_asyncio(leasehold):
+    async def main(client):
+        flow = client.flow("f")
+        upstreams = [flow.add("a", double, 1), flow.add("b", "boom")]
+        either = flow.add("either", double, 5, any_of=[upstreams[0], flow.add("never", double, 1, lane="nobody")])
+        last = flow.add("last", "report", "own", after=upstreams, always=True, results=True)
+        run = await flow.submit()
+        assert await run.wait() == "failed"
+        assert (await run[either].result(), await run[last].result()) == (10, ["own", {"a": 2}, {"b": "failed"}])
+
+        assert (await client.put_schedule(Schedule("daily", flow, cron="@daily")))["outcome"] == "created"
+        assert (await client.call("describe_flow", flow_id=await client.trigger_schedule("daily")))["node_count"] == 5
+        with pytest.raises(LookupError, match="no schedule is named 'dayly'"):
+            await client.pause_schedule("dayly")
+
+        await client.create_quota(quota := uuid4(), rate=1, per=timedelta(hours=1))
+        began = (await client.call("server_time_ms"))["server_time_ms"]
+        runs = await client.submit_many(double, [1, 2, 3], quota=quota, quota_key="acme")
+        assert [await run.result() for run in runs] == [2, 4, 6]
+        assert (await client.call("server_time_ms"))["server_time_ms"] - began >= 7_200_000
+
+    leasehold.start(worker)
+    asyncio.run(main(leasehold.async_client))

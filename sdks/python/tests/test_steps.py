@@ -1,0 +1,219 @@
+"""What steps mean in Python. The scenarios in tests/sdks hold the rules of all languages."""
+
+import asyncio
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime, timedelta
+from decimal import Decimal
+
+import pytest
+from pydantic import BaseModel, Field
+
+from leasehold import ExecutionFailed, Interrupted, Permanent, StepFailed, Task, Wait, Worker
+
+
+def start(leasehold, handler, payload=None, **options):
+    worker = Worker()
+    worker.on("t")(handler)
+    leasehold.start(worker, **options)
+    return leasehold.client.submit("t", payload)
+
+
+def test_a_sleep_of_30_days_waits_for_no_real_time(leasehold):
+    async def handler(steps):
+        await steps.sleep("month", timedelta(days=30))
+        return "awake"
+
+    began, real = leasehold.now(), time.monotonic()
+    run = start(leasehold, handler)
+    leasehold.advance(timedelta(days=29))
+    assert run.status()["public_state"] == "delayed"
+    assert run.result() == "awake"
+    assert leasehold.now() - began >= timedelta(days=30)
+    assert time.monotonic() - real < 60
+
+
+class Hold(BaseModel):
+    at: datetime
+    amount: Decimal = Field(alias="Amount")
+
+
+def test_a_value_has_one_type_on_the_first_run_and_on_later_ones(leasehold):
+    hold, seen = Hold(at=datetime(2030, 1, 1, tzinfo=UTC), Amount=Decimal("1.10")), []
+
+    def handler(steps):
+        typed = steps.run("typed", lambda _: hold, returns=Hold)
+        seen.append(
+            [typed, steps.run("plain", lambda _: (hold.at, {1: 2})), steps.run("raw", lambda _: b"\xff", returns=bytes)]
+        )
+        for name, value in ("object", object()), ("nan", float("nan")), ("bytes", b"1"):
+            with pytest.raises(StepFailed) as failed:
+                steps.run(name, lambda _, value=value: value)
+            assert failed.value.category == "step_refused"
+        steps.sleep("park", 1)
+
+    start(leasehold, handler).result()
+    assert seen == [[hold, ["2030-01-01T00:00:00Z", {"1": 2}], b"\xff"]] * 2
+
+
+def test_a_payload_that_does_not_fit_fails_with_the_name_of_its_field(leasehold):
+    def handler(hold: Hold):
+        pass
+
+    with pytest.raises(ExecutionFailed, match="Amount: Field required") as failed:
+        start(leasehold, handler, {"at": "2030-01-01T00:00:00Z"}).result()
+    assert failed.value.category == "extractor_payload_decode"
+
+
+def test_parallel_steps_do_not_depend_on_their_order(leasehold):
+    bodies, names = [], ["a", "b", "c"]
+
+    async def handler(steps):
+        names.reverse()
+        async with asyncio.TaskGroup() as group:
+            tasks = {
+                name: group.create_task(steps.run(name, lambda step: bodies.append(step.name) or step.name))
+                for name in names
+            }
+        await steps.sleep("park", 1)
+        return {name: task.result() for name, task in tasks.items()}
+
+    assert start(leasehold, handler).result() == {"a": "a", "b": "b", "c": "c"}
+    assert sorted(bodies) == ["a", "b", "c"]
+
+
+@pytest.mark.parametrize("is_async", [True, False])
+def test_a_park_passes_except_exception_runs_finally_and_cannot_be_swallowed(leasehold, is_async):
+    seen, unwound = [], threading.Event()
+
+    async def on_loop(steps, ctx):
+        try:
+            await steps.sleep("park", 60)
+        except Exception:
+            seen.append("caught")
+        except asyncio.CancelledError:
+            with pytest.raises(asyncio.CancelledError):
+                await steps.run("late", seen.append)
+            seen.append(ctx.reason)
+            unwound.set()
+            return "swallowed"
+        return "slept"
+
+    def in_thread(steps, ctx):
+        try:
+            steps.sleep("park", 60)
+        except Exception:
+            seen.append("caught")
+        except Interrupted:
+            with pytest.raises(Interrupted):
+                steps.run("late", seen.append)
+            seen.append(ctx.reason)
+            unwound.set()
+            return "swallowed"
+        return "slept"
+
+    assert start(leasehold, on_loop if is_async else in_thread).result() == "slept"
+    assert unwound.wait(60)
+    assert seen == ["parked"]
+
+
+def test_a_failure_in_a_task_group_is_final_and_a_replay_repeats_only_that_step(leasehold):
+    tries = []
+
+    def body(step):
+        tries.append(step.name)
+        if tries == ["good", "bad"]:
+            raise Permanent("declined", category="card")
+
+    async def handler(steps):
+        async with asyncio.TaskGroup() as group:
+            for name in "good", "bad":
+                group.create_task(steps.run(name, body))
+
+    run = start(leasehold, handler)
+    with pytest.raises(ExecutionFailed, match='step "bad" failed: declined') as failed:
+        run.result()
+    run.replay()
+    assert (failed.value.category, run.result(), tries) == ("card", None, ["good", "bad", "bad"])
+
+
+def test_a_body_runs_in_the_thread_of_its_handler_and_rerun_repeats_only_the_code_between(leasehold):
+    outside, inside = [], []
+
+    def handler(steps):
+        outside.append(own := threading.get_ident())
+        for page in range(3):
+            steps.run(("page", page), lambda _: inside.append(threading.get_ident() == own))
+
+    start(leasehold, handler, rerun=True).result()
+    assert (len(outside), inside) == (4, [True] * 3)
+
+
+def test_misuse_fails_the_test_at_once_and_names_the_line(leasehold):
+    lines = []
+
+    async def twice(steps):
+        for _ in range(2):
+            lines.append(sys._getframe().f_lineno + 1)
+            await steps.run("page", lambda _: 1)
+
+    with pytest.raises(AssertionError, match="used twice") as raised:
+        start(leasehold, twice).result()
+    assert f"{__file__}:{lines[0]}" in str(raised.value)
+
+    def in_own_pool(steps):
+        with ThreadPoolExecutor() as threads:
+            threads.submit(steps.sleep, "nap", 1).result()
+
+    leasehold.stub("t", in_own_pool)
+    with pytest.raises(AssertionError, match=r"steps\.gather"):
+        leasehold.client.submit("t").result()
+
+
+def test_a_message_that_does_not_fit_fails_only_its_step(leasehold):
+    async def handler(steps):
+        with pytest.raises(StepFailed) as failed:
+            await steps.receive("first", "n", returns=int)
+        return failed.value.category, await steps.receive("second", "n", returns=int)
+
+    run = start(leasehold, handler)
+    run.send("n", "seven")
+    run.send("n", 7)
+    assert run.result() == ["message_decode", 7]
+
+
+@pytest.mark.parametrize("keys", [["a"], ["a", "b"]])
+def test_a_wait_tells_of_its_waitpoints_and_begins_anew_if_that_fails(leasehold, keys):
+    told = []
+
+    def tell(waitpoints):
+        told.append(waitpoints)
+        if len(told) == 1:
+            raise OSError("the mail server is down")
+
+    def handler(steps):
+        resumed = steps.wait("hook", Wait.some_of(len(keys), keys, tell=tell))
+        return [(signal.key, signal.value()) for signal in resumed.signals]
+
+    run = start(leasehold, handler)
+    while len(told) < 2:
+        leasehold.advance(5)
+    for waitpoint in told[1]:
+        leasehold.client.signal(waitpoint, "done", {"n": 1})
+    assert (run.result(), len(told)) == ([[key, {"n": 1}] for key in keys], 2)
+
+
+def test_many_children_wake_their_parent_once(leasehold):
+    square, runs = Task("square", int, int), []
+
+    async def handler(steps):
+        runs.append(1)
+        return sum(await steps.all([steps.spawn(("child", n), square, n) for n in range(200)]))
+
+    async def child(number):
+        return number * number
+
+    leasehold.stub(square, child)
+    assert (start(leasehold, handler).result(), len(runs)) == (sum(n * n for n in range(200)), 2)
