@@ -4,7 +4,7 @@
 
 mod archive;
 mod binary;
-mod conda;
+pub mod conda;
 mod contents;
 mod deb;
 mod image;
