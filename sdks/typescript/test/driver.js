@@ -8,6 +8,7 @@ const { bytes, child, Client, fairLanes, Permanent, schedule, StepFailed, task, 
 
 const KIND = "scenario";
 const ms = (milliseconds) => (milliseconds == null ? undefined : { milliseconds });
+const canonical = (id) => id.replace(/^fp(\d+)-/, "{fp:$1}:");
 const write = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
 const byName = (members) => Object.entries(members).sort(([a], [b]) => (a < b ? -1 : 1));
 
@@ -43,7 +44,7 @@ function retries({ max_retries, backoff, retryable_categories } = {}) {
 class Interpreter {
   constructor(worker, version, ctx) {
     Object.assign(this, { version, ctx });
-    this.ask = (question, signal) => ask({ worker, execution: ctx.id, ...question }, signal);
+    this.ask = (question, signal) => ask({ worker, execution: canonical(ctx.id), ...question }, signal);
   }
 
   async handle(steps, lines) {
@@ -184,7 +185,7 @@ function register(worker, { worker: name, version, handlers }) {
     return;
   }
   const plain = async (_lines, _steps, ctx) =>
-    void (await ask({ worker: name, execution: ctx.id, effect: "a plain handler ran" }));
+    void (await ask({ worker: name, execution: canonical(ctx.id), effect: "a plain handler ran" }));
   if (handlers !== "without_the_handler") worker.on(KIND, plain, { steps: false });
   if (handlers !== "without_steps") worker.on("other", () => {}, { steps: true });
 }
@@ -212,7 +213,7 @@ async function submit(client, given) {
     ...{ idempotencyKey: idempotency_key, delay: ms(delay_ms), singleton, replacing, fairBy: fair_by },
     debounce: debounce && { key: debounce.key, wait: ms(debounce.ms) },
   });
-  return run.id;
+  return canonical(run.id);
 }
 
 const workers = new Map();
@@ -259,7 +260,7 @@ const CALLS = {
       const options = { ...policyOf(member), after, takes, quorum: member.quorum };
       added.set(member.name, flow.add(member.name, member.kind, payloadOf(member), options));
     }
-    return (await flow.submit()).ids;
+    return Object.fromEntries(Object.entries((await flow.submit()).ids).map(([name, id]) => [name, canonical(id)]));
   },
   put_schedule: async (call, client) => void (await client.putSchedule(toSchedule(call.schedule))),
   pause_schedule: ({ name }, client) => client.pauseSchedule(name),

@@ -1,5 +1,6 @@
 import { once } from "node:events";
 import { join } from "node:path";
+import type { Worker as Thread } from "node:worker_threads";
 import * as otel from "@opentelemetry/api";
 import { build } from "esbuild";
 import { Client, task, type Telemetry } from "leasehold";
@@ -56,7 +57,8 @@ test("a second start under one name stops the first worker", async () => {
   ]);
 });
 
-test("a handler learns why it must stop", async () => {
+test("a handler learns why it must stop, also from a keeper that replaces a dead one", async () => {
+  const keeper = once(process, "worker") as Promise<[Thread]>;
   const [e, reasons, begun] = [await engine(), new Map<unknown, unknown>(), signal()];
   const w = worker().on("long", async (name, _steps, ctx) => {
     if (name === "cancelled") begun.resolve();
@@ -68,6 +70,7 @@ test("a handler learns why it must stop", async () => {
   await e.client.submit("long", "retried", { timeout: { seconds: 2 }, retries: 1, backoff: { days: 1 } });
   const run = await e.client.submit("long", "cancelled");
   await begun;
+  await (await keeper)[0].terminate();
   await run.cancel();
   await until(() => expect(reasons.size).toBe(3));
   expect(Object.fromEntries(reasons)).toEqual({ attempt: "timeout", retried: "timeout", cancelled: "cancelled" });

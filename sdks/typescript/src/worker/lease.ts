@@ -87,7 +87,7 @@ export class Lease {
   async investigate(refusal: Parameters<Lease["learn"]>[0]): Promise<void> {
     if (!this.reason && !this.isParking && (refusal.details?.terminal_outcome ?? "none") === "none") {
       const [last] = await Promise.allSettled([readAttempt(this.host.connection, this.task, AbortSignal.timeout(500))]);
-      if (last.status === "fulfilled" && last.value?.failure_category === "attempt_timeout") this.lose("timeout");
+      if (last.status === "fulfilled" && last.value?.failure_reason === "attempt_timeout") this.lose("timeout");
     }
     this.learn(refusal);
   }

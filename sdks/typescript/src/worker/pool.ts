@@ -99,9 +99,9 @@ export class Pool implements Host {
     const fail = (error: unknown) => this.#fail(error);
     const announced = this.#presence.announce().catch(fail);
     announced.then(() => this.#presence.stay()).catch(fail);
-    const ready = Promise.all([this.#keeper.start().catch(fail), within(POLL_WAIT_MS, announced)]);
+    const ready = Promise.all([this.#keeper.start().catch(fail), announced]);
     this.#polling = ready.then(() => this.#poll()).catch(fail);
-    await ready;
+    await Promise.race([ready, this.done]);
     if (this.#error) await this.done;
   }
 

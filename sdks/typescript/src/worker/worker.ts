@@ -110,9 +110,14 @@ export class Worker {
     await this.#pool?.done;
   }
 
-  /** Works until SIGTERM or SIGINT. If a handler ignores its cancellation, the process exits with 1. */
+  /** Works until SIGTERM or SIGINT. The process exits with 1 at a second signal, or if a handler does not stop. */
   async run(): Promise<void> {
-    const stop = () => void this.stop();
+    let askedAt: number | undefined;
+    const stop = () => {
+      // A terminal and a wrapper such as npm may each deliver the first signal.
+      if (performance.now() - (askedAt ??= performance.now()) > 1000) process.exit(1);
+      void this.stop();
+    };
     process.on("SIGTERM", stop).on("SIGINT", stop);
     try {
       const pool = await this.#launch();
