@@ -4,5 +4,3 @@ mod engine;
 mod nodes;
 #[cfg(feature = "remote")]
 mod remote;
-#[cfg(feature = "remote")]
-mod scenarios;

@@ -1,0 +1,283 @@
+//! The one handler of all scenarios. It interprets its payload.
+
+use super::lines::{Body, Info, Line, Plain, Rival, Stepped};
+use futures::future::{BoxFuture, FutureExt, try_join_all};
+use leasehold_sdk::time::TimestampMs;
+use leasehold_sdk::{
+    Branch, Call, Cancel, Child, Data, Frames, FromCall, HandlerError, HandlerOutcome, IntoOutcome, Json, Payload,
+    Rejection, Spend, Step, StepFailed, Steps, TaskInfo, TimeoutBehavior, Wait,
+};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The kind of the submitted execution, its children and its undos.
+pub const KIND: &str = "scenario";
+
+/// The time for which the line `reserve` reserves.
+const RESERVATION: Duration = Duration::from_mins(2);
+
+/// All that lies outside the engine and outlives workers.
+pub trait World: Send + Sync {
+    /// Returns the answer to a handler's question.
+    fn ask(&self, question: Value) -> BoxFuture<'_, Value>;
+}
+
+/// The data of a worker.
+pub struct Deployment {
+    /// The receiver of its questions.
+    pub world: Arc<dyn World>,
+    /// Its name.
+    pub worker: String,
+    /// The version of its code.
+    pub version: u32,
+}
+
+/// The reason for which the remaining lines do not run.
+enum Stop {
+    Return(Value),
+    Cancelled,
+    Step(StepFailed),
+    Handler(HandlerError),
+}
+
+impl From<StepFailed> for Stop {
+    fn from(failed: StepFailed) -> Self {
+        Self::Step(failed)
+    }
+}
+
+fn failed(error: impl Into<HandlerError>) -> Stop {
+    Stop::Handler(error.into())
+}
+
+/// Interprets the payload with steps.
+pub async fn handler(Payload(lines): Payload<Vec<Line>>, steps: Steps, driver: Driver) -> HandlerOutcome {
+    driver.outcome(driver.lines(Some(steps), &lines).await)
+}
+
+/// Interprets the payload without steps.
+pub async fn plain(Payload(lines): Payload<Vec<Line>>, driver: Driver) -> HandlerOutcome {
+    driver.outcome(driver.lines(None, &lines).await)
+}
+
+/// The other arguments of a handler.
+pub struct Driver {
+    deployment: Data<Deployment>,
+    task: TaskInfo,
+    cancel: Cancel,
+    frames: Frames,
+    spend: Spend,
+}
+
+impl FromCall for Driver {
+    fn from_call(call: &Call) -> Result<Self, Rejection> {
+        Ok(Self {
+            deployment: Data::from_call(call)?,
+            task: TaskInfo::from_call(call)?,
+            cancel: Cancel::from_call(call)?,
+            frames: Frames::from_call(call)?,
+            spend: Spend::from_call(call)?,
+        })
+    }
+}
+
+impl Driver {
+    async fn ask(&self, mut question: Value) -> Value {
+        question["worker"] = json!(self.deployment.worker);
+        question["execution"] = json!(self.task.claimed.execution_id);
+        self.deployment.world.ask(question).await
+    }
+
+    /// Records an effect, and returns how often it has happened.
+    pub async fn record(&self, effect: &str, key: Option<String>) -> u64 {
+        self.ask(json!({"effect": effect, "key": key})).await.as_u64().expect("a count")
+    }
+
+    fn outcome(&self, values: Result<Vec<Value>, Stop>) -> HandlerOutcome {
+        let result = match values {
+            Ok(values) => Ok(values.into()),
+            Err(Stop::Return(value)) => Ok(value),
+            Err(Stop::Cancelled) => return HandlerOutcome::Delay(self.task.created_at),
+            Err(Stop::Step(failed)) => Err(failed.into()),
+            Err(Stop::Handler(error)) => Err::<Value, HandlerError>(error),
+        };
+        result.map(Json).into_outcome()
+    }
+
+    /// Runs lines in order, and returns their values.
+    fn lines<'a>(&'a self, steps: Option<Steps>, lines: &'a [Line]) -> BoxFuture<'a, Result<Vec<Value>, Stop>> {
+        async move {
+            let mut values = Vec::new();
+            for line in lines {
+                match line {
+                    Line::Plain(line) => self.plain(line, &mut values).await?,
+                    Line::Stepped(line) => self.stepped(steps.as_ref().expect("steps"), line, &mut values).await?,
+                }
+            }
+            Ok(values)
+        }
+        .boxed()
+    }
+
+    async fn plain(&self, line: &Plain, values: &mut Vec<Value>) -> Result<(), Stop> {
+        match line {
+            Plain::Effect { effect, refuses, fails, throws } => {
+                judge(effect, self.record(effect, None).await, [*refuses, *fails, *throws]).map_err(failed)?;
+            }
+            Plain::Gate { gate, on_cancel: None } => _ = self.ask(json!({"gate": gate})).await,
+            Plain::Gate { gate, on_cancel: Some(effect) } => {
+                if self.cancel.run_until_cancelled(self.ask(json!({"gate": gate}))).await.is_none() {
+                    self.record(effect, None).await;
+                    return Err(Stop::Cancelled);
+                }
+            }
+            Plain::Block { block } => {
+                let path = self.ask(json!({"block": block})).await;
+                tokio::task::block_in_place(|| std::fs::File::open(path.as_str().expect("a path"))).map_err(failed)?;
+            }
+            Plain::Emit { emit } => _ = self.frames.send(emit.clone()).await.map_err(failed)?,
+            Plain::Info { info: Info::Kind } => values.push(json!(self.task.execution_kind)),
+            Plain::Info { info: Info::Tags } => values.push(json!(self.task.tags)),
+            Plain::Info { info: Info::RetryCount } => values.push(json!(self.task.retry_count)),
+            Plain::Spend { spend, tokens } => {
+                self.spend.report(*spend, &[("tokens", *tokens)]).await.map_err(failed)?;
+            }
+            Plain::Reserve { reserve, tokens, settle } => {
+                let reserved = self.spend.reserve(*reserve, &[("tokens", *tokens)], RESERVATION).await;
+                self.spend.settle(reserved.map_err(failed)?, &[("tokens", *settle)]).await.map_err(failed)?;
+            }
+            Plain::ReturnBytes { return_bytes } => return Err(Stop::Return("x".repeat(*return_bytes).into())),
+            Plain::Return { r#return } => return Err(Stop::Return(r#return.clone())),
+        }
+        Ok(())
+    }
+
+    async fn stepped(&self, steps: &Steps, line: &Stepped, values: &mut Vec<Value>) -> Result<(), Stop> {
+        let time = |ms: &u64| Duration::from_millis(*ms);
+        let nested = |lines| self.lines(Some(steps.clone()), lines);
+        match line {
+            Stepped::Run(body) if body.as_number => values.push(self.run::<u64>(steps, body).await?.into()),
+            Stepped::Run(body) => values.push(self.run(steps, body).await?),
+            // tidy: sleep because it is the step under test
+            Stepped::Sleep { sleep, ms } => steps.sleep(sleep, time(ms)).await?,
+            // tidy: sleep because it is the step under test
+            Stepped::SleepUntil { sleep, until_ms } => steps.sleep(sleep, TimestampMs(*until_ms)).await?,
+            Stepped::Spawn { spawn, child, detached } => {
+                let child = Child::json(KIND, child);
+                steps.spawn(spawn, if *detached { child.detached() } else { child }).await?;
+            }
+            Stepped::Call { call, child } => values.push(steps.call(call, Child::json(KIND, child)).await?),
+            Stepped::All { all } => {
+                let children: Vec<_> =
+                    all.iter().map(|(name, child)| steps.spawn(name, Child::json(KIND, child))).collect();
+                values.push(Value::Array(steps.all(children).await?));
+            }
+            Stepped::Receive { receive, topic, timeout_ms: None } => values.push(steps.receive(receive, topic).await?),
+            Stepped::Receive { receive, topic, timeout_ms: Some(ms) } => {
+                let message: Option<Value> = steps.receive_within(receive, topic, time(ms)).await?;
+                values.push(message.unwrap_or_else(|| json!("timed out")));
+            }
+            Stepped::First { first, of } => {
+                let branches: Vec<_> =
+                    of.iter().map(|(name, rival)| (name.clone(), branch(steps, name, rival))).collect();
+                let won = steps.first(first, branches).await?;
+                values.push(json!({ &won.name: won.json::<Value>().map_err(failed)? }));
+            }
+            Stepped::Approval { approval, quorum, of, timeout_ms } => {
+                let mut wait = quorum.map_or_else(Wait::approval, |count| Wait::quorum(count, of.clone()));
+                if let Some(ms) = timeout_ms {
+                    wait = wait.timeout(time(ms), TimeoutBehavior::AutoResumeWithTimeoutSignal);
+                }
+                values.push(steps.wait(approval, wait).await?.is_approved().into());
+            }
+            Stepped::RestartUntil { restart_until } => {
+                let mut carried: Vec<Value> = steps.carried().await?.unwrap_or_default();
+                carried.append(values);
+                if carried.len() < *restart_until {
+                    return steps.restart(&carried).await;
+                }
+                *values = carried;
+            }
+            Stepped::Parallel { parallel } => {
+                let branches: Vec<_> = parallel.iter().map(|lines| self.lines(Some(steps.clone()), lines)).collect();
+                values.push(try_join_all(branches).await?.into());
+            }
+            Stepped::Repeat { repeat, r#do, at_once } => {
+                let rounds: Vec<_> = (0..*repeat).map(|round| self.lines(Some(steps.scope(round)), r#do)).collect();
+                if *at_once {
+                    values.extend(try_join_all(rounds).await?.concat());
+                } else {
+                    for round in rounds {
+                        values.extend(round.await?);
+                    }
+                }
+            }
+            Stepped::Catch { catch } => match nested(catch).await {
+                Err(Stop::Step(_)) => values.push(json!("caught")),
+                other => values.extend(other?),
+            },
+            Stepped::Version { version } => {
+                values.extend(nested(&version[&self.deployment.version.to_string()]).await?)
+            }
+        }
+        Ok(())
+    }
+
+    async fn run<T: Serialize + DeserializeOwned + Send + 'static>(
+        &self,
+        steps: &Steps,
+        body: &Body,
+    ) -> Result<T, StepFailed> {
+        let mut run = steps.run(&body.run, |step| self.body::<T>(steps, body, step));
+        if let Some(policy) = &body.retry {
+            run = run.retry_policy(policy.clone());
+        }
+        if let Some(undo) = &body.undo {
+            run = run.undo(move |_| Child::json(KIND, undo));
+        }
+        run.await
+    }
+
+    async fn body<T: DeserializeOwned>(&self, steps: &Steps, body: &Body, step: Step) -> Result<T, HandlerError> {
+        let effect = body.effect.as_ref().unwrap_or(&body.run);
+        let count = self.record(effect, Some(step.key())).await;
+        if let Some(text) = &body.emit {
+            self.frames.send(text.clone()).await?;
+        }
+        if let Some(gate) = &body.gate {
+            self.ask(json!({"gate": gate})).await;
+        }
+        match self.lines(Some(steps.clone()), &body.inner).await {
+            Ok(_) | Err(Stop::Return(_)) => {}
+            Err(Stop::Cancelled) => return Err(HandlerError::transient("cancelled")),
+            Err(Stop::Step(failed)) => return Err(failed.into()),
+            Err(Stop::Handler(error)) => return Err(error),
+        }
+        judge(effect, count, [body.refuses, body.fails, body.throws])?;
+        let text = || body.bytes.map_or_else(|| format!("{effect}#{count}"), |bytes| "x".repeat(bytes)).into();
+        Ok(serde_json::from_value(body.value.clone().unwrap_or_else(text))?)
+    }
+}
+
+fn branch(steps: &Steps, name: &str, rival: &Rival) -> Branch {
+    match rival {
+        Rival::Message(topic) => steps.message(topic),
+        Rival::Timer(ms) => steps.timer(Duration::from_millis(*ms)),
+        Rival::Child(child) => steps.spawn(name, Child::json(KIND, child)).into(),
+    }
+}
+
+/// Fails the first occurrences of an effect.
+fn judge(effect: &str, count: u64, [refuses, fails, throws]: [u64; 3]) -> Result<(), HandlerError> {
+    if count <= refuses {
+        return Err(HandlerError::permanent(format!("{effect}#{count} refuses")));
+    }
+    if count <= fails {
+        return Err(HandlerError::transient(format!("{effect}#{count} fails")));
+    }
+    assert!(count > throws, "{effect}#{count} throws");
+    Ok(())
+}

@@ -1,0 +1,100 @@
+//! The lines of which a handler's payload consists.
+
+use leasehold_sdk::ids::BudgetId;
+use leasehold_sdk::policy::RetryPolicy;
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+/// One line of a handler.
+#[derive(Debug, Deserialize)]
+#[serde(untagged)]
+pub enum Line {
+    Plain(Plain),
+    Stepped(Stepped),
+}
+
+/// A line that needs no steps.
+#[derive(Debug, Deserialize)]
+#[serde(untagged, deny_unknown_fields)]
+#[rustfmt::skip]
+pub enum Plain {
+    Effect { effect: String, #[serde(default)] refuses: u64, #[serde(default)] fails: u64, #[serde(default)] throws: u64 },
+    Gate { gate: String, on_cancel: Option<String> },
+    Block { block: String },
+    Emit { emit: String },
+    Info { info: Info },
+    Spend { spend: BudgetId, tokens: u64 },
+    Reserve { reserve: BudgetId, tokens: u64, settle: u64 },
+    ReturnBytes { return_bytes: usize },
+    Return { r#return: Value },
+}
+
+/// A line that needs steps.
+#[derive(Debug, Deserialize)]
+#[serde(untagged, deny_unknown_fields)]
+#[rustfmt::skip]
+pub enum Stepped {
+    Run(Box<Body>),
+    Sleep { sleep: String, ms: u64 },
+    SleepUntil { sleep: String, until_ms: i64 },
+    Spawn { spawn: String, child: Value, #[serde(default)] detached: bool },
+    Call { call: String, child: Value },
+    All { all: BTreeMap<String, Value> },
+    Receive { receive: String, topic: String, timeout_ms: Option<u64> },
+    First { first: String, of: BTreeMap<String, Rival> },
+    Approval { approval: String, quorum: Option<u32>, #[serde(default)] of: Vec<String>, timeout_ms: Option<u64> },
+    RestartUntil { restart_until: usize },
+    Parallel { parallel: Vec<Vec<Line>> },
+    Repeat { repeat: u32, r#do: Vec<Line>, #[serde(default)] at_once: bool },
+    Catch { catch: Vec<Line> },
+    Version { version: BTreeMap<String, Vec<Line>> },
+}
+
+/// A step with a body.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Body {
+    pub run: String,
+    pub effect: Option<String>,
+    pub emit: Option<String>,
+    pub gate: Option<String>,
+    #[serde(default)]
+    pub inner: Vec<Line>,
+    #[serde(default)]
+    pub refuses: u64,
+    #[serde(default)]
+    pub fails: u64,
+    #[serde(default)]
+    pub throws: u64,
+    #[serde(default, deserialize_with = "present")]
+    pub value: Option<Value>,
+    pub bytes: Option<usize>,
+    #[serde(default)]
+    pub as_number: bool,
+    pub retry: Option<RetryPolicy>,
+    pub undo: Option<Value>,
+}
+
+/// Reads `null` as a value.
+pub(crate) fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, D::Error> {
+    Value::deserialize(deserializer).map(Some)
+}
+
+/// A branch of `first`.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Rival {
+    Message(String),
+    Timer(u64),
+    Child(Value),
+}
+
+/// A part of the task.
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Info {
+    Kind,
+    Tags,
+    RetryCount,
+}

@@ -1,0 +1,44 @@
+//! The program `sdks`. It runs the scenarios or the soak, and is also the Rust driver.
+
+#![expect(clippy::print_stderr, reason = "a command-line tool reports to its terminal")]
+
+use clap::{Parser, Subcommand};
+use leasehold_scenarios::{driver, runner};
+use std::process::ExitCode;
+use tokio::runtime::Builder;
+
+/// Runs the scenarios of tests/sdks with the drivers of the SDKs.
+#[derive(Parser)]
+struct Arguments {
+    #[command(subcommand)]
+    mode: Option<Mode>,
+    #[command(flatten)]
+    options: runner::Options,
+    /// Runs only the scenarios whose FILE/NAME contains one of these texts.
+    filters: Vec<String>,
+}
+
+#[derive(Subcommand)]
+enum Mode {
+    /// Serves as the Rust driver.
+    Driver,
+    /// Runs many executions while connections break, workers are killed and the server restarts.
+    Soak {
+        /// The executions for each driver.
+        #[arg(long, default_value_t = 2_000)]
+        executions: usize,
+    },
+}
+
+fn main() -> ExitCode {
+    let Arguments { mode, options, filters } = Arguments::parse();
+    let runtime = Builder::new_multi_thread().enable_all().build().expect("a runtime starts");
+    let verdict = match mode {
+        Some(Mode::Driver) => driver::serve(runtime.handle()),
+        Some(Mode::Soak { executions }) => runtime.block_on(runner::soak(options, executions)),
+        None => runtime.block_on(runner::scenarios(options, &filters)),
+    };
+    // A handler of the driver may still be blocked.
+    runtime.shutdown_background();
+    verdict.inspect_err(|fault| eprintln!("sdks: {fault}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}

@@ -1,0 +1,142 @@
+//! Compares the facts of a scenario with the server and the world.
+
+use super::server::items;
+use super::stage::Stage;
+use super::table::{Expected, Members};
+use super::{Verdict, brief};
+use leasehold_client::encoded;
+use leasehold_sdk::category;
+use serde::Serialize;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The executions that the script has submitted.
+#[derive(Default)]
+pub struct Executions {
+    /// The id of the last one.
+    pub current: String,
+    named: BTreeMap<String, String>,
+}
+
+impl Executions {
+    pub fn add(&mut self, name: &str, id: &Value) {
+        id.as_str().unwrap_or_default().clone_into(&mut self.current);
+        self.named.insert(name.to_owned(), self.current.clone());
+    }
+}
+
+/// Returns the first difference. The result and the frames are read by the driver's client.
+pub async fn compare(stage: &Stage<'_>, executions: &Executions, expected: &Expected) -> Verdict {
+    let (server, id) = (&stage.server, executions.current.as_str());
+    let state = async |id: &str| Ok::<_, String>(server.about(id, "").await?["public_state"].take());
+    compare_effects(stage, expected)?;
+    if let Some(expected) = &expected.state {
+        same("state", expected, state(id).await?)?;
+    }
+    for (name, expected) in expected.states.iter().flatten() {
+        same(name, expected, state(executions.named.get(name).ok_or("an unknown name")?).await?)?;
+    }
+    if let Some(part) = &expected.reason {
+        let reason = server.about(id, "").await?["failure_reason"].take();
+        if !reason.as_str().is_some_and(|reason| reason.contains(part)) {
+            return Err(format!("reason: {part:?} is not in {}", brief(reason)));
+        }
+    }
+    if expected.attempts.is_some() || expected.category.is_some() {
+        let attempts = server.about(id, "/attempts").await?;
+        let attempts = items(&attempts["attempts"]);
+        same_if("attempts", expected.attempts.as_ref(), attempts.len())?;
+        same_if("category", expected.category.as_ref(), attempts.last().map(|last| &last["failure_category"]))?;
+    }
+    if let Some(count) = expected.executions {
+        same("executions", count, server.executions().await?)?;
+    }
+    if expected.journal.is_some() || expected.misused.is_some() || expected.children.is_some() {
+        let page = server.about(id, "/steps").await?;
+        let entries = items(&page["items"]);
+        same_if("journal", expected.journal.as_ref(), entries.iter().filter_map(outline).collect::<Vec<_>>())?;
+        let misused = entries.iter().any(|entry| entry["category"] == category::STEP_MISUSED);
+        same_if("misused", expected.misused.as_ref(), misused)?;
+        let mut children = BTreeMap::new();
+        for spawn in entries.iter().filter(|entry| expected.children.is_some() && entry["kind"] == "spawn") {
+            if let (Some(name), Some(id), None) =
+                (spawn["name"].as_str(), spawn["child_id"].as_str(), spawn.get("undoes"))
+            {
+                children.insert(name, state(id).await?);
+            }
+        }
+        same_if("children", expected.children.as_ref(), children)?;
+    }
+    if let Some(cause) = &expected.explain {
+        let answer = server.about(id, "/explain").await?;
+        if !items(&answer["blockers"]).iter().any(|blocker| blocker["cause"] == *cause) {
+            return Err(format!("explain: no {cause} in {answer}"));
+        }
+    }
+    for (path, part) in expected.reads.iter().flatten() {
+        let answer = server.get(&path.replace("{id}", &encoded(id))).await?;
+        if !contains(&answer, part) {
+            return Err(format!("{path}: {part} is not in {answer}"));
+        }
+    }
+    for (call, expected) in [("result", &expected.result), ("follow", &expected.frames)] {
+        let Some(expected) = expected else { continue };
+        // Both calls would wait for the end.
+        same("state", "completed", state(id).await?)?;
+        let members = Members::from_iter([("execution".into(), id.into()), ("timeout_ms".into(), 60_000.into())]);
+        let answer = stage.wait(call, stage.call(call, members)).await?;
+        same(call, expected, answer.map_err(|error| format!("{call}: {error}"))?)?;
+    }
+    Ok(())
+}
+
+fn compare_effects(stage: &Stage, expected: &Expected) -> Verdict {
+    let state = stage.world.state.borrow();
+    same_if("effects", expected.effects.as_ref(), &state.effects)?;
+    for (effect, count) in expected.counts.iter().flatten() {
+        same(effect, count, state.counts.get(effect).unwrap_or(&0))?;
+    }
+    same_if("keys", expected.keys.as_ref(), numbered(&state.keys))
+}
+
+/// Compares two values as JSON.
+pub fn same(fact: &str, expected: impl Serialize, found: impl Serialize) -> Verdict {
+    let (expected, found) = (json!(expected), json!(found));
+    if expected == found {
+        Ok(())
+    } else {
+        Err(format!("{fact}: expected {}, found {}", brief(expected), brief(found)))
+    }
+}
+
+fn same_if(fact: &str, expected: Option<impl Serialize>, found: impl Serialize) -> Verdict {
+    expected.map_or(Ok(()), |expected| same(fact, expected, found))
+}
+
+/// Returns true if a value has all members of a pattern. A text of the pattern that begins with `~` is a part of one.
+pub fn contains(value: &Value, pattern: &Value) -> bool {
+    match (value, pattern) {
+        (_, Value::Object(members)) => members.iter().all(|(name, part)| contains(&value[name], part)),
+        (Value::Array(all), Value::Array(parts)) => {
+            all.len() == parts.len() && all.iter().zip(parts).all(|(one, part)| contains(one, part))
+        }
+        (Value::String(text), Value::String(part)) => part.strip_prefix('~').map_or(text == part, |p| text.contains(p)),
+        _ => value == pattern,
+    }
+}
+
+/// Gives equal keys equal numbers, from 0 in the order of their first use.
+fn numbered(keys: &[String]) -> Vec<usize> {
+    let mut numbers = BTreeMap::new();
+    let number = |key| {
+        let next = numbers.len();
+        *numbers.entry(key).or_insert(next)
+    };
+    keys.iter().map(number).collect()
+}
+
+/// Returns the kind and the name of an entry. A `woke` depends on timing, and is left out.
+fn outline(entry: &Value) -> Option<String> {
+    let kind = entry["kind"].as_str().filter(|kind| *kind != "woke")?;
+    Some(entry["name"].as_str().map_or_else(|| kind.to_owned(), |name| format!("{kind} {name}")))
+}

@@ -1,0 +1,186 @@
+//! Starts the processes of drivers, and talks to them.
+
+use super::world::World;
+use super::{Options, Verdict, brief};
+use serde_json::{Value, json};
+use std::collections::HashMap;
+use std::process::Stdio;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWriteExt, BufReader};
+use tokio::process::{Child, ChildStdin, ChildStdout, Command};
+use tokio::sync::{mpsc, oneshot};
+
+/// The most lines of a log that a report shows.
+const LOG_LINES: usize = 60;
+
+/// A driver.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, clap::ValueEnum)]
+pub enum Language {
+    Rust,
+    Python,
+    Asyncio,
+    Typescript,
+}
+
+impl Language {
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Rust => "rust",
+            Self::Python => "python",
+            Self::Asyncio => "asyncio",
+            Self::Typescript => "typescript",
+        }
+    }
+
+    fn command(self, options: &Options) -> std::io::Result<Command> {
+        let python = options.root.join("sdks/python/tests/driver.py");
+        let (program, args) = match self {
+            Self::Rust => (std::env::current_exe()?, vec!["driver".into()]),
+            Self::Python => (options.python.clone(), vec![python, "blocking".into()]),
+            Self::Asyncio => (options.python.clone(), vec![python, "asyncio".into()]),
+            Self::Typescript => ("node".into(), vec![options.root.join("sdks/typescript/test/driver.js")]),
+        };
+        let mut command = Command::new(program);
+        command.args(args);
+        Ok(command)
+    }
+}
+
+/// The lines that something has written.
+#[derive(Clone, Default)]
+pub struct Log(Arc<Mutex<Vec<String>>>);
+
+impl Log {
+    pub fn push(&self, line: impl ToString) {
+        self.0.lock().unwrap().push(brief(line));
+    }
+
+    /// Keeps the lines of a pipe until it closes.
+    pub fn collect(&self, pipe: impl AsyncRead + Send + Unpin + 'static) {
+        let (log, mut lines) = (self.clone(), BufReader::new(pipe).split(b'\n'));
+        tokio::spawn(async move {
+            while let Ok(Some(line)) = lines.next_segment().await {
+                log.push(String::from_utf8_lossy(&line));
+            }
+        });
+    }
+
+    /// Removes all lines, and returns the last ones.
+    pub fn take(&self) -> String {
+        let lines = std::mem::take(&mut *self.0.lock().unwrap());
+        lines[lines.len().saturating_sub(LOG_LINES)..].join("\n")
+    }
+}
+
+/// The `ok` or the `error` of a call.
+pub type Answer = Result<Value, Value>;
+
+/// A driver's process. Dropping it kills it.
+pub struct Process {
+    pub language: Language,
+    pub log: Log,
+    child: Child,
+    link: Arc<Link>,
+}
+
+struct Link {
+    input: mpsc::UnboundedSender<Value>,
+    next: AtomicU64,
+    /// The calls without an answer. None once the process has ended.
+    open: Mutex<Option<HashMap<u64, oneshot::Sender<Answer>>>>,
+    world: Mutex<Arc<World>>,
+}
+
+impl Process {
+    pub fn start(language: Language, options: &Options, world: &Arc<World>) -> Verdict<Self> {
+        let spawn = |mut command: Command| {
+            command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn()
+        };
+        let child = language.command(options).and_then(spawn);
+        let mut child = child.map_err(|error| format!("the driver {} does not start: {error}", language.name()))?;
+        let (log, (input, lines)) = (Log::default(), mpsc::unbounded_channel());
+        let open = Mutex::new(Some(HashMap::new()));
+        let link = Arc::new(Link { input, next: AtomicU64::default(), open, world: Mutex::new(world.clone()) });
+        log.collect(child.stderr.take().expect("it is piped"));
+        tokio::spawn(write(child.stdin.take().expect("it is piped"), lines));
+        tokio::spawn(read(child.stdout.take().expect("it is piped"), link.clone(), log.clone()));
+        Ok(Self { language, log, child, link })
+    }
+
+    /// Sends a call at once, and returns the wait for its answer.
+    pub fn call(&self, name: &str, mut members: Value) -> impl Future<Output = Verdict<Answer>> + use<> {
+        let (id, (waiter, answer)) = (self.link.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
+        if let Some(open) = &mut *self.link.open.lock().unwrap() {
+            open.insert(id, waiter);
+        } else {
+            drop(waiter);
+        }
+        (members["id"], members["call"]) = (id.into(), name.into());
+        self.link.send(members);
+        async { answer.await.map_err(|_| "the driver has ended".to_owned()) }
+    }
+
+    pub async fn kill(&mut self) -> Verdict {
+        self.child.kill().await.map_err(|error| format!("the driver cannot be killed: {error}"))
+    }
+}
+
+impl Link {
+    fn send(&self, message: Value) {
+        // The reader notices the end of the process.
+        _ = self.input.send(message);
+    }
+}
+
+async fn write(mut input: ChildStdin, mut messages: mpsc::UnboundedReceiver<Value>) -> std::io::Result<()> {
+    while let Some(message) = messages.recv().await {
+        input.write_all(format!("{message}\n").as_bytes()).await?;
+    }
+    Ok(())
+}
+
+async fn read(output: ChildStdout, link: Arc<Link>, log: Log) {
+    let mut lines = BufReader::new(output).lines();
+    while let Ok(Some(line)) = lines.next_line().await {
+        let mut message: Value = serde_json::from_str(&line).unwrap_or_default();
+        let waiter = |id| link.open.lock().unwrap().as_mut()?.remove(&id);
+        if let Some(number) = message["ask"].as_u64() {
+            let (value, link) = (link.world.lock().unwrap().answer(&message), link.clone());
+            tokio::spawn(async move { link.send(json!({"answer": number, "value": value.await})) });
+        } else if let Some(waiter) = message["id"].as_u64().and_then(waiter) {
+            let error = message.get_mut("error").map(Value::take);
+            // The script may have stopped waiting.
+            _ = waiter.send(error.map_or_else(|| Ok(message["ok"].take()), Err));
+        } else {
+            log.push(format!("this line breaks the contract: {line}"));
+            break;
+        }
+    }
+    link.open.lock().unwrap().take();
+}
+
+/// The processes that no scenario uses now. A start costs more than most scenarios.
+pub struct Pool<'a> {
+    options: &'a Options,
+    idle: Mutex<HashMap<Language, Vec<Process>>>,
+}
+
+impl<'a> Pool<'a> {
+    pub fn new(options: &'a Options) -> Self {
+        Self { options, idle: Mutex::default() }
+    }
+
+    /// Returns a process whose questions go to this world.
+    pub fn take(&self, language: Language, world: &Arc<World>) -> Verdict<Process> {
+        let idle = self.idle.lock().unwrap().get_mut(&language).and_then(Vec::pop);
+        let Some(process) = idle else { return Process::start(language, self.options, world) };
+        *process.link.world.lock().unwrap() = world.clone();
+        process.log.take();
+        Ok(process)
+    }
+
+    pub fn put(&self, process: Process) {
+        self.idle.lock().unwrap().entry(process.language).or_default().push(process);
+    }
+}

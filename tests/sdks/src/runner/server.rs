@@ -1,0 +1,87 @@
+//! Starts `leasehold dev --test`, and calls it without the proxy.
+
+use super::process::Log;
+use super::{Options, Verdict, brief, within};
+use leasehold_client::{Client, Method, Request, encoded};
+use serde_json::Value;
+use std::path::Path;
+use std::process::Stdio;
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::{Child, Command};
+
+/// A server's process. Dropping it kills it.
+pub struct Server {
+    pub log: Log,
+    client: Client,
+    child: Child,
+}
+
+impl Server {
+    /// Starts a server on a file or in memory. With a time, its clock stands there.
+    pub async fn start(options: &Options, file: Option<&Path>, still_ms: Option<u64>) -> Verdict<Self> {
+        let mut command = Command::new(&options.server);
+        command.args(["dev", "--test"]);
+        if let Some(file) = file {
+            command.arg("--db").arg(file);
+        }
+        if let Some(ms) = still_ms {
+            command.args(["--still", "--now-ms", &ms.to_string()]);
+        }
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
+        let program = options.server.display();
+        let mut child =
+            command.spawn().map_err(|error| format!("{program}: {error}; build it, or name it by --server"))?;
+        let mut lines = BufReader::new(child.stdout.take().expect("it is piped")).lines();
+        let Ok(Some(line)) = within(options.patience(), "the server's start", lines.next_line()).await? else {
+            let output = child.wait_with_output().await.map_err(|error| error.to_string())?;
+            return Err(format!("{program} does not start: {}", String::from_utf8_lossy(&output.stderr)));
+        };
+        let log = Log::default();
+        log.collect(child.stderr.take().expect("it is piped"));
+        let ready: Value = serde_json::from_str(&line).map_err(|error| format!("{error}: {line}"))?;
+        let client = Client::new(ready["url"].as_str().unwrap_or_default(), None).map_err(|error| error.to_string())?;
+        Ok(Self { log, client, child })
+    }
+
+    pub fn url(&self) -> String {
+        self.client.url().trim_end_matches('/').to_owned()
+    }
+
+    pub async fn kill(&mut self) -> Verdict {
+        self.child.kill().await.map_err(|error| format!("the server cannot be killed: {error}"))
+    }
+
+    pub async fn get(&self, path: &str) -> Verdict<Value> {
+        self.send(path, Request::get(path)).await
+    }
+
+    pub async fn post(&self, path: &str, body: &Value) -> Verdict<Value> {
+        self.send(path, Request::new(Method::POST, path).json(body.to_string())).await
+    }
+
+    /// Reads a route below an execution.
+    pub async fn about(&self, id: &str, route: &str) -> Verdict<Value> {
+        self.get(&format!("/v1/executions/{}{route}", encoded(id))).await
+    }
+
+    /// Counts all executions.
+    pub async fn executions(&self) -> Verdict<usize> {
+        let stats = self.get("/v1/stats").await?;
+        let states = stats["total"]["states"].as_object().filter(|_| stats["exact"] == true);
+        let counts = states.ok_or_else(|| format!("no exact counts in {stats}"))?.values();
+        Ok(counts.filter_map(Value::as_u64).sum::<u64>() as usize)
+    }
+
+    async fn send(&self, path: &str, request: Request<'_>) -> Verdict<Value> {
+        let response = self.client.send(request).await.map_err(|error| format!("{path}: {error}"))?;
+        match serde_json::from_slice(&response.bytes) {
+            Ok(answer) if response.status.is_success() => Ok(answer),
+            _ => Err(format!("{path}: {} {}", response.status, brief(String::from_utf8_lossy(&response.bytes)))),
+        }
+    }
+}
+
+/// Returns the items of a list, and none for any other value.
+pub fn items(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}

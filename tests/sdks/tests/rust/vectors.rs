@@ -1,0 +1,117 @@
+//! Compares the shared vectors with the Rust code.
+
+use crate::stage::Stage;
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use leasehold_core::command::CreateExecution;
+use leasehold_core::inbox;
+use leasehold_core::partition::PartitionConfig;
+use leasehold_sdk::contract::Suspension;
+use leasehold_sdk::ids::ExecutionId;
+use leasehold_sdk::time::TimestampMs;
+use leasehold_sdk::{HandlerError, Json, Payload, Steps, Wait, Waits, WorkerRuntime};
+use serde::de::DeserializeOwned;
+use serde_json::{Map, Value, json};
+use std::time::Duration;
+
+fn rows(file: &str) -> Vec<Value> {
+    let text = std::fs::read_to_string(format!("{}/vectors/{file}.json", env!("CARGO_MANIFEST_DIR"))).unwrap();
+    let rows: Vec<Value> = serde_json::from_str(&text).unwrap();
+    assert!(!rows.is_empty());
+    rows
+}
+
+#[track_caller]
+fn cell<T: DeserializeOwned>(row: &Value, name: &str) -> T {
+    T::deserialize(&row[name]).unwrap()
+}
+
+#[test]
+fn inbox_rows_are_those_of_the_server() {
+    for row in rows("inbox_rows") {
+        let bytes = |name| BASE64_STANDARD.decode(cell::<String>(&row, name)).unwrap();
+        let create = CreateExecution {
+            execution_id: ExecutionId::from_parts(cell(&row, "partition"), cell(&row, "uuid")),
+            namespace: cell(&row, "namespace"),
+            lane_id: cell(&row, "lane"),
+            execution_kind: cell(&row, "kind"),
+            input_payload: bytes("payload").into(),
+            payload_encoding: cell(&row, "payload_encoding"),
+            priority: cell(&row, "priority"),
+            creator_identity: cell(&row, "creator"),
+            idempotency_key: cell(&row, "idempotency_key"),
+            tags: cell(&row, "tags"),
+            policy_json: cell::<Option<String>>(&row, "policy").map(Into::into),
+            delay_until: cell(&row, "delay_until"),
+            execution_deadline_at: cell(&row, "deadline_at"),
+        };
+        assert_eq!(inbox::encode(&create).unwrap(), bytes("row"), "{row}");
+    }
+}
+
+#[test]
+fn keys_choose_these_partitions() {
+    for row in rows("partitions") {
+        let config = PartitionConfig { num_flow_partitions: cell(&row, "count"), ..PartitionConfig::default() };
+        let id = ExecutionId::keyed(&cell(&row, "namespace"), &cell::<String>(&row, "key"), uuid::Uuid::nil(), &config);
+        assert_eq!(id.partition(), row["partition"], "{row}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn keys_choose_these_lanes() {
+    let stage = Stage::at(TimestampMs(0)).await;
+    for row in rows("fair_lanes") {
+        let submission = stage.client.submit("send", "").lane(cell::<String>(&row, "lane"));
+        let create = submission.fair_by(cell::<String>(&row, "key"), cell(&row, "count")).into_create().unwrap();
+        assert_eq!(create.lane_id.as_str(), row["chosen"], "{row}");
+    }
+}
+
+/// Returns the key of a step. The generation is the place of a restart in the journal.
+async fn key(Payload(row): Payload<Value>, steps: Steps) -> Result<Json<String>, HandlerError> {
+    let generation: u64 = cell(&row, "generation");
+    if generation > 0 && steps.carried::<bool>().await?.is_none() {
+        for filler in 1..generation {
+            steps.run(("filler", filler), |_| async { Ok::<_, HandlerError>(()) }).await?;
+        }
+        return steps.restart(&true).await;
+    }
+    let name: String = cell(&row, "name");
+    Ok(Json(steps.run(name, |step| async move { Ok::<_, HandlerError>(step.key()) }).await?))
+}
+
+#[tokio::test(start_paused = true)]
+async fn steps_have_these_keys() {
+    for row in rows("step_keys") {
+        let (stage, id) = (Stage::at(cell(&row, "created_at")).await, cell(&row, "execution_id"));
+        WorkerRuntime::builder(stage.engine.clone()).on("key", key).start().await.unwrap();
+        stage.client.submit_json("key", &row).execution_id(id).await.unwrap();
+        stage.settle().await;
+        let outcome = stage.client.wait(id, Duration::ZERO).await.unwrap();
+        assert_eq!(outcome.json::<Value>().unwrap(), row["key"], "{row}");
+        stage.engine.shutdown().await;
+    }
+}
+
+/// Passes a wait for each kept value, and stays at the last one.
+async fn wait(Payload(row): Payload<Value>, mut waits: Waits) -> Result<(), HandlerError> {
+    for (step, value) in cell::<Map<_, _>>(&row, "kept") {
+        waits.step(&step, Wait::pause(Duration::from_secs(1)), |_| value).await?;
+    }
+    waits.wait(&cell::<String>(&row, "step"), Wait::operator()).await?;
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn waits_have_these_pointers() {
+    let stage = Stage::at(TimestampMs(1_700_000_000_000)).await;
+    WorkerRuntime::builder(stage.engine.clone()).on("wait", wait).start().await.unwrap();
+    for row in rows("wait_pointers") {
+        let id = stage.client.submit_json("wait", &row).await.unwrap().execution_id;
+        let end = stage.engine.env().time.now().plus(10_000);
+        stage.until(|| stage.engine.env().time.now() >= end).await;
+        let suspension = stage.engine.read_suspension(id).await.unwrap().unwrap();
+        assert_eq!(json!(suspension.continuation_metadata_pointer), row["pointer"]);
+    }
+}
