@@ -12,6 +12,7 @@ mod clients;
 mod cluster;
 mod conformance;
 mod differential;
+mod dist;
 mod failure;
 mod faults;
 mod kills;
@@ -20,6 +21,7 @@ mod mutants;
 mod nightly;
 mod openapi;
 mod package;
+mod sdks;
 mod services;
 mod sim;
 mod steps;
@@ -41,6 +43,8 @@ usage: cargo xtask <command>
 
   ci fast [--no-tests]       formatting, lints, tidiness, dependencies, tests of the core
   test                       every test: unit, conformance, doc, simulation, process kills
+  sdks [--programs FOLDER] [python | typescript | scenarios [ARGS...]]
+                             linters, tests and examples of both SDKs; the scenarios with all drivers
   conformance [--json]       the conformance cases, by operation and target
   operations                 writes docs/operations.md
   differential --programs N [--from S] [--targets A,B]
@@ -67,6 +71,8 @@ usage: cargo xtask <command>
   clients [--program PATH]   generates a Python client and TypeScript types from it, and tries them
   monitoring                 writes docs/monitoring: alerts, dashboard and the table of metrics
   package                    packs the crates; runs the README's program on them and on a git address
+  dist [--binary PATH] [--glibc 2.N] [--musl] [--prove [NAME..]]
+                             builds one binary and packs it for pip, npm, dpkg and container engines
   nightly                    long simulation, many kills and faults, clusters, all benchmarks, all mutants";
 
 fn main() -> ExitCode {
@@ -92,6 +98,7 @@ fn dispatch(args: &[String]) -> Outcome {
     match command.as_str() {
         "ci" => ci::run(&workspace, rest),
         "test" => test::run(&workspace, rest),
+        "sdks" => sdks::run(&workspace, rest),
         "conformance" => conformance::run(&workspace, rest),
         "operations" => conformance::page::write(&workspace, rest),
         "differential" => differential::run(&workspace, rest),
@@ -109,6 +116,7 @@ fn dispatch(args: &[String]) -> Outcome {
         "openapi" => openapi::run(&workspace, rest),
         "clients" => clients::run(&workspace, rest),
         "package" => package::run(&workspace, rest),
+        "dist" => dist::run(&workspace, rest),
         "nightly" => nightly::run(&workspace, rest),
         other => Err(Failure::new(format!("unknown command `{other}`\n{USAGE}"))),
     }

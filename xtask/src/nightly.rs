@@ -4,7 +4,8 @@ use crate::failure::{Failure, Outcome};
 use crate::steps::{self, OnFailure, Step};
 use crate::workspace::Workspace;
 use crate::{
-    bench, clients, cluster, conformance, differential, faults, kills, mutants, package, services, sim, upgrade,
+    bench, clients, cluster, conformance, differential, dist, faults, kills, mutants, package, sdks, services, sim,
+    upgrade,
 };
 
 const SIM_SEEDS: &str = "2000";
@@ -19,7 +20,9 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let steps = vec![
         Step::new("install services", services::install),
         Step::new("package", || package::run(workspace, &[])),
+        Step::new("dist", || dist::run(workspace, &["--prove".into()])),
         Step::new("generated clients", || clients::run(workspace, &[])),
+        Step::new("soak of the SDKs", || sdks::run(workspace, &["scenarios", "soak"].map(Into::into))),
         Step::new("sim", || sim::run(workspace, &["--seeds".into(), SIM_SEEDS.into()])),
         Step::new("sim of users", || sim::run(workspace, &["--seeds", SIM_SEEDS, "--users"].map(Into::into))),
         Step::new("sim of handlers", || sim::run(workspace, &["--seeds", SIM_SEEDS, "--handlers"].map(Into::into))),
