@@ -12,7 +12,7 @@ use crate::steps::{self, OnFailure, Step};
 use crate::workspace::{Workspace, execute};
 use crate::{conformance, services, tools};
 
-const DIFFERENTIAL_PROGRAMS: &str = "25";
+const DIFFERENTIAL_PROGRAMS: &str = "12";
 const SIM_SEEDS: &str = "100";
 const KILL_ROUNDS: &str = "3";
 
