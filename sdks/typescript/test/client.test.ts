@@ -75,11 +75,18 @@ test("a wrong token ends a call and a worker at once", async () => {
 });
 
 test("an older server is named as the cause", async () => {
-  const url = await mock((_, response) => {
-    response.writeHead(404).end('{"error":"route_not_found","code":"route_not_found","message":"no route"}');
+  // These are the answers of 0.1.0.
+  const error = "invalid_policy_json: the policy is malformed: unknown field `on_duplicate`. Known: priority";
+  const url = await mock((request, response) => {
+    if (request.method === "PUT") response.writeHead(404).end('{"error":"no route: /v1/schedules/s"}');
+    else response.writeHead(400).end(JSON.stringify({ error, code: "invalid_policy_json", message: error }));
   });
-  const put = new Client({ url }).putSchedule(schedule("s", "job", null, { every: { hours: 1 } }));
+  const client = new Client({ url });
+  const put = client.putSchedule(schedule("s", "job", null, { every: { hours: 1 } }));
   await expect(put).rejects.toThrow(/lacks this call; upgrade it to /);
+  await expect(client.submit("job", 1, { replacing: "a" })).rejects.toThrow(
+    /lacks on_duplicate; upgrade it to [\d.]+$/,
+  );
 });
 
 test("a mistake in the options is refused before anything is sent", async () => {

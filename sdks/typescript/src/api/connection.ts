@@ -116,7 +116,7 @@ export class Connection {
         signal,
         timeoutMs: DEADLINE_MS + waitMs,
       });
-      if (reply.status >= 300) return this.#judge(url, reply.status, envelopeOf(await textOf(reply)));
+      if (reply.status >= 300) return this.#judge(url, reply.status, envelopeOf(reply.status, await textOf(reply)));
       const value = await read(reply);
       this.isProven = true;
       return { value };
@@ -161,25 +161,36 @@ interface Failure {
   adviceMs?: number;
 }
 
-function envelopeOf(text: string): Wire["Envelope"] | undefined {
+/** Reads the server's refusal. Returns none for the page of a proxy or of another program. */
+function envelopeOf(status: number, text: string): Wire["Envelope"] | undefined {
+  let body: Partial<Wire["Envelope"]> | null;
   try {
-    const body = JSON.parse(text) as Wire["Envelope"];
-    return typeof body.code === "string" && typeof body.error === "string" ? body : undefined;
+    body = JSON.parse(text) as typeof body;
   } catch {
     return undefined;
   }
+  if (typeof body?.error !== "string") return undefined;
+  // Some refusals of a server of 0.1.0 have no code.
+  const { error } = body;
+  const known = { 400: "invalid_input", 401: "unauthorized", 422: "invalid_input" }[status];
+  const code =
+    body.code ?? known ?? (error.startsWith("no route") ? "route_not_found" : /^\w+_not_found$/.exec(error)?.[0]);
+  return typeof code === "string" ? { message: error, ...body, error, code } : undefined;
 }
 
 /** Turns the server's refusal into an error. A wrong token and an older server get their remedy. */
 export function refusal(url: string, envelope: Wire["ItemError"]): Refused {
   const { code, status, details, facts, retry_after_ms } = envelope;
   let message = envelope.message ?? envelope.error;
+  const newer = /unknown field `(quota_key|on_duplicate|debounce_max_ms|trace_context|retention_ms|reset_cron)`/.exec(
+    message,
+  )?.[1];
   if (status === 401) {
     message = `The server at ${url} refuses the token; set LEASEHOLD_TOKEN to its http.token.`;
   } else if (code === "route_not_found") {
     message = `The server at ${url} lacks this call; upgrade it to ${VERSION}, or take a wrong path off LEASEHOLD_URL.`;
-  } else if (/unknown (\w+ )?\W?(quota_key|on_duplicate|debounce_max_ms|trace_context|write_steps)\b/.test(message)) {
-    message = `The server at ${url} is older than this SDK; upgrade it to ${VERSION} (${message.split(";")[0]}).`;
+  } else if (newer) {
+    message = `The server at ${url} is older than this SDK, and lacks ${newer}; upgrade it to ${VERSION}.`;
   }
   return new Refused(message, code, status, details ?? facts ?? undefined, retry_after_ms ?? undefined);
 }

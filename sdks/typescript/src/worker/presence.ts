@@ -48,7 +48,8 @@ export class Presence {
       } catch (error) {
         if (options.signal.aborted) return;
         if (!isOutage(error) && !isDenied(error) && !this.#accepted.has(owner)) throw error;
-        logger.warn(`The schedules of ${owner} are not declared yet: ${messageOf(error)}`);
+        if (error instanceof Refused)
+          logger.warn(`The schedules of ${owner} are not declared yet: ${messageOf(error)}`);
         this.#declareAt = 0;
       }
     }
