@@ -29,7 +29,6 @@ T = TypeVar("T")
 ENDS = ("completed", "failed", "cancelled", "expired", "skipped")
 
 
-
 @dataclass(frozen=True)
 class StreamItem:
     """An item of `follow`. Its `type` is `frame`, `skipped`, `closed` or `ended`, and only a frame has `data`."""

@@ -80,7 +80,12 @@ class Steps:
     ) -> T: ...
     @overload
     async def run(
-        self, name: Name, body: Callable[[Step], object], *, returns: UnionType | None = ..., **options: Unpack[StepOptions]
+        self,
+        name: Name,
+        body: Callable[[Step], object],
+        *,
+        returns: UnionType | None = ...,
+        **options: Unpack[StepOptions],
     ) -> Any: ...
     async def run(
         self, name: Name, body: Callable[[Step], object], *, returns: Any = Any, **options: Unpack[StepOptions]

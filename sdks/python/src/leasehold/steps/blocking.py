@@ -87,7 +87,12 @@ class SyncSteps(_OnLoop):
     def run(self, name: Name, body: Callable[[Step], T], *, returns: type[T], **options: Unpack[StepOptions]) -> T: ...
     @overload
     def run(
-        self, name: Name, body: Callable[[Step], object], *, returns: UnionType | None = ..., **options: Unpack[StepOptions]
+        self,
+        name: Name,
+        body: Callable[[Step], object],
+        *,
+        returns: UnionType | None = ...,
+        **options: Unpack[StepOptions],
     ) -> Any: ...
     def run(self, name: Name, body: Callable[[Step], object], **options: Any) -> Any:
         return self._await(self._async.run(name, body, **options))
