@@ -10,6 +10,7 @@
 
 mod automatic;
 mod case;
+mod damage;
 mod executions;
 mod fencing;
 mod flows;

@@ -1,8 +1,12 @@
 //! Tasks that could not be delivered.
 
 use crate::case::Case;
+use crate::limited::{ID, plain, quota, with};
 use crate::signals::soon;
-use leasehold_contract::{PollTasks, Task};
+use leasehold_contract::{ExplainExecution, PollTasks, Task};
+use leasehold_tests::harness::act::completion;
+use serde_json::json;
+use std::time::Duration;
 
 pub async fn what_a_poll_that_hung_up_was_to_get_goes_to_the_next(case: &mut Case) {
     let done = async |task: &Task| {
@@ -49,7 +53,40 @@ pub async fn credits_are_not_lost_with_a_partition(case: &mut Case) {
     }
 }
 
+async fn of_key(case: &Case, key: &str) -> leasehold_core::ids::ExecutionId {
+    let policy = json!({"quota_policy_id": ID, "quota_key": key}).to_string();
+    case.created(|args| args.policy_json = Some(policy.into())).await
+}
+
+/// Takes all that may start. A poll that meets only refusals is empty.
+async fn drain(case: &Case) -> Vec<Task> {
+    let mut tasks = Vec::new();
+    for _ in 0..4 {
+        tasks.extend(case.engine.poll_tasks(PollTasks { max_wait: Duration::ZERO, ..case.poll() }).await.unwrap());
+        case.pass(5).await;
+    }
+    tasks
+}
+
+pub async fn a_full_key_delays_no_other_and_its_waiter_follows_new_terms(case: &mut Case) {
+    quota(case, 0, 1).await;
+    let [first, waiter, other] = [of_key(case, "flood").await, of_key(case, "flood").await, of_key(case, "b").await];
+    let mut tasks = drain(case).await;
+    assert_eq!(tasks.iter().map(|task| task.claimed.execution_id).collect::<Vec<_>>(), [first, other]);
+    let blockers = case.engine.explain_execution(ExplainExecution::new(waiter)).await.unwrap().blockers;
+    assert!(blockers[0].detail.contains("\"flood\""), "{blockers:?}");
+    case.engine.update_quota_policy(with(json!({"max_concurrent": 2}))).await.unwrap();
+    tasks.extend(drain(case).await);
+    assert_eq!(tasks[2].claimed.execution_id, waiter);
+    for task in tasks {
+        case.engine.complete_execution(completion(&task.claimed)).await.unwrap();
+    }
+    case.pass(1000).await;
+    assert_eq!(case.engine.list_quota_keys(plain()).await.unwrap().items, [], "an idle key has no record");
+}
+
 crate::suite::cases! {
     #[in_process] what_a_poll_that_hung_up_was_to_get_goes_to_the_next // A socket delays the hang-up.
     credits_are_not_lost_with_a_partition
+    a_full_key_delays_no_other_and_its_waiter_follows_new_terms
 }

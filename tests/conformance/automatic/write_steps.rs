@@ -1,8 +1,13 @@
 //! Parks end, executions unwind and journals shrink as time passes.
 
-use crate::case::Case;
+use crate::case::{Case, meets};
+use crate::flows::shapes::{line, submit};
 use crate::journal::{cause, claim, entries, kinds, result, spawn, start, state};
-use leasehold_contract::{ExplainExecution, ListSteps, WriteOutcome};
+use crate::limited::{ID, budget};
+use leasehold_contract::{
+    DescribeBulk, ExplainExecution, ListSteps, ReplayFlow, SetRetention, TrimRetention, WriteOutcome,
+};
+use leasehold_core::policy::RetryPolicy;
 use leasehold_core::state::PublicState;
 use leasehold_core::steps::StoredStep;
 use leasehold_tests::harness::act;
@@ -30,7 +35,6 @@ pub async fn a_sleep_ends_with_woke_and_the_timeout_bounds_one_run(case: &mut Ca
 pub async fn a_failure_cancels_the_children_and_then_runs_the_undos_newest_first(case: &mut Case) {
     let mut run = start(case).await;
     let id = run.id;
-    let undone = |name| json!({"kind": "result", "name": name, "undo": {"execution_kind": name}});
     let free = json!({"kind": "spawn", "name": "free", "child": {"kind": "free", "lane": "other", "detached": true}});
     let items = run.write(case, json!([undone("first"), undone("second"), spawn("open"), free])).await.items;
     run.fail(case).await;
@@ -68,8 +72,77 @@ pub async fn a_restart_deletes_the_entries_below_its_floor(case: &mut Case) {
     assert_eq!(stored.iter().map(Option::is_some).collect::<Vec<_>>(), [false, false, true]);
 }
 
+pub async fn only_a_result_ends_a_row_of_reclaims_and_the_journal_outlives_them_and_a_retry(case: &mut Case) {
+    let id = case.created_under(r#"{"retry_policy":{"max_retries":1,"backoff":{"type":"fixed","delay_ms":5}}}"#).await;
+    let mut run = claim(case).await;
+    for (entry, count) in
+        [(result("a"), 1), (json!({"kind": "error", "name": "b", "reason": "no"}), 2), (result("b"), 1)]
+    {
+        case.advance(1);
+        run.write(case, json!([entry])).await;
+        case.advance(1);
+        case.engine.revoke_lease(act::revocation(id)).await.unwrap();
+        case.settle().await;
+        run = claim(case).await;
+        assert_eq!(run.task.lease_reclaim_count, count);
+    }
+    run.fail(case).await;
+    case.pass(5).await;
+    assert_eq!(claim(case).await.task.retry_count, 1);
+    assert_eq!(kinds(&entries(case, id).await), "result error result");
+}
+
+fn undone(name: &str) -> serde_json::Value {
+    json!({"kind": "result", "name": name, "undo": {"execution_kind": name}})
+}
+
+pub async fn the_deadline_ends_a_park_and_a_child_unwinds_before_its_parent_hears_of_it(case: &mut Case) {
+    budget(case, 9, 9).await;
+    let policy = json!({"budget_ids": [ID], "timeout_policy": {"execution_deadline_ms": 500}}).to_string();
+    let id = case.created(|args| args.policy_json = Some(policy.into())).await;
+    let forget = json!({"kind": "forget", "names": ["forgotten"]});
+    claim(case).await.park(case, json!([undone("outer"), undone("forgotten"), forget, spawn("child")]), 5).await;
+    case.pass(TURNS_MS).await;
+    claim(case).await.park(case, json!([undone("inner")]), 2).await;
+    case.pass(500 + TURNS_MS).await;
+    assert_eq!(state(case, id).await, PublicState::Expired);
+    for (kind, length) in [("inner", 4), ("outer", 6)] {
+        assert_eq!(entries(case, id).await.len(), length);
+        let undo = claim(case).await;
+        let (undo_id, record) = (undo.id, case.record(undo.id).await);
+        assert_eq!((&*undo.task.execution_kind, record.budget_ids().len()), (kind, 0));
+        assert_eq!(record.spec.policy.as_ref().unwrap().retry_policy, Some(RetryPolicy::default()));
+        let all = serde_json::from_value(json!({"action": "cancel", "filter": {"lane": "mail"}})).unwrap();
+        let job = DescribeBulk::new(case.engine.start_bulk(all).await.unwrap().bulk_id);
+        case.pass(TURNS_MS).await;
+        let job = case.engine.describe_bulk(job).await.unwrap();
+        assert_eq!((job.changed, job.skipped, state(case, undo_id).await), (0, 1, PublicState::Active));
+        undo.complete(case, "1").await;
+        case.pass(TURNS_MS).await;
+    }
+    assert_eq!(kinds(&entries(case, id).await[4..]), "ended spawn ended");
+}
+
+pub async fn a_flow_sees_an_end_at_once_and_is_neither_replayed_nor_removed_during_the_unwinding(case: &mut Case) {
+    let (flow_id, ids) = submit(case, line(case, 2)).await;
+    let mut run = claim(case).await;
+    run.write(case, json!([undone("a")])).await;
+    run.fail(case).await;
+    assert_eq!(state(case, ids[1]).await, PublicState::Skipped);
+    case.engine.set_retention(SetRetention { max_age_ms: Some(1000), ..SetRetention::default() }).await.unwrap();
+    case.pass(1000).await;
+    assert_eq!(case.engine.trim_retention(TrimRetention::default()).await.unwrap().executions, 0);
+    let replay = ReplayFlow { flow_id, from: None, requested_by: None, reason: None };
+    meets(case.engine.replay_flow(replay.clone()).await, "execution_not_terminal");
+    claim(case).await.complete(case, "1").await;
+    assert_eq!(case.engine.replay_flow(replay).await.unwrap().len(), 2);
+}
+
 crate::suite::cases! {
     a_sleep_ends_with_woke_and_the_timeout_bounds_one_run
     a_failure_cancels_the_children_and_then_runs_the_undos_newest_first
     a_restart_deletes_the_entries_below_its_floor
+    only_a_result_ends_a_row_of_reclaims_and_the_journal_outlives_them_and_a_retry
+    the_deadline_ends_a_park_and_a_child_unwinds_before_its_parent_hears_of_it
+    a_flow_sees_an_end_at_once_and_is_neither_replayed_nor_removed_during_the_unwinding
 }

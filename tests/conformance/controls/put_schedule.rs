@@ -22,16 +22,55 @@ pub async fn a_bad_definition_stores_nothing(case: &mut Case) {
         ("a:b", json!({}), "invalid_input"),
         ("a", json!({"every_ms": null, "cron": "0 0 30 2 *"}), "invalid_input"),
         ("a", json!({"execution": null}), "invalid_input"),
+        ("a", json!({"every_ms": 999}), "invalid_input"),
+        ("a", json!({"every_ms": null, "cron": "@daily", "time_zone": "Mars/Olympus"}), "invalid_input"),
         ("a", json!({"catch_up": "all"}), "invalid_input"),
         ("a", large, "payload_too_large"),
     ] {
         case.code(case.engine.put_schedule(schedule(name, &fields)).await, code);
     }
+    for cron in ["0 0 0 1 1 * 2030", "cron(0 12 * * ? *)", "H * * * *", "@reboot", "0 0 12 ? * 2"] {
+        let args = schedule("a", &json!({"every_ms": null, "cron": cron}));
+        case.code(case.engine.put_schedule(args).await, "invalid_input");
+    }
     assert_eq!(case.engine.list_schedules(ListSchedules::default()).await.unwrap().items, []);
+}
+
+/// New York's clocks go from 02:00 to 03:00 on 9 March 2025, and back to 01:00 on 2 November.
+pub async fn each_timing_has_its_times_also_where_the_clock_changes(case: &mut Case) {
+    for (cron, from, times) in [
+        ("5/15 0 0 * * 7", "03-01", ["03-02T00:00:05", "03-02T00:00:20"]),
+        ("@daily", "03-01", ["03-01T00:00:00", "03-02T00:00:00"]),
+        ("0 0 L feb,mar *", "02-01", ["02-28T00:00:00", "03-31T00:00:00"]),
+        ("0 0 15W * *", "03-01", ["03-14T00:00:00", "04-15T00:00:00"]),
+        ("0 0 * * FRI#2", "03-01", ["03-14T00:00:00", "04-11T00:00:00"]),
+        ("0 0 4 * MON", "03-01", ["03-03T00:00:00", "03-04T00:00:00"]),
+        ("CRON_TZ=America/New_York 30 2 * * *", "03-09", ["03-09T07:00:00", "03-10T06:30:00"]),
+        ("CRON_TZ=America/New_York 30 1 * * *", "11-02", ["11-02T05:30:00", "11-03T06:30:00"]),
+        ("CRON_TZ=America/New_York */60 2 * * *", "03-09", ["03-10T06:00:00", "03-11T06:00:00"]),
+        ("CRON_TZ=America/New_York */60 1 * * *", "11-02", ["11-02T05:00:00", "11-02T06:00:00"]),
+        ("", "03-01", ["03-01T00:00:00", "03-01T00:00:07"]),
+    ] {
+        let (cron, every_ms) = if cron.is_empty() { (None, Some(7000)) } else { (Some(cron), None) };
+        let fields = json!({"cron": cron, "every_ms": every_ms, "starts_at": format!("2025-{from}T00:00:00Z")});
+        let upcoming = put(case, "a", &fields).await.upcoming;
+        assert_eq!(json!(upcoming[..2]), json!(times.map(|time| format!("2025-{time}.000Z"))), "{fields}");
+    }
+}
+
+pub async fn a_new_timing_counts_from_now_and_a_new_target_keeps_the_due_time(case: &mut Case) {
+    let start = case.now();
+    put(case, "a", &json!({})).await;
+    case.advance(25_000);
+    for (fields, next_ms) in [(of_flow(), 10_000), (json!({"every_ms": 4000}), 28_000)] {
+        assert_eq!(put(case, "a", &fields).await.schedule.unwrap().next_at.unwrap().0, start.plus(next_ms));
+    }
 }
 
 crate::suite::cases! {
     codes [invalid_input payload_too_large]
     the_answer_has_the_outcome_and_the_next_five_times
     a_bad_definition_stores_nothing
+    each_timing_has_its_times_also_where_the_clock_changes
+    a_new_timing_counts_from_now_and_a_new_target_keeps_the_due_time
 }

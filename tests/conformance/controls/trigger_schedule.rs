@@ -3,7 +3,7 @@
 use crate::case::Case;
 use crate::timed::{of_flow, put, shown};
 use leasehold_contract::ScheduleOutcome::{Duplicate, NotFound, Started};
-use leasehold_contract::{ScheduleTriggered, SetLaneState, TriggerSchedule};
+use leasehold_contract::{DeleteSchedule, PauseSchedule, ScheduleTriggered, SetLaneState, TriggerSchedule};
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
 use serde_json::json;
@@ -34,8 +34,18 @@ pub async fn a_closed_lane_refuses_it(case: &mut Case) {
     assert_eq!(shown(case, "a").await.runs, []);
 }
 
+pub async fn it_ignores_a_pause_and_its_id_depends_on_a_secret_of_the_schedule(case: &mut Case) {
+    for _ in 0..2 {
+        put(case, "a", &json!({})).await;
+        case.engine.pause_schedule(PauseSchedule::new("a")).await.unwrap();
+        assert_eq!(trigger(case, "a", Some("k")).await.outcome, Started);
+        case.engine.delete_schedule(DeleteSchedule::new("a")).await.unwrap();
+    }
+}
+
 crate::suite::cases! {
     codes [invalid_input]
     a_key_makes_one_run_and_no_key_one_for_each_call
     a_closed_lane_refuses_it
+    it_ignores_a_pause_and_its_id_depends_on_a_secret_of_the_schedule
 }

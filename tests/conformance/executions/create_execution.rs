@@ -248,6 +248,7 @@ crate::suite::cases! {
     a_singleton_lasts_as_long_as_its_execution
     a_replacement_cancels_the_holder_but_never_itself
     a_debounce_moves_payload_and_delay_until_the_holder_starts
+    a_mode_needs_a_key_and_a_holder_outside_flows_and_a_quota_key_needs_a_policy
     a_key_counts_in_its_namespace_and_partition
     an_empty_key_is_none
     a_key_lasts_a_day

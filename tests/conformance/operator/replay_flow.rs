@@ -6,6 +6,7 @@ use crate::flows::graph::{
     all_of, cancelling, contents, counts, fail, flow_id, public, refused, succeed, succeed_with, unheard,
 };
 use crate::flows::shapes::{fan_in, fan_out, line, submit};
+use crate::journal::{claim, entries, kinds, result};
 use leasehold_contract::{CancelWait, ReplayFlow};
 use leasehold_core::flow::{EdgeGroupPolicy, PublicFlowState};
 use leasehold_core::ids::FlowId;
@@ -112,6 +113,20 @@ pub async fn a_refusal_names_the_member_and_changes_nothing(case: &mut Case) {
     case.code(case.engine.replay_flow(args(flow_id(case), None)).await, "flow_not_found");
 }
 
+pub async fn a_failed_member_forgets_its_steps_only_if_its_upstream_runs_again(case: &mut Case) {
+    let (flow, ids) = submit(case, line(case, 2)).await;
+    succeed(case, ids[0]).await;
+    let mut run = claim(case).await;
+    run.write(case, serde_json::json!([result("a")])).await;
+    run.fail(case).await;
+    replay(case, flow, None).await;
+    assert_eq!(kinds(&entries(case, ids[1]).await), "result");
+    claim(case).await.fail(case).await;
+    replay(case, flow, Some("0")).await;
+    let stored = entries(case, ids[1]).await;
+    assert_eq!((&*kinds(&stored), stored[1].from), ("result forget", Some(1)));
+}
+
 crate::suite::cases! {
     codes [
         execution_not_terminal flow_already_terminal flow_not_found invalid_dependency invalid_input
@@ -123,4 +138,5 @@ crate::suite::cases! {
     a_member_that_always_runs_waits_for_the_new_outcome
     a_replay_of_many_commits_outlives_a_crash
     a_refusal_names_the_member_and_changes_nothing
+    a_failed_member_forgets_its_steps_only_if_its_upstream_runs_again
 }

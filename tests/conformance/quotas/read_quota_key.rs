@@ -15,7 +15,13 @@ pub async fn each_key_has_its_own_load_and_an_unused_one_has_none(case: &mut Cas
     case.code(case.engine.read_quota_key(of_key(&"x".repeat(257))).await, "invalid_input");
 }
 
+pub async fn each_key_has_the_rate_for_itself(case: &mut Case) {
+    quota(case, 1, 0).await;
+    assert_eq!([starts(case, "a").await, starts(case, "a").await, starts(case, "b").await], [true, false, true]);
+}
+
 crate::suite::cases! {
     codes [quota_policy_not_found invalid_input]
     each_key_has_its_own_load_and_an_unused_one_has_none
+    each_key_has_the_rate_for_itself
 }

@@ -1,8 +1,16 @@
 //! `write_steps`: a worker appends entries to the journal, and may park.
 
+mod children;
+mod limits;
+
+pub use children::*;
+pub use limits::*;
+
 use crate::case::Case;
 use crate::journal::{cause, claim, entries, kinds, message, result, spawn, start, state};
-use leasehold_contract::{EntryKind, HoldExecution, ListSteps, NewEntry, ReleaseHold, StepPark, WriteOutcome};
+use leasehold_contract::{
+    EntryKind, HoldExecution, ListSteps, NewEntry, ReleaseHold, RescheduleExecution, StepPark, WriteOutcome,
+};
 use leasehold_core::state::PublicState;
 use leasehold_core::steps::VALUE_BYTES_MAX;
 use leasehold_tests::harness::act;
@@ -85,9 +93,25 @@ pub async fn a_spawn_makes_one_child_whose_end_wakes_its_parent(case: &mut Case)
     assert!(refusal.to_string().contains(&id.to_string()), "{refusal}");
 }
 
+pub async fn a_promotion_ends_the_earliest_sleep_of_a_park(case: &mut Case) {
+    let sleeps = [9000, 5000].map(|ms| json!({"kind": "sleep", "name": ms.to_string(), "sleep_ms": ms}));
+    let execution_id = start(case).await.park(case, json!(sleeps), u64::MAX).await.execution_id;
+    assert_eq!(case.timer(execution_id).await, Some(case.now().plus(5000)));
+    case.engine.reschedule_execution(RescheduleExecution { execution_id, delay_until: None }).await.unwrap();
+    assert_eq!(claim(case).await.id, execution_id);
+    let woke = entries(case, execution_id).await.pop().unwrap();
+    assert_eq!((woke.kind, woke.at, woke.until), (EntryKind::Woke, case.now(), Some(case.now().plus(5000))));
+}
+
 crate::suite::cases! {
-    codes [execution_not_active execution_not_found invalid_input payload_too_large stale_lease]
+    codes [execution_not_active execution_not_found invalid_input payload_too_large retention_limit_exceeded stale_lease]
     a_write_is_whole_fenced_and_in_order
     a_park_frees_the_lease_until_the_journal_is_long_enough
     a_spawn_makes_one_child_whose_end_wakes_its_parent
+    a_promotion_ends_the_earliest_sleep_of_a_park
+    a_child_inherits_what_it_does_not_name_and_takes_the_slot_of_its_parked_parent
+    children_outlive_a_success_and_a_restart_and_only_the_first_still_hears_them
+    children_nest_a_hundred_deep
+    a_write_has_bounds_and_its_undos_are_checked_at_once
+    a_full_journal_takes_only_ends_and_wakes
 }

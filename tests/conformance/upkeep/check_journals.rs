@@ -1,7 +1,7 @@
 //! `check_journals`: compares journals with their heads and their parents.
 
-use super::reconcile_execution_index::damage;
 use crate::case::Case;
+use crate::damage::damage;
 use crate::journal::{result, spawn, start};
 use leasehold_contract::{CheckJournals, IndexFlawKind, ListSteps};
 use leasehold_core::decision::{Change, ChangeSet};

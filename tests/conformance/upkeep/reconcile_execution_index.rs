@@ -1,11 +1,9 @@
 //! `reconcile_execution_index`: reports and mends derived data while work goes on.
 
 use crate::case::Case;
-use leasehold_backend::{Batch, Expected, Part, PartOutcome};
+use crate::damage::damage;
 use leasehold_contract::{IndexFlaw, IndexFlawKind, ReconcileIndex};
 use leasehold_core::decision::{BlobWrite, Change, ChangeSet};
-use leasehold_core::ids::NodeId;
-use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, BlobKind, Record};
 use std::sync::Arc;
 
@@ -20,19 +18,6 @@ async fn walk(case: &Case, dry_run: bool) -> Vec<IndexFlaw> {
             return flaws;
         }
     }
-}
-
-/// Commits changes that no rule makes, between two lives of the engine.
-pub async fn damage(case: &mut Case, partition: Partition, changes: ChangeSet) {
-    case.handle.shutdown().await;
-    let node = NodeId::from_uuid(case.id().uuid());
-    case.backend.register_node(node, 1000).await.unwrap();
-    let epoch = case.backend.take_partitions(node, 1, &[partition], 0).await.unwrap()[0].epoch;
-    let part =
-        Part { expected: Expected { partition, epoch, nonce: 1, seq: 0 }, time: case.now(), first_event: 1, changes };
-    assert_eq!(case.backend.commit(&Batch { node, seq: 0, parts: vec![part] }).await.unwrap(), [PartOutcome::Applied]);
-    case.backend.bury_node(node, true).await.unwrap();
-    case.restart().await;
 }
 
 pub async fn flaws_are_reported_then_mended_and_no_caller_fails(case: &mut Case) {

@@ -1,7 +1,7 @@
 //! `reconcile_flow_counters`: counts the members of flows again.
 
-use super::reconcile_execution_index::damage;
 use crate::case::Case;
+use crate::damage::damage;
 use crate::flows::graph;
 use leasehold_contract::ReconcileFlowCounters;
 use leasehold_core::decision::{Change, ChangeSet};

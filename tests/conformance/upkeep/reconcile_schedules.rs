@@ -1,7 +1,7 @@
 //! `reconcile_schedules`: sets the timers that schedules have lost.
 
-use super::reconcile_execution_index::damage;
 use crate::case::Case;
+use crate::damage::damage;
 use crate::timed::put;
 use leasehold_core::decision::{Change, ChangeSet};
 use leasehold_core::partition::Partition;

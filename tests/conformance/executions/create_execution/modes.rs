@@ -1,6 +1,8 @@
 //! Singletons, and creates that replace or debounce the holder of their idempotency key.
 
 use crate::case::Case;
+use crate::flows::graph::{flow, home, member_with};
+use crate::limited::ID;
 use leasehold_contract::{CreateExecution, CreateOutcome};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::BlobKind;
@@ -64,5 +66,21 @@ pub async fn a_debounce_moves_payload_and_delay_until_the_holder_starts(case: &m
     assert!(is_new);
     for (id, payload) in [(first, "b"), (second, "c")] {
         assert_eq!(case.blob(id, BlobKind::Payload).await.unwrap(), payload);
+    }
+}
+
+pub async fn a_mode_needs_a_key_and_a_holder_outside_flows_and_a_quota_key_needs_a_policy(case: &mut Case) {
+    let flow = flow(case).await;
+    member_with(case, flow, |args| args.idempotency_key = Some("doc".into())).await;
+    for mode in [REPLACE, DEBOUNCE] {
+        let beside = CreateExecution { execution_id: case.id_in(home(case, flow)), ..keyed(case, mode, "a") };
+        for args in [beside, CreateExecution { idempotency_key: None, ..keyed(case, mode, "a") }] {
+            case.code(case.engine.create_execution(args).await, "invalid_input");
+        }
+    }
+    for (policy_id, key) in [(None, "a".to_owned()), (Some(ID), String::new()), (Some(ID), "k".repeat(257))] {
+        let policy_json = Some(serde_json::json!({"quota_policy_id": policy_id, "quota_key": key}).to_string().into());
+        let args = CreateExecution { policy_json, ..case.create(case.id()) };
+        case.code(case.engine.create_execution(args).await, "invalid_input");
     }
 }
