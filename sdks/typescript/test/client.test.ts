@@ -10,7 +10,7 @@ import { engine, mock, serve, until, worker } from "./rig.js";
 function spied(url: string) {
   const sent: { url: URL; init: RequestInit }[] = [];
   const spy: typeof fetch = (input, init) => (
-    sent.push({ url: new URL(input as string), init: init! }),
+    sent.push({ url: new URL(input), init: init! }),
     fetch(input, init)
   );
   return { client: new Client({ url, fetch: spy }), sent };

@@ -248,8 +248,8 @@ export function route(name: Operation, args: object): Call {
   const path = pattern.replace(/\{(\w+)\}/g, (_, name: string) => segment(take(name), name));
   const query = new URLSearchParams();
   for (const name of inQuery ?? Object.keys(rest)) {
-    for (const value of [take(name) ?? []].flat()) {
-      query.append(name, value instanceof Date ? value.toISOString() : String(value as string));
+    for (const value of [take(name) ?? []].flat() as (string | number | Date)[]) {
+      query.append(name, value instanceof Date ? value.toISOString() : String(value));
     }
   }
   const body = inQuery && JSON.stringify(rest);

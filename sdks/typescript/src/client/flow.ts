@@ -67,7 +67,7 @@ export class Flow {
     if (this.request.members.length === 0) throw new TypeError("A flow needs a member; add one before the submit");
     const flow = { ...this.request, flow_id: id, namespace: this.#namespace };
     const answer = await this.#link.connection.call("create_flow", flow, { repeatable: true });
-    const [created] = Object.values(answer) as Wire["CreatedFlow"][];
+    const [created] = Object.values<Wire["CreatedFlow"]>(answer);
     return new FlowRun(this.#link, id, created?.ids ?? {});
   }
 }
