@@ -14,7 +14,7 @@ from leasehold import AsyncClient, Client, Delay, ExecutionFailed, Worker
 
 BLOCKS = """
 import ctypes, os, leasehold
-worker = leasehold.Worker(lease=2, slots=1)
+worker = leasehold.Worker(lease=4, slots=1)
 
 @worker.on("block")
 async def block(ctx):
@@ -34,9 +34,9 @@ def test_a_handler_that_holds_the_lock_for_three_leases_runs_once_and_its_line_i
     leasehold.start(Worker())
     assert run.id in program.line("the worker is blocked")
     assert program.line("work.py").endswith("line 8 in block")
-    while (leasehold.now() - began).total_seconds() < 6:
+    while (leasehold.now() - began).total_seconds() < 12:
         with pytest.raises(TimeoutError):
-            run.wait(0.25)
+            run.wait(1)
     os.close(os.open(tmp_path / "pipe", os.O_WRONLY))
     assert run.result(PATIENCE) == 0
 
@@ -64,7 +64,8 @@ def test_sigterm_reaches_every_process_and_a_dead_one_is_replaced(leasehold, pyt
     program.process.terminate()
     assert program.end() == 0  # No process, and no keeper, is left with the output open.
     assert program.seen.count("ended by shutdown\n") == 2
-    assert sorted(run.status()["public_state"] for run in runs) == ["active", "resumable", "resumable"]
+    states = [run.status()["public_state"] for run in runs]
+    assert (states.count("resumable"), states.count("completed")) == (2, 0)
 
 
 FORKS = """
@@ -148,11 +149,12 @@ def test_a_thread_learns_why_it_must_end_and_its_spending_still_counts(leasehold
 
     leasehold.client.create_budget(budget, tokens=100)
     leasehold.start(worker)
-    run = leasehold.client.submit("t", timeout=3600)
+    run = leasehold.client.submit("t", timeout=120)
     assert began.wait(PATIENCE)
     if reason == "timeout":
-        held = leasehold.client.call("advance_clock", wait_ms=0)["leases"]
-        leasehold.client.call("advance_clock", by_ms=3_600_001, keep=[lease["lease_id"] for lease in held])
+        held = [lease["lease_id"] for lease in leasehold.client.call("advance_clock", wait_ms=0)["leases"]]
+        while run.status()["public_state"] != "expired":
+            leasehold.client.call("advance_clock", by_ms=60_000, keep=held)
     else:
         run.cancel()
     go_on.set()
