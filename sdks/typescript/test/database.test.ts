@@ -154,6 +154,8 @@ test.for(["postgres", "sqlite"])(
     const create = async (order: string, end: string) => {
       await within.query("BEGIN", []);
       await expect(client.submit("ship", 1, { within, tags: { order } })).rejects.toThrow("the tag order");
+      await expect(client.submit("ship", 1, { within, retention: { milliseconds: 5 } })).rejects.toThrow("a second");
+      await expect(client.submit("ship", 1, { within, policy: { max_retries: 1 } })).rejects.toThrow("cannot check");
       const run = await client.submit("ship", order, { within, idempotencyKey: order, ...policy });
       await within.query(end, []);
       return run;

@@ -138,9 +138,7 @@ test.for([1, 2])("a wait tells its senders of %i waitpoints, and anew if that fa
   await e.start(w);
   const run = await e.client.submit("callback");
   await expect.poll(() => e.advance({ seconds: 10 }).then(() => told.length), { timeout: 100_000 }).toBe(2);
-  const { executionId: execution_id, id: waitpoint_id, token: waitpoint_token } = told[1]![0]!;
-  const answer = { signal_name: "done", payload_json: { value: 7 } };
-  await e.client.call("deliver_signal", { execution_id, waitpoint_id, waitpoint_token, ...answer });
+  await e.client.signal(told[1]![0]!, "done", { value: 7 });
   expect(await run.result()).toEqual([["a", { value: 7 }]]);
   expect(told.map((waitpoints) => waitpoints.length)).toEqual([count, count]);
 });

@@ -13,12 +13,12 @@ const APP = join(root, "test/fixtures/app.js");
 test("in a minified bundle, a handler that blocks the event loop for three leases keeps its lease and runs once", async () => {
   const [e, cwd] = [await engine(), folder()];
   await build({ entryPoints: [APP], outfile: join(cwd, "app.cjs"), bundle: true, minify: true, platform: "node" });
-  const app = node(["app.cjs"], { LEASEHOLD_URL: e.url, LEASE: "3" }, cwd);
+  const app = node(["app.cjs"], { LEASEHOLD_URL: e.url, LEASE: "4" }, cwd);
   const run = await e.client.submit("block");
   expect(await app.line()).toBe("blocks");
   const blockedAt = +(await e.now());
   await until(() => expect(app.stderr).toContain(`Running: block ${run.id}`));
-  await until(async () => expect(+(await e.now()) - blockedAt).toBeGreaterThan(9000));
+  await until(async () => expect(+(await e.now()) - blockedAt).toBeGreaterThan(12_000));
   app.child.stdin.write("x");
   expect(await new Client({ url: e.url }).execution(run.id).result()).toBe("done");
   expect((await e.client.call("list_attempts", { execution_id: run.id })).attempts).toHaveLength(1);

@@ -1,12 +1,14 @@
 // The client: submits work and reaches every other operation.
 import { Connection, type ConnectionOptions } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
+import { encode, toBase64 } from "../core/codec.js";
 import { Refused, refuseUnknown } from "../core/errors.js";
 import { type TaskLike, toTask } from "../core/task.js";
 import { type Telemetry, traceContext } from "../core/telemetry.js";
 import { type Duration, toMs } from "../core/time.js";
 import type { Transaction } from "../database/drivers.js";
 import { createWithin } from "../database/inbox.js";
+import type { Waitpoint } from "../steps/wait.js";
 import { Execution, type Link } from "./execution.js";
 import { Flow } from "./flow.js";
 import type { Schedule } from "./schedule.js";
@@ -70,6 +72,9 @@ export class Client {
       : [payload: NoInfer<Sent>, options?: SubmitOptions]
   ): Promise<Execution<Out>> {
     const { within, ...rest } = options ?? {};
+    if (within && (rest.policy ?? toTask(task).policy.policy)) {
+      throw new TypeError("within cannot check the option policy; use the other options");
+    }
     const trace_context = traceContext(this.#telemetry);
     // A transaction must not wait for the server, which may be down.
     const now = within ? () => Promise.resolve(Date.now()) : this[link].connection.now;
@@ -83,6 +88,15 @@ export class Client {
   /** Returns the handle of a known execution. The task gives its result a type. */
   execution<Out>(id: string, task?: TaskLike<unknown, Out>): Execution<Out> {
     return new Execution(this[link], id, task === undefined ? undefined : toTask(task).output);
+  }
+
+  /** Answers a wait, with a waitpoint that its `notify` was given. */
+  async signal(to: Waitpoint, name: string, value?: unknown, { by }: { by?: string } = {}): Promise<void> {
+    const encoded = encode(value, "the signal's value");
+    const content = typeof encoded === "object" ? { payload: toBase64(encoded) } : { payload_json: value };
+    const target = { execution_id: to.executionId, waitpoint_id: to.id, waitpoint_token: to.token };
+    const signal = { signal_name: name, source_identity: by, idempotency_key: crypto.randomUUID(), ...content };
+    await this[link].connection.call("deliver_signal", { ...target, ...signal }, { repeatable: true });
   }
 
   /** Begins a flow. */

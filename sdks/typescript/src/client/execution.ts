@@ -90,8 +90,12 @@ export class Execution<Out = unknown> {
 
   async #failure(state: string): Promise<ExecutionFailed> {
     const status = await this.status();
-    const last = { id: this.id, attempt_index: status.current_attempt_index };
-    const category = (state === "failed" && (await readAttempt(this.#api, last))?.failure_category) || state;
+    let category = state;
+    if (state === "failed") {
+      const cursor = status.current_attempt_index > 0 ? String(status.current_attempt_index - 1) : undefined;
+      const { attempts } = await this.#api.call("list_attempts", { ...this.#args, cursor });
+      category = attempts.at(-1)?.failure_category ?? state;
+    }
     const reason = status.failure_reason ?? status.cancellation_reason ?? status.reason ?? "";
     return new ExecutionFailed(this.id, state, category, reason);
   }
@@ -178,16 +182,6 @@ export class Execution<Out = unknown> {
     if (from === undefined) await this.#api.call("replay_execution", this.#args);
     else await this.#api.call("replay_steps", { ...this.#args, from: firstSeq(await this.steps(), from) });
   }
-}
-
-export async function readAttempt(
-  connection: Connection,
-  { id, attempt_index }: { id: string; attempt_index: number },
-  signal?: AbortSignal,
-): Promise<Wire["AttemptView"] | undefined> {
-  const cursor = attempt_index > 0 ? String(attempt_index - 1) : undefined;
-  const { attempts } = await connection.call("list_attempts", { execution_id: id, cursor, limit: 2 }, { signal });
-  return attempts.find((attempt) => attempt.attempt_index === attempt_index);
 }
 
 /** Returns the first entry of a step or a scope that is not forgotten, or else that of the last forgotten ones. */

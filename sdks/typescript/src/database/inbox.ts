@@ -94,10 +94,6 @@ export function encodeRow(partition: number, uuid: Uint8Array, create: InboxCrea
   return row;
 }
 
-/** The members of a policy that options set, and that are therefore checked. */
-const CHECKED = `retry_policy timeout_policy retention_ms budget_ids quota_policy_id quota_key routing_requirements
-  dedup_window_ms on_duplicate debounce_max_ms trace_context`.split(/\s+/);
-
 /** Refuses what the server would. It can only log a row that it refuses, and that is after the commit. */
 function check(create: Create): void {
   const demand = (holds: unknown, rule: string) => {
@@ -131,6 +127,6 @@ function check(create: Create): void {
   demand(areFew && capabilities.every(isWord), "requires takes up to 256 words without commas, 4 KiB in all");
   demand(policy.quota_key === undefined || policy.quota_policy_id, "quotaKey needs a quota");
   demand(sizeOf(JSON.stringify(policy)) <= 65_536, "its policy may have 64 KiB");
-  const unchecked = Object.keys(policy).find((name) => !CHECKED.includes(name));
-  demand(!unchecked, `within cannot check the member ${unchecked} of its policy`);
+  demand((policy.retention_ms ?? 1000) >= 1000, "retention must be at least a second");
+  for (const category of policy.retry_policy?.retryable_categories ?? []) text("retryOn", category ?? null, 0, 256);
 }

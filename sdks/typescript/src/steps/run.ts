@@ -96,6 +96,8 @@ export async function attempt(
     try {
       const options = () => ({ attributes: { name } });
       entry = await inSpan(lease.host.telemetry, "step", options, () => inBody(next.body, () => work(next)));
+      // It may have returned early, with half its work.
+      if (lease.reason) return site.end(LEAVE);
     } catch (error) {
       const outcome = state.isMisused ? LEAVE : outcomeOf(lease, error);
       if (outcome.type !== "fail") return site.end(outcome);

@@ -51,6 +51,7 @@ export async function transact<Tx, T>(
         const abandoned = new Promise((_, reject) => (body.abandon = () => reject(new Error("steps are misused"))));
         const call = async () => await work(tx, step);
         const value = encodeValue(await Promise.race([abandoned, call()])) ?? "null";
+        lease.signal.throwIfAborted();
         if (typeof value !== "string") throw new Permanent("the value is no JSON", { category: "step_refused" });
         entry = await resultEntry(site, value, options);
         await record(db.dialect, query, fence, value);
@@ -64,6 +65,8 @@ export async function transact<Tx, T>(
     for (let looks = 0; ; looks++, await pause(1000, lease.signal)) {
       const look = await db.transaction((_, query) => begin(query)).catch((error: unknown) => ({ error }));
       if (typeof look === "string") return adopt(look);
+      // The next run looks again, maybe with a connection that works.
+      if (look && looks * 1000 >= leaseMs) lease.cancel("lease_lost");
       if (look === undefined || lease.reason || site.state.isMisused) throw error;
       if (looks === 0) lease.log.warn(`The outcome of a commit is unknown; looking again: ${messageOf(look.error)}`);
     }

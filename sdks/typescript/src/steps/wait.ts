@@ -8,7 +8,7 @@ import { attempt, encodeValue, repeat, resultEntry, type Try } from "./run.js";
 import type { Site } from "./site.js";
 import type { Body } from "./state.js";
 
-/** What a sender needs for `POST /v1/executions/{id}/signal`. */
+/** What a sender needs for `client.signal`, or for `POST /v1/executions/{id}/signal`. */
 export interface Waitpoint {
   executionId: string;
   id: string;

@@ -97,6 +97,8 @@ async function invoke(
     return await (at < chain.length ? chain[at]!(ctx, () => from(at + 1)) : handler(payload, steps, ctx));
   };
   const value = await from(0);
+  // It may have returned early, with half its work.
+  if (lease.reason) throw lease.signal.reason;
   await lease.frames.flush();
   try {
     const result = encode(value, "the result");

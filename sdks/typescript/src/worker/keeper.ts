@@ -132,7 +132,7 @@ export class Keeper {
     });
     thread.on("message", (note: Note) => {
       if ("warning" in note) logger.warn(note.warning);
-      else void this.#leases.get(note.key)?.investigate(note.refusal);
+      else this.#leases.get(note.key)?.learn(note.refusal);
     });
     thread.on("error", (error) => logger.error(`The thread that renews leases has failed: ${messageOf(error)}`));
     thread.on("exit", () => (this.#thread = undefined));

@@ -1,7 +1,6 @@
 // One claimed task: its cancellation, and the calls under its lease.
 import type { Connection } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
-import { readAttempt } from "../client/execution.js";
 import { isOutage, isRefused, Refused } from "../core/errors.js";
 import type { Telemetry } from "../core/telemetry.js";
 import { backoffMs, pause } from "../core/time.js";
@@ -80,16 +79,11 @@ export class Lease {
   learn({ code, details }: { code: string; details?: Record<string, unknown> }): void {
     if (!LOST_CODES.includes(code)) return;
     const end = details?.terminal_outcome;
-    this.lose(end === "cancelled" ? end : end === "expired" ? "timeout" : this.isParking ? "parked" : "lease_lost");
-  }
-
-  /** As `learn`, for a handler that still runs. Only the attempt's record shows a timeout after which a retry follows. */
-  async investigate(refusal: Parameters<Lease["learn"]>[0]): Promise<void> {
-    if (!this.reason && !this.isParking && (refusal.details?.terminal_outcome ?? "none") === "none") {
-      const [last] = await Promise.allSettled([readAttempt(this.host.connection, this.task, AbortSignal.timeout(500))]);
-      if (last.status === "fulfilled" && last.value?.failure_reason === "attempt_timeout") this.lose("timeout");
-    }
-    this.learn(refusal);
+    // An attempt that has timed out before a retry leaves the execution runnable, in the same epoch.
+    const isRetried = details?.lifecycle_phase === "runnable" && details.lease_epoch === this.task.lease_epoch;
+    if (end === "cancelled") this.lose(end);
+    else if (this.isParking) this.lose("parked");
+    else this.lose(end === "expired" || isRetried ? "timeout" : "lease_lost");
   }
 
   /** Repeats a call during an outage, and once more after the lease is gone: an earlier try may have ended it. */
