@@ -198,7 +198,7 @@ class Interpreter:
                 won = await done(steps.first(name, branches))
                 return [{won.name: won.value}]
             case {"approval": name}:
-                options = {"timeout": span(line["timeout_ms"]), "on_timeout": "resume"} if "timeout_ms" in line else {}
+                options = {"timeout": span(line["timeout_ms"])} if "timeout_ms" in line else {}
                 asked = Wait.quorum(line["quorum"], line["of"], **options) if "of" in line else Wait.approval(**options)
                 return [(await done(steps.wait(name, asked))).is_approved]
             case {"parallel": lists}:

@@ -113,6 +113,21 @@ def test_concurrent_submits_share_requests(mock_server):
     assert sizes == [500, 100]
 
 
+def test_a_refusal_of_all_is_not_repeated_for_each_submit_and_an_unsendable_one_fails_alone(mock_server):
+    paths = []
+    refusing = mock_server(lambda path, _: paths.append(path) or (401, {"code": "unauthorized", "error": ""}))
+    with pytest.raises(Refused, match="refuses the token"):
+        Client(refusing).submit_many("t", range(2000))
+    assert paths == ["/v1/executions/bulk"]
+
+    async def submit(client):
+        submits = client.submit("t"), client.submit("t", tags={"shop.user": object()})
+        return await asyncio.gather(*submits, return_exceptions=True)
+
+    good, bad = asyncio.run(submit(AsyncClient(mock_server(lambda *_: (201, {"Created": {"id": "e"}})))))
+    assert (good.id, "cannot be sent as JSON" in str(bad)) == ("e", True)
+
+
 def test_one_refused_submit_spoils_no_other(leasehold):
     def submit(number):
         try:

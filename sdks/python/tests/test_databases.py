@@ -24,7 +24,7 @@ from django.db.transaction import atomic
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
 from sqlalchemy.orm import sessionmaker
 
-from leasehold import AsyncClient, Client, Debounce, Worker
+from leasehold import AsyncClient, Client, Debounce, ExecutionFailed, Worker
 from leasehold._sql import Sql
 from leasehold.testing import Engine
 from leasehold.transact import acreate_tables, create_tables, prune
@@ -123,6 +123,7 @@ def test_a_submit_within_sqlite_carries_its_options(tmp_path):
         for mistake in (
             {"tags": {"order": "1"}},
             {"lane": ""},
+            {"retention": 0.5},
             {"priority": 9001},
             {"quota_key": 1},
             {"policy": {"a": 1}},
@@ -210,6 +211,24 @@ def test_a_commit_whose_answer_is_lost_is_adopted(leasehold, tmp_path):
     leasehold.start(Worker())
     run = leasehold.client.submit("t")
     assert (run.result(), calls, [entry["kind"] for entry in run.steps()]) == (7, ["body", "lost"], ["result"])
+
+
+@pytest.mark.parametrize("goes_on", [False, True])
+def test_a_body_that_commits_by_itself_is_not_repeated(leasehold, tmp_path, goes_on):
+    engine = sqlalchemy.create_engine(f"sqlite:///{tmp_path}/shop.db", poolclass=sqlalchemy.NullPool)
+    calls = []
+
+    def body(session):
+        calls.append(session.commit())
+        if goes_on:
+            session.execute(sqlalchemy.text("SELECT 1"))
+
+    create_tables(engine)
+    leasehold.stub("t", lambda steps: steps.transact("book", sessionmaker(engine), body))
+    leasehold.start(Worker())
+    with pytest.raises(ExecutionFailed, match="must not commit"):
+        leasehold.client.submit("t").result()
+    assert len(calls) == 1
 
 
 @pytest.mark.parametrize("stale_commits_first", [True, False])

@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 
 import pytest
+from conftest import PATIENCE
 from pydantic import BaseModel, Field
 
 from leasehold import ExecutionFailed, Interrupted, Permanent, StepFailed, Task, Wait, Worker
@@ -198,7 +199,8 @@ def test_a_wait_tells_of_its_waitpoints_and_begins_anew_if_that_fails(leasehold,
         return [(signal.key, signal.value()) for signal in resumed.signals]
 
     run = start(leasehold, handler)
-    while len(told) < 2:
+    end = time.monotonic() + PATIENCE
+    while len(told) < 2 and time.monotonic() < end:
         leasehold.advance(5)
     for waitpoint in told[1]:
         leasehold.client.signal(waitpoint, "done", {"n": 1})

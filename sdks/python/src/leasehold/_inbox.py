@@ -112,6 +112,9 @@ def _check(request: Request, body: Json) -> None:
         text("the key of a tag", key)
         require(re.fullmatch(r"[a-z][a-z0-9_]*\.[a-z0-9_][a-z0-9_.]*", key), f"tags: {key!r} is not like shop.order")
         text(f"the tag {key}", value, 0, 1024)
+    require(not 0 < policy.get("retention_ms", 0) < 1000, "retention: give 0, or at least 1 s")
+    for category in policy.get("retry_policy", {}).get("retryable_categories", []):
+        text("retry_on", category)
     if "quota_key" in policy:
         text("quota_key", policy["quota_key"])
         require("quota_policy_id" in policy, "quota_key needs a quota")

@@ -7,9 +7,9 @@ from collections import deque
 from dataclasses import dataclass
 
 from ._io import Event
-from ._transport import Transport
+from ._transport import Transport, is_outage
 from ._values import Json
-from .errors import LeaseholdError, OutcomeUnknown, Refused
+from .errors import OutcomeUnknown, Refused
 
 CREATES_MAX = 500
 BYTES_MAX = 512 << 10
@@ -34,8 +34,8 @@ class Outbox:
         """Each event is set when its create has an answer, or when its caller must send the next request."""
 
     async def send(self, creates: list[Create]) -> list[Json]:
-        """Returns the answers in order, or raises the first error once all are sent."""
-        io = self._transport.io()
+        """Returns the answers in order, or raises the first error and sends no more."""
+        io, answers = self._transport.io(), list[Json]()
         with self._lock:
             self._queue += creates
         try:
@@ -46,6 +46,9 @@ class Outbox:
                         await work.wait()
                     elif work:
                         await io.shield(self._send(work))
+                if isinstance(create.answer, Exception):
+                    raise create.answer
+                answers.append(create.answer)
         except BaseException:
             with self._lock:
                 own = set(creates)
@@ -53,11 +56,6 @@ class Outbox:
                 self._waiting = {create: turn for create, turn in self._waiting.items() if create not in own}
             self._pass_turn()
             raise
-        answers = []
-        for create in creates:
-            if not isinstance(create.answer, dict):
-                raise create.answer or AssertionError
-            answers.append(create.answer)
         return answers
 
     def _take(self, own: Create) -> list[Create] | Event:
@@ -95,17 +93,27 @@ class Outbox:
             try:
                 bodies = {"executions": [create.body for create in batch]}
                 items = await self._transport.call("create_executions", bodies, repeat=True)
-            except (Refused, ValueError):
-                pass  # One malformed create spoils the request. Each gets its own answer below.
-            except LeaseholdError as error:
-                for create in batch:
-                    create.answer = error
-                return
+            except Exception as error:
+                # One malformed create spoils the request. Each then gets its own answer below.
+                if _concerns_all(error):
+                    return _fail(batch, error)
         for create, item in zip(batch, items, strict=True):
             if item and "Error" not in item:
                 create.answer = item
-                continue
+        for create in batch:
             try:
-                create.answer = await self._transport.call("create_execution", create.body, repeat=True)
+                create.answer = create.answer or await self._transport.call(
+                    "create_execution", create.body, repeat=True
+                )
             except Exception as error:
-                create.answer = error
+                _fail(batch if _concerns_all(error) else [create], error)
+        return None
+
+
+def _concerns_all(error: Exception) -> bool:
+    return is_outage(error) or (isinstance(error, Refused) and error.status in (401, 403))
+
+
+def _fail(creates: list[Create], error: Exception) -> None:
+    for create in creates:
+        create.answer = create.answer or error

@@ -75,6 +75,18 @@ class Sql:
             await _settled(cursor.close())
         return [tuple(row.values() if isinstance(row, dict) else row) for row in rows]
 
+    def is_in_transaction(self) -> bool:
+        match self._library:
+            case "sqlite3":
+                return bool(self.handle.in_transaction)
+            case "django":
+                return bool(self.handle.in_atomic_block)
+            case "sqlalchemy":
+                return bool(self.handle.in_transaction())
+            case "asyncpg":
+                return bool(self.handle.is_in_transaction())
+        return bool(self.handle.info.transaction_status.name != "IDLE")
+
     async def has_table(self, name: str) -> bool:
         """Looks for a table without an error, which would end a transaction of PostgreSQL."""
         if self.dialect == "sqlite":
@@ -117,24 +129,17 @@ def _immediate(connection: Any) -> Iterator[None]:
 
 
 async def _begin(stack: AsyncExitStack, sql: Sql) -> None:
-    handle, is_open = sql.handle, "the connection is in a transaction already; give transact a pool or an idle one"
-    match _library(handle):
+    if sql.is_in_transaction():
+        raise TypeError("the connection is in a transaction already; give transact a pool or an idle one")
+    match _library(handle := sql.handle):
         case "sqlite3":
-            if handle.in_transaction:
-                raise TypeError(is_open)
             stack.enter_context(_immediate(handle))
         case "django":
             from django.db.transaction import atomic
 
-            if handle.in_atomic_block:
-                raise TypeError(is_open)
             handle.close_if_unusable_or_obsolete()
             stack.enter_context(atomic(using=handle.alias))
         case "sqlalchemy":
-            if handle.in_transaction():
-                raise TypeError(is_open)
             await _enter(stack, handle.begin())
-        case library:
-            if handle.is_in_transaction() if library == "asyncpg" else handle.info.transaction_status in (1, 2, 3):
-                raise TypeError(is_open)
+        case _:
             await _enter(stack, handle.transaction())

@@ -24,7 +24,7 @@ class Waitpoint:
 class WaitOptions(TypedDict, total=False):
     timeout: When
     on_timeout: Literal["fail", "cancel", "expire", "escalate", "resume"]
-    """The fate of the execution at the timeout. The default is `fail`, and only `resume` lets the handler go on."""
+    """The fate of the execution at the timeout. The default, `resume`, lets the handler go on."""
     named: str
     """The name of the signals that count."""
     tell: Callable[[list[Waitpoint]], object]
@@ -89,13 +89,13 @@ class Wait:
             counted = "distinct_sources" if self.keys is None else "distinct_waitpoints"
             count = present(kind="count", n=self.count, count_kind=counted, matcher=matcher, waitpoints=keys)
             condition = {"composite": count}
-        timeout, behavior = self.options.get("timeout"), self.options.get("on_timeout")
+        timeout, behavior = self.options.get("timeout"), self.options.get("on_timeout", "resume")
         return present(
             waitpoints=[{"fresh": {"waitpoint_key": key}} for key in keys],
             resume_condition=condition,
             reason_code=self.reason,
             timeout_at=None if timeout is None else instant(timeout, "timeout", now),
-            timeout_behavior="auto_resume_with_timeout_signal" if behavior == "resume" else behavior,
+            timeout_behavior=None if timeout is None else behavior.replace("resume", "auto_resume_with_timeout_signal"),
         )
 
 

@@ -13,6 +13,7 @@ from .._sql import Sql, is_async, transaction
 from .._values import Encoded
 from .._worker.outcome import GIVE_BACK
 from .._worker.threads import in_thread, invoke, is_called_from_thread
+from ..errors import Permanent
 from .run import Misuse, Run
 from .tries import Halt, Step, storable
 
@@ -53,12 +54,27 @@ class Transaction:
     async def _commit(self, step: Step) -> Encoded:
         async with transaction(self._database) as sql:
             if not (value := await self._fence(sql, step)):
-                result = self._body(sql.handle)
-                value = storable(await result if inspect.isawaitable(result) else result, self._returns)
+                value = storable(await self._call_body(sql), self._returns)
                 insert = "INSERT INTO leasehold_steps (key, execution, value) VALUES (?, ?, ?)"
                 await sql.rows(insert, step.key(), self._execution, value.data.decode())
             self._is_committing = True
         return value
+
+    async def _call_body(self, sql: Sql) -> object:
+        # A retry would repeat what such a body has committed.
+        committed = Permanent("the body of transact must not commit or roll back", category="step_refused")
+        try:
+            if inspect.isawaitable(result := self._body(sql.handle)):
+                result = await result
+        except Exception as error:
+            if "closed transaction" in str(error):  # SQLAlchemy refuses a statement after the body's own commit.
+                raise committed from error
+            raise
+        if not sql.is_in_transaction():
+            raise committed
+        if self._lease.reason == "shutdown":  # The body may have obeyed, and left half its work undone.
+            raise Halt(GIVE_BACK)
+        return result
 
     async def _fence(self, sql: Sql, step: Step) -> Encoded | None:
         """Shuts out earlier leases, and returns the value that one of them has committed."""
