@@ -86,7 +86,7 @@ def test_parallel_steps_do_not_depend_on_their_order(leasehold):
 
 
 @pytest.mark.parametrize("is_async", [True, False])
-def test_a_park_passes_except_exception_runs_finally_and_cannot_be_swallowed(leasehold, is_async):
+def test_a_park_passes_except_exception_and_cannot_be_swallowed(leasehold, is_async):
     seen, unwound = [], threading.Event()
 
     async def on_loop(steps, ctx):
