@@ -1,7 +1,7 @@
 """Runs docs/tutorial.md as written: `python3 tutorial.py python|typescript`.
 
 It saves the page's files, types its commands into one shell, and compares their output. `…` stands for any text.
-Only the ports differ from the page. LEASEHOLD_TEST_POSTGRES names a database, in which it makes a schema of its own.
+It chooses free ports. LEASEHOLD_TEST_POSTGRES names a database, in which it makes a schema of its own.
 
 With PACKAGES set, it works in the current folder and installs what the page says.
 Without, it works in a new folder on the checkout's SDKs and on the server in LEASEHOLD_BINARY.
@@ -24,6 +24,9 @@ CHECKOUT = Path(__file__).resolve().parent.parent
 FILE_FENCES = {"python": "python", "typescript": "ts"}
 PORTS = ("7420", "7430")
 PATIENCE_SECONDS = 120
+
+# A new release must not fail a commit that has not changed anything.
+TSX = "tsx@4.23.16"
 
 # These only read. A person repeats them until the worker has done its part.
 LOOKS = ("leasehold approvals", "leasehold schedule list")
@@ -161,6 +164,7 @@ def main(language: str, scratch: Path) -> None:
         )
         page = page.replace('pip install "$PACKAGES"/*.whl', "python -c 'import leasehold'")
         page = page.replace('"$PACKAGES"/*.tgz', f"--ignore-scripts --prefer-offline '{CHECKOUT}/sdks/typescript'")
+        page = page.replace("tsx@4", TSX)
         (scratch / "shop").mkdir()
         os.chdir(scratch / "shop")
     shell = Shell(scratch, environment)
