@@ -1,6 +1,7 @@
 //! Limits by key, and creates that replace or debounce, on a whole node.
 
 use crate::fixture::{Fixture, completion, settle, spawn};
+use leasehold_backend::Inbox;
 use leasehold_contract::{
     CreateExecution, CreateQuotaPolicy, DeleteQuotaPolicy, Executions, ExplainExecution, FindExecutions, Leases,
     ListQuotaKeys, ListQuotaPolicies, Looking, Quotas, ReadLaneDemand, ReadQuotaKey, Reads, ReconcileQuotaCounters,
