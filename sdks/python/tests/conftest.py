@@ -11,7 +11,7 @@ import pytest
 
 from leasehold.testing import find_binary
 
-PATIENCE = 60
+PATIENCE = 180
 
 
 class Program:

@@ -189,11 +189,11 @@ def test_flows_schedules_and_limits_work_on_asyncio(leasehold):
         with pytest.raises(LookupError, match="no schedule is named 'dayly'"):
             await client.pause_schedule("dayly")
 
-        await client.create_quota(quota := uuid4(), rate=1, per=timedelta(hours=1))
+        await client.create_quota(quota := uuid4(), rate=1, per=timedelta(minutes=1))
         began = (await client.call("server_time_ms"))["server_time_ms"]
         runs = await client.submit_many(double, [1, 2, 3], quota=quota, quota_key="acme")
         assert [await run.result() for run in runs] == [2, 4, 6]
-        assert (await client.call("server_time_ms"))["server_time_ms"] - began >= 7_200_000
+        assert (await client.call("server_time_ms"))["server_time_ms"] - began >= 120_000
 
     leasehold.start(worker)
     asyncio.run(main(leasehold.async_client))

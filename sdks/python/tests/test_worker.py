@@ -32,7 +32,7 @@ def test_a_handler_that_holds_the_lock_for_three_leases_runs_once_and_its_line_i
     began = leasehold.now()
     leasehold.stub("block", lambda: "a second worker took it")
     leasehold.start(Worker())
-    assert run.id in program.line("the worker is blocked")
+    assert "the worker is blocked" in program.line(f"while it runs {run.id}")
     assert program.line("work.py").endswith("line 8 in block")
     while (leasehold.now() - began).total_seconds() < 12:
         with pytest.raises(TimeoutError):

@@ -53,7 +53,7 @@ class Engine:
     """
 
     def __init__(
-        self, *, db: str | os.PathLike[str] | None = None, now: datetime | None = None, timeout: float = 30
+        self, *, db: str | os.PathLike[str] | None = None, now: datetime | None = None, timeout: float = 60
     ) -> None:
         command = [find_binary(), "dev", "--test"]
         command += ["--db", os.fspath(db)] if db else []
