@@ -77,7 +77,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         let mut runner = tools.command("", "sdks");
         steps.push(Step::new("scenarios", move || execute(runner.args(args))));
     }
-    steps::run("sdks", steps, OnFailure::Stop)
+    steps::run("sdks", steps, OnFailure::GoOn)
 }
 
 /// Runs two jobs side by side.

@@ -5,6 +5,7 @@
 use clap::{Parser, Subcommand};
 use leasehold_scenarios::{driver, runner};
 use std::process::ExitCode;
+use std::time::Duration;
 use tokio::runtime::Builder;
 
 /// Runs the scenarios of tests/sdks with the drivers of the SDKs.
@@ -39,6 +40,6 @@ fn main() -> ExitCode {
         None => runtime.block_on(runner::scenarios(options, &filters)),
     };
     // A handler of the driver may still be blocked.
-    runtime.shutdown_background();
+    runtime.shutdown_timeout(Duration::from_secs(1));
     verdict.inspect_err(|fault| eprintln!("sdks: {fault}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }

@@ -252,7 +252,7 @@ fn claimed(state: &mut State, worker: &str, task: &Value, is_lost: bool) {
     let lease = task["lease_id"].as_str().unwrap_or_default().to_owned();
     state.claims += 1;
     // A new run has come to no gate yet.
-    state.worker(worker).gates.retain(|(execution, _)| task["id"] != *execution);
+    state.worker(worker).gates.retain(|(execution, _)| task["execution_id"] != *execution);
     if is_lost {
         state.unknown_leases.insert(lease);
     } else {

@@ -66,10 +66,13 @@ impl Server {
 
     /// Counts all executions.
     pub async fn executions(&self) -> Verdict<usize> {
-        let stats = self.get("/v1/stats").await?;
-        let states = stats["total"]["states"].as_object().filter(|_| stats["exact"] == true);
-        let counts = states.ok_or_else(|| format!("no exact counts in {stats}"))?.values();
-        Ok(counts.filter_map(Value::as_u64).sum::<u64>() as usize)
+        let (mut count, mut cursor) = (0, String::new());
+        loop {
+            let page = self.get(&format!("/v1/search?limit=1000{cursor}")).await?;
+            count += items(&page["items"]).len();
+            let Some(next) = page["next"].as_str() else { return Ok(count) };
+            cursor = format!("&cursor={}", encoded(next));
+        }
     }
 
     async fn send(&self, path: &str, request: Request<'_>) -> Verdict<Value> {

@@ -82,6 +82,7 @@ impl Soak<'_> {
             self.progress_to(steps * kill / KILLS).await?;
             self.workers.pop_front().expect("some run").0.kill().await?;
             if kill % RESTART_EVERY == 0 {
+                self.world.change(|state| state.server.clear());
                 self.server.kill().await?;
                 self.server = start_server(self.options, &self.world).await?;
             }

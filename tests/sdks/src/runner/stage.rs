@@ -103,6 +103,8 @@ impl<'a> Stage<'a> {
 
     /// Kills the server, and starts another on its file.
     pub async fn restart_node(&mut self) -> Verdict {
+        // Another scenario's server may get the old port.
+        self.world.change(|state| state.server.clear());
         self.server.kill().await?;
         self.server = Server::start(self.options, Some(&self.world.path("store.db")), Some(self.now_ms)).await?;
         self.world.change(|state| state.server = self.server.url());

@@ -4,6 +4,7 @@ use super::Verdict;
 use super::process::Log;
 use super::table::Fault;
 use futures::future::{BoxFuture, FutureExt, ready};
+use rustix::fs::{CWD, FileType, Mode, mknodat};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::PathBuf;
@@ -141,8 +142,9 @@ impl World {
 
     fn pipe(&self, name: &str) -> PathBuf {
         let path = self.path(name);
-        // A second run of the handler finds the pipe, and fails the scenario by its effects.
-        _ = std::process::Command::new("mkfifo").arg(&path).status();
+        if let Err(error) = mknodat(CWD, &path, FileType::Fifo, Mode::RWXU, 0) {
+            self.traffic.push(format!("the pipe {name} was not made: {error}"));
+        }
         path
     }
 }
