@@ -165,7 +165,10 @@ impl LeaseTable {
         }
         let most = entry.durable_expires_at.plus(entry.durable_ttl_ms);
         let promised_until = now.plus(ttl_ms).min(most);
-        let flush_at = entry.flush_at.or(Some(entry.durable_renewed_at.plus(entry.durable_ttl_ms / 2)));
+        // A flush of a renewal that promises nothing new would change nothing, and so stay due.
+        let is_new = promised_until > entry.durable_expires_at;
+        let flush_at =
+            is_new.then(|| entry.flush_at.unwrap_or(entry.durable_renewed_at.plus(entry.durable_ttl_ms / 2)));
         self.place(id, LeaseEntry { promised_until, flush_at, ..entry });
         MemoryRenewal::Promised(promised_until)
     }
