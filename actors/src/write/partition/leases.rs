@@ -216,3 +216,22 @@ impl LeaseTable {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_renewal_that_promises_more_is_flushed() {
+        let execution = crate::tests::fixture::claimed();
+        let lease = execution.lease.as_ref().unwrap();
+        for (later_ms, due_ms) in [(0, lease.ttl_ms), (1, lease.ttl_ms / 2)] {
+            let mut table = LeaseTable::default();
+            table.follow(&execution);
+            let now = lease.last_renewed_at.plus(later_ms);
+            let renewal = table.renew(execution.id.uuid(), &lease.fence(), lease.ttl_ms, now);
+            assert_eq!(renewal, MemoryRenewal::Promised(now.plus(lease.ttl_ms)));
+            assert_eq!(table.next_due(), Some(lease.last_renewed_at.plus(due_ms)));
+        }
+    }
+}
