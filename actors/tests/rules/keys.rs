@@ -248,7 +248,9 @@ async fn an_entry_that_stays_in_the_inbox_holds_up_the_later_ones_of_its_key_and
             settle().await;
         }
         assert_eq!(read.await.unwrap().map_err(|error| error.code()), Err("resource_exhausted"));
-        assert_eq!(by_key(&drain(&node).await), [("payload", 1)].into());
+        let others = drain(&node).await;
+        assert_eq!(by_key(&others), [("payload", 1)].into());
+        finish(&node, &others).await;
         node.plan.cure(first);
         node.pass(10).await;
         assert_eq!(by_key(&drain(&node).await), [("c", 1)].into());
