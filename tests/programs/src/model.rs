@@ -169,7 +169,7 @@ impl Model {
         match (call, reply) {
             (_, Reply::CreateExecution(outcome)) => self.created(outcome.execution_id()),
             (_, Reply::CreateExecutions(all)) => {
-                all.iter().flatten().for_each(|outcome| self.created(outcome.execution_id()))
+                all.iter().flatten().for_each(|outcome| self.created(outcome.execution_id()));
             }
             (_, Reply::TriggerSchedule(run)) => run.execution_id.into_iter().for_each(|id| self.created(id)),
             (_, Reply::ScanEligibleExecutions(ids)) => ids.iter().for_each(|id| self.set(*id, State::Eligible)),

@@ -30,7 +30,7 @@ async fn read(backend: &dyn Backend, contents: &Contents, report: &mut Report) -
         match step.shown(&parts) {
             Ok(entry) => journals.entry(execution.id.uuid()).or_default().push(entry),
             Err(error) => {
-                report.ensure(execution.is_being_removed(), execution.id, Rule::Journal, || error.to_string())
+                report.ensure(execution.is_being_removed(), execution.id, Rule::Journal, || error.to_string());
             }
         }
     }

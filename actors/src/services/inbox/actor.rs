@@ -290,7 +290,9 @@ impl InboxState {
                 groups.entry(partition).or_default().push(item);
             }
         }
-        groups.into_values().for_each(|group| self.submit(group));
+        for group in groups.into_values() {
+            self.submit(group);
+        }
     }
 
     /// Returns false for an entry that is put off, or whose partition is elsewhere or has no room.

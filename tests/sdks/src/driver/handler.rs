@@ -220,7 +220,7 @@ impl Driver {
                 other => values.extend(other?),
             },
             Stepped::Version { version } => {
-                values.extend(nested(&version[&self.deployment.version.to_string()]).await?)
+                values.extend(nested(&version[&self.deployment.version.to_string()]).await?);
             }
         }
         Ok(())
