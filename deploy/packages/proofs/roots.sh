@@ -33,7 +33,9 @@ fetch_programs() {
 
 # The root holds the oldest glibc that the packages declare, and nothing else.
 prove_glibc() {
-  mkdir -p root/bin root/tmp
+  mkdir -p root/bin root/dev root/tmp
+  # That glibc has no `getrandom`, so the program reads these devices.
+  cp -a /dev/random /dev/urandom root/dev/
   cp -a "$COMPILER"/*-conda-linux-gnu/sysroot/{lib,lib64} root/
   cp "$COMPILER/lib/libgcc_s.so.1" root/lib64/
   tar -xzf "$PACKAGES"/leasehold-*.tar.gz --strip-components=1 -C root/bin

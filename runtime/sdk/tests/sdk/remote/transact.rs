@@ -86,7 +86,7 @@ impl<S: tracing::Subscriber> Layer<S> for Trap {
         event.record(&mut |field: &Field, value: &dyn std::fmt::Debug| {
             let place = format!("{value:?}").replace('"', "");
             if field.name() == "at" {
-                writeln!(std::io::stderr(), "{place}").unwrap();
+                std::io::stderr().write_all(format!("{place}\n").as_bytes()).unwrap();
                 if place == self.0 && !self.1.swap(true, Ordering::Relaxed) {
                     std::io::stdin().read_line(&mut String::new()).unwrap();
                 }

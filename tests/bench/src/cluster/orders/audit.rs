@@ -190,7 +190,8 @@ mod tests {
 
     #[test]
     fn each_violation_is_a_problem() {
-        let violations: [fn(&mut Vec<Found>, &mut Vec<Note>); 11] = [
+        type Violation = fn(&mut Vec<Found>, &mut Vec<Note>);
+        let violations: [Violation; 11] = [
             |_, notes| notes.push(notes[0].clone()),
             |_, notes| notes.push(Note { epoch: 3, ..notes[0].clone() }),
             |_, notes| notes[1].value = Some(1),
