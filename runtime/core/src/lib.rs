@@ -8,6 +8,7 @@
 //! time give a `Decision` or a typed rejection; stores apply what
 //! was decided and know no rule of their own.
 
+pub mod access;
 pub mod approval;
 pub mod backoff;
 pub mod bulk;

@@ -189,9 +189,12 @@ impl CreateExecution {
         self.validate()?;
         let now = context.now;
         let (key, duplicates) = (self.key(), self.duplicates()?);
+        // A key may outlive its execution, whose id may then return in another namespace.
+        let holder_of = |view: &mut View<'_>, known: &Idempotency| {
+            view.find_execution(known.execution_id).filter(|found| found.spec.namespace == self.namespace)
+        };
         let known = key.as_ref().and_then(|key| view.idempotency(key)).filter(|known| {
-            now < known.expires_at
-                || view.find_execution(known.execution_id).is_some_and(|first| !first.vector().is_terminal())
+            now < known.expires_at || holder_of(view, known).is_some_and(|first| !first.vector().is_terminal())
         });
         if let Some(known) = known.as_ref().filter(|_| !duplicates.changes_holder()) {
             return Ok(CreateOutcome::Duplicate { execution_id: known.execution_id });
@@ -212,7 +215,7 @@ impl CreateExecution {
         }
         extras.idempotency_key = key.as_ref().map(|key| key.key.clone());
         let execution = self.execution(policy, extras, duplicates.latest(now), now);
-        if let Some(holder) = known.and_then(|known| view.find_execution(known.execution_id))
+        if let Some(holder) = known.and_then(|known| holder_of(view, &known))
             && duplicates.meet(view, context, &holder, &execution, &self.input_payload)?
         {
             return Ok(CreateOutcome::Duplicate { execution_id: holder.id });

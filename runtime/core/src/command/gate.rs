@@ -53,6 +53,9 @@ impl Command {
         let is_new = is_new || matches!(self, Self::SetResetCalendar(_));
         let is_new = is_new || matches!(self, Self::StoreSchedule(_) | Self::ChangeSchedule(_) | Self::DeclareSet(_));
         let is_new = is_new || matches!(self, Self::FireSchedule(_) | Self::TriggerRun(_) | Self::BackfillRuns(_));
+        let is_new =
+            is_new || matches!(self, Self::StoreApiKey(_) | Self::ChangeApiKey(_) | Self::SeedSigningSecret(_));
+        let is_new = is_new || matches!(self, Self::BeginAudit(_) | Self::EndAudit(_) | Self::TrimAudit(_));
         let is_new = is_new || matches!(self, Self::ChangeRetention(change) if change.keep_failed_ms.is_some());
         let is_new = is_new
             || matches!(

@@ -7,7 +7,9 @@
 
 mod admit;
 mod age;
+mod api_keys;
 mod append_frame;
+mod audit;
 mod block_execution;
 mod bulk;
 mod cancel_execution;
@@ -72,7 +74,11 @@ pub use crate::text::{DOCUMENT_BYTES_MAX, KIND_BYTES_MAX, REASON_BYTES_MAX, fitt
 pub use admit::{Admit, AdmitOutcome};
 #[doc(hidden)]
 pub use age::Age;
+#[doc(hidden)]
+pub use api_keys::{ApiKeyChange, ChangeApiKey, SeedSigningSecret, StoreApiKey};
 pub use append_frame::{AppendFrame, AppendFrameOutcome};
+#[doc(hidden)]
+pub use audit::{BeginAudit, EndAudit, TrimAudit};
 pub use block_execution::{AdmissionBlock, BlockExecution, BlockOutcome, UnblockExecution, Unblocked};
 #[doc(hidden)]
 pub use bulk::{ActInBulk, BulkTurn, KeepBulk};
@@ -308,6 +314,12 @@ commands! {
         TrimLog => bool, "trim_log";
         Defer => (), "defer";
         RunDeferred => Ran, "run_deferred";
+        StoreApiKey => (), "create_api_key";
+        ChangeApiKey => Option<std::sync::Arc<crate::access::ApiKey>>, "change_api_key";
+        SeedSigningSecret => crate::access::SigningSecret, "seed_signing_secret";
+        BeginAudit => crate::access::AuditId, "begin_audit";
+        EndAudit => (), "end_audit";
+        TrimAudit => (), "trim_audit";
     }
 }
 

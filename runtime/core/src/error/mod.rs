@@ -105,7 +105,7 @@ pub enum EngineError {
     #[error("stream_backpressure: the subscriber reads too slowly")]
     StreamBackpressure,
     /// Another error, with what was being done.
-    #[error("{}: {context}", .source.code())]
+    #[error(fmt = show_context)]
     Contextual {
         /// The other error.
         source: Box<EngineError>,
@@ -128,6 +128,14 @@ pub enum EngineError {
         /// When to come back.
         retry_after_ms: u64,
     },
+}
+
+/// Shows an error with its context. Only a refusal of access has a validation as its source, and its code as context.
+fn show_context(source: &EngineError, context: &str, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+    match source {
+        EngineError::Validation { detail, .. } => write!(f, "{context}: {detail}"),
+        source => write!(f, "{}: {context}", source.code()),
+    }
 }
 
 impl EngineError {

@@ -41,6 +41,9 @@ pub struct Explanation {
     /// The budgets and the quota policy that it is attached to.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub limits: Vec<AttachedLimit>,
+    /// The approval that it waits for, with the votes so far.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub approval: Option<crate::approval::PendingApproval>,
 }
 
 /// A budget or a quota policy that an execution names.
@@ -228,5 +231,5 @@ pub fn explain(execution: &Execution, facts: &Facts) -> Explanation {
     let budgets = execution.budget_ids().iter().copied().map(LimitId::Budget);
     let limits = budgets.chain(execution.quota_policy_id().map(LimitId::Quota));
     let limits = limits.map(|limit| AttachedLimit::of(limit, facts)).collect();
-    Explanation { execution_id: execution.id, state, summary, deadline_at, blockers, limits }
+    Explanation { execution_id: execution.id, state, summary, deadline_at, blockers, limits, approval: None }
 }

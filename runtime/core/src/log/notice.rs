@@ -1,5 +1,6 @@
 //! Lists everything that a subscriber can learn.
 
+use crate::access::AuditNotice;
 use crate::event::{Fact, LeaseFact};
 use crate::ids::{
     AttemptIndex, BudgetId, FlowId, LaneId, LeaseEpoch, LeaseId, Namespace, SignalId, WaitpointId, WorkerId,
@@ -35,6 +36,8 @@ pub enum EventFamily {
     Step,
     /// Changes of schedules, and their times without a run.
     Schedule,
+    /// Audited calls. Only a subscription that names this family receives them.
+    Audit,
 }
 
 /// The lease that an event is about.
@@ -256,6 +259,10 @@ pub enum Notice {
         /// The last of them, as in the tag `schedule.time`.
         time: String,
     },
+    /// An audited call is about to be made.
+    AuditBegan(Box<AuditNotice>),
+    /// An audited call has ended.
+    AuditEnded(Box<AuditNotice>),
     /// Stands for a type of a newer server.
     #[serde(other)]
     Unknown,
@@ -280,6 +287,7 @@ impl Notice {
             Self::BudgetBreached { .. } | Self::BudgetReset { .. } => EventFamily::Budget,
             Self::StepFailed { .. } => EventFamily::Step,
             Self::ScheduleChanged { .. } | Self::ScheduleSkipped { .. } => EventFamily::Schedule,
+            Self::AuditBegan(_) | Self::AuditEnded(_) => EventFamily::Audit,
             _ => EventFamily::Operator,
         }
     }

@@ -192,4 +192,9 @@ kinds! {
     121 Schedule: super::schedule::Schedule, since(4).listed().cold();
     122 ScheduleTarget: super::schedule::ScheduleTarget, since(4).cold();
     123 ScheduleSet: super::schedule::ScheduleSet, since(4);
+    128 ApiKey: crate::access::ApiKey, since(4).cold();
+    129 ApiKeyName: crate::access::ApiKeyName, since(4).listed().cold();
+    130 SigningSecret: crate::access::SigningSecret, since(4).cold();
+    131 AuditEntry: crate::access::AuditEntry, since(4).listed().cold();
+    132 AuditRange: crate::access::AuditRange, since(4);
 }

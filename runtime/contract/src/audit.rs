@@ -1,0 +1,57 @@
+//! The types of `list_audit`.
+
+pub use leasehold_core::access::{AuditCall, AuditId, AuditNotice};
+
+use leasehold_core::access::AuditEntry;
+use leasehold_core::time::Rfc3339;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// Arguments of `list_audit`. Refused with `invalid_input` for a malformed cursor or a limit out of range.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ListAudit {
+    /// Lists only the calls of this key or person.
+    pub caller: Option<String>,
+    /// Lists only the calls of this operation.
+    pub operation: Option<String>,
+    /// Lists only the calls about this id or name.
+    pub target: Option<String>,
+    /// The `next` of the previous page.
+    pub cursor: Option<String>,
+    /// The most entries in the page, from 1 to 1,000; by default 100.
+    pub limit: Option<u32>,
+}
+
+/// Entries of the audit, newest first.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct AuditPage {
+    /// The entries.
+    pub items: Vec<AuditView>,
+    /// The cursor of the next page. A short page may have one too.
+    pub next: Option<String>,
+}
+
+/// An audited call.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct AuditView {
+    /// The number of the entry.
+    pub audit_id: AuditId,
+    /// The time before the call.
+    pub began_at: Rfc3339,
+    /// The call.
+    pub call: AuditCall,
+    /// `ok` or the code of an error. Null while the call runs, and if its node could not store the outcome.
+    pub outcome: Option<String>,
+    /// The time of the outcome.
+    pub ended_at: Option<Rfc3339>,
+}
+
+impl From<&AuditEntry> for AuditView {
+    fn from(entry: &AuditEntry) -> Self {
+        let (ended_at, outcome) = entry.end.clone().map(|(at, outcome)| (Rfc3339(at), outcome)).unzip();
+        Self { audit_id: entry.id, began_at: Rfc3339(entry.at), call: entry.call.clone(), outcome, ended_at }
+    }
+}

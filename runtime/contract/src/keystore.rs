@@ -1,0 +1,37 @@
+//! Defines what a node's gate needs from its own engine to check and record callers.
+
+use crate::EngineResult;
+use async_trait::async_trait;
+pub use leasehold_core::access::{ApiKey, SecretDigest, SigningSecret};
+use leasehold_core::access::{ApiKeyId, AuditCall, AuditId};
+use leasehold_core::time::TimestampMs;
+use std::sync::Arc;
+
+/// The digests of API keys, the signing secret, and the writing end of the audit.
+///
+/// It is no part of [`Engine`](crate::Engine) and has no rows in the table of operations. So it has no route, and no
+/// client implements it. Every node of a cluster serves it.
+#[async_trait]
+pub trait Keystore: Send + Sync {
+    /// Returns the store's time as this node knows it, without a read.
+    fn now(&self) -> TimestampMs;
+
+    /// Loads a key with one read of the store. `None` stands for an unknown or a revoked key, never for a failure.
+    async fn load_api_key(&self, id: ApiKeyId) -> EngineResult<Option<Arc<ApiKey>>>;
+
+    /// Stores the hour of a key's use. Call it only when [`ApiKey::new_use`] returns a time.
+    async fn note_api_key_use(&self, id: ApiKeyId) -> EngineResult<()>;
+
+    /// Loads the signing secret, which never changes. The first call on a store creates it, and needs format 4.
+    async fn signing_secret(&self) -> EngineResult<SigningSecret>;
+
+    /// Commits the entry of a call. The call must not be made after an error.
+    ///
+    /// A full store, and one of format 3, take no entry. The program's log then gets it, and the answer is `None`.
+    async fn begin_audit(&self, call: &AuditCall) -> EngineResult<Option<AuditId>>;
+
+    /// Commits the outcome of a call: `ok`, or the code of its error. `id` is the answer of `begin_audit`.
+    ///
+    /// If it cannot be stored, the program's log gets it.
+    async fn end_audit(&self, id: Option<AuditId>, call: &AuditCall, outcome: &str);
+}

@@ -1,0 +1,139 @@
+//! Defines the audit: who called which operation on what, and how the call ended.
+
+use super::{ApiKeyId, ApiKeySecret};
+use crate::record::{Extensions, KeptKind, Kinded, Named, Record, RecordKey};
+use crate::text::{KIND_BYTES_MAX, fitted};
+use crate::time::TimestampMs;
+use bincode::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use utoipa::ToSchema;
+
+/// The time for which an entry is kept: 90 days.
+pub const AUDIT_KEEP_MS: u64 = 90 * 86_400_000;
+
+/// The most entries that are kept. A further one replaces the oldest.
+pub const AUDIT_ENTRIES_MAX: u64 = 100_000;
+
+/// The number of an entry of the audit. The entries of a store count from 1, without gaps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize, ToSchema)]
+#[serde(transparent)]
+pub struct AuditId(pub u64);
+
+/// A call that the audit records. It never holds a payload.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct AuditCall {
+    /// The name of the key or the person, or `root`.
+    pub caller: String,
+    /// The key, if the caller had one.
+    pub key_id: Option<ApiKeyId>,
+    /// The network address from which the call came.
+    pub address: Option<String>,
+    /// The name of the operation, or `login`.
+    pub operation: String,
+    /// The id or the name of what the call is about.
+    pub target: Option<String>,
+}
+
+impl AuditCall {
+    /// Returns a call without key, address and target.
+    pub fn new(caller: impl Into<String>, operation: impl Into<String>) -> Self {
+        Self { caller: caller.into(), key_id: None, address: None, operation: operation.into(), target: None }
+    }
+
+    /// Returns it with each text on one line of at most 256 bytes, and without the secret of any key.
+    #[must_use]
+    pub fn cleaned(&self) -> Self {
+        Self {
+            caller: Self::clean(&self.caller),
+            key_id: self.key_id,
+            address: self.address.as_deref().map(Self::clean),
+            operation: Self::clean(&self.operation),
+            target: self.target.as_deref().map(Self::clean),
+        }
+    }
+
+    pub(crate) fn clean(text: &str) -> String {
+        fitted(&ApiKeySecret::redact(text).replace(char::is_control, "\u{fffd}"), KIND_BYTES_MAX)
+    }
+}
+
+/// An audited call in an event.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct AuditNotice {
+    /// The number of its entry, which both of its events have.
+    pub audit_id: AuditId,
+    /// The call.
+    pub call: AuditCall,
+    /// `ok` or the code of an error, once the call has ended.
+    pub outcome: Option<String>,
+}
+
+/// A stored entry of the audit. The log cannot be read backwards and is trimmed sooner, so entries are records too.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct AuditEntry {
+    /// Its number.
+    pub id: AuditId,
+    /// The time before the call.
+    pub at: TimestampMs,
+    /// The call.
+    pub call: AuditCall,
+    /// The time after the call, with `ok` or the code of an error.
+    pub end: Option<(TimestampMs, String)>,
+    /// Its tagged fields.
+    pub extensions: Extensions,
+}
+
+impl AuditEntry {
+    /// Returns the key of an entry. Newer entries sort first.
+    pub fn key_of(id: AuditId) -> RecordKey {
+        KeptKind::AuditEntry.key(&[&(!id.0).to_be_bytes()])
+    }
+
+    /// Returns a record that has only the key of an entry, for its deletion.
+    pub(crate) fn hollow(id: AuditId) -> Record {
+        let (at, call) = (TimestampMs(0), AuditCall::new("", ""));
+        Arc::new(Self { id, at, call, end: None, extensions: Extensions::default() }).into_record()
+    }
+
+    pub(crate) fn notice(&self) -> Box<AuditNotice> {
+        let outcome = self.end.as_ref().map(|(_, outcome)| outcome.clone());
+        Box::new(AuditNotice { audit_id: self.id, call: self.call.clone(), outcome })
+    }
+}
+
+impl Named for AuditEntry {
+    fn key(&self) -> RecordKey {
+        Self::key_of(self.id)
+    }
+
+    fn stand_in(&self) -> Option<Record> {
+        Some(Self::hollow(self.id))
+    }
+}
+
+/// The numbers of the stored entries. While there are any, one timer waits for the oldest to expire.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct AuditRange {
+    /// The number of the last entry that was removed.
+    pub removed: u64,
+    /// The number of the newest entry.
+    pub last: u64,
+}
+
+impl AuditRange {
+    /// Returns the key of the record.
+    pub fn only_key() -> RecordKey {
+        KeptKind::AuditRange.key(&[])
+    }
+}
+
+impl Named for AuditRange {
+    fn key(&self) -> RecordKey {
+        Self::only_key()
+    }
+}

@@ -1,0 +1,130 @@
+//! Creates, rotates and revokes API keys, and stores the secret that signs tokens.
+
+use super::flow::{FlowView, Halt, On};
+use super::{Step, Subject};
+use crate::access::{ApiKey, ApiKeyId, ApiKeyName, FormerSecret, SecretDigest, SigningSecret};
+use crate::error::EngineError;
+use crate::partition::Partition;
+use crate::record::{Named, RecordKey};
+use crate::time::TimestampMs;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// Stores a new key. Refused with `invalid_input` if its name or its id is taken.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StoreApiKey {
+    /// The key.
+    pub key: ApiKey,
+}
+
+impl Step for StoreApiKey {
+    fn subject(&self) -> Subject {
+        Subject::Partition(Partition::SYSTEM)
+    }
+
+    fn keys(&self) -> Vec<RecordKey> {
+        vec![self.key.key(), ApiKeyName::key_of(&self.key.name)]
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<(), Halt> {
+        let (view, key) = (&mut view.view, &self.key);
+        if let Some(taken) = view.named::<ApiKeyName>(&ApiKeyName::key_of(&key.name)) {
+            let detail = format!("name: the key {} exists; rotate it, revoke it, or choose another name", taken.name);
+            return Err(EngineError::invalid_input(detail).into());
+        }
+        if view.named::<ApiKey>(&key.key()).is_some() {
+            return Err(EngineError::invalid_input("the random id of the key is taken; try again").into());
+        }
+        view.put_named(ApiKeyName { name: key.name.clone(), id: key.id, namespace: key.namespace.clone() });
+        view.put_named(key.clone());
+        Ok(())
+    }
+}
+
+/// A change of a key that exists.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum ApiKeyChange {
+    /// Replaces its secret. Refused with `invalid_input` if the key would stay expired.
+    Rotate {
+        /// The digest of the new secret.
+        digest: SecretDigest,
+        /// The time for which the replaced secret still works.
+        grace_ms: u64,
+        /// A new expiry.
+        expires_at: Option<TimestampMs>,
+    },
+    /// Deletes it.
+    Revoke,
+    /// Notes the hour of a use.
+    Use,
+}
+
+/// Changes a key. The outcome is the key after the change or before its deletion, and `None` for an unknown id.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ChangeApiKey {
+    /// The key.
+    pub id: ApiKeyId,
+    /// The change.
+    pub change: ApiKeyChange,
+}
+
+impl Step for ChangeApiKey {
+    fn subject(&self) -> Subject {
+        Subject::Partition(Partition::SYSTEM)
+    }
+
+    fn keys(&self) -> Vec<RecordKey> {
+        vec![ApiKey::key_of(self.id)]
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Option<Arc<ApiKey>>, Halt> {
+        let (view, now) = (&mut view.view, on.context.now);
+        let Some(old) = view.named::<ApiKey>(&ApiKey::key_of(self.id)) else { return Ok(None) };
+        let mut key = (*old).clone();
+        match self.change {
+            ApiKeyChange::Revoke => {
+                view.set(ApiKeyName::key_of(&key.name), None);
+                view.set(key.key(), None);
+                return Ok(Some(old));
+            }
+            ApiKeyChange::Use => key.used_at = key.new_use(now).or(key.used_at),
+            ApiKeyChange::Rotate { digest, grace_ms, expires_at } => {
+                // A new life is for the new secret. The replaced one never outlives the expiry that it had.
+                let until = now.plus(grace_ms).min(key.expires_at.unwrap_or(TimestampMs(i64::MAX)));
+                key.former = (now < until).then_some(FormerSecret { digest: key.digest, until });
+                (key.digest, key.generation, key.rotated_at) = (digest, key.generation.wrapping_add(1), Some(now));
+                key.expires_at = expires_at.or(key.expires_at);
+                if key.has_expired(now) {
+                    return Err(
+                        EngineError::invalid_input("expires_in_ms: the key has expired; give it a new life").into()
+                    );
+                }
+            }
+        }
+        if key != *old {
+            view.put_named(key.clone());
+        }
+        Ok(Some(Arc::new(key)))
+    }
+}
+
+/// Stores the signing secret, unless the store has one. The outcome is the one that it has afterwards.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SeedSigningSecret {
+    /// The secret.
+    pub secret: SigningSecret,
+}
+
+impl Step for SeedSigningSecret {
+    fn subject(&self) -> Subject {
+        Subject::Partition(Partition::SYSTEM)
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<SigningSecret, Halt> {
+        if let Some(stored) = view.view.named::<SigningSecret>(&SigningSecret::only_key()) {
+            return Ok((*stored).clone());
+        }
+        view.view.put_named(self.secret.clone());
+        Ok(self.secret.clone())
+    }
+}
