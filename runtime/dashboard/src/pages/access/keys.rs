@@ -1,0 +1,143 @@
+//! Creates, rotates and revokes API keys.
+//!
+//! A new secret stands only in the answer to its `POST`. It enters no address, cookie or cache.
+
+use super::{last_use, reach, role};
+use crate::fields::refused;
+use crate::parts::figures::tags;
+use crate::prelude::*;
+use leasehold_contract::{ApiKeyIssued, ApiKeyView, CreateApiKey, GetApiKey, RevokeApiKey, Role, RotateApiKey};
+use std::fmt::Display;
+use std::str::FromStr;
+
+/// Returns true if the caller has logged in with this key.
+pub(super) fn is_own(cx: &Cx, key: &ApiKeyView) -> bool {
+    cx.caller.key_id() == Some(&key.key_id.to_string())
+}
+
+fn time(cx: &Cx, name: &str) -> EngineResult<Option<u64>> {
+    let time = cx.form.get(name).map(leasehold_input::duration).transpose().map_err(|error| refused(name, &error))?;
+    Ok(time.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX)))
+}
+
+/// Reads a field whose values are separated by commas.
+fn several<T: FromStr<Err: Display>>(cx: &Cx, name: &str) -> EngineResult<Vec<T>> {
+    let values = cx.form.get(name).unwrap_or_default().split(',').map(str::trim).filter(|value| !value.is_empty());
+    values.map(|value| value.parse().map_err(|error| refused(name, &error))).collect()
+}
+
+pub(super) async fn ask_create(cx: &Cx) -> Answer {
+    let body = html! {
+        (field("Name", "name", "", "The audit and votes show it."))
+        label.field {
+            span { "Role" }
+            select name="role" { @for role in Role::ALL { option value=(role.name()) { (role.name()) ": " (role.scopes()) } } }
+        }
+        div.fields {
+            (field("Namespace", "confined", cx.namespace.as_ref().map_or("", |name| name.as_str()), "Empty means all of them."))
+            (field("Expires after", "expires", "90d", "Empty means never."))
+        }
+        details.further {
+            summary { "More for a key of one namespace" }
+            (field("Shared lanes", "lanes", "", "It may also submit to these. Separate them by commas."))
+            (field("Budgets", "budgets", "", "The ids of budgets that all its work draws on."))
+            (field("Quota", "quota", "", "The id of the quota that admits all its work."))
+        }
+    };
+    Confirm::new("Create a key", "Create", cx.links.access(), body).reply(cx, Section::Access)
+}
+
+pub(super) async fn create(cx: &Cx) -> Answer {
+    let word = cx.form.get("role").unwrap_or_default();
+    let names: Vec<_> = Role::ALL.iter().map(|role| role.name()).collect();
+    let role = Role::ALL
+        .iter()
+        .find(|role| role.name() == word)
+        .ok_or_else(|| leasehold_input::unknown("role", word, &names))?;
+    let mut args = CreateApiKey::new(cx.form.need::<String>("name")?, *role);
+    (args.namespace, args.expires_in_ms) = (cx.form.parse("confined")?, time(cx, "expires")?);
+    (args.lanes, args.budget_ids, args.quota_policy_id) =
+        (several(cx, "lanes")?, several(cx, "budgets")?, cx.form.parse("quota")?);
+    issued(cx, &cx.engine.create_api_key(args).await?)
+}
+
+fn facts(cx: &Cx, key: &ApiKeyView) -> Markup {
+    html! {
+        dl.facts {
+            dt { "Role" } dd { (role(key)) span.faint { " · " (key.scopes) } }
+            dt { "Reach" } dd { (reach(cx, key)) }
+            dt { "Last used" } dd { (last_use(cx, key)) }
+            dt { "Expires" } dd { @match key.expires_at { Some(at) => (cx.minute(at.0)), None => span.faint { "never" }, } }
+        }
+    }
+}
+
+fn issued(cx: &Cx, issued: &ApiKeyIssued) -> Answer {
+    let (key, secret) = (&issued.key, issued.secret.reveal());
+    let lanes: Vec<_> = issued.private_lanes.iter().map(ToString::to_string).collect();
+    let body = html! {
+        (title(&format!("The secret of {}", key.name), html! {}, html! { "Copy it now. It is not stored, and nobody can show it again." }))
+        section.card.issued {
+            div.secret {
+                code #secret { (secret) }
+                button.button.main.scripted type="button" data-copy=(secret) { (icon("copy")) "Copy the secret" }
+            }
+            (facts(cx, key))
+            @if let Some(at) = key.old_secret_expires_at { (notice(Tone::Idle, html! { "The old secret works until " (cx.minute(at.0)) "." })) }
+            @if !lanes.is_empty() { (notice(Tone::Idle, html! { "It reaches all work in these lanes: " (tags(&lanes, 100)) })) }
+            @for warning in &issued.warnings { (notice(Tone::Late, html! { (warning) })) }
+            div.foot { small { "Programs read it from " code { "LEASEHOLD_TOKEN" } ". People log in with it." } a.button.end href=(cx.links.access()) { "Done" } }
+        }
+    };
+    Page::new(Section::Access, &key.name, body).reply()
+}
+
+async fn read(cx: &Cx) -> EngineResult<ApiKeyView> {
+    cx.engine.get_api_key(GetApiKey::new(cx.path.need::<String>("key")?)).await
+}
+
+pub(super) async fn ask_rotate(cx: &Cx) -> Answer {
+    let key = read(cx).await?;
+    let body = html! {
+        p.soft { "It gets a new secret, and keeps its name and its rights." }
+        (facts(cx, &key))
+        @if key.old_secret_expires_at.is_some() { (notice(Tone::Late, html! { "The secret from before its last rotation ends at once." })) }
+        @if is_own(cx, &key) { (notice(Tone::Late, html! { "Your own login ends with the present secret." })) }
+        div.fields {
+            label.field {
+                span { "The present secret works" }
+                select name="grace" {
+                    option value="1d" { "For another day" }
+                    option value="1h" { "For another hour" }
+                    option value="0" { "No longer: it has leaked" }
+                }
+            }
+            (field("Expires after", "expires", if key.is_expired { "90d" } else { "" }, "Empty keeps its expiry."))
+        }
+    };
+    let question = Confirm::new(format!("Rotate the key {}?", key.name), "Rotate", cx.links.access(), body);
+    question.command(command(&["api-key", "rotate", &key.name])).reply(cx, Section::Access)
+}
+
+pub(super) async fn rotate(cx: &Cx) -> Answer {
+    let mut args = RotateApiKey::new(cx.path.need::<String>("key")?);
+    (args.grace_ms, args.expires_in_ms) = (time(cx, "grace")?, time(cx, "expires")?);
+    issued(cx, &cx.engine.rotate_api_key(args).await?)
+}
+
+pub(super) async fn ask_revoke(cx: &Cx) -> Answer {
+    let key = read(cx).await?;
+    let body = html! {
+        p { "Every node refuses it within five seconds. This cannot be taken back. " span.soft { "Its work and its schedules go on." } }
+        (facts(cx, &key))
+        @if is_own(cx, &key) { (notice(Tone::Late, html! { "You are logged in with this key." })) }
+    };
+    let question =
+        Confirm::new(format!("Revoke the key {}?", key.name), format!("Revoke {}", key.name), cx.links.access(), body);
+    question.destroys().command(command(&["api-key", "revoke", &key.name])).reply(cx, Section::Access)
+}
+
+pub(super) async fn revoke(cx: &Cx) -> Answer {
+    let key = cx.engine.revoke_api_key(RevokeApiKey::new(cx.path.need::<String>("key")?)).await?;
+    Reply::done(cx.back(cx.links.access()), format!("Revoked the key {}.", key.name))
+}

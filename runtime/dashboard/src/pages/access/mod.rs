@@ -1,0 +1,197 @@
+//! Lists the API keys, and the audit of who has changed what.
+
+mod keys;
+
+use crate::parts::figures::tags;
+use crate::parts::paging::by_cursor;
+use crate::prelude::*;
+use leasehold_access::CallerKind;
+use leasehold_contract::{ApiKeyView, AuditView, ListApiKeys, ListAudit};
+use leasehold_core::ids::ExecutionId;
+use std::fmt::Display;
+
+pub(super) const ROUTES: &[Route] = &[
+    Route::get("/access", |cx| Box::pin(list(cx))),
+    Route::get("/access/audit", |cx| Box::pin(audit(cx))),
+    Route::action("/access/create", Scope::Admin, |cx| Box::pin(keys::ask_create(cx)), |cx| Box::pin(keys::create(cx))),
+    Route::action(
+        "/access/{key}/rotate",
+        Scope::Admin,
+        |cx| Box::pin(keys::ask_rotate(cx)),
+        |cx| Box::pin(keys::rotate(cx)),
+    ),
+    Route::action(
+        "/access/{key}/revoke",
+        Scope::Admin,
+        |cx| Box::pin(keys::ask_revoke(cx)),
+        |cx| Box::pin(keys::revoke(cx)),
+    ),
+];
+
+const ROWS: u32 = 50;
+
+/// An expiry nearer than this is marked.
+const SOON_MS: u64 = 7 * 86_400_000;
+
+/// Draws a tab of the page. A denial refuses the whole page, and any other error stands in the card.
+fn framed(cx: &Cx, is_audit: bool, content: EngineResult<Markup>) -> Answer {
+    let content = match content {
+        Err(error) if Denial::of(&error).is_some() => return Err(error),
+        Err(error) => html! { section.card { (failed(&error)) } },
+        Ok(content) => content,
+    };
+    let buttons = html! {
+        (tabs("Access", &[("Keys", cx.links.access(), !is_audit), ("Audit", cx.links.access().at("audit"), is_audit)]))
+        @if cx.may(Scope::Admin) { a.button.main href=(cx.links.access().at("create")) data-dialog { "Create a key…" } }
+    };
+    let lead = if is_audit {
+        "Logins, cancels, votes and all changes by operators and admins. An entry never holds a payload."
+    } else {
+        "A key lets a program or a person in, with a role and maybe within one namespace."
+    };
+    let body = html! {
+        (title("Access", buttons, html! { (lead) }))
+        @if cx.caller.kind() == CallerKind::Anybody {
+            (notice(Tone::Late, html! { b { "This server asks for no key." } " Whoever reaches it may do everything. Keys count once " code { "http.token" } " is set." }))
+        }
+        (content)
+    };
+    Page::new(Section::Access, if is_audit { "Audit" } else { "Access" }, body).reply()
+}
+
+async fn list(cx: &Cx) -> Answer {
+    let mut args = ListApiKeys::default();
+    (args.namespace, args.cursor, args.limit) = (cx.namespace.clone(), cx.query.parse("cursor")?, Some(ROWS));
+    let content = cx.engine.list_api_keys(args).await.map(|page| {
+        let rows = html! { @for key in &page.items { (key_row(cx, key)) } };
+        html! {
+            section.card.keys {
+                @if !page.items.is_empty() {
+                    header { h2 { "Keys" } small { "by name" } }
+                    (table("Keys", &["Key", "~Role", "~Reach", "~Last used", "~Expires", "_Actions"], rows))
+                } @else if page.next.is_some() || cx.query.get("cursor").is_some() {
+                    (empty("No key on this page.", html! {}))
+                } @else {
+                    (empty("No key yet.", html! { "Give each program its own, and keep the root token for yourself." }))
+                    (shell("leasehold api-key create checkout --role producer --expires 90d"))
+                }
+                (by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display)))
+            }
+        }
+    });
+    framed(cx, false, content)
+}
+
+fn role(key: &ApiKeyView) -> &'static str {
+    key.role.map_or("own scopes", |role| role.name())
+}
+
+fn last_use(cx: &Cx, key: &ApiKeyView) -> Markup {
+    html! {
+        @match key.last_used_at {
+            Some(at) if cx.now.since(at.0) < 3_600_000 => "this hour",
+            Some(at) => (cx.ago(at.0)),
+            None => span.faint { "never" },
+        }
+    }
+}
+
+/// Shows the namespace of a key, and what else it is given.
+fn reach(cx: &Cx, key: &ApiKeyView) -> Markup {
+    let lanes: Vec<_> = key.lanes.iter().map(ToString::to_string).collect();
+    html! {
+        @match &key.namespace { Some(name) => (name), None => span.soft { "All namespaces" }, }
+        @if !lanes.is_empty() { span.faint { " and lanes " } (tags(&lanes, 3)) }
+        @for id in key.budget_ids.iter().take(3) { " " a.link href=(cx.links.budget(id)) { "budget" } }
+        @if let Some(id) = key.quota_policy_id { " " a.link href=(cx.links.quota(id)) { "quota" } }
+    }
+}
+
+fn key_row(cx: &Cx, key: &ApiKeyView) -> Markup {
+    let to = |action| cx.links.access().at(key.key_id).at(action).back_to(&cx.here);
+    html! {
+        tr id={ "key-" (key.key_id) } {
+            th.two scope="row" {
+                a.name href=(cx.links.access().at("audit").with("caller", &key.name)) title="Show its calls" { (key.name) }
+                @if key.is_expired { " " (pill(Tone::Bad, "Expired")) }
+                @if keys::is_own(cx, key) { " " (pill(Tone::Idle, "Yours")) }
+                small.extra { code { "lh_" (key.key_id) "_…" } }
+                small.narrow { (role(key)) " · " (key.namespace.as_ref().map_or("all namespaces", |name| name.as_str())) }
+                @if let Some(at) = key.old_secret_expires_at { small.wrap { "The old secret works until " (cx.minute(at.0)) } }
+            }
+            td.two.extra.wrap { (role(key)) small { (key.scopes) } }
+            td.extra.wrap { (reach(cx, key)) }
+            td.extra { (last_use(cx, key)) }
+            td.extra {
+                @match key.expires_at {
+                    Some(at) => span.toned[at.0.since(cx.now) < SOON_MS].late { (cx.ago(at.0)) },
+                    None => span.faint { "never" },
+                }
+            }
+            td.num { @if cx.may(Scope::Admin) { div.buttons { (ask("Rotate", &to("rotate"))) (ask("Revoke", &to("revoke"))) } } }
+        }
+    }
+}
+
+async fn audit(cx: &Cx) -> Answer {
+    const TERMS: [(&str, &str); 3] = [("Caller", "caller"), ("Operation", "operation"), ("Target", "target")];
+    let mut args = ListAudit::default();
+    [args.caller, args.operation, args.target] = TERMS.map(|(_, name)| cx.query.get(name).map(str::to_owned));
+    (args.cursor, args.limit) = (cx.query.parse("cursor")?, Some(ROWS));
+    let all = cx.links.access().at("audit");
+    let is_narrowed = TERMS.iter().any(|(_, name)| cx.query.get(name).is_some());
+    let content = cx.engine.list_audit(args).await.map(|page| {
+        let rows = html! { @for entry in &page.items { (audit_row(cx, &all, entry)) } };
+        html! {
+            section.card {
+                form.inline.pad action=(all.path()) role="search" aria-label="Audit" {
+                    (hidden(&all))
+                    @for (label, name) in TERMS { (field(label, name, cx.query.get(name).unwrap_or_default(), "")) }
+                    button.button { "Filter" }
+                    @if is_narrowed { (button("Clear", &all)) }
+                }
+                @if !page.items.is_empty() {
+                    (table("Audit", &["Operation", "Caller", "~Target", "~Address", "~Outcome", "~>Time"], rows))
+                } @else if page.next.is_some() {
+                    (empty("Nothing matches among these 10,000 entries.", html! { "The next page reads older ones." }))
+                } @else if is_narrowed {
+                    (empty("Nothing matches.", html! { "A term must equal the whole name or id." }))
+                } @else {
+                    (empty("Nothing has been audited yet.", html! {}))
+                }
+                (by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display)))
+            }
+        }
+    });
+    framed(cx, true, content)
+}
+
+fn audit_row(cx: &Cx, all: &Link, entry: &AuditView) -> Markup {
+    let call = &entry.call;
+    let (name, tone, word) = match entry.outcome.as_deref() {
+        Some("ok") => ("completed", Tone::Good, "done"),
+        Some(code) => ("failed", Tone::Bad, code),
+        None => ("warning", Tone::Late, "unknown"),
+    };
+    html! {
+        tr {
+            th scope="row" {
+                (mark(name, tone, word)) " " a href=(all.clone().with("operation", &call.operation)) { (call.operation) }
+                small.narrow.under { (cx.exact(entry.began_at.0)) }
+            }
+            td { a.name href=(all.clone().with("caller", &call.caller)) { (call.caller) } }
+            td.extra.clip {
+                @match &call.target {
+                    Some(target) => {
+                        @let to = target.parse::<ExecutionId>().ok().filter(|_| call.operation.contains("execution") || call.operation.contains("approval"));
+                        a href=(to.map_or_else(|| all.clone().with("target", target), |id| cx.links.execution(id))) title=(target) { code { (target) } }
+                    },
+                    None => (dash()),
+                }
+            }
+            td.extra.soft { @match &call.address { Some(address) => (address), None => (dash()), } }
+            td.extra.soft { (word) }
+            td.extra.num { (cx.exact(entry.began_at.0)) }
+        }
+    }
+}

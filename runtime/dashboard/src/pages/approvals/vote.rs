@@ -1,0 +1,192 @@
+//! Shows the votes of an approval, and casts one. The inbox and the page of an execution share all of it.
+//!
+//! The address of a vote names the start of its wait. So an old page never answers a later question.
+
+use crate::fields::refused;
+use crate::parts::figures::listed;
+use crate::prelude::*;
+use leasehold_access::CallerKind;
+use leasehold_contract::{
+    DeliverApproval, ExplainExecution, ListPendingWaitpoints, PendingApproval, SignalOutcome, WaitpointName,
+};
+use leasehold_core::ids::{ExecutionId, SignalId};
+use leasehold_core::record::TimeoutBehavior;
+
+/// The most approvers that get a button each, and the most that a sentence names.
+const BUTTONS_MAX: usize = 2;
+const NAMED_MAX: usize = 4;
+
+/// Returns true if the caller is one person whose vote has counted.
+fn has_voted(cx: &Cx, item: &PendingApproval) -> bool {
+    cx.caller.kind() != CallerKind::Anybody && item.votes.iter().any(|vote| vote.counted && vote.by == cx.caller.name())
+}
+
+/// Returns the waitpoints at which the caller may vote.
+fn own_keys<'a>(cx: &Cx, item: &'a PendingApproval) -> Vec<&'a str> {
+    let is_only = matches!(&item.waiting_for[..], [only] if item.votes.iter().all(|vote| vote.waitpoint_key == *only));
+    item.waiting_for.iter().map(String::as_str).filter(|key| cx.caller.may_vote_at(key, is_only)).collect()
+}
+
+/// Says who must answer: `Waits for finance or risk`.
+pub(super) fn wanted(item: &PendingApproval) -> String {
+    let (keys, missing) = (&item.waiting_for, item.missing as usize);
+    match keys.len() {
+        0 => "Waits for an operator".to_owned(),
+        all if all > NAMED_MAX => format!("Waits for {missing} of {all} approvers"),
+        all if missing >= all => format!("Waits for {}", listed(keys, "and")),
+        _ if missing <= 1 => format!("Waits for {}", listed(keys, "or")),
+        _ => format!("Waits for {missing} of {}", listed(keys, "and")),
+    }
+}
+
+/// Says how many votes it needs, and what its deadline does.
+pub(crate) fn terms(cx: &Cx, item: &PendingApproval) -> Markup {
+    let counted = item.votes.iter().filter(|vote| vote.counted).count();
+    let needed = counted + item.missing as usize;
+    html! {
+        @if needed > 1 { "It has " (counted) " of the " (needed) " votes that it needs. " }
+        @match item.deadline_at.zip(item.on_deadline) {
+            Some((at, behavior)) => {
+                "At " (cx.minute(at.0)) ", in " (duration(at.0.since(cx.now))) ", it "
+                (match behavior {
+                    TimeoutBehavior::Fail => "fails.",
+                    TimeoutBehavior::Cancel => "is cancelled.",
+                    TimeoutBehavior::Expire => "expires.",
+                    TimeoutBehavior::AutoResumeWithTimeoutSignal => "goes on without an answer.",
+                    TimeoutBehavior::Escalate => "goes to an operator.",
+                })
+            },
+            None => "It waits without a deadline.",
+        }
+    }
+}
+
+/// Lists the votes so far, and then those who have given none.
+pub(crate) fn votes(cx: &Cx, item: &PendingApproval) -> Markup {
+    html! {
+        ul.votes {
+            @for vote in &item.votes {
+                li {
+                    (match vote.vote.as_str() {
+                        "rejected" => mark("failed", Tone::Bad, ""),
+                        _ if vote.counted => mark("completed", Tone::Good, ""),
+                        _ => mark("skipped", Tone::Idle, "Not counted"),
+                    })
+                    b { (vote.waitpoint_key) }
+                    small.end { (vote.vote) @if !vote.by.is_empty() { " by " (vote.by) } " at " (cx.minute(vote.voted_at.0)) }
+                }
+            }
+            @for key in &item.waiting_for {
+                @let is_known = item.votes.iter().any(|vote| vote.waitpoint_key == *key);
+                li { (mark("waiting", Tone::Idle, "")) b { (key) } small.end { @if is_known { "still open" } @else { "no vote yet" } } }
+            }
+        }
+    }
+}
+
+/// Draws the votes that the caller may cast, or the cause for which there are none.
+pub(crate) fn buttons(cx: &Cx, item: &PendingApproval, back: &Link) -> Markup {
+    let keys = own_keys(cx, item);
+    let to = |answer| {
+        cx.links.approvals().at(item.execution_id.plain()).at(answer).with("since", item.suspended_at.0.0).back_to(back)
+    };
+    let is_plain = item.waiting_for.len() == 1 && item.votes.is_empty();
+    html! {
+        @if !cx.may(Scope::Approve) {
+        } @else if has_voted(cx, item) {
+            small { "Your vote has counted." }
+        } @else if keys.is_empty() {
+            small { "You are " (cx.caller.name()) ", and not among its approvers." }
+        } @else {
+            (ask("Reject", &to("reject")))
+            @if keys.len() > BUTTONS_MAX {
+                a.button.main href=(to("approve")) data-dialog { "Approve…" }
+            } @else {
+                @for key in keys {
+                    @let text = if is_plain { "Approve".to_owned() } else { format!("Approve as {key}") };
+                    (act(&text, &to("approve").with("at", key), true))
+                }
+            }
+        }
+    }
+}
+
+/// Returns the name of the signal, and the word of its button.
+fn answer(cx: &Cx) -> EngineResult<(&'static str, &'static str)> {
+    match cx.path.get("answer").unwrap_or_default() {
+        "approve" => Ok(("approved", "Approve")),
+        "reject" => Ok(("rejected", "Reject")),
+        other => Err(leasehold_input::unknown("answer", other, &["approve", "reject"]).into()),
+    }
+}
+
+/// Returns the approval that the address names, if it is still open.
+async fn open(cx: &Cx) -> EngineResult<Option<PendingApproval>> {
+    let since: i64 = cx.query.need("since")?;
+    let explanation = cx.engine.explain_execution(ExplainExecution::new(cx.path.need("id")?)).await?;
+    Ok(explanation.approval.filter(|item| item.suspended_at.0.0 == since))
+}
+
+fn closed() -> EngineError {
+    EngineError::invalid_input(
+        "this wait has ended, so your vote was not cast; load the page again to see what became of it",
+    )
+}
+
+pub(super) async fn question(cx: &Cx) -> Answer {
+    let (signal, verb) = answer(cx)?;
+    let item = open(cx).await?.ok_or_else(closed)?;
+    let keys = own_keys(cx, &item);
+    let Some(first) = keys.first() else { return Err(Denial::VoteRefused.error("you are not among its approvers")) };
+    let id = item.execution_id.plain();
+    let waitpoints = ListPendingWaitpoints { execution_id: item.execution_id, after: None, limit: Some(1000) };
+    let counts = cx.engine.list_pending_waitpoints(waitpoints).await?.entries.iter().any(|waitpoint| {
+        let names = &waitpoint.required_signal_names;
+        waitpoint.waitpoint_key == *first && (names.is_empty() || names.iter().any(|name| name == signal))
+    });
+    let body = html! {
+        p.soft {
+            (wanted(&item)) ". "
+            @if counts {
+                "Its handler learns of your vote, which cannot be taken back."
+            } @else {
+                "Your vote is recorded, but does not end this wait. To end it, cancel the execution."
+            }
+        }
+        @if keys.len() == 1 {
+            input type="hidden" name="at" value=(first);
+        } @else {
+            label.field { span { "Vote as" } select name="at" { @for key in &keys { option value=(key) { (key) } } } }
+        }
+    };
+    let line = command(&[&verb.to_lowercase(), &id, first, "--by", cx.caller.name()]);
+    let heading = format!("{verb} {} {}?", item.kind, short_id(item.execution_id));
+    let question = Confirm::new(heading, verb, cx.links.approvals(), body).command(line);
+    Confirm { destroys: signal == "rejected", ..question }.reply(cx, Section::Approvals)
+}
+
+pub(super) async fn cast(cx: &Cx) -> Answer {
+    let (signal, _) = answer(cx)?;
+    let execution_id: ExecutionId = cx.path.need("id")?;
+    let key = cx.form.raw("at").or(cx.query.raw("at")).ok_or_else(|| refused("at", &"name the approver"))?;
+    // The waitpoints are read first. If the wait is still open after that, they are its own.
+    let args = ListPendingWaitpoints { execution_id, after: None, limit: Some(1000) };
+    let waitpoints = cx.engine.list_pending_waitpoints(args).await?.entries;
+    let item = open(cx).await?.ok_or_else(closed)?;
+    let waitpoint = waitpoints.iter().find(|it| it.waitpoint_key == key && it.activated_at.is_some());
+    let waitpoint = waitpoint.filter(|it| item.waiting_for.contains(&it.waitpoint_key));
+    let waitpoint = waitpoint
+        .ok_or_else(|| refused("at", &"this approver has voted already, or is not asked; load the page again"))?;
+    let (name, lane) = (WaitpointName::Id(waitpoint.waitpoint_id), item.lane_id.clone());
+    let mut vote = DeliverApproval::new(execution_id, lane, name, SignalId::new(), signal, cx.caller.name());
+    cx.caller.name().clone_into(&mut vote.source_identity);
+    let outcome = cx.engine.deliver_approval(vote).await?;
+    // The vote stands even if this read fails.
+    let rest = match open(cx).await {
+        Ok(Some(item)) => format!(" It still needs {}.", plural(item.missing.into(), "vote")),
+        Ok(None) => " It goes on.".to_owned(),
+        Err(_) => String::new(),
+    };
+    let already = if matches!(outcome, SignalOutcome::Duplicate { .. }) { "had already " } else { "" };
+    Reply::done(cx.back(cx.links.approvals()), format!("You {already}{signal} {}.{rest}", item.kind))
+}

@@ -1,0 +1,223 @@
+//! Shows the progress and the refusals of bulk jobs, and stops one.
+
+use super::executions::conditions;
+use crate::parts::figures::{figures, tags};
+use crate::parts::paging::by_number;
+use crate::prelude::*;
+use leasehold_contract::{BulkAction, BulkRefusal, BulkReport, BulkState, CancelBulk, DescribeBulk, ListBulks};
+use leasehold_core::ids::ExecutionId;
+
+pub(super) const ROUTES: &[Route] = &[
+    Route::get("/bulk", |cx| Box::pin(list(cx))),
+    Route::get("/bulk/{id}", |cx| Box::pin(one(cx))),
+    Route::action("/bulk/{id}/stop", Scope::Operate, |cx| Box::pin(question(cx)), |cx| Box::pin(stop(cx))),
+];
+
+const ROWS: usize = 25;
+
+/// Returns the name of a job's change, and the word for an execution that it has changed.
+const fn words(job: &BulkReport) -> (&'static str, &'static str) {
+    match job.action {
+        BulkAction::Cancel => ("Cancel", "Cancelled"),
+        BulkAction::Replay => ("Replay", "Replayed"),
+        BulkAction::Priority => ("Reprioritise", "Reprioritised"),
+    }
+}
+
+const fn job_look(job: &BulkReport) -> (&'static str, Tone, &'static str) {
+    match job.state {
+        BulkState::Preview | BulkState::Running => ("active", Tone::Run, "Running"),
+        BulkState::Stopping => ("active", Tone::Late, "Stopping"),
+        BulkState::Completed if job.refused > 0 => ("warning", Tone::Late, "Done, with refusals"),
+        BulkState::Completed => ("completed", Tone::Good, "Done"),
+        BulkState::Cancelled => ("cancelled", Tone::Idle, "Stopped"),
+        BulkState::Failed => ("failed", Tone::Bad, "Failed"),
+    }
+}
+
+/// Shows how far a job is. Only one that was started with a limit knows its end in advance.
+fn progress(job: &BulkReport) -> Markup {
+    let done = job.changed + job.skipped + job.refused;
+    let whole = if job.state == BulkState::Completed { Some(done) } else { job.filter.limit.map(u64::from) };
+    html! {
+        @match whole {
+            Some(whole) => { (gauge(done, whole, job_look(job).1)) (grouped(done)) span.faint { " of " (grouped(whole)) } },
+            None => { (grouped(done)) span.faint { @if job.state.is_open() { " so far" } @else { " before its end" } } },
+        }
+    }
+}
+
+/// Returns the terms of a job's filter, apart from its states and times.
+fn terms(cx: &Cx, job: &BulkReport) -> Vec<String> {
+    let list = cx.links.within(None).search(&job.filter.clone().into());
+    let terms = list.query().iter().filter(|(name, _)| !["state", "since", "until"].contains(&name.as_str()));
+    terms.map(|(name, value)| format!("{name}:{value}")).collect()
+}
+
+fn stopper(cx: &Cx, job: &BulkReport) -> Markup {
+    html! {
+        @if job.state == BulkState::Running && cx.may(Scope::Operate) {
+            (ask("Stop", &cx.links.bulk(job.bulk_id).at("stop").back_to(&cx.here)))
+        }
+    }
+}
+
+async fn list(cx: &Cx) -> Answer {
+    let all = cx.cached("", 2000, async { cx.engine.list_bulks(ListBulks::default()).await }).await?;
+    // A job without a namespace reaches the chosen one too.
+    let reaches = |job: &&BulkReport| {
+        cx.namespace.is_none() || job.filter.namespace.is_none() || job.filter.namespace == cx.namespace
+    };
+    let jobs: Vec<_> = all.items.iter().filter(reaches).collect();
+    let (shown, foot) = by_number(cx, jobs.len(), ROWS)?;
+    let rows = html! {
+        @for job in &jobs[shown] {
+            @let (name, tone, word) = job_look(job);
+            @let terms = terms(cx, job);
+            tr id={ "job-" (job.bulk_id) } {
+                th.two scope="row" {
+                    (mark(name, tone, "")) a href=(cx.links.bulk(job.bulk_id)) { (words(job).0) }
+                    small { (word) span.narrow { " · " (cx.ago(job.created_at.0)) } }
+                }
+                td.clip.extra { @if terms.is_empty() { span.soft { "all in its states" } } @else { (tags(&terms, 4)) } }
+                td { (progress(job)) }
+                td.num.extra { (count(job.changed)) }
+                td.num.extra { span.toned[job.refused > 0].late { (count(job.refused)) } }
+                td.num.extra { (cx.ago(job.created_at.0)) }
+                td.num.extra { (stopper(cx, job)) }
+            }
+        }
+    };
+    let body = html! {
+        (title("Bulk jobs", html! {}, html! { "A job cancels, replays or reprioritises all matches of a filter. The last 100 are kept." }))
+        @if jobs.is_empty() {
+            section.card { (empty("No bulk job yet.", html! { a.link href=(cx.links.executions()) { "Filter the executions to start one" } })) }
+        } @else {
+            (card("Jobs", html! { small { "newest first" } }, html! {
+                (table("Bulk jobs", &["Job", "~Filter", "Progress", "~>Changed", "~>Refused", "~>Started", "~_Actions"], rows))
+                (foot)
+            }))
+        }
+    };
+    Page::new(Section::Bulk, "Bulk jobs", body).live().reply()
+}
+
+async fn read(cx: &Cx) -> EngineResult<BulkReport> {
+    cx.engine.describe_bulk(DescribeBulk::new(cx.path.need("id")?)).await
+}
+
+async fn one(cx: &Cx) -> Answer {
+    let job = read(cx).await?;
+    let ((verb, past), (name, tone, word)) = (words(&job), job_look(&job));
+    let heading = match job.filter.limit.filter(|_| job.state != BulkState::Completed) {
+        Some(most) => format!("{verb} {}", plural(most.into(), "execution")),
+        None if job.state == BulkState::Completed => format!("{verb} {}", plural(job.matched, "execution")),
+        None => format!("{verb} all matches"),
+    };
+    let cells = [
+        ("Matched", count(job.matched), html! { @if job.state.is_open() { "so far" } @else { "by its filter" } }),
+        (past, count(job.changed), html! { (percent(job.changed, job.matched)) " of the matches" }),
+        ("Skipped", count(job.skipped), html! { "needed no change at their turn" }),
+        ("Refused", html! { span.toned[job.refused > 0].late { (count(job.refused)) } }, html! { "stay as they were" }),
+    ];
+    let mut now = job.filter.clone();
+    if job.action != BulkAction::Priority {
+        (now.state, now.error, now.since, now.until) = (None, None, None, None);
+    }
+    let body = html! {
+        div.title {
+            h1 { (heading) } span.pill.(tone) { (mark(name, tone, "")) (word) }
+            div.row.end { (button("Show executions", &cx.links.search(&now.into()))) (stopper(cx, &job)) }
+            p.progress { (progress(&job)) }
+        }
+        @if let Some(error) = &job.error { (notice(Tone::Bad, html! { (error) })) }
+        (figures(&cells))
+        div.split {
+            div.stack {
+                (card("Refusals", html! { @if job.refused > job.examples.len() as u64 { small { "with the first " (job.examples.len()) " as examples" } } }, refusals(cx, &job)))
+                @if job.incomplete_flows > 0 { (incomplete(cx, &job)) }
+            }
+            section.card.panel {
+                header { h2 { "Filter" } }
+                (conditions(cx, &job.filter))
+                header { h2 { "Job" } }
+                dl.facts {
+                    dt { "Started" } dd { (cx.exact(job.created_at.0)) }
+                    @if let Some(at) = job.ended_at { dt { "Took" } dd { (duration(at.0.since(job.created_at.0))) } }
+                    @if let Some(priority) = job.priority { dt { "Priority" } dd { (priority) } }
+                    @if let Some(reason) = &job.reason { dt { "Reason" } dd { (reason) } }
+                }
+                (shell(&command(&["bulk", "show", &job.bulk_id.to_string()])))
+            }
+        }
+    };
+    let page = Page::new(Section::Bulk, heading, body);
+    if job.state.is_open() { page.every(1000) } else { page }.reply()
+}
+
+/// Returns the parent that the refusal of a child names.
+fn parent(refusal: &BulkRefusal) -> Option<ExecutionId> {
+    refusal.error.split_once("is a child; replay its parent ")?.1.split(' ').next()?.parse().ok()
+}
+
+fn refusals(cx: &Cx, job: &BulkReport) -> Markup {
+    if job.refused == 0 {
+        return empty(if job.state.is_open() { "None so far." } else { "Nothing was refused." }, html! {});
+    }
+    let rows = html! {
+        @for refusal in &job.examples {
+            tr {
+                th scope="row" { a.link href=(cx.links.execution(refusal.execution_id)) { code { (short_id(refusal.execution_id)) } } }
+                td.wrap.soft {
+                    @match parent(refusal) {
+                        Some(id) => { "It is a child. " a.link href=(cx.links.execution(id)) { "Open its parent" } },
+                        None => (refusal.error),
+                    }
+                }
+            }
+        }
+    };
+    html! {
+        @if job.examples.iter().any(|refusal| parent(refusal).is_some()) {
+            (notice(Tone::Late, html! { "A child runs again only with its parent. Replay the parents, which keep their finished steps." }))
+        }
+        ul.list { @for (code, number) in &job.refusals { li { code { (code) } b { (grouped(*number)) } } } }
+        (table("Refused executions", &["Execution", "Cause"], rows))
+    }
+}
+
+fn incomplete(cx: &Cx, job: &BulkReport) -> Markup {
+    card(
+        "Incomplete flows",
+        html! { small { (grouped(job.incomplete_flows)) } },
+        html! {
+            (notice(Tone::Late, html! { "Other members of these flows stay failed or skipped. Replay each flow to complete it." }))
+            ul.list { @for id in &job.incomplete_examples { li { a.link href=(cx.links.flow(*id)) { code { (id) } } } } }
+        },
+    )
+}
+
+async fn question(cx: &Cx) -> Answer {
+    let job = read(cx).await?;
+    let (verb, past) = words(&job);
+    let body = html! {
+        p {
+            "It has " (past.to_lowercase()) " " b { (plural(job.changed, "execution")) } ", and that stays. "
+            span.soft { "It finishes the turn in hand, and leaves all other matches alone." }
+        }
+        (conditions(cx, &job.filter))
+    };
+    let line = command(&["bulk", "stop", &job.bulk_id.to_string()]);
+    let heading =
+        format!("Stop the job that began to {} at {}?", verb.to_lowercase(), cx.format(job.created_at.0, "%H:%M"));
+    Confirm::new(heading, "Stop the job", cx.links.bulk(job.bulk_id), body).command(line).reply(cx, Section::Bulk)
+}
+
+async fn stop(cx: &Cx) -> Answer {
+    let job = cx.engine.cancel_bulk(CancelBulk::new(cx.path.need("id")?)).await?;
+    let said = match job.state {
+        BulkState::Completed | BulkState::Failed => "The job had ended already.",
+        _ => "The job stops. What it has changed stays.",
+    };
+    Reply::done(cx.back(cx.links.bulk(job.bulk_id)), said)
+}

@@ -1,0 +1,259 @@
+//! Shows equal failures as one row, with the way to replay them all.
+
+use crate::parts::paging::by_number;
+use crate::prelude::*;
+use leasehold_contract::{ERROR_STEP_MS, ErrorGroup, ErrorPage, ListErrors};
+
+pub(super) const ROUTES: &[Route] = &[Route::get("/errors", |cx| Box::pin(show(cx)))];
+
+const HOUR_MS: u64 = 3_600_000;
+const GROUPS_READ: u32 = 1000;
+const ROWS: usize = 25;
+
+/// A time to look back.
+struct Window {
+    word: &'static str,
+    tab: &'static str,
+    phrase: &'static str,
+    hours: u64,
+    /// The number of steps of a trend that one bar of the chart covers.
+    steps: usize,
+}
+
+const WINDOWS: [Window; 3] = [
+    Window { word: "1h", tab: "Last hour", phrase: "the last hour", hours: 1, steps: 1 },
+    Window { word: "6h", tab: "Last 6 hours", phrase: "the last 6 hours", hours: 6, steps: 2 },
+    Window { word: "24h", tab: "Last 24 hours", phrase: "the last 24 hours", hours: 24, steps: 6 },
+];
+
+async fn read(cx: &Cx, hours: u64, limit: u32) -> EngineResult<ErrorPage> {
+    let mut args = ListErrors::default();
+    (args.namespace, args.lane_id) = (cx.namespace.clone(), cx.query.parse("lane")?);
+    (args.window_ms, args.limit) = (Some(hours * HOUR_MS), Some(limit));
+    cx.engine.list_errors(args).await
+}
+
+async fn show(cx: &Cx) -> Answer {
+    let word = cx.query.get("window").unwrap_or("1h");
+    let window = WINDOWS.iter().find(|window| window.word.eq_ignore_ascii_case(word));
+    let window = window.ok_or_else(|| leasehold_input::unknown("window", word, &["1h", "6h", "24h"]))?;
+    let page = read(cx, window.hours, GROUPS_READ).await?;
+    let of_day = if window.hours < 24 { read(cx, 24, 1).await?.total } else { page.total };
+    let to = |word| cx.here.clone().without("page").with("window", word);
+    let choices = WINDOWS.each_ref().map(|it| (it.tab, to(it.word), it.word == window.word));
+    let earlier = html! {
+        @if let more @ 1.. = of_day.saturating_sub(page.total) {
+            a.link href=(to("24h")) { "Show " (plural(more.into(), "earlier group")) " of the last 24 hours" }
+        }
+    };
+    let (lost, retried) = page.items.iter().fold((0, 0), |sum, group| (sum.0 + group.failed, sum.1 + group.retried));
+    let lead = html! {
+        @if page.items.is_empty() {
+            "Equal failures stand here as one row."
+        } @else {
+            (plural(lost, "execution")) " failed for good in " (window.phrase) ". "
+            @if retried > 0 { (plural(retried, "further failure")) " led to a retry. " }
+        }
+        @if let Some(lane) = cx.query.get("lane") {
+            " Only the lane " b { (lane) } " counts. " a.link href=(cx.here.clone().without("lane")) { "Show all lanes" }
+        }
+    };
+    let wanted = cx.query.get("group");
+    let named = page.items.iter().find(|group| Some(group.id.as_str()) == wanted);
+    let (shown, foot) = by_number(cx, page.items.len(), ROWS)?;
+    let body = html! {
+        (title("Errors", tabs("Time to look back", &choices), lead))
+        (gaps(cx, &page))
+        @if wanted.is_some() && named.is_none() {
+            (notice(Tone::Idle, html! { "The chosen group has no failure in " (window.phrase) "." }))
+        }
+        @if let Some(chosen) = named.or(page.items.get(shown.start)) {
+            div.split.chooses[named.is_some()] {
+                div.stack {
+                    (chart(cx, &page, chosen, window.steps))
+                    section.card.groups {
+                        header { h2 { "Groups" } small { "most failures first" } }
+                        (table(
+                            "Groups of errors",
+                            &["Error", "~Trend", ">Failed", "~>Retried", "~Seen", "_Actions"],
+                            html! { @for group in &page.items[shown] { (row(cx, group, group.id == chosen.id)) } },
+                        ))
+                        (foot)
+                        @if !earlier.0.is_empty() { div.foot { (earlier) } }
+                    }
+                }
+                (panel(cx, chosen))
+            }
+        } @else {
+            section.card { (empty(&format!("No failures in {}.", window.phrase), earlier)) }
+        }
+    };
+    Page::new(Section::Errors, "Errors", body).live().reply()
+}
+
+/// Says what the counts lack.
+fn gaps(cx: &Cx, page: &ErrorPage) -> Markup {
+    html! {
+        @if !page.missing_nodes.is_empty() {
+            (notice(Tone::Late, html! { "No answer from " (page.missing_nodes.join(", ")) ", so these counts are too low." }))
+        }
+        @if page.known_since_at.0 > page.start_at.0 {
+            (notice(Tone::Idle, html! {
+                "Counted since " (cx.minute(page.known_since_at.0)) ", because a restart empties the counts. "
+                a.link href=(cx.links.executions().with("state", "failed,expired")) { "Search all failed executions" }
+            }))
+        }
+        @if page.ungrouped > 0 {
+            (notice(Tone::Late, html! { "A node keeps 200 groups. Those of " (plural(page.ungrouped, "failure")) " were dropped." }))
+        }
+        @if page.next.is_some() {
+            (notice(Tone::Late, html! { "Only the largest " (grouped(GROUPS_READ.into())) " of " (grouped(page.total.into())) " groups are shown." }))
+        }
+    }
+}
+
+fn headline(group: &ErrorGroup) -> &str {
+    group.sample.lines().find(|line| !line.trim().is_empty()).unwrap_or("No reason given")
+}
+
+const fn tone(group: &ErrorGroup) -> Tone {
+    if group.failed > 0 { Tone::Bad } else { Tone::Late }
+}
+
+fn sign(group: &ErrorGroup) -> Markup {
+    let (name, label) = if group.failed > 0 { ("failed", "Failed") } else { ("warning", "Retried") };
+    mark(name, tone(group), label)
+}
+
+/// Sums neighbours, so that a trend has fewer bars.
+fn summed(trend: &[u64], steps: usize) -> Vec<u64> {
+    trend.chunks(steps.max(1)).map(|part| part.iter().sum()).collect()
+}
+
+fn members(cx: &Cx, group: &ErrorGroup) -> Link {
+    cx.links.search(&group.search.clone().into())
+}
+
+fn replay(cx: &Cx, group: &ErrorGroup) -> Markup {
+    html! {
+        @if group.failed > 0 && cx.may(Scope::Operate) {
+            (ask("Replay all", &cx.links.change_all("replay", &members(cx, group)).back_to(&cx.here)))
+        }
+    }
+}
+
+fn row(cx: &Cx, group: &ErrorGroup, is_chosen: bool) -> Markup {
+    html! {
+        tr.picked[is_chosen] id={ "group-" (group.id) } {
+            th.clip.two scope="row" {
+                (sign(group))
+                a href=(cx.here.clone().with("group", &group.id)) title=(headline(group)) { (headline(group)) }
+                small {
+                    (group.kind) @if cx.namespace.is_none() { " · " (group.namespace) }
+                    @if group.is_undo { " · undo" }
+                    span.narrow { " · " (cx.ago(group.last_at.0)) }
+                }
+            }
+            td.extra { (bars(&summed(&group.trend, group.trend.len().div_ceil(13)), tone(group))) }
+            td.num { @if group.failed > 0 { a.toned.bad href=(members(cx, group)) { (grouped(group.failed)) } } @else { (count(0)) } }
+            td.num.extra { (count(group.retried)) }
+            td.extra.two { (cx.ago(group.last_at.0)) small { "first " (cx.minute(group.first_at.0)) } }
+            td.num { (replay(cx, group)) }
+        }
+    }
+}
+
+fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
+    html! {
+        section #group .card.panel aria-label="The chosen group" {
+            header { (sign(group)) h2.name { (group.kind) } (more("Show executions", &members(cx, group))) }
+            dl.facts {
+                dt { "Failed" } dd { (count(group.failed)) span.faint { " for good" } }
+                dt { "Retried" }
+                dd { (count(group.retried)) @if group.step_tries > 0 { span.faint { " · " (grouped(group.step_tries)) " within steps" } } }
+                dt { "First" } dd { (cx.exact(group.first_at.0)) }
+                dt { "Last" } dd { (cx.exact(group.last_at.0)) span.faint { " · " (cx.ago(group.last_at.0)) } }
+                dt { "Namespace" } dd { (group.namespace) }
+                @if let Some(category) = &group.category { dt { "Category" } dd { (category) } }
+                dt { "Lanes" }
+                dd {
+                    @for part in group.lanes.iter().take(10) {
+                        div {
+                            @if cx.caller.owns_lane(&part.lane_id) {
+                                a.link href=(cx.links.lane(part.lane_id.as_str())) { (part.lane_id) }
+                            } @else { (part.lane_id) }
+                            span.faint { " · " (grouped(part.failed + part.retried)) }
+                        }
+                    }
+                    @if group.lanes.len() > 10 { small { "and " (group.lanes.len() - 10) " more" } }
+                }
+                @if group.pattern != headline(group) && !group.pattern.is_empty() { dt { "Pattern" } dd { code { (group.pattern) } } }
+                dt { "Latest" }
+                dd.row { @for id in &group.execution_ids { a.tag href=(cx.links.execution(*id)) { code { (short_id(*id)) } } } }
+            }
+            @if !group.sample.is_empty() { pre.sample.(tone(group)) tabindex="0" { (group.sample) } }
+            @if group.is_misuse() {
+                (notice(Tone::Late, html! { "The handler misuses a step. Its executions go on once corrected code runs." }))
+            } @else if group.failed == 0 {
+                (notice(Tone::Idle, html! { "Each of these led to a retry, so there is nothing to replay." }))
+            } @else if group.is_undo {
+                (notice(Tone::Bad, html! { "These are undos, so their steps are not reversed." }))
+            } @else if cx.may(Scope::Operate) {
+                (notice(Tone::Idle, html! { "A replay first counts those that are still failed. The counts here stay." }))
+            }
+        }
+    }
+}
+
+/// Draws all failures over time, with the share of the chosen group.
+fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup {
+    const HEIGHT: u64 = 96;
+    let own = summed(&chosen.trend, steps);
+    let mut all = vec![0; own.len()];
+    for group in &page.items {
+        all.iter_mut().zip(summed(&group.trend, steps)).for_each(|(sum, part)| *sum += part);
+    }
+    let top = all.iter().copied().max().unwrap_or(0).max(1).next_multiple_of(2);
+    let step_ms = ERROR_STEP_MS * steps as u64;
+    let time = |index: usize| cx.format(page.start_at.0.plus(index as u64 * step_ms), "%H:%M");
+    let share = |index: f64| format!("{:.2}%", index * 100.0 / all.len().max(1) as f64);
+    let unknown = page.known_since_at.0.since(page.start_at.0) / step_ms;
+    let bar = |index: usize, number: u64, class: &str| {
+        let height = (number * HEIGHT / top).max(2);
+        html! { @if number > 0 { rect class=(class) x=(share(index as f64 + 0.12)) y=(HEIGHT - height) width=(share(0.76)) height=(height) rx="2" {} } }
+    };
+    let every = all.len().div_ceil(7).max(1);
+    let beside = html! {
+        small { "each " (rough(step_ms)) }
+        small.end { span.key.(tone(chosen)) { "Chosen group" } " " span.key.others { "Others" } }
+    };
+    let picture = html! {
+        div.plot {
+            svg.minutes.low.(tone(chosen)) role="img" aria-label={ "Failures over time: " (grouped(all.iter().sum())) " in all." } {
+                @for half in 0..=2 {
+                    @let y = HEIGHT - half * HEIGHT / 2;
+                    line.rule x2="100%" y1={ (y) ".5" } y2={ (y) ".5" } {}
+                    text x="-8" y=(y + 4) text-anchor="end" { @if top < 20_000 { (grouped(half * top / 2)) } @else { (half * top / 2000) "k" } }
+                }
+                @if unknown > 0 {
+                    pattern #hatch width="7" height="7" patternUnits="userSpaceOnUse" patternTransform="rotate(45)" {
+                        line.rule y2="7" stroke-width="2" {}
+                    }
+                    rect width=(share(unknown as f64)) height=(HEIGHT) fill="url(#hatch)" {}
+                }
+                @for (index, number) in all.iter().enumerate() {
+                    @if *number > 0 {
+                        g {
+                            title { (time(index)) ": " (plural(*number, "failure")) ", " (grouped(own[index])) " of the chosen group" }
+                            (bar(index, *number, "others")) (bar(index, own[index], "fill"))
+                        }
+                    }
+                    @if index % every == every / 2 {
+                        text.extra[index / every % 2 == 1] x=(share(index as f64 + 0.5)) y=(HEIGHT + 18) text-anchor="middle" { (time(index)) }
+                    }
+                }
+            }
+        }
+    };
+    card("Failures", beside, picture)
+}

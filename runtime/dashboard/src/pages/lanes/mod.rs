@@ -1,0 +1,147 @@
+//! Lists the lanes with their backlog, worst first.
+
+mod one;
+mod state;
+
+use super::overview::facts::{self, Facts, LANES_READ, Lane, Trouble, in_states};
+use crate::parts::paging::by_number;
+use crate::prelude::*;
+use futures::future::join_all;
+use leasehold_contract::LaneStats;
+use leasehold_core::access::lane_owner;
+use leasehold_core::ids::LaneId;
+use leasehold_core::state::LaneState;
+use leasehold_core::state::PublicState::{Active, Delayed, Suspended};
+use std::collections::BTreeSet;
+
+pub(super) const ROUTES: &[Route] = &[
+    Route::get("/lanes", |cx| Box::pin(list(cx))),
+    Route::get("/lane", |cx| Box::pin(one::show(cx))),
+    Route::action("/lane/state", Scope::Operate, |cx| Box::pin(state::question(cx)), |cx| Box::pin(state::change(cx))),
+];
+
+/// The state of each row costs a read of every partition.
+const ROWS: usize = 20;
+
+async fn list(cx: &Cx) -> Answer {
+    let mut facts = Box::pin(Facts::read(cx)).await?;
+    let mut lanes = std::mem::take(&mut facts.lanes);
+    // A lane without work has no counts, but may be paused.
+    let named = cx.cached("", SHARED_MS, async { cx.engine.list_lanes(None, LANES_READ as usize).await }).await?;
+    let counted: BTreeSet<_> = lanes.iter().map(|lane| lane.id.clone()).collect();
+    let is_chosen = |id: &LaneId| cx.namespace.as_ref().is_none_or(|name| lane_owner(id) == Some(name.as_str()));
+    let is_counted = |id: &LaneId| facts.stats.next.as_ref().is_none_or(|last| id <= last);
+    for id in named.lanes.iter().filter(|id| !counted.contains(*id) && is_chosen(id) && is_counted(id)) {
+        let mut stats = LaneStats::default();
+        stats.lane_id = Some(id.clone());
+        lanes.extend(facts::lane(stats, facts.workers.as_deref().ok(), &[]));
+    }
+    let (shown, foot) = by_number(cx, lanes.len(), ROWS)?;
+    let lead = html! {
+        "A lane is a queue with its own workers. "
+        @if let Some(name) = &cx.namespace { "These are the private lanes of " (name) "." }
+        @else { "A paused one takes new work, and hands none out." }
+    };
+    let lanes = &mut lanes[shown];
+    if facts.stats.exact {
+        join_all(lanes.iter_mut().map(|lane| Box::pin(facts::read_state(cx, lane)))).await;
+    }
+    let headings = [
+        "Lane",
+        ">Oldest",
+        ">Waiting",
+        "~Busy slots",
+        "~>Delayed",
+        "~>Suspended",
+        "~Last hour",
+        "~>Completed",
+        "~>Failed",
+        "~_Actions",
+    ];
+    let body = html! {
+        (title("Lanes", html! {}, lead))
+        @if !facts.stats.exact {
+            (notice(Tone::Late, html! { "Still counting. The numbers may be too low, and the states are unknown." }))
+        }
+        @if let Err(error) = &facts.workers { (failed(error)) }
+        section.card.lanes {
+            @if lanes.is_empty() {
+                (empty("No lane yet.", html! { "A lane comes with the first execution that names it." }))
+            } @else {
+                header { h2 { "All lanes" } small { "worst first" } }
+                (table("Lanes", &headings, html! { @for lane in lanes.iter() { (row(cx, &facts, lane)) } }))
+                (foot)
+            }
+            @if facts.stats.next.is_some() || named.next_cursor.is_some() {
+                form.foot.inline action=(cx.links.bare("/lane")) {
+                    small { "Only the first " (grouped(LANES_READ.into())) " by name are listed." }
+                    (hidden(&cx.links.lanes())) (field("Lane", "name", "", "")) button.button { "Open" }
+                }
+            }
+        }
+    };
+    Page::new(Section::Lanes, "Lanes", body).live().reply()
+}
+
+/// Returns the tone and the word of a state other than `active`.
+const fn unusual(state: LaneState) -> Option<(Tone, &'static str)> {
+    match state {
+        LaneState::Active => None,
+        LaneState::Paused => Some((Tone::Idle, "Paused")),
+        LaneState::Draining => Some((Tone::Idle, "Draining")),
+        LaneState::Disabled => Some((Tone::Idle, "Disabled")),
+    }
+}
+
+/// Draws the button that pauses an active lane, or resumes any other.
+fn switch(cx: &Cx, lane: &LaneId, state: LaneState) -> Markup {
+    let (text, to) = if state == LaneState::Active { ("Pause", "paused") } else { ("Resume", "active") };
+    html! { @if cx.may(Scope::Operate) { (ask(text, &cx.links.lane_state(lane.as_str(), to).back_to(&cx.here))) } }
+}
+
+fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
+    let stats = &lane.stats;
+    let trouble = lane.trouble.map(|trouble| match trouble {
+        Trouble::NoWorker => (Tone::Late, "No worker"),
+        Trouble::Failing => (Tone::Bad, "Failing"),
+        Trouble::Behind => (Tone::Late, "Behind"),
+    });
+    let state = lane.state.map_or(Some((Tone::Idle, "State unknown")), unusual);
+    let trend = facts.series.iter().find_map(|all| {
+        let minutes = &all.items.iter().find(|item| item.lane_id == lane.id)?.minutes;
+        // The present minute has only begun, and would look like a drop.
+        let known = minutes.get(all.unknown_minutes()..minutes.len().saturating_sub(1))?;
+        let sums = known
+            .rchunks_exact(known.len() / 20 + 1)
+            .rev()
+            .map(|part| part.iter().map(|minute| minute.completed).sum());
+        Some(sums.collect::<Vec<u64>>()).filter(|sums| sums.len() > 1)
+    });
+    let list = |state| cx.links.executions().with("state", state).with("lane", &lane.id);
+    let busy = in_states(stats, &[Active]);
+    let is_late = lane.waits_long() && !lane.is_stopped();
+    html! {
+        tr id={ "lane-" (lane.id) } {
+            th scope="row" {
+                a.name href=(cx.links.lane(lane.id.as_str())) { (lane.id) }
+                @for (tone, text) in state.into_iter().chain(trouble) { " " (pill(tone, text)) }
+            }
+            td.num { @match stats.oldest_runnable_ms { Some(ms) => span.toned[is_late].late[is_late] { (rough(ms)) }, None => (dash()), } }
+            td.num { a href=(list("waiting,resumable")) { (count(stats.runnable)) } }
+            td.extra {
+                (gauge(busy, lane.slots.map_or(busy, |slots| slots.all), Tone::Run))
+                @match lane.slots {
+                    Some(slots) if slots.is_known => { (grouped(busy)) span.faint { " of " (grouped(slots.all)) } },
+                    None if busy == 0 && facts.workers.is_ok() => span.faint { "none" },
+                    _ => (count(busy)),
+                }
+            }
+            td.num.extra { a href=(list("delayed")) { (count(in_states(stats, &[Delayed]))) } }
+            td.num.extra { a href=(list("suspended")) { (count(in_states(stats, &[Suspended]))) } }
+            td.extra { @match &trend { Some(trend) => (spark(trend, trouble.map_or(Tone::Idle, |it| it.0))), None => (dash()), } }
+            td.num.extra { a href=(list("completed").with("since", "1h")) { (count(stats.last_hour.completed)) } }
+            td.num.extra { a href=(list("failed,expired").with("since", "1h")) { (count(stats.last_hour.failed)) } }
+            td.num.extra { @if let Some(state) = lane.state { (switch(cx, &lane.id, state)) } }
+        }
+    }
+}

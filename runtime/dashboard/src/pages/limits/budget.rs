@@ -1,0 +1,211 @@
+//! Shows a budget, changes its limits, and resets, stops or resumes it.
+
+use super::{action, amount, ask_switch, changed, may_change, said, share, short};
+use crate::pages::schedules::words;
+use crate::prelude::*;
+use leasehold_contract::{
+    BudgetStatus, GetBudgetStatus, ResetBudget, ResumeBudget, StopBudget, StopWork, UpdateBudget,
+};
+use leasehold_core::ids::BudgetId;
+use std::collections::{BTreeMap, BTreeSet};
+
+const ACTIONS: [&str; 4] = ["update", "reset", "stop", "resume"];
+
+/// The most dimensions in a row of the list.
+const DIMENSIONS_SHOWN: usize = 3;
+
+fn name(budget: &BudgetStatus) -> String {
+    if budget.scope_id.is_empty() { short(&budget.budget_id) } else { budget.scope_id.clone() }
+}
+
+fn of(amounts: &BTreeMap<String, u64>, dimension: &str) -> u64 {
+    amounts.get(dimension).copied().unwrap_or(0)
+}
+
+/// Returns all dimensions that have a limit or an amount. The one that holds work back comes first.
+fn dimensions(budget: &BudgetStatus) -> Vec<&str> {
+    let all = [&budget.hard_limits, &budget.soft_limits, &budget.usage, &budget.reserved, &budget.refused];
+    let names: BTreeSet<_> = all.into_iter().flat_map(BTreeMap::keys).map(String::as_str).collect();
+    let (spent, others): (Vec<_>, Vec<_>) =
+        names.into_iter().partition(|name| budget.spent_dimension.as_deref() == Some(name));
+    [spent, others].concat()
+}
+
+fn usage(budget: &BudgetStatus, dimension: &str) -> Markup {
+    share(
+        of(&budget.usage, dimension),
+        of(&budget.hard_limits, dimension),
+        budget.spent_dimension.as_deref() == Some(dimension),
+    )
+}
+
+const fn label(budget: &BudgetStatus) -> Option<(&'static str, Tone, &'static str)> {
+    match budget.spent_dimension {
+        _ if budget.stopped => Some(("suspended", Tone::Late, "Stopped")),
+        Some(_) => Some(("failed", Tone::Bad, "Spent")),
+        None => None,
+    }
+}
+
+fn asks(cx: &Cx, budget: &BudgetStatus, text: &str, action: &str) -> Markup {
+    html! { @if may_change(cx) { (ask(text, &cx.links.budget(budget.budget_id).at(action).back_to(&cx.here))) } }
+}
+
+fn waiting(cx: &Cx, budget: &BudgetStatus) -> Markup {
+    let to = cx.links.executions().with("state", "open").with("budget", budget.budget_id);
+    html! { a.toned[budget.waiting > 0].late href=(to) { (count(budget.waiting)) } }
+}
+
+pub(super) fn rows(cx: &Cx, budgets: &[BudgetStatus]) -> Markup {
+    let rows = html! {
+        @for budget in budgets {
+            @let all = dimensions(budget);
+            tr id={ "budget-" (budget.budget_id) } {
+                th.two.first scope="row" {
+                    a.name href=(cx.links.budget(budget.budget_id)) { (name(budget)) }
+                    @if let Some((_, tone, word)) = label(budget) { " " (pill(tone, word)) }
+                    small.name { @if !budget.scope_type.is_empty() { (budget.scope_type) " · " } (short(&budget.budget_id)) }
+                }
+                td.two.wrap {
+                    @for dimension in all.iter().take(DIMENSIONS_SHOWN) { div { (usage(budget, dimension)) " " span.soft { (dimension) } } }
+                    @if all.len() > DIMENSIONS_SHOWN { small { "and " (all.len() - DIMENSIONS_SHOWN) " more" } }
+                    @if all.is_empty() { (dash()) }
+                }
+                td.extra { @match budget.next_reset_at { Some(at) => (cx.ago(at.0)), None => span.faint { "never" }, } }
+                td.num.extra { (waiting(cx, budget)) }
+                td.num.extra.last { div.buttons { (asks(cx, budget, "Reset", "reset")) (asks(cx, budget, "Change limits", "update")) } }
+            }
+        }
+    };
+    table("Budgets", &["Budget", "Used", "~Next reset", "~>Waiting", "~_Actions"], rows)
+}
+
+async fn read(cx: &Cx) -> EngineResult<BudgetStatus> {
+    cx.engine.get_budget_status(GetBudgetStatus { budget_id: cx.path.need("id")? }).await
+}
+
+pub(super) async fn show(cx: &Cx) -> Answer {
+    let budget = cx.cached(cx.path.get("id").unwrap_or_default(), 2000, read(cx)).await?;
+    let (id, name) = (budget.budget_id.to_string(), name(&budget));
+    let rows = html! {
+        @for dimension in dimensions(&budget) {
+            tr {
+                th scope="row" { span.name { (dimension) } }
+                td.wrap { (usage(&budget, dimension)) }
+                td.num.extra { @match of(&budget.soft_limits, dimension) { 0 => (dash()), soft => (grouped(soft)), } }
+                td.num.extra { (count(of(&budget.reserved, dimension))) }
+                td.num.extra { (count(of(&budget.refused, dimension))) }
+            }
+        }
+    };
+    let amounts = if rows.0.is_empty() {
+        empty("It has no limit and no usage.", html! {})
+    } else {
+        table("Usage", &["Dimension", "Used", "~>Warns above", "~>Reserved", "~>Did not fit"], rows)
+    };
+    let body = html! {
+        div.title {
+            h1 { "Budget " (name) }
+            @if let Some((symbol, tone, word)) = label(&budget) { span.pill.(tone) { (mark(symbol, tone, "")) (word) } }
+            div.row.end {
+                @if budget.stopped { (asks(cx, &budget, "Resume", "resume")) } @else { (asks(cx, &budget, "Stop", "stop")) }
+                (asks(cx, &budget, "Reset", "reset")) (asks(cx, &budget, "Change limits", "update"))
+            }
+            p { code { (id) } " " (copy("Copy the id", &id)) }
+        }
+        @if let Some(dimension) = &budget.spent_dimension {
+            (notice(Tone::Bad, html! { b { "It has no room in " (dimension) "." } " Attached work waits for a higher limit or a reset." }))
+        }
+        div.split {
+            (card("Usage", html! { small { "since the last reset" } }, amounts))
+            section.card.panel {
+                header { h2 { "Details" } }
+                dl.facts {
+                    dt { "Waiting" } dd { (waiting(cx, &budget)) }
+                    @if !budget.scope_type.is_empty() { dt { "Scope" } dd { (budget.scope_type) } }
+                    dt { "Resets" }
+                    dd { @match (&budget.reset_cron, budget.reset_interval_ms) {
+                        (Some(text), _) => { (words::cron(text).as_ref().unwrap_or(text)) span.faint { " · " (budget.reset_time_zone.as_deref().unwrap_or("UTC")) } },
+                        (None, 0) => "Only by hand",
+                        (None, ms) => (words::every(ms)),
+                    } }
+                    @if let Some(at) = budget.next_reset_at { dt { "Next reset" } dd { (cx.minute(at.0)) span.faint { " · " (cx.ago(at.0)) } } }
+                    dt { "At a breach" }
+                    dd { @match budget.stop_work {
+                        StopWork::None => "The handler decides",
+                        StopWork::Suspend => "The execution is suspended",
+                        StopWork::Fail => "The execution fails",
+                    } }
+                    dt { "Breaches" }
+                    dd { (count(budget.breach_count)) @if let Some(at) = budget.last_breach_at { span.faint { " · the last " (cx.ago(at.0)) } } }
+                    dt { "Created" } dd { (cx.exact(budget.created_at.0)) }
+                }
+                (shell(&command(&["budget", "show", &id])))
+            }
+        }
+    };
+    Page::new(Section::Limits, format!("Budget {name}"), body).live().reply()
+}
+
+pub(super) async fn question(cx: &Cx) -> Answer {
+    let action = action(cx, &ACTIONS)?;
+    let budget = read(cx).await?;
+    let (name, back) = (format!("the budget {}", name(&budget)), cx.links.budget(budget.budget_id));
+    let line = command(&["budget", action, &budget.budget_id.to_string()]);
+    let question = match action {
+        "update" => {
+            let body = html! {
+                p.soft { "Waiting work starts as soon as there is room. A 0 removes a limit." }
+                @for dimension in dimensions(&budget) {
+                    div.fields {
+                        @let used = format!("{} used", grouped(of(&budget.usage, dimension)));
+                        (amount(&format!("Limit of {dimension}"), &format!("hard {dimension}"), of(&budget.hard_limits, dimension), &used))
+                        (amount("Warn above", &format!("soft {dimension}"), of(&budget.soft_limits, dimension), ""))
+                    }
+                }
+            };
+            Confirm::new(format!("Change the limits of {name}"), "Save", back, body)
+        }
+        "reset" => {
+            let body = html! {
+                p { "Its usage goes back to zero, and " b { (plural(budget.waiting, "waiting execution")) } " may start. " span.soft { "This cannot be taken back." } }
+                @if !budget.usage.is_empty() {
+                    dl.facts { @for dimension in budget.usage.keys() { dt { (dimension) } dd { (usage(&budget, dimension)) } } }
+                }
+            };
+            Confirm::new(format!("Reset {name}?"), "Reset", back, body).destroys().command(line)
+        }
+        _ => ask_switch(&name, action, budget.waiting, back).command(line),
+    };
+    question.reply(cx, Section::Limits)
+}
+
+pub(super) async fn change(cx: &Cx) -> Answer {
+    let budget_id: BudgetId = cx.path.need("id")?;
+    let (done, call) = match action(cx, &ACTIONS)? {
+        "update" => {
+            let mut args = UpdateBudget::new(budget_id);
+            // A budget has at most 64 dimensions, each with two fields and their former values.
+            for (name, _) in cx.form.pairs().iter().take(256) {
+                let (limits, dimension) = match name.split_once(' ') {
+                    Some(("hard", dimension)) => (&mut args.hard_limits, dimension),
+                    Some(("soft", dimension)) => (&mut args.soft_limits, dimension),
+                    _ => continue,
+                };
+                limits.extend(changed(cx, name)?.map(|limit| (dimension.to_owned(), limit)));
+            }
+            if args.hard_limits.is_empty() && args.soft_limits.is_empty() {
+                return Reply::done(cx.back(cx.links.budget(budget_id)), "No limit was changed.");
+            }
+            ("Changed the limits of", cx.engine.update_budget(args))
+        }
+        "reset" => ("Reset", cx.engine.reset_budget(ResetBudget { budget_id })),
+        "stop" => ("Stopped", cx.engine.stop_budget(StopBudget::new(budget_id))),
+        _ => ("Resumed", cx.engine.resume_budget(ResumeBudget::new(budget_id))),
+    };
+    let budget = call.await?;
+    Reply::done(
+        cx.back(cx.links.budget(budget_id)),
+        said(&format!("{done} the budget {}.", name(&budget)), &budget.warnings),
+    )
+}

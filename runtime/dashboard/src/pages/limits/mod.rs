@@ -1,0 +1,153 @@
+//! Lists the budgets and the quota policies with their load.
+
+mod budget;
+mod quota;
+
+use crate::fields::refused;
+use crate::parts::paging::by_cursor;
+use crate::prelude::*;
+use leasehold_contract::{ListBudgets, ListQuotaPolicies};
+use std::fmt::Display;
+
+pub(super) const ROUTES: &[Route] = &[
+    Route::get("/limits", |cx| Box::pin(list(cx))),
+    Route::get("/budgets/{id}", |cx| Box::pin(budget::show(cx))),
+    Route::action(
+        "/budgets/{id}/{action}",
+        Scope::Operate,
+        |cx| Box::pin(budget::question(cx)),
+        |cx| Box::pin(budget::change(cx)),
+    ),
+    Route::get("/quotas/{id}", |cx| Box::pin(quota::show(cx))),
+    Route::action(
+        "/quotas/{id}/{action}",
+        Scope::Operate,
+        |cx| Box::pin(quota::question(cx)),
+        |cx| Box::pin(quota::change(cx)),
+    ),
+];
+
+const ROWS: u32 = 50;
+
+/// Returns true if the caller may change the terms of limits, which belong to no namespace.
+fn may_change(cx: &Cx) -> bool {
+    cx.may(Scope::Operate) && !cx.is_confined()
+}
+
+/// Returns the action in the path, if it is a known one and the caller may change limits.
+fn action<'a>(cx: &'a Cx, known: &[&str]) -> EngineResult<&'a str> {
+    match cx.path.get("action").unwrap_or_default() {
+        _ if cx.is_confined() => {
+            Err(Denial::NamespaceRefused.error("a caller who is confined to a namespace changes no limit"))
+        }
+        action if known.contains(&action) => Ok(action),
+        other => Err(leasehold_input::unknown("action", other, known).into()),
+    }
+}
+
+/// Returns the last eight digits of an id.
+fn short(id: &dyn Display) -> String {
+    let text = id.to_string();
+    text[text.len().saturating_sub(8)..].to_owned()
+}
+
+/// Shows an amount against its limit. The limit 0 is none.
+fn share(used: u64, limit: u64, is_bad: bool) -> Markup {
+    let tone = match u128::from(used) * 10 {
+        _ if is_bad => Tone::Bad,
+        tenths if tenths >= u128::from(limit) * 9 => Tone::Late,
+        _ => Tone::Run,
+    };
+    html! {
+        @if limit == 0 { (count(used)) span.faint { " · no limit" } }
+        @else { (gauge(used, limit, tone)) (grouped(used)) span.faint { " of " (grouped(limit)) } }
+    }
+}
+
+/// Reads a whole number of the form, whose digits may be grouped. Returns it only if it differs from the one that the
+/// question has shown, so that an old form undoes nobody's change of another number.
+fn changed(cx: &Cx, name: &str) -> EngineResult<Option<u64>> {
+    let Some(text) = cx.form.get(name) else { return Ok(None) };
+    let mut groups = text.split([',', '_', ' ', '\u{a0}', '\u{202f}']);
+    let is_grouped = groups.next().is_some() && groups.all(|group| group.len() == 3);
+    let digits: String = text.chars().filter(|sign| !matches!(sign, ',' | '_' | ' ' | '\u{a0}' | '\u{202f}')).collect();
+    let number = digits.parse().ok().filter(|_| is_grouped);
+    let number = number.ok_or_else(|| refused(name, &"give a whole number such as 50000, or 0 for no limit"))?;
+    Ok(Some(number).filter(|number: &u64| cx.form.get(&format!("was {name}")) != Some(&number.to_string())))
+}
+
+/// Draws the field that [`changed`] reads.
+fn amount(label: &str, name: &str, value: u64, hint: &str) -> Markup {
+    html! {
+        label.field {
+            span { (label) }
+            input name=(name) value=(value) inputmode="numeric" autocomplete="off" required;
+            @if !hint.is_empty() { small { (hint) } }
+        }
+        input type="hidden" name={ "was " (name) } value=(value);
+    }
+}
+
+/// Asks before a budget or a quota policy is stopped or resumed.
+fn ask_switch(name: &str, action: &str, waiting: u64, back: Link) -> Confirm {
+    if action == "stop" {
+        let body = html! { p { "No execution that is attached to it starts until a resume. " span.soft { (grouped(waiting)) " wait for it already." } } };
+        Confirm::new(format!("Stop {name}?"), "Stop", back, body).destroys()
+    } else {
+        let body =
+            html! { p { "Within its limits, " b { (plural(waiting, "waiting execution")) } " may then start." } };
+        Confirm::new(format!("Resume {name}?"), "Resume", back, body)
+    }
+}
+
+fn said(done: &str, warnings: &[String]) -> String {
+    warnings.iter().fold(done.to_owned(), |all, warning| format!("{all} Warning: {warning}"))
+}
+
+async fn list(cx: &Cx) -> Answer {
+    let budgets = ListBudgets { cursor: cx.query.parse("budgets")?, limit: Some(ROWS) };
+    let quotas = ListQuotaPolicies { cursor: cx.query.parse("quotas")?, limit: Some(ROWS) };
+    let (of_budgets, of_quotas) = (format!("{:?}", budgets.cursor), format!("{:?}", quotas.cursor));
+    let (budgets, quotas) = futures::join!(
+        Box::pin(cx.cached(&of_budgets, SHARED_MS, async { cx.engine.list_budgets(budgets).await })),
+        Box::pin(cx.cached(&of_quotas, SHARED_MS, async { cx.engine.list_quota_policies(quotas).await })),
+    );
+    let none = |thing: &str, word: &str, has_next: bool, what: &str| {
+        if has_next || cx.query.get(word).is_some() {
+            empty(&format!("No {thing} on this page."), html! {})
+        } else if cx.is_confined() {
+            empty(&format!("No {thing} is attached to your key."), html! {})
+        } else {
+            empty(
+                &format!("No {thing} yet."),
+                html! { code { "leasehold " (word.trim_end_matches('s')) " create" } " makes one. " (what) },
+            )
+        }
+    };
+    let budgets = match &budgets {
+        Err(error) => failed(error),
+        Ok(page) => html! {
+            @if page.items.is_empty() { (none("budget", "budgets", page.next.is_some(), "It caps tokens, cents or any other amount.")) }
+            @else { (budget::rows(cx, &page.items)) }
+            (by_cursor(cx, "budgets", page.next.as_ref().map(|next| next as &dyn Display)))
+        },
+    };
+    let quotas = match &quotas {
+        Err(error) => failed(error),
+        Ok(page) => html! {
+            @if page.items.is_empty() { (none("quota", "quotas", page.next.is_some(), "It caps how much runs at once, or how often.")) }
+            @else { (quota::rows(cx, &page.items)) }
+            (by_cursor(cx, "quotas", page.next.as_ref().map(|next| next as &dyn Display)))
+        },
+    };
+    let lead = html! {
+        "Work that meets a limit waits for it. "
+        @if cx.namespace.is_some() && !cx.is_confined() { "Limits belong to no namespace, so all are listed." }
+    };
+    let body = html! {
+        (title("Limits", html! {}, lead))
+        (card("Budgets", html! { small { "how much work may spend" } }, budgets))
+        (card("Quotas", html! { small { "how much runs at once, and how often" } }, quotas))
+    };
+    Page::new(Section::Limits, "Limits", body).every(5000).reply()
+}

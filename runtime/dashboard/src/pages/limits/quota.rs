@@ -1,0 +1,204 @@
+//! Shows a quota policy with its keys, and changes the limits of either.
+
+use super::{ROWS, action, amount, ask_switch, changed, may_change, said, share, short};
+use crate::fields::refused;
+use crate::parts::figures::figures;
+use crate::parts::paging::by_cursor;
+use crate::prelude::*;
+use leasehold_contract::{
+    ListQuotaKeys, QuotaKeyPage, QuotaStatus, ReadQuotaKey, ReadQuotaPolicyLimits, ResumeQuotaPolicy, SetQuotaKey,
+    StopQuotaPolicy, UnsetQuotaKey, UpdateQuotaPolicy,
+};
+use leasehold_core::error::Entity;
+use leasehold_core::ids::QuotaPolicyId;
+use std::fmt::Display;
+
+const ACTIONS: [&str; 5] = ["update", "stop", "resume", "set-key", "unset-key"];
+
+fn window(seconds: u64) -> String {
+    duration(seconds.saturating_mul(1000)).replace(".0 s", " s")
+}
+
+/// Shows the starts within a window. They are counted only under a rate limit.
+fn rate(started: u64, most: u64, seconds: u64) -> Markup {
+    html! { @if most == 0 { span.faint { "no limit" } } @else { (share(started, most, false)) span.faint { " in " (window(seconds)) } } }
+}
+
+fn link(cx: &Cx, id: QuotaPolicyId, action: &str) -> Link {
+    cx.links.quota(id).at(action).back_to(&cx.here)
+}
+
+fn waiting(cx: &Cx, quota: &QuotaStatus) -> Markup {
+    let to = cx.links.executions().with("state", "open").with("quota", quota.quota_policy_id);
+    html! { a.toned[quota.waiting > 0].late href=(to) { (count(quota.waiting)) } }
+}
+
+pub(super) fn rows(cx: &Cx, quotas: &[QuotaStatus]) -> Markup {
+    let rows = html! {
+        @for quota in quotas {
+            @let id = quota.quota_policy_id;
+            tr id={ "quota-" (id) } {
+                th.first scope="row" { a href=(cx.links.quota(id)) { (short(&id)) } @if quota.stopped { " " (pill(Tone::Late, "Stopped")) } }
+                td { (share(quota.active, quota.max_concurrent, false)) }
+                td.extra { (rate(quota.in_window, quota.max_requests_per_window, quota.window_seconds)) }
+                td.num.extra { (waiting(cx, quota)) }
+                td.num.extra.last { @if may_change(cx) { (ask("Change limits", &link(cx, id, "update"))) } }
+            }
+        }
+    };
+    table("Quotas", &["Quota", "Running", "~Started", "~>Waiting", "~_Actions"], rows)
+}
+
+async fn read(cx: &Cx) -> EngineResult<QuotaStatus> {
+    let limits =
+        cx.engine.read_quota_policy_limits(ReadQuotaPolicyLimits { quota_policy_id: cx.path.need("id")? }).await?;
+    limits.policy.ok_or(EngineError::not_found(Entity::QuotaPolicy))
+}
+
+pub(super) async fn show(cx: &Cx) -> Answer {
+    let quota = cx.cached(cx.path.get("id").unwrap_or_default(), 2000, read(cx)).await?;
+    let id = quota.quota_policy_id;
+    let mut args = ListQuotaKeys::new(id);
+    (args.cursor, args.limit) = (cx.query.raw("cursor").map(str::to_owned), Some(ROWS));
+    // The keys name other customers, so a confined caller sees none.
+    let listed = if cx.is_confined() {
+        None
+    } else {
+        Some(
+            cx.cached(&format!("{id} {:?}", args.cursor), SHARED_MS, async { cx.engine.list_quota_keys(args).await })
+                .await,
+        )
+    };
+    let bound = |most: u64| html! { @if most == 0 { "without a limit" } @else { "of at most " (grouped(most)) } };
+    let has_rate = quota.max_requests_per_window > 0;
+    let cells = [
+        (
+            "Running",
+            html! { a href=(cx.links.executions().with("slot_of", id)) { (count(quota.active)) } },
+            bound(quota.max_concurrent),
+        ),
+        (
+            "Started",
+            if has_rate { count(quota.in_window) } else { dash() },
+            html! { (bound(quota.max_requests_per_window)) @if has_rate { " in " (window(quota.window_seconds)) } },
+        ),
+        ("Waiting", waiting(cx, &quota), html! { "without a key" }),
+    ];
+    let name = format!("Quota {}", short(&id));
+    let body = html! {
+        div.title {
+            h1 { (name) }
+            @if quota.stopped { span.pill.late { (mark("suspended", Tone::Late, "")) "Stopped" } }
+            @if may_change(cx) {
+                div.row.end {
+                    @if quota.stopped { (ask("Resume", &link(cx, id, "resume"))) } @else { (ask("Stop", &link(cx, id, "stop"))) }
+                    (ask("Set a key", &link(cx, id, "set-key"))) (ask("Change limits", &link(cx, id, "update")))
+                }
+            }
+            p { code { (id) } " " (copy("Copy the id", &id.to_string())) }
+        }
+        (figures(&cells))
+        @if let Some(listed) = &listed {
+            (card("Keys", html! { small { "each has these limits for itself" } }, listed.as_deref().map_or_else(failed, |page| keys(cx, page))))
+        }
+    };
+    Page::new(Section::Limits, name, body).live().reply()
+}
+
+fn keys(cx: &Cx, page: &QuotaKeyPage) -> Markup {
+    let rows = html! {
+        @for key in &page.items {
+            @let to = |action| link(cx, key.quota_policy_id, action).with("key", &key.key);
+            tr id={ "key-" (key.key) } {
+                th.wrap scope="row" { span.name title=(key.key) { (key.key) } @if !key.own.is_empty() { " " (pill(Tone::Idle, "Own limits")) } }
+                td { (share(key.active, key.max_concurrent, false)) }
+                td.extra { (rate(key.in_window, key.max_requests_per_window, key.window_seconds)) }
+                td.num.extra { span.toned[key.waiting > 0].late { (count(key.waiting)) } }
+                td.num.extra { @if may_change(cx) { div.buttons {
+                    @if !key.own.is_empty() { (ask("Follow the quota", &to("unset-key"))) }
+                    (ask("Change", &to("set-key")))
+                } } }
+            }
+        }
+    };
+    html! {
+        @if !page.items.is_empty() {
+            (table("Keys", &["Key", "Running", "~Started", "~>Waiting", "~_Actions"], rows))
+        } @else if page.next.is_some() || cx.query.get("cursor").is_some() {
+            (empty("No key on this page.", html! {}))
+        } @else {
+            (empty("No key is in use.", html! { "An execution names one with " code { "quota_key" } ", such as its customer." }))
+        }
+        (by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display)))
+    }
+}
+
+fn terms(at_once: u64, starts: u64, seconds: u64) -> Markup {
+    html! {
+        (amount("Most at once", "max_concurrent", at_once, "0 is no limit."))
+        div.fields {
+            (amount("Most starts", "max_requests_per_window", starts, "0 is no limit."))
+            (amount("Within seconds", "window_seconds", seconds, ""))
+        }
+    }
+}
+
+fn key(cx: &Cx) -> EngineResult<&str> {
+    cx.query.raw("key").or(cx.form.get("key")).ok_or_else(|| refused("key", &"give a value"))
+}
+
+pub(super) async fn question(cx: &Cx) -> Answer {
+    let action = action(cx, &ACTIONS)?;
+    let quota = read(cx).await?;
+    let id = quota.quota_policy_id;
+    let (name, back) = (format!("the quota {}", short(&id)), cx.links.quota(id));
+    let own = terms(quota.max_concurrent, quota.max_requests_per_window, quota.window_seconds);
+    let question = match (action, cx.query.raw("key")) {
+        ("update", _) => {
+            let body = html! { p.soft { "Running work goes on. Keys without limits of their own follow." } (own) };
+            Confirm::new(format!("Change the limits of {name}"), "Save", back, body)
+        }
+        ("set-key", None) => {
+            let body = html! { p.soft { "A limit that you leave as it is follows the quota." } (field("Key", "key", "", "")) (own) };
+            Confirm::new(format!("Set a key of {name}"), "Save", back, body)
+        }
+        ("set-key", Some(key)) => {
+            let now = cx.engine.read_quota_key(ReadQuotaKey::new(id, key)).await?;
+            let body = terms(now.max_concurrent, now.max_requests_per_window, now.window_seconds);
+            Confirm::new(format!("Change the limits of the key {key}"), "Save", back, body)
+        }
+        ("unset-key", _) => {
+            let (key, body) = (key(cx)?, html! { p { "It loses its own limits, and gets those of " (name) "." } });
+            let line = command(&["quota", "key", "unset", &id.to_string(), key]);
+            Confirm::new(format!("Let the key {key} follow the quota?"), "Follow the quota", back, body).command(line)
+        }
+        _ => ask_switch(&name, action, quota.waiting, back).command(command(&["quota", action, &id.to_string()])),
+    };
+    question.reply(cx, Section::Limits)
+}
+
+pub(super) async fn change(cx: &Cx) -> Answer {
+    let id: QuotaPolicyId = cx.path.need("id")?;
+    let given =
+        (changed(cx, "max_concurrent")?, changed(cx, "max_requests_per_window")?, changed(cx, "window_seconds")?);
+    let (done, warnings) = match action(cx, &ACTIONS)? {
+        "update" | "set-key" if given == (None, None, None) => ("No limit was changed.", Vec::new()),
+        "update" => {
+            let mut args = UpdateQuotaPolicy::new(id);
+            (args.max_concurrent, args.max_requests_per_window, args.window_seconds) = given;
+            ("Changed the limits of the quota.", cx.engine.update_quota_policy(args).await?.warnings)
+        }
+        "set-key" => {
+            let mut args = SetQuotaKey::new(id, key(cx)?);
+            (args.max_concurrent, args.max_requests_per_window, args.window_seconds) = given;
+            ("Changed the limits of the key.", cx.engine.set_quota_key(args).await?.warnings)
+        }
+        "unset-key" => (
+            "The key follows the quota again.",
+            cx.engine.unset_quota_key(UnsetQuotaKey::new(id, key(cx)?)).await?.warnings,
+        ),
+        "stop" => ("Stopped the quota.", cx.engine.stop_quota_policy(StopQuotaPolicy::new(id)).await?.warnings),
+        _ => ("Resumed the quota.", cx.engine.resume_quota_policy(ResumeQuotaPolicy::new(id)).await?.warnings),
+    };
+    Reply::done(cx.back(cx.links.quota(id)), said(done, &warnings))
+}

@@ -1,0 +1,152 @@
+//! Lists the schedules with their timing, their next time and their last run.
+
+mod actions;
+mod one;
+pub(super) mod words;
+
+use super::flows::flow_look;
+use crate::parts::paging::by_cursor;
+use crate::prelude::*;
+use futures::future::try_join_all;
+use leasehold_contract::{ListSchedules, ScheduleRun, ScheduleState, ScheduleView};
+use std::fmt::Display;
+
+pub(super) const ROUTES: &[Route] = &[
+    Route::get("/schedules", |cx| Box::pin(list(cx))),
+    Route::get("/schedule", |cx| Box::pin(one::show(cx))),
+    Route::action(
+        "/schedule/pause",
+        Scope::Submit,
+        |cx| Box::pin(actions::ask_pause(cx)),
+        |cx| Box::pin(actions::pause(cx)),
+    ),
+    Route::post("/schedule/resume", Scope::Submit, |cx| Box::pin(actions::resume(cx))),
+    Route::action(
+        "/schedule/trigger",
+        Scope::Submit,
+        |cx| Box::pin(actions::ask_trigger(cx)),
+        |cx| Box::pin(actions::trigger(cx)),
+    ),
+    Route::action(
+        "/schedule/backfill",
+        Scope::Submit,
+        |cx| Box::pin(actions::ask_backfill(cx)),
+        |cx| Box::pin(actions::backfill(cx)),
+    ),
+];
+
+const ROWS: u32 = 50;
+
+/// The symbol, the tone and the word of a run's state. `None` once retention has removed the run.
+type Outcome = Option<(&'static str, Tone, &'static str)>;
+
+async fn outcome(cx: &Cx, run: Option<&ScheduleRun>) -> EngineResult<Outcome> {
+    Ok(match run.map(|run| (run.execution_id, run.flow_id)) {
+        Some((Some(id), _)) => cx.engine.read_execution_state(id).await?.map(look),
+        Some((_, Some(id))) => cx.engine.describe_flow(id).await?.map(|flow| flow_look(flow.public_flow_state)),
+        _ => None,
+    })
+}
+
+fn run_link(cx: &Cx, run: &ScheduleRun) -> Option<Link> {
+    run.execution_id.map(|id| cx.links.execution(id)).or_else(|| run.flow_id.map(|id| cx.links.flow(id)))
+}
+
+/// Shows how a run has ended, as a link to it.
+fn shown(cx: &Cx, run: &ScheduleRun, outcome: Outcome) -> Markup {
+    html! {
+        @match outcome.zip(run_link(cx, run)) {
+            Some(((name, tone, word), to)) => a href=(to) { (mark(name, tone, "")) " " (word) },
+            None => span.faint { "No longer kept" },
+        }
+    }
+}
+
+/// Says when a schedule runs, without its zone.
+fn timing(schedule: &ScheduleView) -> String {
+    match (&schedule.cron, schedule.every_ms) {
+        (Some(text), _) => words::cron(text).unwrap_or_else(|| format!("By the cron text {text}")),
+        (None, ms) => words::every(ms.unwrap_or_default()),
+    }
+}
+
+fn zone(schedule: &ScheduleView) -> Option<&str> {
+    schedule.cron.as_ref().map(|_| schedule.time_zone.as_deref().unwrap_or("UTC"))
+}
+
+const fn label(schedule: &ScheduleView) -> Option<(&'static str, Tone, &'static str)> {
+    match schedule.state {
+        ScheduleState::Paused => Some(("suspended", Tone::Idle, "Paused")),
+        ScheduleState::Retired => Some(("cancelled", Tone::Idle, "Retired")),
+        ScheduleState::Ended => Some(("completed", Tone::Idle, "Ended")),
+        _ if schedule.refusal.is_some() => Some(("failed", Tone::Bad, "Refused")),
+        _ => None,
+    }
+}
+
+/// A page of schedules, each with the outcome of its last run.
+struct Listed {
+    rows: Vec<(ScheduleView, Outcome)>,
+    next: Option<String>,
+}
+
+async fn read(cx: &Cx) -> EngineResult<Listed> {
+    let mut args = ListSchedules::default();
+    (args.namespace, args.limit) = (cx.namespace.clone(), Some(ROWS));
+    args.cursor = cx.query.raw("cursor").map(str::to_owned);
+    let page = cx.engine.list_schedules(args).await?;
+    let outcomes = try_join_all(page.items.iter().map(|item| Box::pin(outcome(cx, item.runs.first())))).await?;
+    Ok(Listed { rows: page.items.into_iter().zip(outcomes).collect(), next: page.next })
+}
+
+async fn list(cx: &Cx) -> Answer {
+    let cursor = cx.query.raw("cursor");
+    let page = cx.cached(cursor.unwrap_or_default(), SHARED_MS, read(cx)).await?;
+    let rows = html! { @for (schedule, outcome) in &page.rows { (row(cx, schedule, *outcome)) } };
+    let foot = by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display));
+    let body = html! {
+        (title("Schedules", html! {}, html! { "Each creates an execution or a flow at set times." }))
+        section.card {
+            @if !page.rows.is_empty() {
+                header { h2 { "All schedules" } small { @if cursor.is_some() || page.next.is_some() { "sorted within this page" } @else { "by name" } } }
+                (table("Schedules", &["Schedule", "~Timing", "Next", "~Last run", "~>Skipped", "~>Missed", "~_Actions"], rows))
+            } @else if cursor.is_some() || page.next.is_some() {
+                (empty("No schedule on this page.", html! {}))
+            } @else {
+                (empty("No schedule yet.", html! { "Declare one beside your handlers, or run this command." }))
+                (shell("leasehold schedule set nightly report --cron '30 2 * * *' --time-zone Europe/Berlin"))
+            }
+            (foot)
+        }
+    };
+    Page::new(Section::Schedules, "Schedules", body).every(5000).reply()
+}
+
+fn row(cx: &Cx, schedule: &ScheduleView, outcome: Outcome) -> Markup {
+    html! {
+        tr id={ "schedule-" (schedule.namespace) "-" (schedule.name) } {
+            th.two scope="row" {
+                a.name href=(cx.links.schedule(&schedule.namespace, &schedule.name)) { (schedule.name) }
+                @if let Some((_, tone, word)) = label(schedule) { " " (pill(tone, word)) }
+                small.name.extra { (schedule.namespace) @if let Some(owner) = &schedule.owner { " · declared by " (owner) } }
+                small.narrow.wrap { (timing(schedule)) }
+            }
+            td.two.clip.extra { (timing(schedule)) @if let Some(zone) = zone(schedule) { small { (zone) } } }
+            td.two {
+                @match schedule.next_at {
+                    Some(at) => { (cx.ago(at.0.max(cx.now))) small { (cx.minute(at.0)) } },
+                    None => (dash()),
+                }
+            }
+            td.two.extra.apart {
+                @match schedule.runs.first() {
+                    Some(run) => { (shown(cx, run, outcome)) small { (cx.ago(run.created_at.0)) } },
+                    None => span.faint { "None yet" },
+                }
+            }
+            td.num.extra { (count(schedule.counts.skipped)) }
+            td.num.extra { (count(schedule.counts.missed)) }
+            td.num.extra { div.buttons { (actions::buttons(cx, schedule)) } }
+        }
+    }
+}

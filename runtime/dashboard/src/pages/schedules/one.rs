@@ -1,0 +1,151 @@
+//! Shows one schedule: its next times, its last runs, its rules and what it creates.
+
+use super::{Outcome, actions, label, outcome, shown, timing, zone};
+use crate::parts::figures::figures;
+use crate::prelude::*;
+use futures::future::try_join_all;
+use jiff::Timestamp;
+use leasehold_contract::{CatchUp, Overlap, RunCause, SCHEDULE_NAME_TAG, ScheduleAnswer, ScheduleView};
+use leasehold_core::time::Rfc3339;
+
+pub(super) async fn show(cx: &Cx) -> Answer {
+    let read = async {
+        let (schedule, answer) = actions::read(cx).await?;
+        let outcomes = try_join_all(schedule.runs.iter().map(|run| Box::pin(outcome(cx, Some(run))))).await?;
+        Ok((schedule, answer, outcomes))
+    };
+    let key = format!("{:?} {:?}", cx.query.raw("in"), cx.query.raw("name"));
+    let kept = cx.cached::<(ScheduleView, ScheduleAnswer, Vec<Outcome>)>(&key, 2000, read).await?;
+    let (schedule, answer, outcomes) = &*kept;
+    let counts = schedule.counts;
+    let cells = [
+        ("Started", count(counts.started), html! { "times got a run" }),
+        ("Skipped", count(counts.skipped), html! { "the last run was still open" }),
+        ("Missed", count(counts.missed), html! { "were due for too long" }),
+        ("Refused", count(counts.refused), html! { "the run could not be created" }),
+    ];
+    let body = html! {
+        div.title {
+            h1 { (schedule.name) }
+            @if let Some((name, tone, word)) = label(schedule) { span.pill.(tone) { (mark(name, tone, "")) (word) } }
+            @if cx.may(Scope::Submit) {
+                div.row.end { (ask("Backfill", &actions::link(cx, schedule, "backfill"))) (actions::buttons(cx, schedule)) }
+            }
+            p { (timing(schedule)) @if let Some(zone) = zone(schedule) { ", by the clock of " (zone) } "." }
+        }
+        @if let Some(cause) = &schedule.refusal { (notice(Tone::Bad, html! { b { "Its last run was refused." } " " (cause) })) }
+        @if schedule.is_queued { (notice(Tone::Late, html! { "A time is due, and waits for the end of the last run." })) }
+        @if let Some(at) = schedule.ahead_at {
+            (notice(Tone::Late, html! { "The clock has stepped back. The schedule rests until " (cx.minute(at.0)) "." }))
+        }
+        (figures(&cells))
+        div.split {
+            div.stack { (upcoming(cx, schedule, &answer.upcoming)) (runs(cx, schedule, outcomes)) }
+            div.stack { (details(cx, schedule)) (target(cx, answer)) }
+        }
+    };
+    Page::new(Section::Schedules, &schedule.name, body).live().reply()
+}
+
+fn upcoming(cx: &Cx, schedule: &ScheduleView, times: &[Rfc3339]) -> Markup {
+    // A build without the rules of the zones shows the viewer's zone, and says so.
+    let own = zone(schedule).and_then(|name| Some((name, jiff::tz::TimeZone::get(name).ok()?)));
+    let has_seconds = times.iter().any(|at| at.0.0 % 60_000 != 0);
+    let write = |at: &Rfc3339, format: &str| match (&own, Timestamp::from_millisecond(at.0.0)) {
+        (Some((_, zone)), Ok(at)) => at.to_zoned(zone.clone()).strftime(format).to_string(),
+        _ => cx.format(at.0, format),
+    };
+    let place = own.as_ref().map_or_else(|| cx.format(cx.now, "%Z"), |(name, _)| (*name).to_owned());
+    let body = html! {
+        @if times.is_empty() {
+            (empty("It has no next time.", html! {
+                @match label(schedule).map(|it| it.2) {
+                    Some("Paused") => "It counts on from its resume.",
+                    Some("Retired") => "Its owner does not declare it any more.",
+                    _ => "Its last time has passed.",
+                }
+            }))
+        } @else {
+            ol.times {
+                @for at in times {
+                    li { small { (write(at, "%a %-d %b")) } " " b { (write(at, if has_seconds { "%H:%M:%S" } else { "%H:%M" })) } " " small { (cx.ago(at.0)) } }
+                }
+            }
+        }
+    };
+    let beside = html! {
+        @if !times.is_empty() { small { "in " (place) @if schedule.jitter_ms > 0 { ", each up to " (duration(schedule.jitter_ms)) " later" } } }
+    };
+    card("Next times", beside, body)
+}
+
+fn runs(cx: &Cx, schedule: &ScheduleView, outcomes: &[Outcome]) -> Markup {
+    if schedule.runs.is_empty() {
+        return card("Last runs", html! {}, empty("It has not run yet.", html! {}));
+    }
+    let rows = html! {
+        @for (run, outcome) in schedule.runs.iter().zip(outcomes) {
+            tr {
+                th scope="row" { (shown(cx, run, *outcome)) }
+                td { (cx.exact(run.scheduled_at.0)) }
+                td.soft.extra { @match run.cause { RunCause::Trigger => "By hand", RunCause::Backfill => "A backfill", _ => "Its time", } }
+                td.num.extra { (cx.ago(run.created_at.0)) }
+            }
+        }
+    };
+    let all = cx
+        .links
+        .executions()
+        .with("namespace", &schedule.namespace)
+        .with("tag", format!("{SCHEDULE_NAME_TAG}={}", schedule.name));
+    let beside = html! { small { "newest first" } (more("Search all runs", &all)) };
+    card("Last runs", beside, table("Last runs", &["Outcome", "For the time", "~Cause", "~>Created"], rows))
+}
+
+fn details(cx: &Cx, schedule: &ScheduleView) -> Markup {
+    let body = html! {
+        dl.facts {
+            dt { "Namespace" } dd { (schedule.namespace) }
+            @if let Some(owner) = &schedule.owner {
+                dt { "Owner" } dd { (owner) span.faint { " · change it in the code that declares it" } }
+            }
+            @if let Some(text) = &schedule.cron { dt { "Cron text" } dd { code { (text) } } }
+            dt { "Overlap" }
+            dd { @match schedule.overlap {
+                Overlap::Allow => "Runs beside an open run",
+                Overlap::Queue => "Waits for an open run",
+                Overlap::Replace => "Cancels an open run",
+                _ => "Skips a time while a run is open",
+            } }
+            dt { "Catch-up" }
+            dd {
+                @if schedule.catch_up == CatchUp::All { "Runs every due time" } @else { "Runs the latest due time" }
+                @if let Some(ms) = schedule.catch_up_window_ms { " of the last " (duration(ms)) }
+            }
+            @if let Some(at) = schedule.starts_at { dt { "Starts" } dd { (cx.minute(at.0)) } }
+            @if let Some(at) = schedule.ends_at { dt { "Ends" } dd { (cx.minute(at.0)) } }
+            dt { "Changed" } dd { (cx.exact(schedule.updated_at.0)) }
+        }
+        (shell(&actions::line(schedule, "show", &[])))
+    };
+    card("Details", html! {}, body)
+}
+
+fn target(cx: &Cx, answer: &ScheduleAnswer) -> Markup {
+    let body = match (&answer.execution, &answer.flow) {
+        _ if !cx.has(Scope::Payloads) => needs("Targets", Scope::Payloads),
+        (Some(work), _) => html! {
+            dl.facts {
+                dt { "Kind" } dd { (work.execution_kind) }
+                dt { "Lane" } dd { (work.lane_id.as_ref().map_or("default", |lane| lane.as_str())) }
+                @if work.input_payload.is_some() { dt { "Payload" } dd { "Bytes that are no JSON" } }
+            }
+            @if let Some(payload) = &work.payload { (json::value(payload.get().as_bytes(), None)) }
+        },
+        (_, Some(flow)) => html! {
+            ul.list { @for member in &flow.members { li { span { (member.name) } small { (member.execution_kind) } } } }
+        },
+        _ => empty("The server has not named it.", html! {}),
+    };
+    card("Each run", html! { @if answer.flow.is_some() { small { "a flow" } } }, body)
+}

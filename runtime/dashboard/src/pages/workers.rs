@@ -1,0 +1,171 @@
+//! Lists the live workers, and shows one with the work in its hands.
+
+use crate::parts::figures::{figures, tags};
+use crate::parts::paging::by_number;
+use crate::prelude::*;
+use axum::http::StatusCode;
+use futures::future::try_join_all;
+use leasehold_contract::{ExecutionStatus, WorkerEntry};
+use leasehold_core::ids::{ExecutionId, LaneId};
+use std::collections::BTreeSet;
+
+pub(super) const ROUTES: &[Route] =
+    &[Route::get("/workers", |cx| Box::pin(list(cx))), Route::get("/worker", |cx| Box::pin(one(cx)))];
+
+const ROWS: usize = 50;
+
+/// The most executions of one worker that are read.
+const WORK_MAX: usize = 20;
+
+async fn list(cx: &Cx) -> Answer {
+    let lane: Option<LaneId> = cx.query.parse("lane")?;
+    let page = if lane.is_some() { cx.workers_of(None).await? } else { cx.workers().await? };
+    let serves = |worker: &&WorkerEntry| lane.as_ref().is_none_or(|lane| worker.lanes.contains(lane));
+    let all: Vec<_> = page.items.iter().filter(serves).collect();
+    let (shown, foot) = by_number(cx, all.len(), ROWS)?;
+    let busy: u64 = all.iter().map(|worker| u64::from(worker.busy)).sum();
+    let slots: Option<u64> = all.iter().map(|worker| worker.slots.map(u64::from)).sum();
+    let resting = all.iter().filter(|worker| worker.resting).count() as u64;
+    let lanes: BTreeSet<_> = all.iter().flat_map(|worker| &worker.lanes).collect();
+    let versions: BTreeSet<_> = all.iter().filter_map(|worker| worker.version.as_deref()).collect();
+    let cells = [
+        (
+            "Workers",
+            count(all.len() as u64),
+            html! { @if resting == 0 { "all take work" } @else { (grouped(resting)) " taking no new work" } },
+        ),
+        (
+            "Busy slots",
+            count(busy),
+            html! { @match slots { Some(slots) => { "of " (grouped(slots)) }, None => "of an unknown number", } },
+        ),
+        ("Lanes served", count(lanes.len() as u64), html! { a href=(cx.links.lanes()) { "see which have none" } }),
+        (
+            "Versions",
+            count(versions.len() as u64),
+            html! { @if versions.is_empty() { "none reported" } @else { "among their programs" } },
+        ),
+    ];
+    let lead = html! {
+        "The processes that run handlers, as of the last ten seconds. "
+        @if let Some(lane) = &lane { "These serve the lane " b { (lane) } ". " a.link href=(cx.links.workers()) { "Show all" } }
+    };
+    let body = html! {
+        (title("Workers", html! {}, lead))
+        @if page.next.is_some() {
+            (notice(Tone::Late, html! { "Only the first " (grouped(page.items.len() as u64)) " workers are read. Choose a namespace to see others." }))
+        }
+        @if page.is_partial { (notice(Tone::Late, html! { "Not every lease was counted, so workers may be busier than shown." })) }
+        @if all.is_empty() {
+            section.card { (empty("No worker is listed.", html! { "A worker appears here some seconds after its start." })) }
+        } @else {
+            (figures(&cells))
+            (card("Live workers", html! { small { "by namespace and instance" } }, html! { (rows(cx, &all[shown])) (foot) }))
+        }
+    };
+    Page::new(Section::Workers, "Workers", body).every(5000).reply()
+}
+
+fn load(worker: &WorkerEntry) -> Markup {
+    let busy = u64::from(worker.busy);
+    html! {
+        (gauge(busy, worker.slots.map_or(busy, u64::from), Tone::Run)) (grouped(busy))
+        @if let Some(slots) = worker.slots { span.faint { " of " (grouped(slots.into())) } }
+    }
+}
+
+fn heard(cx: &Cx, worker: &WorkerEntry) -> Markup {
+    html! { @match worker.last_heartbeat_at { Some(at) => (cx.ago(at.0)), None => span.faint { "within a node" }, } }
+}
+
+/// Draws a table of workers.
+pub(super) fn rows(cx: &Cx, workers: &[&WorkerEntry]) -> Markup {
+    let body = html! {
+        @for worker in workers {
+            @let to = cx.links.to("/worker").with("instance", &worker.worker_instance_id).with("in", &worker.namespace);
+            @let lanes: Vec<_> = worker.lanes.iter().map(ToString::to_string).collect();
+            tr id={ "worker-" (worker.namespace) "-" (worker.worker_instance_id) } {
+                th.two scope="row" {
+                    a.name href=(to) { (worker.worker_id) }
+                    @if worker.resting { " " (pill(Tone::Late, "Resting")) }
+                    small.name { (worker.namespace) @if let Some(version) = &worker.version { " · version " (version) } }
+                }
+                td { (load(worker)) }
+                td.extra { (tags(&lanes, 2)) }
+                td.extra.clip.soft { @if worker.kinds.is_empty() { span.faint { "unknown" } } @else { (worker.kinds[..worker.kinds.len().min(20)].join(", ")) } }
+                td.extra.num { (heard(cx, worker)) }
+            }
+        }
+    };
+    table("Workers", &["Worker", "Busy slots", "~Lanes", "~Kinds", "~>Last heartbeat"], body)
+}
+
+async fn one(cx: &Cx) -> Answer {
+    let instance = cx.query.raw("instance").unwrap_or_default();
+    let page = cx.workers_of(Some(&cx.query.need("in")?)).await?;
+    let Some(worker) = page.items.iter().find(|worker| worker.worker_instance_id.as_str() == instance) else {
+        let body = html! {
+            (title("Worker", html! {}, html! {}))
+            section.card { (empty("This worker is not listed any more.", html! { a.link href=(cx.links.workers()) { "Show the live workers" } })) }
+        };
+        return Page::new(Section::Workers, "Worker", body).status(StatusCode::NOT_FOUND).reply();
+    };
+    let ids = &worker.running[..worker.running.len().min(WORK_MAX)];
+    let read = async {
+        let all = try_join_all(ids.iter().map(|id| cx.engine.read_execution_status(*id))).await?;
+        Ok(ids.iter().copied().zip(all).filter_map(|(id, status)| Some((id, status?))).collect())
+    };
+    let work = cx.cached::<Vec<(ExecutionId, ExecutionStatus)>>(instance, SHARED_MS, read).await;
+    let in_hand = match &work {
+        Err(error) => failed(error),
+        Ok(work) if work.is_empty() => empty("It runs nothing now.", html! {}),
+        Ok(work) => table(
+            "Work in hand",
+            &["Execution", "~Lane", "~Progress", ">Started"],
+            html! {
+                @for (id, status) in work.iter() {
+                    tr id={ "run-" (id.plain()) } {
+                        th scope="row" {
+                            (state_mark(status.info.public_state)) " "
+                            a.name href=(cx.links.execution(*id)) { (status.info.execution_kind) } " " code.faint.extra { (short_id(*id)) }
+                        }
+                        td.extra { (status.info.lane_id) }
+                        td.extra.clip.soft {
+                            @if let Some(progress) = &status.progress {
+                                @if let Some(share) = progress.percent { (gauge(share.into(), 100, Tone::Run)) (share) " % " }
+                                @if let Some(message) = &progress.message { (message) }
+                            } @else { (dash()) }
+                        }
+                        td.num { @match status.started_at_ms { Some(at) => (cx.ago(at)), None => (dash()), } }
+                    }
+                }
+            },
+        ),
+    };
+    let beside = html! { @if worker.busy as usize > ids.len() { small { "the oldest " (ids.len()) " of " (grouped(worker.busy.into())) } } };
+    let lead = html! { @if worker.resting { "It finishes its work, and takes no new. " } code { (instance) } " " (copy("Copy the instance", instance)) };
+    let body = html! {
+        (title(worker.worker_id.as_str(), html! {}, lead))
+        div.split {
+            (card("Work in hand", beside, in_hand))
+            section.card.panel {
+                header { h2 { "Details" } }
+                dl.facts {
+                    dt { "Busy slots" } dd { (load(worker)) }
+                    dt { "Namespace" } dd { (worker.namespace) }
+                    dt { "Version" } dd { @match &worker.version { Some(version) => (version), None => (dash()), } }
+                    dt { "Started" } dd { (cx.exact(worker.registered_at.0)) }
+                    dt { "Heartbeat" } dd { (heard(cx, worker)) }
+                    dt { "Lanes" }
+                    dd.row { @for lane in &worker.lanes {
+                        @if cx.caller.owns_lane(lane) { a.link href=(cx.links.lane(lane.as_str())) { (lane) } } @else { (lane) }
+                        " "
+                    } }
+                    dt { "Kinds" } dd { @if worker.kinds.is_empty() { span.faint { "unknown" } } @else { (tags(&worker.kinds, 100)) } }
+                    dt { "Capabilities" } dd { (tags(&worker.capabilities, 100)) }
+                }
+            }
+        }
+    };
+    Page::new(Section::Workers, worker.worker_id.as_str(), body).every(5000).reply()
+}

@@ -1,0 +1,40 @@
+//! Cuts lists into pages, and draws the way between them.
+
+use super::number::grouped;
+use crate::context::Cx;
+use leasehold_contract::EngineResult;
+use maud::{Markup, html};
+use std::fmt::Display;
+use std::ops::Range;
+
+/// Draws the foot of a card whose list the engine pages. `name` is the cursor's word in the query.
+pub(crate) fn by_cursor(cx: &Cx, name: &str, next: Option<&dyn Display>) -> Markup {
+    let is_later = cx.query.get(name).is_some();
+    html! {
+        @if is_later || next.is_some() {
+            div.foot.pages {
+                @if is_later { a.button.small href=(cx.here.clone().without(name)) { "First page" } }
+                @if let Some(next) = next { a.button.small href=(cx.here.clone().with(name, next)) { "Next page" } }
+            }
+        }
+    }
+}
+
+/// Returns the part of a list in memory that `page` in the query names, and the foot of its card.
+///
+/// A page beyond the end gives the last one, because a live list may have shrunk.
+pub(crate) fn by_number(cx: &Cx, length: usize, size: usize) -> EngineResult<(Range<usize>, Markup)> {
+    let last = length.div_ceil(size).max(1);
+    let page = cx.query.parse::<usize>("page")?.unwrap_or(1).clamp(1, last);
+    let shown = (page - 1) * size..length.min(page * size);
+    let foot = html! {
+        @if last > 1 {
+            div.foot.pages {
+                small { (grouped(shown.start as u64 + 1)) " to " (grouped(shown.end as u64)) " of " (grouped(length as u64)) }
+                @if page > 1 { a.button.small href=(cx.here.clone().with("page", page - 1)) { "Previous page" } }
+                @if page < last { a.button.small href=(cx.here.clone().with("page", page + 1)) { "Next page" } }
+            }
+        }
+    };
+    Ok((shown, foot))
+}

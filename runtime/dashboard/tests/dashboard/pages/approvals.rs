@@ -1,0 +1,130 @@
+//! The inbox, and votes from it.
+
+use super::{MARKUP, action, click, press};
+use crate::site::{Site, eventually};
+use axum::http::StatusCode;
+use leasehold_contract::{ListApprovals, Looking, PendingApproval, Reads};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::state::PublicState;
+use leasehold_sdk::{HandlerError, Steps, TimeoutBehavior, Wait, Worker};
+use std::time::Duration;
+
+async fn single(steps: Steps) -> Result<String, HandlerError> {
+    Ok(steps.wait("release", Wait::approval()).await?.is_approved().to_string())
+}
+
+async fn quorum(steps: Steps) -> Result<String, HandlerError> {
+    let wait = Wait::quorum(2, ["finance", "risk", MARKUP]).timeout(Duration::from_hours(4), TimeoutBehavior::Escalate);
+    Ok(steps.wait("sign", wait).await?.is_approved().to_string())
+}
+
+async fn twice(steps: Steps) -> Result<String, HandlerError> {
+    for step in ["small", "large"] {
+        steps.wait(step, Wait::quorum(1, ["finance"])).await?;
+    }
+    Ok(String::new())
+}
+
+async fn waiting(site: &Site, kind: &str) -> (Worker, ExecutionId) {
+    let worker = site.worker("shop").on("single", single).on("quorum", quorum).on("twice", twice);
+    let worker = worker.start().await.unwrap();
+    let id = site.submit(site.client.submit_json(kind, &[MARKUP, "A-20417"]).tag("shop.note", MARKUP)).await;
+    site.until(id, PublicState::Suspended).await;
+    (worker, id)
+}
+
+async fn pending(site: &Site) -> Vec<PendingApproval> {
+    site.engine.list_approvals(ListApprovals::default()).await.unwrap().items
+}
+
+async fn result(site: &Site, id: ExecutionId) -> String {
+    site.until(id, PublicState::Completed).await;
+    String::from_utf8(site.engine.get_execution_result(id).await.unwrap().unwrap().to_vec()).unwrap()
+}
+
+#[tokio::test]
+async fn an_approval_takes_two_clicks_from_the_overview_and_a_rejection_three() {
+    let site = Site::new().await;
+    let (_worker, id) = waiting(&site, "single").await;
+    let approver = site.role("approver").await;
+    let inbox = click(&approver, &approver.get("").await, "Open inbox").await;
+    inbox.says("Waits for release").says("A-20417").says(&format!("shop.note={MARKUP}")).says("No deadline");
+    let after = press(&approver, &inbox, "Approve").await;
+    assert_eq!(after.says("Nobody is waiting for you.").said(), "You approved single. It goes on.");
+    assert_eq!(result(&site, id).await, "true");
+
+    let id = site.submit(site.client.submit("single", "")).await;
+    site.until(id, PublicState::Suspended).await;
+    site.advance(Duration::from_secs(10));
+    let question = click(&approver, &approver.get("/approvals").await, "Reject").await;
+    question.says("cannot be taken back");
+    assert_eq!(approver.confirm(&question, &[]).await.said(), "You rejected single. It goes on.");
+    assert_eq!(result(&site, id).await, "false");
+}
+
+#[tokio::test]
+async fn a_person_votes_once_and_only_for_their_own_groups() {
+    let site = Site::new().await;
+    let (_worker, id) = waiting(&site, "quorum").await;
+    let ann = site.person(MARKUP, &["finance"], "approver");
+    let (ben, eve) = (site.person("ben", &["risk"], "approver"), site.person("eve", &["sales"], "approver"));
+
+    let viewed = site.role("viewer").await.get("/approvals").await;
+    viewed.says("Payloads need the scope").says("A vote needs the scope").says("4 h left").says("goes to an operator");
+    assert!(!viewed.body.contains("A-20417") && viewed.all("#page form, #page [data-dialog]").is_empty());
+    assert!(eve.get("/approvals").await.says("not among its approvers").all("#page form").is_empty());
+    let inbox = ann.get("/approvals").await;
+    assert_eq!(eve.post(&action(&inbox, "Approve as finance"), &[]).await.status, StatusCode::FORBIDDEN);
+    assert!(pending(&site).await[0].votes.is_empty());
+
+    let after = press(&ann, &inbox, "Approve as finance").await;
+    assert_eq!(after.said(), "You approved quorum. It still needs 1 vote.");
+    after.says(&format!("finance approved by {MARKUP} at 22:13")).says("Your vote has counted.");
+    assert_eq!(press(&ann, &inbox, &format!("Approve as {MARKUP}")).await.status, StatusCode::FORBIDDEN);
+
+    let question = click(&ben, &ben.get("/approvals").await, "Reject").await;
+    question.says("does not end this wait");
+    let after = ben.confirm(&question, &[]).await;
+    assert_eq!(after.says("risk rejected by ben").said(), "You rejected quorum. It still needs 1 vote.");
+    press(&ben, &after, "Approve as risk").await;
+    assert_eq!(result(&site, id).await, "true");
+}
+
+#[tokio::test]
+async fn an_old_page_does_not_answer_a_later_wait_of_the_same_approver() {
+    let site = Site::new().await;
+    let (_worker, _) = waiting(&site, "twice").await;
+    let root = site.root().await;
+    let old = root.get("/approvals").await;
+    site.advance(Duration::from_secs(1));
+    press(&root, &old, "Approve").await;
+    eventually("the second wait has begun", async || pending(&site).await.len() == 1).await;
+    let refused = press(&root, &old, "Approve").await;
+    assert_eq!(refused.says("your vote was not cast").status, StatusCode::BAD_REQUEST);
+    assert!(pending(&site).await[0].votes.is_empty());
+}
+
+#[tokio::test]
+async fn the_inbox_is_paged_and_has_a_tab_for_each_approver() {
+    let site = Site::new().await;
+    let (_worker, _) = waiting(&site, "quorum").await;
+    for _ in 0..10 {
+        let id = site.submit(site.client.submit("single", vec![b'x'; 5000])).await;
+        site.until(id, PublicState::Suspended).await;
+    }
+    let root = site.root().await;
+    let inbox = root.get("/approvals").await;
+    assert_eq!(inbox.says("1 to 10 of 11").says("The payload has 4.9 KiB").all("article h2")[0], "quorum");
+    assert_eq!(click(&root, &inbox, "Next page").await.all("article h2"), ["single"]);
+    let own = click(&root, &inbox, "risk").await;
+    assert_eq!(own.all("article h2"), ["quorum"]);
+    // Root may vote for all three, and so chooses.
+    let question = click(&root, &own, "Approve…").await;
+    assert_eq!(question.all("option").len(), 3);
+    root.confirm(&question, &[("at", "risk")]).await;
+    assert_eq!(pending(&site).await[0].votes[0].waitpoint_key, "risk");
+
+    site.advance(Duration::from_hours(5));
+    eventually("it is in review", async || pending(&site).await[0].needs_review).await;
+    root.get("/approvals").await.says("In review").link("Review");
+}

@@ -1,0 +1,69 @@
+//! Reads the pages about errors, approvals, capacity and the server, and performs each of their actions.
+
+mod access;
+mod approvals;
+mod errors;
+mod lanes;
+mod limits;
+mod schedules;
+
+use crate::site::{Seen, Site, Visitor};
+use axum::http::StatusCode;
+
+/// Breaks out of an element and of an attribute, unless it is escaped.
+const MARKUP: &str = "\"'><xss onx=1>&lt;";
+
+/// Follows the link with this text, and checks that no user's markup has become an element.
+async fn click(visitor: &Visitor, page: &Seen, text: &str) -> Seen {
+    let next = visitor.get(&page.link(text)).await;
+    assert_eq!(next.status, StatusCode::OK, "{}: {}", next.address, next.page());
+    assert!(next.select("xss, [onx]").is_empty(), "{}", next.address);
+    next
+}
+
+/// Presses the button with this text, which acts at once.
+async fn press(visitor: &Visitor, page: &Seen, text: &str) -> Seen {
+    visitor.post(&action(page, text), &[]).await
+}
+
+#[track_caller]
+fn action(page: &Seen, text: &str) -> String {
+    let place = page.all("#page form.act").iter().position(|button| button == text);
+    page.attrs("#page form.act", "action")
+        .swap_remove(place.unwrap_or_else(|| panic!("no `{text}` in: {}", page.page())))
+}
+
+#[tokio::test]
+async fn each_page_of_a_new_store_says_what_it_will_hold() {
+    let site = Site::new().await;
+    let root = site.root().await;
+    for (path, text) in [
+        ("/errors", "No failures in the last hour."),
+        ("/errors?window=24H", "No failures in the last 24 hours."),
+        ("/approvals", "Nobody is waiting for you."),
+        ("/schedules", "No schedule yet."),
+        ("/lanes", "No lane yet."),
+        ("/workers", "No worker is listed."),
+        ("/limits", "No budget yet."),
+        ("/limits", "No quota yet."),
+        ("/bulk", "No bulk job yet."),
+        ("/system", "Nothing is stuck."),
+        ("/access", "No key yet."),
+        ("/access/audit?caller=nobody", "Nothing matches."),
+    ] {
+        assert!(root.get(path).await.text(".empty").contains(text), "{path}");
+    }
+}
+
+#[tokio::test]
+async fn the_system_page_names_the_node_and_the_retention_but_not_to_a_confined_key() {
+    use leasehold_contract::{Retention, SetRetention};
+    let site = Site::new().await;
+    let rule =
+        SetRetention { lane_id: Some(MARKUP.parse().unwrap()), max_count: Some(5000), ..SetRetention::default() };
+    site.engine.set_retention(rule).await.unwrap();
+    let page = site.role("viewer").await.get("/system").await;
+    page.says("Nodes 1 it runs alone").says("This node Serving").says("Store Memory");
+    page.says(&format!("In the lane {MARKUP} The newest 5,000"));
+    assert_eq!(site.confined("admin", "shop").await.get("/system").await.status, StatusCode::FORBIDDEN);
+}

@@ -1,0 +1,105 @@
+//! Schedules, their words and their actions.
+
+use super::{MARKUP, click, press};
+use crate::site::{Site, eventually};
+use axum::http::StatusCode;
+use leasehold_contract::Engine;
+use leasehold_contract::{GetSchedule, ScheduleState, ScheduleView};
+use leasehold_sdk::Schedule;
+use std::time::Duration;
+
+async fn stored(site: &Site, name: &str) -> ScheduleView {
+    let engine: &dyn Engine = &site.engine;
+    engine.get_schedule(GetSchedule::new(name)).await.unwrap().schedule.unwrap()
+}
+
+#[tokio::test]
+async fn a_cron_text_is_said_in_words_only_where_they_are_exact() {
+    let cases = [
+        ("30 2 * * *", "At 02:30 every day"),
+        ("0 8,20 * * mon-fri", "At 08:00 and 20:00 on Monday to Friday"),
+        ("* * * * *", "Every minute"),
+        ("*/15 9-17 * * 1,3,7", "Every 15 minutes from 09:00 to 17:59 on Monday, Wednesday and Sunday"),
+        ("*/10 * * * * *", "Every 10 seconds"),
+        ("@hourly", "Every hour"),
+        ("5,35 */6 * * *", "Every 6 hours at :05 and :35"),
+        ("15 9-17 * * *", "Every hour from 09:15 to 17:15"),
+        ("@yearly", "At 00:00 on day 1 of the month in January"),
+        ("0 0 L jun-aug ?", "At 00:00 on the last day of the month in June to August"),
+        ("0 0 13 * FRI", "At 00:00 on day 13 of the month, and also on Friday"),
+        ("0 6 * * FRI#2", "At 06:00 on the second Friday of the month"),
+        ("0 6 * * FRIL", "At 06:00 on the last Friday of the month"),
+        // It runs at :56 and again at :00.
+        ("*/7 * * * *", "By the cron text */7 * * * *"),
+        ("0 0 */2 * *", "By the cron text 0 0 */2 * *"),
+        ("30 5 4 * * *", "By the cron text 30 5 4 * * *"),
+    ];
+    let site = Site::new().await;
+    for (place, (text, _)) in cases.iter().enumerate() {
+        site.client.put_schedule(Schedule::cron(format!("s{place:02}"), *text).submit("work", &1)).await.unwrap();
+    }
+    let said = site.root().await.get("/schedules").await.all("tbody td.clip");
+    assert_eq!(said, cases.map(|(_, words)| format!("{words} UTC")));
+}
+
+#[tokio::test]
+async fn a_schedule_shows_its_times_in_its_zone_and_its_runs_with_their_outcomes() {
+    let site = Site::new().await;
+    let schedule = Schedule::cron("night", "30 2 * * *").time_zone("Europe/Berlin").submit("report", &"A-20417");
+    site.client.declare_schedules(MARKUP, [schedule]).await.unwrap();
+    let (root, name) = (site.root().await, format!("{MARKUP}:night"));
+    let engine: &dyn Engine = &site.engine;
+    eventually("it is declared", async || {
+        engine.get_schedule(GetSchedule::new(&name)).await.unwrap().schedule.is_some()
+    })
+    .await;
+    let list = root.get("/schedules").await;
+    let page = click(&root, list.says(&format!("declared by {MARKUP}")).says("None yet"), MARKUP).await;
+    page.says("At 02:30 every day, by the clock of Europe/Berlin.").says(&format!("Owner {MARKUP}")).says("A-20417");
+    assert_eq!((page.all(".times li").len(), &*page.all(".times li")[0]), (5, "Wed 15 Nov 02:30 in 3 h"));
+    assert!(
+        !site.role("viewer").await.get(&page.address).await.says("Targets need the scope").body.contains("A-20417")
+    );
+
+    site.advance(Duration::from_hours(4));
+    site.fail("default", "no paper").await;
+    site.advance(Duration::from_hours(48));
+    eventually("it has run again", async || stored(&site, &name).await.counts.started == 2).await;
+    let root = site.root().await;
+    let page = root.get(&page.address).await;
+    assert_eq!(page.says("Started 2").says("Missed 1").all("tbody th"), ["Waiting", "Failed"]);
+    assert_eq!(click(&root, &page, "Search all runs").await.all("tbody tr").len(), 2);
+}
+
+#[tokio::test]
+async fn a_schedule_is_paused_resumed_triggered_once_and_backfilled_after_a_count() {
+    let site = Site::new().await;
+    site.client.put_schedule(Schedule::every(MARKUP, Duration::from_hours(1)).submit("sync", &1)).await.unwrap();
+    let producer = site.role("producer").await;
+    let page = click(&producer, &producer.get("/schedules").await, MARKUP).await;
+    let paused = producer.confirm(&click(&producer, &page, "Pause").await, &[]).await;
+    paused.says("It has no next time.");
+    assert_eq!(stored(&site, MARKUP).await.state, ScheduleState::Paused);
+    press(&producer, &paused, "Resume").await.says("Every hour.");
+    assert_eq!(stored(&site, MARKUP).await.state, ScheduleState::Active);
+
+    let question = click(&producer, &page, "Run now").await;
+    let run = producer.confirm(&question, &[]).await;
+    assert_eq!((run.text("h1"), producer.confirm(&question, &[]).await.address), ("sync".to_owned(), run.address));
+    assert_eq!(stored(&site, MARKUP).await.runs.len(), 1);
+
+    let range = click(&producer, &page, "Backfill").await;
+    for (from, cause) in [("2000h", "more than 1,000 times"), ("2031-01-01", "in the past"), ("soon", "From")] {
+        assert_eq!(producer.confirm(&range, &[("from", from)]).await.says(cause).status, StatusCode::BAD_REQUEST);
+    }
+    producer.confirm(&range, &[("from", "5m")]).await.says("Nothing to backfill");
+    // The start is part of the range, and its end is not.
+    let counted = producer.confirm(&range, &[("from", "19:00"), ("until", "22:00")]).await;
+    assert_eq!(
+        (counted.text("h1"), stored(&site, MARKUP).await.runs.len()),
+        (format!("Backfill 3 times of {MARKUP}?"), 1)
+    );
+    assert_eq!(producer.confirm(&counted, &[]).await.said(), "Created 3 runs. 0 times had one already.");
+    assert_eq!(producer.confirm(&counted, &[]).await.said(), "Created 0 runs. 3 times had one already.");
+    producer.post("/schedule/resume?in=default&name=other", &[]).await.says("There is no such schedule");
+}
