@@ -3,6 +3,7 @@
 //! A service holds its operations, its duty and the `state` that it shares with the partitions. It reads the store
 //! directly and writes through the router, like any caller.
 
+mod access;
 pub(crate) mod bulk;
 pub(crate) mod events;
 pub(crate) mod executions;

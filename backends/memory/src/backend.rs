@@ -36,6 +36,7 @@ pub struct MemoryBackend {
     pub(crate) requests: AtomicU64,
     pub(crate) reads: AtomicU64,
     pub(crate) entries_read: AtomicU64,
+    records_read: AtomicU64,
     exclusive: bool,
 }
 
@@ -57,6 +58,7 @@ impl MemoryBackend {
             requests: AtomicU64::new(0),
             reads: AtomicU64::new(0),
             entries_read: AtomicU64::new(0),
+            records_read: AtomicU64::new(0),
             exclusive: false,
         }
     }
@@ -98,6 +100,11 @@ impl MemoryBackend {
     /// Counts the executions that `list_newest` has returned on this connection.
     pub fn entries_read(&self) -> u64 {
         self.entries_read.load(Ordering::Relaxed)
+    }
+
+    /// Counts the records that `load` was asked for, and that `scan_kept` has returned, on this connection.
+    pub fn records_read(&self) -> u64 {
+        self.records_read.load(Ordering::Relaxed)
     }
 
     /// The plan of what goes wrong.
@@ -271,6 +278,7 @@ impl Commits for MemoryBackend {
 #[async_trait]
 impl Loads for MemoryBackend {
     async fn load(&self, partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {
+        self.records_read.fetch_add(keys.len() as u64, Ordering::Relaxed);
         self.read(|data| {
             let partition = data.partitions.get(&partition);
             Ok(Loaded {
@@ -369,7 +377,10 @@ impl Scans for MemoryBackend {
     ) -> StoreResult<Vec<Record>> {
         let names = kept_bounds(range, after)?;
         self.read_partition(partition, |partition| {
-            Ok(partition.listed.range(names).take(page(limit)).map(|(_, record)| record.clone()).collect())
+            let found: Vec<_> =
+                partition.listed.range(names).take(page(limit)).map(|(_, record)| record.clone()).collect();
+            self.records_read.fetch_add(found.len() as u64, Ordering::Relaxed);
+            Ok(found)
         })
         .await
     }

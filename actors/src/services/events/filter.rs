@@ -17,9 +17,10 @@ pub(super) fn tag(args: &Subscribe) -> EngineResult<Option<(String, String)>> {
 
 /// Returns false if no event of the partition can match.
 pub(super) fn concerns(args: &Subscribe, partition: Partition) -> bool {
-    use EventFamily::{Completion, Lease, Signal, Tag};
+    use EventFamily::{Audit, Completion, Lease, Signal, Tag};
     args.execution_id.is_none_or(|id| id.home() == partition)
         && (partition.holds_executions() || !matches!(args.family, Some(Lease | Completion | Signal | Tag)))
+        && (partition == Partition::SYSTEM || args.family != Some(Audit))
 }
 
 /// Returns true if a notice of an entry matches all filters.
@@ -35,7 +36,8 @@ pub(super) fn accepts(args: &Subscribe, tag: Option<&(String, String)>, entry: &
         entry.has_tag(&tag.0, &tag.1)
             || matches!(notice, Notice::TagCleared { key, value } if *key == tag.0 && *value == tag.1)
     };
-    fits(args.family, Some(notice.family()))
+    // Only a subscription that names the audit receives it.
+    args.family.map_or(notice.family() != EventFamily::Audit, |family| family == notice.family())
         && fits(args.execution_id, entry.execution())
         && fits(args.namespace.as_ref(), namespace)
         && lists(args.lane_id.as_ref().map(LaneId::as_str), lane.map(LaneId::as_str))

@@ -1,0 +1,68 @@
+//! Serves the gate of this node. Reads go to the store, so they need no owner of the system partition.
+
+use super::random_secret;
+use crate::engine::EngineHandle;
+use leasehold_contract::{EngineError, EngineResult, Keystore};
+use leasehold_core::access::{ApiKey, ApiKeyId, AuditCall, AuditId, SigningSecret};
+use leasehold_core::command::{ApiKeyChange, BeginAudit, ChangeApiKey, EndAudit, SeedSigningSecret};
+use leasehold_core::format::Format;
+use leasehold_core::partition::Partition;
+use leasehold_core::time::TimestampMs;
+use std::sync::Arc;
+
+#[async_trait::async_trait]
+impl Keystore for EngineHandle {
+    fn now(&self) -> TimestampMs {
+        self.env.time.now()
+    }
+
+    // It ignores the format, which this node may learn later than another that has already created a key.
+    async fn load_api_key(&self, id: ApiKeyId) -> EngineResult<Option<Arc<ApiKey>>> {
+        self.load_named("load_api_key", Partition::SYSTEM, ApiKey::key_of(id)).await
+    }
+
+    async fn note_api_key_use(&self, id: ApiKeyId) -> EngineResult<()> {
+        self.router.submit(ChangeApiKey { id, change: ApiKeyChange::Use }).await.map(drop)
+    }
+
+    async fn signing_secret(&self) -> EngineResult<SigningSecret> {
+        match self.load_named("signing_secret", Partition::SYSTEM, SigningSecret::only_key()).await? {
+            Some(stored) => Ok(Arc::unwrap_or_clone(stored)),
+            None => self.router.submit(SeedSigningSecret { secret: SigningSecret::new(random_secret(self)) }).await,
+        }
+    }
+
+    async fn begin_audit(&self, call: &AuditCall) -> EngineResult<Option<AuditId>> {
+        if self.env.format.in_force() >= Format::FOUR {
+            match self.router.submit(BeginAudit { call: call.cleaned() }).await {
+                // Cancels and trims are what frees a full store.
+                Err(error) if matches!(error.root(), EngineError::ResourceExhausted { pool: "store", .. }) => {}
+                // The call itself is certainly not made, so its caller may repeat it.
+                Err(error) if matches!(error.root(), EngineError::OutcomeUnknown { .. }) => {
+                    return Err(crate::write::router::unserved(Partition::SYSTEM));
+                }
+                stored => return stored.map(Some),
+            }
+        }
+        log(None, call, None);
+        Ok(None)
+    }
+
+    async fn end_audit(&self, id: Option<AuditId>, call: &AuditCall, outcome: &str) {
+        if let Some(id) = id {
+            match self.router.submit(EndAudit { id, outcome: outcome.to_owned() }).await {
+                Ok(()) => return,
+                Err(error) => tracing::warn!(audit_id = id.0, %error, "the outcome of an audited call is not stored"),
+            }
+        }
+        log(id, call, Some(outcome));
+    }
+}
+
+/// Writes to the program's log what the store has not taken.
+fn log(id: Option<AuditId>, call: &AuditCall, outcome: Option<&str>) {
+    let AuditCall { caller, key_id, address, operation, target, .. } = call.cleaned();
+    let (audit_id, key_id) = (id.map(|id| id.0), key_id.map(tracing::field::display));
+    let step = if outcome.is_some() { "has ended" } else { "begins" };
+    tracing::warn!(audit_id, caller, key_id, address, operation, about = target, outcome, "an audited call {step}");
+}
