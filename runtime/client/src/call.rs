@@ -116,6 +116,11 @@ impl Call {
         Self { optional: true, ..self }
     }
 
+    /// Marks a route outside the table that changes no record.
+    pub(crate) fn reading(self) -> Self {
+        Self { reads: true, repeatable: true, ..self }
+    }
+
     pub(crate) fn for_one_node(self) -> Self {
         Self { is_for_one_node: true, ..self }
     }

@@ -43,7 +43,7 @@ pub struct Client {
 
 impl Client {
     /// Creates a client of `http://host[:port]` or `https://host[:port]` that trusts the system's authorities.
-    /// An empty token counts as none.
+    /// `SSL_CERT_FILE` and `SSL_CERT_DIR` replace those. An empty token counts as none.
     pub fn new(url: &str, token: Option<&str>) -> Result<Self, Error> {
         let address = Address::parse(url)?;
         let authority = if address.is_https { Authority::of_system() } else { Authority::none() };

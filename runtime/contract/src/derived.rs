@@ -1,10 +1,16 @@
 //! Declares the traits of the derived operations, and exports their types.
 
+pub use crate::api_keys::*;
+pub use crate::audit::*;
 pub use crate::budget_calendar::*;
+pub use crate::error_groups::*;
+pub use crate::lookups::*;
 use crate::method::method;
+pub use crate::nodes::*;
 pub use crate::quota_keys::*;
 pub use crate::schedules::*;
 pub use crate::steps::*;
+pub use crate::throughput::*;
 pub use crate::warnings::*;
 use crate::{Executions, Flows, Leases, Maintenance, Operator, Reads, Replayed, Suspension, Work};
 

@@ -141,4 +141,10 @@ pub trait Flows: Send + Sync {
 
     /// Reads one tag; none when the flow or the tag does not exist.
     async fn get_flow_tag(&self, flow_id: FlowId, key: &str) -> EngineResult<Option<String>>;
+
+    /// Returns the namespace of a flow; none when there is no such flow. It has no route.
+    #[doc(hidden)]
+    async fn get_flow_namespace(&self, flow_id: FlowId) -> EngineResult<Option<Namespace>> {
+        Ok(self.describe_flow(flow_id).await?.map(|flow| flow.namespace))
+    }
 }

@@ -14,19 +14,25 @@
 //! right now). All three are retryable. After `outcome_unknown` the write may have been applied, so a repeat is safe if
 //! the operation is idempotent, such as a create with the same id or idempotency key.
 
+mod api_keys;
+mod audit;
 mod budget_calendar;
 mod budgets;
 mod bulk;
 mod controls;
 mod derived;
+mod error_groups;
 mod events;
 mod executions;
 mod feed;
 mod flows;
+mod keystore;
 mod leases;
 mod looking;
+mod lookups;
 mod maintenance;
 mod method;
+mod nodes;
 mod operator;
 mod quota_keys;
 mod quotas;
@@ -37,6 +43,7 @@ mod stats;
 mod steps;
 mod streams;
 mod suspension;
+mod throughput;
 mod upkeep;
 mod warnings;
 mod work;
@@ -49,6 +56,7 @@ pub use flows::{
     EdgeDirection, EdgeGroupSnapshot, EdgeSnapshot, FlowEdgeSpec, FlowEntry, FlowMember, FlowMemberPage, FlowNodeSpec,
     FlowPage, FlowSnapshot, FlowSpec, FlowStatus, Flows, InboundEdge, SubmitFlowOutcome,
 };
+pub use keystore::*;
 pub use leases::{
     ClaimForWorker, ClaimGrant, ClaimPolicy, Claimed, ExpiredLeaseEntry, ExpiredLeasesPage, FailureReason, GrantKey,
     Leases, ListExpiredLeases, ReclaimClaim, ReclaimGrant, ReclaimGrantOutcome, ResumeGrant, ResumeToken,

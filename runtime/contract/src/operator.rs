@@ -119,8 +119,22 @@ pub trait Operator: Send + Sync {
 
     /// Lists at most 1000 flows of all partitions, newest first.
     ///
-    /// Reads the header of every flow. Refused with `invalid_input` for a cursor that names no flow.
+    /// A first page reads only its own flows. One far back, or of a rare namespace, reads the header of every flow.
+    /// Refused with `invalid_input` for a cursor that names no flow.
     async fn list_recent_flows(&self, cursor: Option<FlowId>, limit: usize) -> EngineResult<RecentFlowPage>;
+
+    /// Lists the flows of one namespace as [`Self::list_recent_flows`] does. It has no route.
+    #[doc(hidden)]
+    async fn list_recent_flows_of(
+        &self,
+        namespace: &Namespace,
+        cursor: Option<FlowId>,
+        limit: usize,
+    ) -> EngineResult<RecentFlowPage> {
+        let mut page = self.list_recent_flows(cursor, limit).await?;
+        page.flows.retain(|flow| flow.namespace == *namespace);
+        Ok(page)
+    }
 
     /// Lists members as [`Flows::list_flow_members`](crate::Flows::list_flow_members) does, each with its reason.
     async fn list_member_statuses(

@@ -5,39 +5,67 @@
 //! Permits, capabilities, spans, routes, test coverage and `docs/operations.md` derive from it.
 //! [`all`] returns the rows as data. [`operations!`] and [`derived_operations!`] pass them to a macro.
 
+mod needs;
 mod operation;
 mod table;
 mod written;
 
+pub use needs::{Scope, Subject};
 pub use operation::{Class, LeaseFields, Operation, Tier};
 
-/// The value of an attribute. `extends` names a method, which the contract's macro calls.
-macro_rules! value {
-    (extends $released:ident) => {
-        stringify!($released)
+/// Turns one row of the table into an [`Operation`].
+///
+/// A row begins with the scope and the subject that it needs:
+///
+/// ```
+/// use leasehold_operations::{Operation, row};
+/// const ROW: Operation = row!(reads count: GET "/v1/count" [needs(Read, Server), added]);
+/// assert_eq!(ROW.scope.name(), "read");
+/// ```
+///
+/// Without them it does not compile, so no route can forget its check:
+///
+/// ```compile_fail
+/// use leasehold_operations::{Operation, row};
+/// const ROW: Operation = row!(reads count: GET "/v1/count" [added]);
+/// assert_eq!(ROW.scope.name(), "read");
+/// ```
+#[macro_export]
+macro_rules! row {
+    ($concern:ident $name:ident: $method:ident $path:literal
+        [needs($scope:ident, $subject:ident) $(, $key:ident $(($value:tt))?)*]
+    ) => {
+        $crate::Operation::new(
+            stringify!($concern),
+            stringify!($name),
+            stringify!($method),
+            $path,
+            ($crate::Scope::$scope, $crate::Subject::$subject),
+        )
+        $(.$key($($crate::row!(@value $key $value))?))*
     };
-    ($key:ident $value:expr) => {
-        $value
+    ($concern:ident $name:ident: $($rest:tt)*) => {
+        compile_error!(concat!("the attributes of `", stringify!($name), "` must begin with `needs(Scope, Subject)`"))
     };
+    // `extends` names a method, which the contract's macro calls.
+    (@value extends $released:ident) => { stringify!($released) };
+    (@value or $scope:ident) => { $crate::Scope::$scope };
+    (@value and $scope:ident) => { $crate::Scope::$scope };
+    (@value $key:ident $value:expr) => { $value };
 }
 
 macro_rules! rows {
-    ($($concern:ident { $($name:ident: $method:ident $path:literal [$($key:ident $(($value:tt))?),*];)* })*) => {
-        &[$($(
-            Operation::new(stringify!($concern), stringify!($name), stringify!($method), $path)
-                $(.$key($(value!($key $value))?))*,
-        )*)*]
+    ($($concern:ident { $($name:ident: $method:ident $path:literal $attributes:tt;)* })*) => {
+        &[$($(row!($concern $name: $method $path $attributes),)*)*]
     };
 }
 
 macro_rules! derived_rows {
     ($($(#[$about:meta])* $concern:ident: $trait:ident {
         $(#[doc = $summary:literal] $(#[doc = $line:literal])* $kind:ident $name:ident($args:ident) -> $outcome:ident:
-            $method:ident $path:literal [$($key:ident $(($value:tt))?),*];)*
+            $method:ident $path:literal $attributes:tt;)*
     })*) => {
-        rows! { $($concern { $(
-            $name: $method $path [summary($summary), details((concat!($($line, "\n"),*))) $(, $key $(($value))?)*];
-        )* })* }
+        &[$($(row!($concern $name: $method $path $attributes).summary($summary).details(concat!($($line, "\n"),*)),)*)*]
     };
 }
 
@@ -78,12 +106,36 @@ const INTERNAL: &[Operation] = &[
     Operation::internal("admit").grows(),
     Operation::internal("advance_flow").touches_flow(),
     Operation::internal("build_flow").grows().touches_flow(),
+    // A flood must not keep an operator from revoking a key, nor from any call that is audited.
+    Operation::internal("change_api_key").holder(),
+    Operation::internal("begin_audit").holder().grows(),
+    Operation::internal("end_audit").holder(),
+    Operation::internal("trim_audit"),
+    Operation::internal("seed_signing_secret"),
 ];
 
 /// Returns every operation of the contract, in the order of the table.
 pub fn all() -> impl Iterator<Item = &'static Operation> + Clone {
     WRITTEN.iter().chain(DERIVED)
 }
+
+/// Returns the scopes of which a request on a route needs at least one. It is empty for a route outside the table.
+///
+/// The request then selects one of the route's rows, which may need more.
+pub fn scopes_of_route(method: &str, path: &str) -> Vec<Scope> {
+    let mut scopes = Vec::new();
+    let rows = all().filter(|row| (row.method, row.path) == (method, path));
+    for scope in rows.flat_map(|row| [Some(row.scope), row.or_scope]).flatten() {
+        if !scopes.contains(&scope) {
+            scopes.push(scope);
+        }
+    }
+    scopes
+}
+
+/// The operations that a read token opens, each for its one execution.
+pub const OF_READ_TOKEN: [&str; 6] =
+    ["follow_execution", "read_stream", "tail_stream", "read_summary", "read_execution_state", "get_execution_result"];
 
 /// Returns the row of an operation or of an internal command.
 ///
@@ -124,6 +176,33 @@ mod tests {
         for row in all().filter(|row| row.reads) {
             assert!(!(row.grows || row.mints || row.touches_flow), "{}", row.name);
         }
+    }
+
+    #[test]
+    fn only_a_read_is_open_to_a_scope_that_reads() {
+        for row in all().filter(|row| matches!(row.scope, Scope::Any | Scope::Read | Scope::Payloads)) {
+            assert!(row.reads, "{}", row.name);
+        }
+    }
+
+    #[test]
+    fn the_needs_of_a_row_agree_with_its_other_columns() {
+        for row in all() {
+            let needs = |row: &Operation| (row.scope, row.subject, row.or_scope, row.and_scope, row.redacts);
+            assert!(!row.path.starts_with("/v1/admin/") || row.scope == Scope::Admin, "{}", row.name);
+            assert!(row.lease_fields.is_none() || row.scope == Scope::Work, "{}", row.name);
+            assert!(row.scope != Scope::Any || row.subject == Subject::Nothing, "{}", row.name);
+            assert!(row.or_scope.is_none() || row.and_scope.is_none(), "{}", row.name);
+            assert!(row.extends.is_none_or(|released| needs(named(released)) == needs(row)), "{}", row.name);
+        }
+    }
+
+    #[test]
+    fn a_route_takes_the_scopes_of_all_its_forms() {
+        let of = |name| scopes_of_route(named(name).method, named(name).path);
+        assert_eq!(of("cancel"), [Scope::Submit, Scope::Work]);
+        assert_eq!(of("complete"), [Scope::Work, Scope::Operate]);
+        assert_eq!(of("renew"), [Scope::Work]);
     }
 
     #[test]

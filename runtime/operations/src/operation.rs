@@ -1,5 +1,7 @@
 //! The columns of the table.
 
+use crate::{Scope, Subject};
+
 /// The bound on commands in flight that an operation counts against.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
@@ -77,6 +79,16 @@ pub struct Operation {
     pub is_added: bool,
     /// The released operation to which it adds arguments. It serves that operation's route.
     pub extends: Option<&'static str>,
+    /// The scope that its caller needs.
+    pub scope: Scope,
+    /// The thing that it is about, for a caller who is confined to a namespace.
+    pub subject: Subject,
+    /// The scope that some arguments need in place of [`scope`](Self::scope), such as an end without a fence.
+    pub or_scope: Option<Scope>,
+    /// A second scope that its caller always needs.
+    pub and_scope: Option<Scope>,
+    /// True if a caller without `payloads` gets the answer without the users' values in it.
+    pub redacts: bool,
 }
 
 impl Operation {
@@ -90,12 +102,23 @@ impl Operation {
         matches!(self.method, "GET" | "DELETE")
     }
 
-    /// Returns a row without attributes. `GET` implies `reads`.
-    pub(crate) const fn new(
+    /// Returns what its caller needs, such as `work and payloads`.
+    pub fn scopes_in_words(&self) -> String {
+        match (self.or_scope, self.and_scope) {
+            (Some(other), _) => format!("{} or {other}", self.scope),
+            (None, Some(other)) => format!("{} and {other}", self.scope),
+            (None, None) => self.scope.to_string(),
+        }
+    }
+
+    /// Returns a row with no other attribute than `needs`. `GET` implies `reads`.
+    #[doc(hidden)]
+    pub const fn new(
         concern: &'static str,
         name: &'static str,
         method: &'static str,
         path: &'static str,
+        (scope, subject): (Scope, Subject),
     ) -> Self {
         let reads = matches!(method.as_bytes(), b"GET");
         Self {
@@ -119,12 +142,29 @@ impl Operation {
             in_namespace: false,
             is_added: false,
             extends: None,
+            scope,
+            subject,
+            or_scope: None,
+            and_scope: None,
+            redacts: false,
         }
     }
 
     /// Returns the row of a command that only the engine sends. It has no route.
     pub(crate) const fn internal(name: &'static str) -> Self {
-        Self::new("internal", name, "", "")
+        Self::new("internal", name, "", "", (Scope::Admin, Subject::Server))
+    }
+
+    pub(crate) const fn or(self, scope: Scope) -> Self {
+        Self { or_scope: Some(scope), ..self }
+    }
+
+    pub(crate) const fn and(self, scope: Scope) -> Self {
+        Self { and_scope: Some(scope), ..self }
+    }
+
+    pub(crate) const fn redacts(self) -> Self {
+        Self { redacts: true, ..self }
     }
 
     pub(crate) const fn cli(self, words: &'static str) -> Self {
@@ -139,7 +179,9 @@ impl Operation {
         Self { class: Class::Holder, ..self }
     }
 
-    pub(crate) const fn reads(self) -> Self {
+    /// Marks a row that changes no record although its method is not `GET`.
+    #[must_use]
+    pub const fn reads(self) -> Self {
         Self { reads: true, ..self.repeatable() }
     }
 

@@ -2,246 +2,281 @@
 
 /// Passes the rows of operations with a hand-written wire form to the macro `$then`, grouped by concern.
 ///
-/// A row is `name: METHOD "path" [attributes];`. An attribute is a builder method of
-/// [`Operation`](crate::Operation). Rows that share a route are forms that the request selects.
+/// A row is `name: METHOD "path" [attributes];`. The first attribute is `needs(Scope, Subject)`. Each other one is a
+/// builder method of [`Operation`](crate::Operation). Rows that share a route are forms that the request selects.
 /// The handler of the first serves the route.
 #[macro_export]
 macro_rules! operations {
     ($then:ident) => {
         $then! {
             executions {
-                create_execution: POST "/v1/executions" [everyday, grows, repeatable, cli("submit"),
+                create_execution: POST "/v1/executions" [needs(Submit, New), everyday, grows, repeatable, cli("submit"),
                     summary("Create an execution, or find the one that its idempotency key or id names.")];
-                create_executions: POST "/v1/executions/bulk" [everyday, grows, repeatable,
+                create_executions: POST "/v1/executions/bulk" [needs(Submit, New), everyday, grows, repeatable,
                     summary("Create many executions, with an outcome for each.")];
-                cancel_execution: POST "/v1/executions/{execution_id}/cancel" [everyday, touches_flow, cli("cancel"),
+                cancel_execution: POST "/v1/executions/{execution_id}/cancel" [
+                    needs(Submit, Execution), everyday, touches_flow, cli("cancel"),
                     summary("Cancel an execution, whatever its state.")];
-                cancel: POST "/v1/executions/{execution_id}/cancel" [holder, touches_flow,
+                cancel: POST "/v1/executions/{execution_id}/cancel" [needs(Work, Lease), holder, touches_flow,
                     summary("Cancel an execution as the holder of its lease.")];
-                replay_execution: POST "/v1/executions/{execution_id}/replay" [everyday, touches_flow, cli("replay"),
+                replay_execution: POST "/v1/executions/{execution_id}/replay" [
+                    needs(Operate, Execution), everyday, touches_flow, cli("replay"),
                     summary("Run an ended execution once more.")];
-                change_priority: PUT "/v1/executions/{execution_id}/priority" [repeatable, cli("priority"),
+                change_priority: PUT "/v1/executions/{execution_id}/priority" [
+                    needs(Operate, Execution), repeatable, cli("priority"),
                     summary("Change the priority of a waiting or delayed execution.")];
-                progress: POST "/v1/executions/{execution_id}/progress" [everyday, holder, repeatable,
+                progress: POST "/v1/executions/{execution_id}/progress" [
+                    needs(Work, Lease), everyday, holder, repeatable,
                     summary("Report the progress of a running attempt.")];
-                expire_execution: POST "/v1/executions/{execution_id}/expire" [manual, repeatable, touches_flow,
+                expire_execution: POST "/v1/executions/{execution_id}/expire" [
+                    needs(Operate, Execution), manual, repeatable, touches_flow,
                     summary("Expire an execution whose attempt timeout or deadline has passed.")];
-                promote_delayed: POST "/v1/executions/{execution_id}/promote" [repeatable, cli("promote"),
+                promote_delayed: POST "/v1/executions/{execution_id}/promote" [
+                    needs(Operate, Execution), repeatable, cli("promote"),
                     summary("Make a delayed execution ready, if its time has come or at once.")];
-                set_execution_tag: PUT "/v1/executions/{execution_id}/tags/{key}" [repeatable,
+                set_execution_tag: PUT "/v1/executions/{execution_id}/tags/{key}" [needs(Submit, Execution), repeatable,
                     summary("Set one tag of an execution.")];
-                get_execution_tag: GET "/v1/executions/{execution_id}/tags/{key}" [
+                get_execution_tag: GET "/v1/executions/{execution_id}/tags/{key}" [needs(Read, Execution),
                     summary("Show one tag of an execution.")];
             }
             leases {
-                claim: POST "/v1/workers/{worker_id}/claim-one" [
+                claim: POST "/v1/workers/{worker_id}/claim-one" [needs(Work, Lane),
                     summary("Claim one execution of a lane, without its payload.")];
-                scan_eligible_executions: GET "/v1/partitions/{partition}/lanes/{lane_id}/eligible" [manual,
+                scan_eligible_executions: GET "/v1/partitions/{partition}/lanes/{lane_id}/eligible" [
+                    needs(Read, Server), manual,
                     summary("List the ready executions of a lane in one partition.")];
-                issue_claim_grant: POST "/v1/executions/{execution_id}/claim-grant" [manual,
+                issue_claim_grant: POST "/v1/executions/{execution_id}/claim-grant" [needs(Work, Server), manual,
                     summary("Permit one worker to claim one execution.")];
-                claim_execution: POST "/v1/executions/{execution_id}/claim" [manual,
+                claim_execution: POST "/v1/executions/{execution_id}/claim" [needs(Work, Server), manual,
                     summary("Use a grant to start a new attempt.")];
-                claim_for_worker: POST "/v1/workers/{worker_id}/claim-for-worker" [manual,
+                claim_for_worker: POST "/v1/workers/{worker_id}/claim-for-worker" [needs(Work, Server), manual,
                     summary("Find a ready execution and permit the worker to claim it.")];
-                issue_grant_and_claim: POST "/v1/executions/{execution_id}/operator-claim" [manual,
+                issue_grant_and_claim: POST "/v1/executions/{execution_id}/operator-claim" [needs(Work, Server), manual,
                     summary("Claim one named execution as an operator.")];
-                claim_resumed_execution: POST "/v1/executions/{execution_id}/claim-resumed" [manual,
+                claim_resumed_execution: POST "/v1/executions/{execution_id}/claim-resumed" [
+                    needs(Work, Server), manual,
                     summary("Use a grant to continue an interrupted attempt.")];
-                claim_from_resume_grant: POST "/v1/executions/{execution_id}/claim-from-resume-grant" [manual,
+                claim_from_resume_grant: POST "/v1/executions/{execution_id}/claim-from-resume-grant" [
+                    needs(Work, Server), manual,
                     summary("Use a resume grant to continue an attempt, with generated ids.")];
-                renew: POST "/v1/executions/{execution_id}/renew" [everyday, free, repeatable,
+                renew: POST "/v1/executions/{execution_id}/renew" [needs(Work, Lease), everyday, free, repeatable,
                     summary("Extend a lease.")];
-                renew_lease: POST "/v1/executions/{execution_id}/renew" [free, repeatable,
+                renew_lease: POST "/v1/executions/{execution_id}/renew" [needs(Work, Lease), free, repeatable,
                     summary("Extend or shorten the lease that a fence names.")];
-                complete: POST "/v1/executions/{execution_id}/complete" [everyday, holder, repeatable, touches_flow,
+                complete: POST "/v1/executions/{execution_id}/complete" [
+                    needs(Work, Lease), everyday, holder, repeatable, touches_flow,
                     summary("End a running execution with its result.")];
-                complete_execution: POST "/v1/executions/{execution_id}/complete" [holder, repeatable, touches_flow,
+                complete_execution: POST "/v1/executions/{execution_id}/complete" [
+                    needs(Work, Lease), or(Operate), holder, repeatable, touches_flow,
                     summary("Complete an execution by its fence, or as an operator.")];
-                fail: POST "/v1/executions/{execution_id}/fail" [everyday, holder, repeatable, touches_flow,
+                fail: POST "/v1/executions/{execution_id}/fail" [
+                    needs(Work, Lease), everyday, holder, repeatable, touches_flow,
                     summary("Fail the running attempt, so that the policy retries or ends the execution.")];
-                fail_execution: POST "/v1/executions/{execution_id}/fail" [holder, repeatable, touches_flow,
+                fail_execution: POST "/v1/executions/{execution_id}/fail" [
+                    needs(Work, Lease), or(Operate), holder, repeatable, touches_flow,
                     summary("Fail an attempt by its fence, or as an operator.")];
-                delay: POST "/v1/executions/{execution_id}/delay" [holder,
+                delay: POST "/v1/executions/{execution_id}/delay" [needs(Work, Lease), holder,
                     summary("Return a lease, and continue the same attempt at a later time.")];
-                wait_children: POST "/v1/executions/{execution_id}/wait-children" [holder, touches_flow,
+                wait_children: POST "/v1/executions/{execution_id}/wait-children" [
+                    needs(Work, Lease), holder, touches_flow,
                     summary("Return a lease until the execution's dependencies have ended.")];
-                revoke_lease: POST "/v1/executions/{execution_id}/revoke-lease" [
+                revoke_lease: POST "/v1/executions/{execution_id}/revoke-lease" [needs(Operate, Execution),
                     summary("Take a lease from its worker.")];
-                mark_lease_expired_if_due: POST "/v1/executions/{execution_id}/mark-expired" [manual, repeatable,
+                mark_lease_expired_if_due: POST "/v1/executions/{execution_id}/mark-expired" [
+                    needs(Operate, Execution), manual, repeatable,
                     summary("Mark a lease as expired if its time has passed.")];
-                issue_reclaim_grant: POST "/v1/executions/{execution_id}/reclaim" [manual, touches_flow,
+                issue_reclaim_grant: POST "/v1/executions/{execution_id}/reclaim" [
+                    needs(Work, Server), manual, touches_flow,
                     summary("Permit one worker to reclaim an execution whose lease has ended.")];
-                reclaim_execution: POST "/v1/executions/{execution_id}/reclaim-claim" [manual, touches_flow,
+                reclaim_execution: POST "/v1/executions/{execution_id}/reclaim-claim" [
+                    needs(Work, Server), manual, touches_flow,
                     summary("Use a reclaim grant to start a new attempt.")];
-                list_expired_leases: GET "/v1/expired-leases" [manual,
+                list_expired_leases: GET "/v1/expired-leases" [needs(Read, Server), manual,
                     summary("List the running executions whose lease has expired.")];
-                block_route: POST "/v1/executions/{execution_id}/block" [manual,
+                block_route: POST "/v1/executions/{execution_id}/block" [needs(Operate, Server), manual,
                     summary("Set a ready execution aside because no worker fits it.")];
-                block_execution_for_admission: POST "/v1/executions/{execution_id}/block" [manual,
+                block_execution_for_admission: POST "/v1/executions/{execution_id}/block" [
+                    needs(Operate, Server), manual,
                     summary("Set a ready execution aside because a limit refuses it.")];
-                unblock_execution: POST "/v1/executions/{execution_id}/unblock" [manual,
+                unblock_execution: POST "/v1/executions/{execution_id}/unblock" [needs(Operate, Server), manual,
                     summary("Make a blocked execution ready again.")];
             }
             suspension {
-                create_waitpoint: POST "/v1/executions/{execution_id}/waitpoints" [holder, mints,
+                create_waitpoint: POST "/v1/executions/{execution_id}/waitpoints" [needs(Work, Lease), holder, mints,
                     summary("Create a waitpoint before a suspension, to hand out its token first.")];
-                suspend: POST "/v1/executions/{execution_id}/suspend" [everyday, holder, mints,
+                suspend: POST "/v1/executions/{execution_id}/suspend" [needs(Work, Lease), everyday, holder, mints,
                     summary("Return a lease until signals, approvals or a timeout resume the execution.")];
-                suspend_by_triple: POST "/v1/executions/{execution_id}/suspend" [holder, mints,
+                suspend_by_triple: POST "/v1/executions/{execution_id}/suspend" [needs(Work, Lease), holder, mints,
                     summary("Suspend an execution by its fence.")];
-                observe_signals: POST "/v1/executions/{execution_id}/observe-signals" [reads,
+                observe_signals: POST "/v1/executions/{execution_id}/observe-signals" [
+                    needs(Work, Lease), and(Payloads), reads,
                     summary("List the signals that resumed the running attempt.")];
-                read_suspension: GET "/v1/executions/{execution_id}/suspension" [
+                read_suspension: GET "/v1/executions/{execution_id}/suspension" [needs(Read, Execution), redacts,
                     summary("Show the current or the last suspension of an execution.")];
-                deliver_signal: POST "/v1/executions/{execution_id}/signal" [everyday, holder, cli("signal"),
+                deliver_signal: POST "/v1/executions/{execution_id}/signal" [
+                    needs(Signal, Execution), everyday, holder, cli("signal"),
                     summary("Send a signal to a waitpoint, with its token.")];
                 deliver_approval: POST "/v1/executions/{execution_id}/approval-signal" [
-                    extends(deliver_approval_signal), everyday, holder, cli("approve"),
+                    needs(Approve, Execution), extends(deliver_approval_signal), everyday, holder, cli("approve"),
                     summary("Approve or reject for a person whom the caller has authenticated.")];
-                deliver_approval_signal: POST "/v1/executions/{execution_id}/approval-signal" [holder,
+                deliver_approval_signal: POST "/v1/executions/{execution_id}/approval-signal" [
+                    needs(Approve, Execution), holder,
                     summary("Approve or reject at the waitpoint that an id names.")];
-                resume_execution: POST "/v1/executions/{execution_id}/resume" [cli("resume"),
+                resume_execution: POST "/v1/executions/{execution_id}/resume" [needs(Operate, Execution), cli("resume"),
                     summary("Resume a suspended execution, whatever its condition.")];
                 read_waitpoint_token: GET "/v1/partitions/{partition}/waitpoints/{waitpoint_id}/token" [
-                    cli("waitpoint-token"),
+                    needs(Operate, Execution), cli("waitpoint-token"),
                     summary("Show the token of a waitpoint.")];
-                list_pending_waitpoints: GET "/v1/executions/{execution_id}/pending-waitpoints" [cli("waitpoints"),
+                list_pending_waitpoints: GET "/v1/executions/{execution_id}/pending-waitpoints" [
+                    needs(Read, Execution), cli("waitpoints"),
                     summary("List the open waitpoints of an execution.")];
-                list_suspended: GET "/v1/suspended" [cli("suspended"),
+                list_suspended: GET "/v1/suspended" [needs(Read, Server), cli("suspended"),
                     summary("List the suspended executions of one partition.")];
                 close_waitpoint: POST "/v1/executions/{execution_id}/waitpoints/{waitpoint_id}/close" [
-                    repeatable, cli("close-waitpoint"),
+                    needs(Work, Lease), repeatable, cli("close-waitpoint"),
                     summary("Close a waitpoint that no suspension uses yet.")];
                 expire_suspension: POST "/v1/executions/{execution_id}/expire-suspension" [
-                    manual, repeatable, touches_flow, cli("expire-suspension"),
+                    needs(Operate, Execution), manual, repeatable, touches_flow, cli("expire-suspension"),
                     summary("Apply the timeout of a suspension if it has passed.")];
-                seed_waitpoint_hmac_secret: POST "/v1/admin/seed-waitpoint-secret" [repeatable, cli("seed-key"),
+                seed_waitpoint_hmac_secret: POST "/v1/admin/seed-waitpoint-secret" [
+                    needs(Admin, Server), repeatable, cli("seed-key"),
                     summary("Install the first key that signs waitpoint tokens.")];
                 rotate_waitpoint_hmac_secret_all: POST "/v1/admin/rotate-waitpoint-secret" [
-                    repeatable, cli("rotate-key"),
+                    needs(Admin, Server), repeatable, cli("rotate-key"),
                     summary("Replace the key that signs waitpoint tokens.")];
-                list_waitpoint_hmac_kids: GET "/v1/admin/waitpoint-kids" [cli("keys"),
+                list_waitpoint_hmac_kids: GET "/v1/admin/waitpoint-kids" [needs(Admin, Server), cli("keys"),
                     summary("List the ids of the keys that sign and verify waitpoint tokens.")];
             }
             flows {
-                create_flow: POST "/v1/flows" [manual, grows, repeatable, touches_flow, cli("flow create"),
+                create_flow: POST "/v1/flows" [
+                    needs(Submit, New), manual, grows, repeatable, touches_flow, cli("flow create"),
                     summary("Create an empty flow.")];
-                submit_flow: POST "/v1/flows" [everyday, grows, repeatable, touches_flow, cli("flow submit"),
+                submit_flow: POST "/v1/flows" [
+                    needs(Submit, New), everyday, grows, repeatable, touches_flow, cli("flow submit"),
                     summary("Create a flow with its members and their dependencies.")];
                 add_execution_to_flow: POST "/v1/flows/{flow_id}/members" [
-                    manual, grows, repeatable, touches_flow, cli("flow add"),
+                    needs(Submit, Flow), manual, grows, repeatable, touches_flow, cli("flow add"),
                     summary("Add an execution to a flow.")];
-                stage_dependency_edge: POST "/v1/flows/{flow_id}/edges" [manual, grows, touches_flow, cli("flow stage"),
+                stage_dependency_edge: POST "/v1/flows/{flow_id}/edges" [
+                    needs(Submit, Flow), manual, grows, touches_flow, cli("flow stage"),
                     summary("Add a dependency to a flow's graph, without effect until it is applied.")];
                 apply_dependency_to_child: POST "/v1/flows/{flow_id}/edges/apply" [
-                    manual, grows, repeatable, touches_flow, cli("flow apply"),
+                    needs(Submit, Flow), manual, grows, repeatable, touches_flow, cli("flow apply"),
                     summary("Make a member wait for a staged dependency.")];
                 set_edge_group_policy: PUT "/v1/flows/{flow_id}/members/{execution_id}/policy" [
-                    manual, repeatable, touches_flow, cli("flow policy"),
+                    needs(Submit, Flow), manual, repeatable, touches_flow, cli("flow policy"),
                     summary("Set how many of a member's dependencies must succeed.")];
                 resolve_dependency: POST "/v1/flows/{flow_id}/edges/{edge_id}/resolve" [
-                    manual, repeatable, touches_flow, cli("flow resolve"),
+                    needs(Operate, Flow), manual, repeatable, touches_flow, cli("flow resolve"),
                     summary("Resolve one dependency with the outcome of its upstream member.")];
                 cascade_completion: POST "/v1/executions/{execution_id}/cascade" [
-                    manual, repeatable, touches_flow, cli("flow cascade"),
+                    needs(Operate, Execution), manual, repeatable, touches_flow, cli("flow cascade"),
                     summary("Resolve all dependencies on an ended member.")];
                 evaluate_flow_eligibility: GET "/v1/executions/{execution_id}/flow-eligibility" [
-                    manual, cli("flow eligibility"),
+                    needs(Read, Execution), manual, cli("flow eligibility"),
                     summary("Check whether a member's dependencies allow it to run.")];
-                cancel_flow: POST "/v1/flows/{flow_id}/cancel" [everyday, repeatable, touches_flow, cli("flow cancel"),
+                cancel_flow: POST "/v1/flows/{flow_id}/cancel" [
+                    needs(Submit, Flow), everyday, repeatable, touches_flow, cli("flow cancel"),
                     summary("Cancel a flow and its members.")];
                 cancel_flow_header: POST "/v1/flows/{flow_id}/cancel-header" [
-                    manual, repeatable, touches_flow, cli("flow cancel-header"),
+                    needs(Submit, Flow), manual, repeatable, touches_flow, cli("flow cancel-header"),
                     summary("Mark a flow as cancelled, and list the members to end.")];
                 ack_cancel_member: POST "/v1/flows/{flow_id}/members/{execution_id}/ack-cancel" [
-                    manual, repeatable, touches_flow, cli("flow ack-cancel"),
+                    needs(Submit, Flow), manual, repeatable, touches_flow, cli("flow ack-cancel"),
                     summary("Record that a member of a cancelled flow has been ended.")];
                 drain_sibling_cancel_group: POST "/v1/flows/{flow_id}/members/{execution_id}/drain-siblings" [
-                    manual, repeatable, touches_flow, cli("flow drain-siblings"),
+                    needs(Operate, Flow), manual, repeatable, touches_flow, cli("flow drain-siblings"),
                     summary("Drop the list of members that a satisfied join cancels.")];
                 reconcile_sibling_cancel_group: POST "/v1/flows/{flow_id}/members/{execution_id}/reconcile-siblings" [
-                    manual, repeatable, touches_flow, cli("flow reconcile-siblings"),
+                    needs(Operate, Flow), manual, repeatable, touches_flow, cli("flow reconcile-siblings"),
                     summary("Drop a join's list of members to cancel if it is finished or stale.")];
-                project_flow_summary: POST "/v1/flows/{flow_id}/project" [manual, reads, cli("flow project"),
+                project_flow_summary: POST "/v1/flows/{flow_id}/project" [
+                    needs(Read, Flow), manual, reads, cli("flow project"),
                     summary("Check whether a flow has members to count.")];
-                describe_flow: GET "/v1/flows/{flow_id}" [everyday, cli("flow show"),
+                describe_flow: GET "/v1/flows/{flow_id}" [needs(Read, Flow), everyday, cli("flow show"),
                     summary("Show a flow with its state, counts and joins.")];
-                describe_edge: GET "/v1/flows/{flow_id}/edges/{edge_id}" [cli("flow edge"),
+                describe_edge: GET "/v1/flows/{flow_id}/edges/{edge_id}" [needs(Read, Flow), cli("flow edge"),
                     summary("Show one dependency of a flow.")];
-                list_edges: GET "/v1/flows/{flow_id}/edges" [cli("flow edges"),
+                list_edges: GET "/v1/flows/{flow_id}/edges" [needs(Read, Flow), cli("flow edges"),
                     summary("List the dependencies that enter or leave a member.")];
-                list_flows: GET "/v1/flows" [
+                list_flows: GET "/v1/flows" [needs(Read, Server),
                     summary("List the flows of one partition.")];
-                list_flow_members: GET "/v1/flows/{flow_id}/members" [
+                list_flow_members: GET "/v1/flows/{flow_id}/members" [needs(Read, Flow),
                     summary("List the members of a flow with their dependencies.")];
-                resolve_execution_flow_id: GET "/v1/executions/{execution_id}/flow" [cli("flow of"),
+                resolve_execution_flow_id: GET "/v1/executions/{execution_id}/flow" [
+                    needs(Read, Execution), cli("flow of"),
                     summary("Show the flow of an execution.")];
-                set_flow_tag: PUT "/v1/flows/{flow_id}/tags/{key}" [repeatable, touches_flow, cli("flow tag"),
+                set_flow_tag: PUT "/v1/flows/{flow_id}/tags/{key}" [
+                    needs(Submit, Flow), repeatable, touches_flow, cli("flow tag"),
                     summary("Set one tag of a flow.")];
-                get_flow_tag: GET "/v1/flows/{flow_id}/tags/{key}" [cli("flow tag"),
+                get_flow_tag: GET "/v1/flows/{flow_id}/tags/{key}" [needs(Read, Flow), cli("flow tag"),
                     summary("Show one tag of a flow.")];
             }
             reads {
-                describe_execution: GET "/v1/executions/{execution_id}/snapshot" [
+                describe_execution: GET "/v1/executions/{execution_id}/snapshot" [needs(Read, Execution),
                     summary("Show an execution with its current attempt, lease and tags.")];
-                read_execution_context: GET "/v1/executions/{execution_id}/context" [
+                read_execution_context: GET "/v1/executions/{execution_id}/context" [needs(Payloads, Execution),
                     summary("Show the payload, kind and tags of an execution.")];
-                read_execution_info: GET "/v1/executions/{execution_id}" [
+                read_execution_info: GET "/v1/executions/{execution_id}" [needs(Read, Execution),
                     summary("Show every dimension of an execution's state.")];
-                read_execution_state: GET "/v1/executions/{execution_id}/state" [
+                read_execution_state: GET "/v1/executions/{execution_id}/state" [needs(Read, Execution),
                     summary("Show only the state of an execution.")];
-                get_execution_result: GET "/v1/executions/{execution_id}/result" [everyday,
+                get_execution_result: GET "/v1/executions/{execution_id}/result" [needs(Payloads, Execution), everyday,
                     summary("Return the result of a completed execution.")];
-                get_execution_namespace: GET "/v1/executions/{execution_id}/namespace" [
+                get_execution_namespace: GET "/v1/executions/{execution_id}/namespace" [needs(Read, Execution),
                     summary("Show the namespace of an execution.")];
-                read_exec_core_fields: GET "/v1/executions/{execution_id}/fields" [
+                read_exec_core_fields: GET "/v1/executions/{execution_id}/fields" [needs(Read, Execution),
                     summary("Show named fields of an execution as text.")];
                 read_current_attempt_index: GET "/v1/executions/{execution_id}/current-attempt-index" [
+                    needs(Read, Execution),
                     summary("Show the index of the running or the last attempt.")];
                 read_total_attempt_count: GET "/v1/executions/{execution_id}/total-attempt-count" [
+                    needs(Read, Execution),
                     summary("Count the attempts of an execution.")];
-                list_executions: GET "/v1/executions" [cli("list"),
+                list_executions: GET "/v1/executions" [needs(Read, Server), cli("list"),
                     summary("List the ids of the executions in one partition.")];
-                list_lanes: GET "/v1/lanes" [
+                list_lanes: GET "/v1/lanes" [needs(Read, Lane),
                     summary("List the lanes.")];
-                list_attempts: GET "/v1/executions/{execution_id}/attempts" [
+                list_attempts: GET "/v1/executions/{execution_id}/attempts" [needs(Read, Execution),
                     summary("List the attempts of an execution.")];
             }
             operator {
-                reschedule_execution: POST "/v1/executions/{execution_id}/reschedule" [cli("reschedule"),
+                reschedule_execution: POST "/v1/executions/{execution_id}/reschedule" [
+                    needs(Operate, Execution), cli("reschedule"),
                     summary("Give a waiting or delayed execution another start time.")];
-                read_execution_status: GET "/v1/executions/{execution_id}" [everyday, cli("inspect"),
+                read_execution_status: GET "/v1/executions/{execution_id}" [
+                    needs(Read, Execution), everyday, cli("inspect"),
                     summary("Show an execution with its state, reason and progress.")];
-                compare_execution: POST "/v1/executions/{execution_id}/compare" [reads,
+                compare_execution: POST "/v1/executions/{execution_id}/compare" [needs(Payloads, Execution), reads,
                     summary("Show how a repeated create differs from the stored execution.")];
-                replay_flow: POST "/v1/flows/{flow_id}/replay" [touches_flow, cli("flow replay"),
+                replay_flow: POST "/v1/flows/{flow_id}/replay" [needs(Operate, Flow), touches_flow, cli("flow replay"),
                     summary("Run a flow again from where it failed.")];
-                list_recent_flows: GET "/v1/flows" [cli("flow list"),
+                list_recent_flows: GET "/v1/flows" [needs(Read, Filter), cli("flow list"),
                     summary("List the flows, newest first.")];
-                list_member_statuses: GET "/v1/flows/{flow_id}/members" [
+                list_member_statuses: GET "/v1/flows/{flow_id}/members" [needs(Read, Flow),
                     summary("List the members of a flow with their states and reasons.")];
             }
             work {
-                poll_assignments: POST "/v1/workers/{worker_id}/poll-tasks" [extends(poll_tasks), everyday,
+                poll_assignments: POST "/v1/workers/{worker_id}/poll-tasks" [
+                    needs(Work, Lane), and(Payloads), extends(poll_tasks), everyday,
                     summary("Wait for work, and claim as many executions as the worker has credits.")];
-                poll_tasks: POST "/v1/workers/{worker_id}/poll-tasks" [
+                poll_tasks: POST "/v1/workers/{worker_id}/poll-tasks" [needs(Work, Lane), and(Payloads),
                     summary("Wait for work, and claim executions without their steps.")];
-                wait_terminal: GET "/v1/executions/{execution_id}/wait" [everyday, cli("wait"),
+                wait_terminal: GET "/v1/executions/{execution_id}/wait" [needs(Read, Execution), everyday, cli("wait"),
                     summary("Wait until an execution has ended.")];
             }
             maintenance {
-                prepare: POST "/v1/admin/prepare" [repeatable,
+                prepare: POST "/v1/admin/prepare" [needs(Admin, Server), repeatable,
                     summary("Bring the store's schema up to date.")];
-                ping: GET "/v1/ping" [
+                ping: GET "/v1/ping" [needs(Any, Nothing),
                     summary("Check that the store answers.")];
-                shutdown_prepare: POST "/v1/admin/shutdown-prepare" [
+                shutdown_prepare: POST "/v1/admin/shutdown-prepare" [needs(Admin, Server),
                     summary("Stop taking new work, and wait for the calls in progress.")];
-                server_time_ms: GET "/v1/time" [
+                server_time_ms: GET "/v1/time" [needs(Any, Nothing),
                     summary("Show the store's clock.")];
-                capabilities: GET "/v1/capabilities" [
+                capabilities: GET "/v1/capabilities" [needs(Any, Nothing),
                     summary("Show the engine's version and the operations that it serves.")];
-                backend_label: GET "/v1/ping" [
+                backend_label: GET "/v1/ping" [needs(Any, Nothing),
                     summary("Show the kind of store.")];
             }
         }

@@ -198,6 +198,10 @@ impl Envelope {
                 };
                 ConflictKind::DependencyAlreadyExists(Box::new(edge)).into()
             }
+            // A refusal of access has its code as the context. After 401 no call can succeed, so that keeps its kind.
+            (code, _) if status != 401 && facts.contexts.first().is_some_and(|context| context == code) => {
+                EngineError::invalid_input(self.text())
+            }
             // `waitpoint_not_found` is also a kind of contention; the status tells them apart.
             (code, _) if status == 404 => EngineError::not_found(Entity::from_code(code)?),
             (code, _) => ValidationKind::from_code(code)
@@ -242,5 +246,28 @@ impl ItemError {
     /// Decodes like [`Envelope::into_error`].
     pub fn into_error(self, op: &'static str) -> EngineError {
         self.envelope.into_error(self.status, op)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refusal(status: u16, code: &str) -> EngineError {
+        let item = serde_json::json!({
+            "status": status, "error": code, "code": code, "message": "why", "facts": {"contexts": [code]},
+        });
+        serde_json::from_value::<ItemError>(item).unwrap().into_error("op")
+    }
+
+    #[test]
+    fn a_refusal_of_access_arrives_with_its_code_and_is_not_retried() {
+        let within = |code: &str, root| EngineError::Contextual { source: Box::new(root), context: code.to_owned() };
+        for (status, code) in [(403, "scope_missing"), (403, "read_only"), (409, "id_taken")] {
+            assert_eq!(refusal(status, code), within(code, EngineError::invalid_input("why")));
+            assert!(!refusal(status, code).is_retryable());
+        }
+        let unauthorized = EngineError::validation(ValidationKind::Unauthorized, "why");
+        assert_eq!(refusal(401, "token_expired"), within("token_expired", unauthorized));
     }
 }

@@ -10,6 +10,7 @@
 //!   `{"outcome": …}` and lists as `{"items": […], "next": …}`.
 //! * A new field of a request is left out while unset, because an older server refuses unknown fields.
 
+mod access;
 mod assignment;
 mod base64;
 mod batch;
@@ -33,6 +34,7 @@ mod trace;
 mod values;
 mod work;
 
+pub use self::access::*;
 pub use self::assignment::*;
 pub use self::base64::*;
 pub use self::batch::*;

@@ -144,7 +144,10 @@ pub fn document(endpoints: &[Endpoint]) -> Result<Value, String> {
         "components": {
             "schemas": schemas,
             "responses": {"Refusal": refusal},
-            "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
+            "securitySchemes": {
+                "token": {"type": "http", "scheme": "bearer"},
+                "read_token": {"type": "apiKey", "in": "query", "name": "token"},
+            },
         },
     }))
 }
@@ -236,6 +239,19 @@ mod tests {
         }
         let endpoint = Endpoint::new("a", "b", "POST", "/b").typed::<Named, PingAnswer>();
         assert_eq!(document(&[endpoint]).unwrap_err(), "two types have the name Named");
+    }
+
+    #[test]
+    fn a_route_names_its_scopes() {
+        let described = |name| {
+            let row = leasehold_operations::named(name);
+            let operation = operation(&Endpoint::of(row), &mut Vec::new());
+            (operation["x-scopes"].clone(), operation["description"].as_str().unwrap().to_owned())
+        };
+        assert_eq!(described("ping"), (json!(["any"]), "Any key may call it.".to_owned()));
+        assert_eq!(described("cancel").0, json!(["submit", "work"]));
+        assert_eq!(described("poll_tasks").1, "Needs the scope `work`, and also `payloads`.");
+        assert!(described("hold_execution").1.ends_with("is refused. Needs the scope `operate`."));
     }
 
     #[test]

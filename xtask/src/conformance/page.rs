@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use leasehold_operations::{Class, Operation, Tier};
+use leasehold_operations::{Class, Operation, Subject, Tier};
 
 use super::codes;
 use crate::failure::{During, Failure, Outcome};
@@ -23,9 +23,13 @@ follow by subject. The engine takes the [manual steps](#manual-steps) by itself.
 The error codes are those that the operation's conformance cases reach. An overloaded engine or a failing store adds
 others.
 
+A [key](access.md) needs the scope of the operation. With `or`, the arguments decide which one; `any` is every key.
+
 | attribute | meaning |
 | --- | --- |
-| reads | It changes no record. |
+| reads | It changes no record. A read-only server serves only these. |
+| redacts | Without the scope `payloads`, its answer lacks the users' values. |
+| unconfined | A key that is confined to a namespace is refused. |
 | repeatable | A caller may send the same arguments again after an unknown outcome. |
 | grows | It adds executions, parts of a flow, frames, workers, budgets or quota policies. A full store refuses it. |
 | flow | It may change the header, the graph or a join of a flow. |
@@ -45,8 +49,8 @@ const TIERS: [(Tier, &str); 3] = [
     ),
 ];
 
-const COLUMNS: &str =
-    "\n| operation | purpose | route | CLI | attributes | error codes |\n| --- | --- | --- | --- | --- | --- |\n";
+const COLUMNS: &str = "\n| operation | purpose | route | CLI | scope | attributes | error codes |\n\
+    | --- | --- | --- | --- | --- | --- | --- |\n";
 
 /// Writes the page.
 pub fn write(workspace: &Workspace, args: &[String]) -> Outcome {
@@ -75,6 +79,7 @@ fn render(root: &Path) -> Outcome<String> {
                     row.summary.to_owned(),
                     format!("`{} {}`", row.method, row.path),
                     row.cli.map(quoted).unwrap_or_default(),
+                    row.scopes_in_words(),
                     attributes(row),
                     codes[row.name].iter().map(|code| quoted(code)).collect::<Vec<_>>().join(" "),
                 ];
@@ -88,6 +93,8 @@ fn render(root: &Path) -> Outcome<String> {
 fn attributes(row: &Operation) -> String {
     let all = [
         (row.reads, "reads"),
+        (row.redacts, "redacts"),
+        (row.subject == Subject::Server, "unconfined"),
         (row.repeatable, "repeatable"),
         (row.grows, "grows"),
         (row.touches_flow, "flow"),

@@ -7,6 +7,7 @@ macro_rules! call {
     };
 }
 
+mod access;
 mod batch;
 mod derived;
 mod executions;
@@ -58,6 +59,9 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// | a route that the server lacks | `unavailable` |
 ///
 /// A proxy's own 5xx counts as no answer.
+///
+/// A call that the key may not make is `invalid_input` inside [`EngineError::Contextual`]. The context is the server's
+/// code, such as `scope_missing` or `id_taken`.
 #[derive(Clone, Debug)]
 pub struct HttpEngine {
     servers: Arc<Servers>,

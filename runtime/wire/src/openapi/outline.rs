@@ -1,24 +1,26 @@
 //! Arranges the document for people: a sentence for each route, and the everyday routes first.
 
 use super::Endpoint;
-use leasehold_operations::{Operation, Tier};
+use leasehold_operations::{OF_READ_TOKEN, Operation, Scope, Tier, scopes_of_route};
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
 const EVERYDAY: &str = "everyday";
 const MANUAL: &str = "manual_steps";
 
-/// The routes without a row in the table of operations, as name and summary.
-const OTHERS: [(&str, &str); 9] = [
-    ("batch", "Complete, fail, renew and poll in one request."),
-    ("claim_or_poll", "Poll for tasks with `credits`, or ask for a grant with `grant_ttl_ms`."),
-    ("read_waitpoint_token_of_execution", "Show the token of an execution's waitpoint."),
-    ("backup", "Return a copy of a SQLite store."),
-    ("openapi", "Return this document."),
-    ("health", "Check that the node and its store work."),
-    ("liveness", "Check that the process needs no restart."),
-    ("readiness", "Check that the node takes requests."),
-    ("metrics", "Return the metrics for Prometheus."),
+/// The routes without a row in the table of operations, as name, scope and summary. A probe needs no key.
+const OTHERS: [(&str, Option<Scope>, &str); 11] = [
+    ("batch", Some(Scope::Work), "Complete, fail, renew and poll in one request."),
+    ("claim_or_poll", Some(Scope::Work), "Poll for tasks with `credits`, or ask for a grant with `grant_ttl_ms`."),
+    ("read_waitpoint_token_of_execution", Some(Scope::Operate), "Show the token of an execution's waitpoint."),
+    ("whoami", Some(Scope::Any), "Show the caller's name, scopes and namespace."),
+    ("issue_read_token", Some(Scope::Payloads), "Issue a token with which a browser follows one execution."),
+    ("backup", Some(Scope::Admin), "Return a copy of a SQLite store."),
+    ("openapi", Some(Scope::Any), "Return this document."),
+    ("health", None, "Check that the node and its store work."),
+    ("liveness", None, "Check that the process needs no restart."),
+    ("readiness", None, "Check that the node takes requests."),
+    ("metrics", Some(Scope::Read), "Return the metrics for Prometheus."),
 ];
 
 impl Endpoint {
@@ -28,21 +30,51 @@ impl Endpoint {
         rows.min_by_key(|row| row.tier)
     }
 
+    fn other(&self) -> Option<(Option<Scope>, &'static str)> {
+        OTHERS.iter().find(|(name, ..)| *name == self.name).map(|&(_, scope, summary)| (scope, summary))
+    }
+
+    /// Returns the scopes of which a request needs one.
+    pub fn scopes(&self) -> Vec<Scope> {
+        self.other().map_or_else(|| scopes_of_route(self.method, self.path), |(scope, _)| Vec::from_iter(scope))
+    }
+
+    /// Returns the sentences that name the scopes.
+    fn needs(&self) -> Option<String> {
+        let scopes = self.scopes();
+        if *scopes.first()? == Scope::Any {
+            return Some("Any key may call it.".to_owned());
+        }
+        let names: Vec<_> = scopes.iter().map(|scope| format!("`{scope}`")).collect();
+        let rest = match self.row() {
+            _ if names.len() > 1 => ", depending on the request.".to_owned(),
+            Some(Operation { and_scope: Some(other), .. }) => format!(", and also `{other}`."),
+            Some(Operation { redacts: true, .. }) => ". Without `payloads` the users' values are left out.".to_owned(),
+            _ => ".".to_owned(),
+        };
+        Some(format!("Needs the scope {}{rest}", names.join(" or ")))
+    }
+
     fn tier(&self) -> Tier {
         self.row().map_or(Tier::Advanced, |row| row.tier)
     }
 }
 
-/// Adds the summary, the description and the tags.
+/// Adds the summary, the description, the scopes and the tags.
 ///
 /// Generators take the first tag for the module, so an everyday route keeps its concern there.
 pub(super) fn describe(endpoint: &Endpoint, operation: &mut Value) {
-    let other = || OTHERS.iter().find(|(name, _)| *name == endpoint.name).map(|(_, summary)| *summary);
+    let other = || endpoint.other().map(|(_, summary)| summary);
     if let Some(summary) = endpoint.row().map(|row| row.summary).or_else(other) {
         operation["summary"] = summary.into();
     }
-    if let Some(details) = endpoint.row().map(|row| row.details.trim()).filter(|details| !details.is_empty()) {
-        operation["description"] = details.replace('\n', "").into();
+    if let Some(needs) = endpoint.needs() {
+        let details = endpoint.row().map(|row| row.details.replace('\n', "")).unwrap_or_default();
+        operation["description"] = format!("{details} {needs}").trim().into();
+        operation["x-scopes"] = endpoint.scopes().into_iter().map(Scope::name).collect();
+    }
+    if OF_READ_TOKEN.contains(&endpoint.name) {
+        operation["security"] = json!([{"token": []}, {"read_token": []}, {}]);
     }
     operation["tags"] = match endpoint.tier() {
         Tier::Everyday => json!([endpoint.concern, EVERYDAY]),

@@ -1,0 +1,24 @@
+//! The calls about the caller itself, which are no operations of an engine.
+
+use super::HttpEngine;
+use crate::call::Call;
+use hyper::Method;
+use leasehold_contract::EngineResult;
+use leasehold_core::ids::ExecutionId;
+use leasehold_wire::{READ_TOKEN_PATH, ReadTokenAnswer, ReadTokenRequest, WHOAMI_PATH, WhoamiAnswer, millis};
+use std::time::Duration;
+
+impl HttpEngine {
+    /// Returns the name, the scopes and the namespace that the server gives this client's token.
+    pub async fn whoami(&self) -> EngineResult<WhoamiAnswer> {
+        self.call(Call::route("whoami", Method::GET, WHOAMI_PATH, &[]).reading()).await
+    }
+
+    /// Returns a token with which a browser follows one execution. It lasts 15 minutes by default, and a day at most.
+    ///
+    /// It needs the scope `payloads`.
+    pub async fn read_token(&self, id: ExecutionId, ttl: Option<Duration>) -> EngineResult<ReadTokenAnswer> {
+        let call = Call::route("issue_read_token", Method::POST, READ_TOKEN_PATH, &[&id]).reading();
+        self.call(call.json(&ReadTokenRequest::new(ttl.map(millis)))).await
+    }
+}
