@@ -25,6 +25,7 @@ mod callers;
 mod card;
 pub(crate) mod demand;
 mod departures;
+pub(crate) mod describe;
 mod directory;
 mod duty;
 mod forward;

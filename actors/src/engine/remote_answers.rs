@@ -2,8 +2,8 @@
 
 use super::EngineHandle;
 use super::remote_calls::{
-    FOLLOW_EXECUTION, READ_LANE_DEMAND, READ_LIMITED, READ_STATS, REPORT_ENDS, REREAD_RULES, SET_RETENTION,
-    TAIL_STREAM, TRIM_RETENTION,
+    FOLLOW_EXECUTION, LIST_ERRORS, NEWEST_FLOWS, READ_LANE_DEMAND, READ_LIMITED, READ_STATS, READ_THROUGHPUT,
+    REPORT_ENDS, REREAD_RULES, SET_RETENTION, TAIL_STREAM, TRIM_RETENTION,
 };
 use crate::cluster::protocol::{Call, OpenFeed, arguments_from_json, to_json};
 use crate::services::{retention, stats, streams};
@@ -20,6 +20,9 @@ fn unknown(name: &str) -> EngineError {
 pub(crate) async fn answer(engine: EngineHandle, Call { name, arguments }: Call) -> EngineResult<Bytes> {
     match name.as_str() {
         READ_STATS => to_json(&stats::stats_here(&engine, &arguments_from_json(&arguments)?).await),
+        READ_THROUGHPUT => to_json(&stats::throughput_here(&engine, &arguments_from_json(&arguments)?)),
+        LIST_ERRORS => to_json(&stats::errors_here(&engine, &arguments_from_json(&arguments)?)),
+        NEWEST_FLOWS => to_json(&engine.newest_flows_here(&arguments_from_json(&arguments)?).await?),
         READ_LANE_DEMAND => to_json(&stats::demand_here(&engine, &arguments_from_json(&arguments)?).await),
         READ_LIMITED => to_json(&stats::blocked::limited_here(&engine, &arguments_from_json(&arguments)?)),
         SET_RETENTION => to_json(&retention::set_here(&engine, arguments_from_json(&arguments)?).await?),

@@ -11,6 +11,9 @@ use serde::de::DeserializeOwned;
 
 /// The names of the calls. Those of public operations run on the receiver alone.
 pub(crate) const READ_STATS: &str = "read_stats";
+pub(crate) const READ_THROUGHPUT: &str = "read_throughput";
+pub(crate) const LIST_ERRORS: &str = "list_errors";
+pub(crate) const NEWEST_FLOWS: &str = "newest_flows";
 pub(crate) const READ_LANE_DEMAND: &str = "read_lane_demand";
 pub(crate) const READ_LIMITED: &str = "read_limited";
 pub(crate) const SET_RETENTION: &str = "set_retention";

@@ -9,7 +9,7 @@ use leasehold_contract::{
 };
 use leasehold_core::command::flow::{AdvanceFlow, ReplayFlowOutcome};
 use leasehold_core::error::EngineError;
-use leasehold_core::ids::{ExecutionId, FlowId};
+use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
 use leasehold_core::policy::ExecutionPolicy;
 use leasehold_core::record::{BlobKey, BlobKind};
 use leasehold_core::state::PublicState;
@@ -84,7 +84,16 @@ impl Operator for EngineHandle {
 
     #[instrument(level = "debug", skip_all)]
     async fn list_recent_flows(&self, cursor: Option<FlowId>, limit: usize) -> EngineResult<RecentFlowPage> {
-        self.recent_flows(cursor, limit).await
+        self.recent_flows(None, cursor, limit).await
+    }
+
+    async fn list_recent_flows_of(
+        &self,
+        namespace: &Namespace,
+        cursor: Option<FlowId>,
+        limit: usize,
+    ) -> EngineResult<RecentFlowPage> {
+        self.recent_flows(Some(namespace), cursor, limit).await
     }
 
     #[instrument(level = "debug", skip_all, fields(%flow_id))]

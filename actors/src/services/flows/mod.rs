@@ -27,6 +27,7 @@ use leasehold_core::error::{EngineError, Entity};
 use leasehold_core::flow::Resolution;
 use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, Namespace};
 use leasehold_core::partition::Partition;
+use leasehold_core::record::flow::{Flow, FlowKey};
 use tracing::{Instrument, instrument};
 
 #[async_trait]
@@ -163,6 +164,11 @@ impl Flows for EngineHandle {
     #[instrument(level = "debug", skip_all, fields(%flow_id))]
     async fn get_flow_tag(&self, flow_id: FlowId, key: &str) -> EngineResult<Option<String>> {
         self.flow_tag(flow_id, key).await
+    }
+
+    async fn get_flow_namespace(&self, flow_id: FlowId) -> EngineResult<Option<Namespace>> {
+        let flow = self.read_flow::<Flow>("get_flow_namespace", FlowKey::Flow(flow_id)).await?;
+        Ok(flow.map(|flow| flow.namespace.clone()))
     }
 }
 

@@ -1,33 +1,75 @@
 //! Implements `list_recent_flows`, which lists the flows of all partitions, newest first.
 //!
-//! Stores order flows by id, so this reads every header and keeps only one page.
+//! Each owner knows the newest flows of its partitions. A partition is scanned once after a takeover, for a page
+//! that reaches beyond what its owner keeps, and while no owner answers for it.
 
 use super::reads::header;
-use crate::engine::EngineHandle;
 use crate::engine::records::unless_removed;
+use crate::engine::{EngineHandle, remote_calls};
+use crate::services::stats::meters::lock;
+use crate::services::stats::meters::newest::{FlowPlace, KEPT_MAX, NewestFlows};
+use futures::future::join;
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, RecentFlow, RecentFlowPage};
 use leasehold_core::error::EngineError;
-use leasehold_core::ids::FlowId;
+use leasehold_core::ids::{FlowId, Namespace};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{Flow, FlowKey, FlowSummary};
 use leasehold_core::record::{KeptKind, Record};
-use std::collections::BTreeMap;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 const OP: &str = "list_recent_flows";
 
+/// The question to each node.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Wanted {
+    only: Option<Namespace>,
+    before: Option<FlowPlace>,
+    count: usize,
+}
+
+/// The newest wanted flows of some partitions.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Newest {
+    partitions: BTreeSet<u16>,
+    places: BTreeSet<FlowPlace>,
+}
+
+impl Newest {
+    fn offer(&mut self, wanted: &Wanted, place: FlowPlace, namespace: &Namespace) {
+        if wanted.before.is_none_or(|end| place < end) && wanted.only.as_ref().is_none_or(|only| only == namespace) {
+            self.places.insert(place);
+            if self.places.len() > wanted.count {
+                self.places.pop_first();
+            }
+        }
+    }
+}
+
 impl EngineHandle {
-    pub(crate) async fn recent_flows(&self, cursor: Option<FlowId>, limit: usize) -> EngineResult<RecentFlowPage> {
+    pub(crate) async fn recent_flows(
+        &self,
+        only: Option<&Namespace>,
+        cursor: Option<FlowId>,
+        limit: usize,
+    ) -> EngineResult<RecentFlowPage> {
         let limit = limit.min(PAGE_MAX);
-        let newest = self.newest_headers(cursor, limit + 1).await?;
-        let mut flows = Vec::new();
-        for flow in newest.iter().take(limit) {
-            let Some(summary) = self.read_flow::<FlowSummary>(OP, FlowKey::Summary(flow.flow_id)).await? else {
-                continue;
-            };
-            let Some(public_flow_state) = unless_removed(self.flow_state(OP, flow, &summary).await)? else { continue };
+        let mut wanted = Wanted { only: only.cloned(), before: None, count: limit + 1 };
+        let is_own = |flow: &Arc<Flow>| only.is_none_or(|namespace| *namespace == flow.namespace);
+        if let Some(id) = cursor {
+            let flow = self.read_flow::<Flow>(OP, FlowKey::Flow(id)).await?.filter(is_own);
+            let flow = flow.ok_or_else(|| EngineError::invalid_input(format!("cursor: there is no flow {id}")))?;
+            wanted.before = Some((flow.created_at, id));
+        }
+        let (newest, mut flows) = (self.newest_flows(&wanted).await?, Vec::new());
+        for &(_, flow_id) in newest.iter().rev().take(limit) {
+            let Some(flow) = self.read_flow::<Flow>(OP, FlowKey::Flow(flow_id)).await?.filter(is_own) else { continue };
+            let Some(summary) = self.read_flow::<FlowSummary>(OP, FlowKey::Summary(flow_id)).await? else { continue };
+            let Some(public_flow_state) = unless_removed(self.flow_state(OP, &flow, &summary).await)? else { continue };
             flows.push(RecentFlow {
-                flow_id: flow.flow_id,
+                flow_id,
                 flow_kind: flow.flow_kind.clone(),
                 namespace: flow.namespace.clone(),
                 public_flow_state,
@@ -39,36 +81,66 @@ impl EngineHandle {
         Ok(RecentFlowPage { flows, next_cursor })
     }
 
-    /// Returns the newest `count` flows that are older than the cursor.
-    async fn newest_headers(&self, cursor: Option<FlowId>, count: usize) -> EngineResult<Vec<Arc<Flow>>> {
-        let mut before = None;
-        if let Some(id) = cursor {
-            let flow = self.read_flow::<Flow>(OP, FlowKey::Flow(id)).await?;
-            let flow = flow.ok_or_else(|| EngineError::invalid_input(format!("cursor: there is no flow {id}")))?;
-            before = Some((flow.created_at, id));
+    /// Returns the wanted flows, and maybe older ones.
+    async fn newest_flows(&self, wanted: &Wanted) -> EngineResult<BTreeSet<FlowPlace>> {
+        let others = remote_calls::call_all::<Newest>(self, remote_calls::NEWEST_FLOWS, wanted);
+        let (own, others) = join(self.newest_flows_here(wanted), others).await;
+        let mut newest = own?;
+        for other in others {
+            newest.partitions.extend(other.partitions);
+            newest.places.extend(other.places);
         }
-        let mut newest = BTreeMap::new();
         for partition in self.env.options.partitions.flows() {
-            let mut after = None;
-            loop {
-                let page = self.env.backend.scan_kept(partition, KeptKind::Flow.into(), after.as_ref(), PAGE_MAX).await;
-                let page = page.map_err(self.store_failed(OP))?;
-                after = page.last().map(Record::key).filter(|_| page.len() == PAGE_MAX);
-                for record in page {
-                    let flow = header(record)?;
-                    let place = (flow.created_at, flow.flow_id);
-                    if before.is_none_or(|before| place < before) {
-                        newest.insert(place, flow);
-                    }
-                    if newest.len() > count {
-                        newest.pop_first();
-                    }
-                }
-                if after.is_none() {
-                    break;
-                }
+            if !newest.partitions.contains(&partition.index) {
+                self.scan_flows(partition, wanted, &mut newest).await?;
             }
         }
-        Ok(newest.into_values().rev().collect())
+        Ok(newest.places)
+    }
+
+    /// Returns the wanted flows of this node's partitions.
+    pub(crate) async fn newest_flows_here(&self, wanted: &Wanted) -> EngineResult<Newest> {
+        let (mut tallies, mut newest) = (self.env.meters.tallies(), Newest::default());
+        tallies.retain(|partition, _| partition.holds_executions());
+        // A copy, so that the places and their bound are of one moment.
+        let kept: Vec<_> = tallies.values().map(|tally| lock(tally).flows.clone()).collect();
+        for (place, namespace) in kept.iter().flat_map(NewestFlows::iter) {
+            newest.offer(wanted, *place, namespace);
+        }
+        for ((partition, tally), kept) in tallies.into_iter().zip(kept) {
+            newest.partitions.insert(partition.index);
+            if !kept.is_whole_after(newest.places.first().copied().filter(|_| newest.places.len() >= wanted.count)) {
+                let mark = lock(&tally).flows.mark();
+                let scanned = self.scan_flows(partition, wanted, &mut newest).await?;
+                lock(&tally).flows.learn(mark, scanned);
+            }
+        }
+        Ok(newest)
+    }
+
+    /// Offers every flow of a partition. Returns its newest ones, whether they are wanted or not.
+    async fn scan_flows(
+        &self,
+        partition: Partition,
+        wanted: &Wanted,
+        newest: &mut Newest,
+    ) -> EngineResult<BTreeMap<FlowPlace, Namespace>> {
+        let (mut after, mut scanned) = (None, BTreeMap::new());
+        loop {
+            let page = self.env.backend.scan_kept(partition, KeptKind::Flow.into(), after.as_ref(), PAGE_MAX).await;
+            let page = page.map_err(self.store_failed(OP))?;
+            after = page.last().map(Record::key).filter(|_| page.len() == PAGE_MAX);
+            for record in page {
+                let flow = header(record)?;
+                newest.offer(wanted, (flow.created_at, flow.flow_id), &flow.namespace);
+                scanned.insert((flow.created_at, flow.flow_id), flow.namespace.clone());
+                if scanned.len() > KEPT_MAX + 1 {
+                    scanned.pop_first();
+                }
+            }
+            if after.is_none() {
+                return Ok(scanned);
+            }
+        }
     }
 }

@@ -60,10 +60,20 @@ pub(crate) async fn list_approvals(engine: &EngineHandle, args: ListApprovals) -
     }
     page.next = first.keys().nth(limit - 1).filter(|_| first.len() > limit).map(Place::to_string);
     for (execution, suspension, signal_count) in first.into_values().take(limit) {
-        let signals = if signal_count == 0 { Vec::new() } else { signals(engine, &execution, &suspension).await? };
-        page.items.push(PendingApproval::new(&execution, &suspension, &signals));
+        page.items.push(pending(engine, &execution, &suspension, signal_count > 0).await?);
     }
     Ok(page)
+}
+
+/// Describes a suspension that waits for people.
+pub(super) async fn pending(
+    engine: &EngineHandle,
+    execution: &Execution,
+    open: &Suspension,
+    has_signals: bool,
+) -> EngineResult<PendingApproval> {
+    let signals = if has_signals { signals(engine, execution, open).await? } else { Vec::new() };
+    Ok(PendingApproval::new(execution, open, &signals))
 }
 
 /// Returns the keys of the execution and of its waits for each entry that waits for people.

@@ -4,12 +4,16 @@ mod approvals;
 mod executions;
 mod explain;
 mod find;
+mod history;
+mod lookups;
 pub(crate) mod state;
 
 pub(crate) use approvals::list_approvals;
 pub(crate) use executions::scan;
 pub(crate) use explain::explain_execution;
 pub(crate) use find::{find_executions, search_executions};
+pub(crate) use history::list_execution_events;
+pub(crate) use lookups::{find_execution, read_execution_policy};
 
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineError, EngineResult};

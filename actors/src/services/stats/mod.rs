@@ -2,8 +2,14 @@
 
 pub(crate) mod blocked;
 pub(crate) mod census;
+mod errors;
 pub(crate) mod meters;
 mod metrics;
+mod throughput;
+
+pub(crate) use crate::cluster::describe::describe_cluster;
+pub(crate) use errors::{errors_here, list_errors};
+pub(crate) use throughput::{read_throughput, throughput_here};
 
 use crate::engine::{EngineHandle, remote_calls};
 use futures::future::join;
@@ -12,7 +18,9 @@ use leasehold_contract::{
 };
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::PublicState;
-use meters::Depth;
+use leasehold_core::time::{Rfc3339, TimestampMs};
+use meters::{Depth, MINUTE_MS};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 const LIMIT_DEFAULT: u32 = 200;
@@ -20,6 +28,21 @@ const WAIT_MS_MAX: u64 = 20_000;
 
 /// An autoscaler waits this long for the census.
 const DEMAND_WAIT_MS: u64 = 1000;
+
+/// Refuses a number that is out of range.
+fn within(name: &str, value: u64, range: RangeInclusive<u64>) -> EngineResult<u64> {
+    if range.contains(&value) {
+        return Ok(value);
+    }
+    Err(EngineError::invalid_input(format!("{name}: {value} is not within {} to {}", range.start(), range.end())))
+}
+
+/// Returns the date from which this node's counts of changes are whole.
+fn known_since(engine: &EngineHandle) -> Rfc3339 {
+    let env = &engine.env;
+    let begin = env.meters.started.0.max(env.meters.totals().window_start);
+    Rfc3339(env.time.now().minus(env.clock.monotonic().saturating_sub(begin).as_millis() as u64))
+}
 
 async fn await_census(engine: &EngineHandle, wait_ms: u64) {
     if wait_ms > 0 {
@@ -32,10 +55,8 @@ async fn await_census(engine: &EngineHandle, wait_ms: u64) {
 }
 
 pub(crate) async fn read_stats(engine: &EngineHandle, args: ReadStats) -> EngineResult<EngineStats> {
-    let (limit, wait_ms) = (args.limit.unwrap_or(LIMIT_DEFAULT) as usize, args.wait_ms.unwrap_or(0));
-    if !(1..=1000).contains(&limit) {
-        return Err(EngineError::invalid_input(format!("limit: {limit} is not within 1 to 1000")));
-    }
+    let limit = within("limit", args.limit.unwrap_or(LIMIT_DEFAULT).into(), 1..=1000)? as usize;
+    let wait_ms = args.wait_ms.unwrap_or(0);
     if wait_ms > WAIT_MS_MAX {
         return Err(EngineError::invalid_input(format!("wait_ms: {wait_ms}, at most {WAIT_MS_MAX}")));
     }
@@ -93,10 +114,11 @@ pub(crate) async fn stats_here(engine: &EngineHandle, args: &ReadStats) -> Engin
     stats.exact = exact;
 
     let (now, monotonic) = (env.time.now(), env.clock.monotonic());
-    let minute = (monotonic.as_secs() / 60).saturating_sub(60);
+    let minute = meters.minute(monotonic).saturating_sub(60);
     let totals = meters.drained().clone();
-    let begin = meters.started.0.max(totals.window_start).max(Duration::from_secs(minute * 60));
-    stats.window_ms = monotonic.saturating_sub(begin).as_millis() as u64;
+    let begin = meters.started.0.max(totals.window_start);
+    let kept_ms = meters.steady(monotonic).since(TimestampMs(0).plus(minute * MINUTE_MS));
+    stats.window_ms = kept_ms.min(monotonic.saturating_sub(begin).as_millis() as u64);
     let mut hour = totals.since(minute);
     hour.retain(|lane, _| only.is_none() || *lane == only);
     let (mut all, mut all_hour) = (Depth::default(), Throughput::default());

@@ -2,7 +2,7 @@
 
 use crate::env::Env;
 use crate::services::stats::meters::table::Metric;
-use crate::services::stats::meters::{Note, SharedTally, Tally, lock};
+use crate::services::stats::meters::{Failure, Fate, Note, SharedTally, Tally, lock};
 use crate::write::messages::Submit;
 use leasehold_backend::Taken;
 use leasehold_core::command::schedules::ScheduleFired;
@@ -10,9 +10,10 @@ use leasehold_core::command::{Command, Reply, SignalOutcome};
 use leasehold_core::decision::Change;
 use leasehold_core::error::EngineError;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{CloseReason, Execution, Record, WaitRecord, Waits};
+use leasehold_core::record::flow::{Flow, FlowRecord};
+use leasehold_core::record::{CloseReason, Execution, Named, Record, WaitRecord, Waits};
 use leasehold_core::state::{Park, StateVector};
-use leasehold_core::steps::StoredStep;
+use leasehold_core::steps::{EntryKind, StepEntry, StoredStep};
 use leasehold_core::time::TimestampMs;
 use leasehold_operations::Class;
 use std::sync::Arc;
@@ -28,6 +29,8 @@ enum Entry {
     Answer { operation: &'static str, deadline: Duration },
     Note(Note),
     Fired(Box<ScheduleFired>),
+    Flow { header: Arc<Flow>, exists: bool },
+    FailedTry(Arc<Execution>, Box<StepEntry>),
 }
 
 pub(super) struct Ledger {
@@ -44,7 +47,8 @@ impl Ledger {
         Self { env: env.clone(), partition: taken.partition, tally, staged: Vec::new() }
     }
 
-    pub fn stage(&mut self, change: &Change, commit: u64, at: TimestampMs) {
+    /// Holds one of `all` changes of a decision.
+    pub fn stage(&mut self, change: &Change, all: &[Change], commit: u64, at: TimestampMs) {
         let [old, new] = [&change.old, &change.new].map(|record| record.as_ref()?.as_execution().cloned());
         if old.is_some() || new.is_some() {
             self.staged.push((commit, Entry::Change { old, new, at }));
@@ -53,8 +57,13 @@ impl Ledger {
             && let Some(reason) = timed_out(old, new)
         {
             self.staged.push((commit, Entry::Note((Metric::SuspensionTimeouts, reason))));
+        } else if let (Some(Record::Flow(FlowRecord::Flow(header))), None)
+        | (None, Some(Record::Flow(FlowRecord::Flow(header)))) = (&change.old, &change.new)
+        {
+            self.staged.push((commit, Entry::Flow { header: header.clone(), exists: change.new.is_some() }));
         } else if let Some(step) = change.new.as_ref().and_then(Record::named::<StoredStep>) {
             self.staged.push((commit, Entry::Note((Metric::Steps, step.kind().as_str()))));
+            self.staged.extend(failed_try(&step, all).map(|entry| (commit, entry)));
         }
     }
 
@@ -106,9 +115,9 @@ impl Drop for Ledger {
     }
 }
 
-fn count(env: &Env, Tally { stock, traffic }: &mut Tally, entries: impl Iterator<Item = Entry>) {
+fn count(env: &Env, Tally { stock, traffic, flows }: &mut Tally, entries: impl Iterator<Item = Entry>) {
     let now = env.clock.monotonic();
-    let minute = now.as_secs() / 60;
+    let minute = env.meters.minute(now);
     let labelled = env.meters.namespaces.get().map_or(&[][..], Vec::as_slice);
     for entry in entries {
         if traffic.minute != minute || traffic.is_large() {
@@ -118,17 +127,38 @@ fn count(env: &Env, Tally { stock, traffic }: &mut Tally, entries: impl Iterator
         match entry {
             Entry::Change { old, new, at } => {
                 stock.change(old.as_ref(), new.as_ref());
-                if let Some(new) = new {
-                    traffic.change(old.as_deref(), &new, at, labelled);
+                if let Some(failure) = new.as_ref().and_then(|new| traffic.change(old.as_deref(), new, at, labelled)) {
+                    env.meters.failures.count(&failure, at);
                 }
+            }
+            Entry::FailedTry(execution, step) => {
+                let (category, reason) = (step.category.as_deref(), step.reason.as_deref().unwrap_or_default());
+                env.meters
+                    .failures
+                    .count(&Failure { execution: &execution, fate: Fate::Try, category, reason }, step.at);
             }
             Entry::Answer { operation, deadline } => {
                 traffic.answered(operation, now.saturating_sub(deadline.saturating_sub(env.options.command_deadline)));
             }
+            Entry::Flow { header, exists: true } => {
+                flows.insert((header.created_at, header.flow_id), header.namespace.clone())
+            }
+            Entry::Flow { header, exists: false } => flows.remove((header.created_at, header.flow_id)),
             Entry::Fired(fired) => traffic.fired(&fired),
             Entry::Note(note) => *traffic.notes.entry(note).or_default() += 1,
         }
     }
+}
+
+/// Returns the entry of a step's `error`. The write that appends it also changes its execution.
+fn failed_try(step: &StoredStep, all: &[Change]) -> Option<Entry> {
+    if step.kind() != EntryKind::Error {
+        return None;
+    }
+    let (key, mut executions) = (step.key(), all.iter().filter_map(|change| change.new.as_ref()?.as_execution()));
+    let execution = executions.find(|execution| StoredStep::key_of(execution.id, step.seq()) == key)?;
+    // An error has no value, and so no further parts.
+    Some(Entry::FailedTry(execution.clone(), Box::new(step.shown(&[]).ok()?)))
 }
 
 /// Returns the blocking reason of a suspension that this change closes or escalates at its deadline.

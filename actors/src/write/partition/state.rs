@@ -253,7 +253,7 @@ impl State {
             let new = change.new.as_ref().and_then(Record::as_execution);
             self.follow(old, new, staged.commit);
             self.flows.follow(change, time);
-            self.ledger.stage(change, staged.commit, time);
+            self.ledger.stage(change, &derived.changes, staged.commit, time);
             self.follow_lanes(change);
             self.unreported.follow(change, staged.commit);
             if let Some(notice) = crate::services::streams::state::Notice::of(change) {

@@ -2,21 +2,26 @@
 //!
 //! # Model
 //!
-//! Each partition has a [`Tally`], which its actor updates once per durable commit. A tally has two parts:
+//! Each partition has a [`Tally`], which its actor updates once per durable commit. A tally has three parts:
 //!
 //! * The *stock* counts stored executions. A reader sums the stocks of all partitions.
 //! * The *traffic* counts changes. It moves to the node's [`Totals`] for a reader, each minute and when it is large.
+//! * The places of the newest flows, for their list.
 //!
-//! A tally is locked before the totals, never after.
+//! Failures go straight to the node's groups, and only they are masked.
+//! A tally is locked before the totals and the groups, never after.
 //!
 //! # Failures
 //!
 //! Nothing is stored. A failed commit was never counted, so it needs no repair. A new actor starts with an unknown
 //! stock, and a *census* reads its partition once a reader wants the counts.
 
+pub(super) mod failures;
 mod histogram;
+pub(super) mod mask;
 #[cfg(test)]
 mod monitoring;
+pub(crate) mod newest;
 mod sheet;
 mod spans;
 mod stock;
@@ -24,6 +29,7 @@ pub(crate) mod table;
 mod totals;
 mod traffic;
 
+pub(crate) use failures::{Failure, Fate};
 pub(crate) use histogram::{CALL, Histogram};
 pub(crate) use sheet::Sheet;
 pub(crate) use stock::{Depth, Stock, is_leased, is_queued};
@@ -39,10 +45,13 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 
+pub(crate) const MINUTE_MS: u64 = 60_000;
+
 /// The counts of one partition.
 pub(crate) struct Tally {
     pub stock: Stock,
     pub traffic: Traffic,
+    pub flows: newest::NewestFlows,
 }
 
 /// A tally that its actor writes and readers sum.
@@ -56,6 +65,7 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 pub(crate) struct Meters {
     tallies: Mutex<BTreeMap<Partition, SharedTally>>,
     totals: Mutex<Totals>,
+    pub failures: failures::Failures,
     /// The partitions that exact counts cover. `None` stands for those that have an actor.
     flow_partitions: Option<u16>,
     /// The start of the node, as monotonic time and as a date.
@@ -75,6 +85,7 @@ impl Meters {
         Self {
             tallies: Mutex::default(),
             totals: Mutex::default(),
+            failures: failures::Failures::default(),
             flow_partitions: Some(flow_partitions),
             started,
             namespaces: OnceLock::new(),
@@ -82,6 +93,16 @@ impl Meters {
             census: Notify::new(),
             progress: Notify::new(),
         }
+    }
+
+    /// Returns the date of a monotonic time, as if the clock had not stepped since the start.
+    pub const fn steady(&self, monotonic: Duration) -> TimestampMs {
+        self.started.1.plus(monotonic.saturating_sub(self.started.0).as_millis() as u64)
+    }
+
+    /// Returns the minute of the [steady](Self::steady) date. The minutes of all nodes begin together.
+    pub const fn minute(&self, monotonic: Duration) -> u64 {
+        self.steady(monotonic).since(TimestampMs(0)) / MINUTE_MS
     }
 
     /// Leaves the partitions of other nodes out of the counts.
@@ -97,7 +118,8 @@ impl Meters {
     /// Gives a new actor its tally. A `fresh` partition has never had an owner.
     pub fn open(&self, partition: Partition, fresh: bool) -> SharedTally {
         let stock = Stock::new(fresh || !partition.holds_executions());
-        let tally = Arc::new(Mutex::new(Tally { stock, traffic: Traffic::default() }));
+        let tally =
+            Arc::new(Mutex::new(Tally { stock, traffic: Traffic::default(), flows: newest::NewestFlows::new(fresh) }));
         lock(&self.tallies).insert(partition, tally.clone());
         self.totals().takeovers += u64::from(!fresh);
         if self.wanted.load(Ordering::Acquire) {

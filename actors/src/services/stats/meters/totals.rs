@@ -154,7 +154,12 @@ impl Totals {
         statuses.entry(status).or_default().observe(&CALL, took.as_micros() as u64);
     }
 
-    /// Sums the throughput from a minute of monotonic time on.
+    /// Returns the throughput of each minute that had any.
+    pub fn minutes(&self) -> BTreeMap<u64, Arc<ByLane>> {
+        self.minutes.clone()
+    }
+
+    /// Sums the throughput from a [minute](super::Meters::minute) on.
     pub fn since(&self, minute: u64) -> ByLane {
         let mut sums = ByLane::new();
         for (lane, throughput) in self.minutes.range(minute..).flat_map(|(_, lanes)| lanes.iter()) {

@@ -1,5 +1,6 @@
 //! Counts the durable changes and the answers of one partition.
 
+use super::failures::{Failure, Fate};
 use super::histogram::{CALL, Histogram, WORK, add};
 use super::stock::{is_leased, runnable_since};
 use super::table::Metric;
@@ -62,7 +63,7 @@ impl Series {
 /// The counts of a partition since it last passed them on.
 #[derive(Default)]
 pub(crate) struct Traffic {
-    /// The minute of monotonic time to which all series belong.
+    /// The [minute](super::Meters::minute) to which all series belong.
     pub minute: u64,
     pub notes: BTreeMap<Note, u64>,
     pub(super) series: Vec<(Key, Series)>,
@@ -96,7 +97,15 @@ impl Traffic {
     }
 
     /// Counts a change that was decided `at` a time. `labelled` lists the namespaces with series of their own.
-    pub fn change(&mut self, old: Option<&Execution>, new: &Execution, at: TimestampMs, labelled: &[Namespace]) {
+    ///
+    /// Returns the failure that it is, if any.
+    pub fn change<'a>(
+        &mut self,
+        old: Option<&Execution>,
+        new: &'a Execution,
+        at: TimestampMs,
+        labelled: &[Namespace],
+    ) -> Option<Failure<'a>> {
         let namespace = labelled.iter().find(|name| **name == new.spec.namespace);
         let same = |key: &Key| key.1 == new.spec.kind && key.0 == new.lane_id && key.2.as_ref() == namespace;
         let place = self.series.iter().position(|(key, _)| same(key)).unwrap_or_else(|| {
@@ -104,15 +113,16 @@ impl Traffic {
             self.series.len() - 1
         });
         let series = &mut self.series[place].1;
-        if new.vector().is_terminal() && old.is_none_or(|old| !old.vector().is_terminal()) {
+        let has_ended = new.vector().is_terminal() && old.is_none_or(|old| !old.vector().is_terminal());
+        if has_ended {
             series.ended[new.vector().terminal_outcome() as usize] += 1;
         }
         let Some(old) = old else {
             series.created += 1;
-            return;
+            return failure(new, has_ended, None);
         };
         if new.withdraws_attempt_of(old) {
-            return;
+            return failure(new, has_ended, None);
         }
         if let Some(since) = runnable_since(old).filter(|_| is_leased(new)) {
             series.wait.observe(&WORK, at.since(since));
@@ -130,7 +140,26 @@ impl Traffic {
             // A timer that was set in the past is not late.
             self.timer_lag.observe(&WORK, at.since(due.max(old.last_mutation_at)));
         }
+        failure(new, has_ended, ending)
     }
+}
+
+/// Returns the failure of a change. A lost lease is none: it has no reason, and uses no retry.
+fn failure(new: &Execution, has_ended: bool, ending: Option<Ending>) -> Option<Failure<'_>> {
+    let has_failed = matches!(ending, Some(Ending::Retry | Ending::Failed | Ending::Timeout | Ending::Panic));
+    let is_final =
+        has_ended && matches!(new.vector().terminal_outcome(), TerminalOutcome::Failed | TerminalOutcome::Expired);
+    if !has_failed && !is_final {
+        return None;
+    }
+    let attempt = new.attempt.as_ref().filter(|_| has_failed);
+    let reason = new.failure_reason.as_deref().or(attempt.and_then(|attempt| attempt.failure_reason.as_deref()));
+    Some(Failure {
+        execution: new,
+        fate: if is_final { Fate::Final } else { Fate::Retried },
+        category: attempt.and_then(|attempt| attempt.failure_category.as_deref()),
+        reason: reason.unwrap_or_default(),
+    })
 }
 
 /// Returns the result of the attempt that a change ends. A lost lease counts at its loss, and a cancel not at all.

@@ -1,0 +1,34 @@
+//! Reads the terms of one execution, and finds one by its idempotency key.
+
+use crate::engine::EngineHandle;
+use leasehold_contract::{
+    EngineError, EngineResult, ExecutionTerms, FindExecution, FoundExecution, ReadExecutionPolicy,
+};
+use leasehold_core::command::KIND_BYTES_MAX;
+use leasehold_core::ids::{ExecutionId, Namespace};
+use leasehold_core::record::{IdempotencyKey, Record, RecordKey};
+use uuid::Uuid;
+
+pub(crate) async fn read_execution_policy(
+    engine: &EngineHandle,
+    args: ReadExecutionPolicy,
+) -> EngineResult<ExecutionTerms> {
+    ExecutionTerms::of(&*engine.get("read_execution_policy", args.execution_id).await?)
+}
+
+pub(crate) async fn find_execution(engine: &EngineHandle, args: FindExecution) -> EngineResult<FoundExecution> {
+    const OP: &str = "find_execution";
+    let (namespace, key) = (args.namespace.unwrap_or_else(|| Namespace::new("default")), args.idempotency_key);
+    if !(1..=KIND_BYTES_MAX).contains(&key.len()) || key.contains('\0') {
+        let detail = format!("idempotency_key: give 1 to {KIND_BYTES_MAX} bytes without a NUL");
+        return Err(EngineError::invalid_input(detail));
+    }
+    let home = ExecutionId::keyed(&namespace, &key, Uuid::nil(), &engine.env.options.partitions).home();
+    let name = RecordKey::Idempotency(IdempotencyKey { namespace: namespace.clone(), key: key.into() });
+    let Some(Some(Record::Idempotency(known))) = engine.read(OP, home, &[name]).await?.pop() else {
+        return Err(EngineError::execution_not_found());
+    };
+    // After a removal the id may return in another namespace.
+    let execution = engine.find(OP, known.execution_id).await?.filter(|found| found.spec.namespace == namespace);
+    execution.map(|found| FoundExecution::from(&*found)).ok_or_else(EngineError::execution_not_found)
+}

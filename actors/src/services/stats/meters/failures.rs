@@ -1,0 +1,175 @@
+//! Counts the failures of the last day in groups of equal ones.
+//!
+//! A *cell* is a group in one lane. A new cell always gets room, because a new error matters most. It displaces the
+//! cell that has rested longest in the namespace with the most cells, so that no tenant pushes out another.
+
+use super::{lock, mask};
+use leasehold_contract::{ERROR_STEP_MS, ErrorGroup, ErrorPage, LaneErrors, ListErrors};
+use leasehold_core::command::fitted;
+use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
+use leasehold_core::partition::fnv1a64;
+use leasehold_core::record::Execution;
+use leasehold_core::steps::ChildRole;
+use leasehold_core::time::{Rfc3339, TimestampMs};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+const CELLS_MAX: usize = 200;
+
+/// The steps of a day, and the present one.
+const STEPS_MAX: usize = 289;
+
+const SAMPLE_BYTES_MAX: usize = 1024;
+
+/// The executions that a group names.
+pub(crate) const NAMED_MAX: usize = 5;
+
+/// What follows a failure.
+#[derive(Clone, Copy)]
+pub(crate) enum Fate {
+    /// The execution has ended.
+    Final,
+    /// Another attempt follows.
+    Retried,
+    /// Only a step has failed, and the attempt goes on.
+    Try,
+}
+
+/// One durable failure.
+pub(crate) struct Failure<'a> {
+    pub execution: &'a Execution,
+    pub fate: Fate,
+    pub category: Option<&'a str>,
+    pub reason: &'a str,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    namespace: Namespace,
+    kind: Arc<str>,
+    category: Option<String>,
+    pattern: String,
+    is_undo: bool,
+    lane_id: LaneId,
+}
+
+/// The failures of five minutes.
+struct Step {
+    /// By [`Fate`].
+    counts: [u64; 3],
+    first_at: TimestampMs,
+}
+
+#[derive(Default)]
+struct Cell {
+    steps: BTreeMap<u64, Step>,
+    last_at: TimestampMs,
+    sample: String,
+    named: Vec<ExecutionId>,
+}
+
+#[derive(Default)]
+struct Cells {
+    cells: BTreeMap<Key, Cell>,
+    /// The counts of displaced cells by step. `None` stands for the namespaces past [`CELLS_MAX`].
+    displaced: BTreeMap<Option<Namespace>, BTreeMap<u64, u64>>,
+}
+
+/// The failures of a node.
+#[derive(Default)]
+pub(crate) struct Failures(Mutex<Cells>);
+
+/// Returns the number of the step in which an instant lies.
+pub(crate) const fn step_of(at: TimestampMs) -> u64 {
+    at.since(TimestampMs(0)) / ERROR_STEP_MS
+}
+
+impl Failures {
+    pub fn count(&self, Failure { execution, fate, category, reason }: &Failure<'_>, at: TimestampMs) {
+        let key = Key {
+            namespace: execution.spec.namespace.clone(),
+            kind: execution.spec.kind.clone(),
+            category: category.filter(|name| !name.is_empty()).map(str::to_owned),
+            pattern: mask::pattern(reason),
+            is_undo: matches!(execution.parent(), Ok(Some(link)) if link.role == ChildRole::Undo),
+            lane_id: execution.lane_id.clone(),
+        };
+        let (sample, mut all) = (fitted(reason, SAMPLE_BYTES_MAX), lock(&self.0));
+        if all.cells.len() >= CELLS_MAX && !all.cells.contains_key(&key) {
+            all.displace(at);
+        }
+        let cell = all.cells.entry(key).or_default();
+        let step = cell.steps.entry(step_of(at)).or_insert(Step { counts: [0; 3], first_at: at });
+        step.counts[*fate as usize] += 1;
+        step.first_at = step.first_at.min(at);
+        if cell.steps.len() > STEPS_MAX {
+            cell.steps.pop_first();
+        }
+        (cell.last_at, cell.sample) = (cell.last_at.max(at), sample);
+        cell.named.retain(|id| *id != execution.id);
+        cell.named.truncate(NAMED_MAX - 1);
+        cell.named.insert(0, execution.id);
+    }
+
+    /// Adds one group for each matching cell that has a failure in the `steps` from the page's start on.
+    pub fn add_to(&self, page: &mut ErrorPage, args: &ListErrors, steps: usize) {
+        let (all, first) = (lock(&self.0), step_of(page.start_at.0));
+        let is_own = |namespace: Option<&Namespace>| args.namespace.is_none() || args.namespace.as_ref() == namespace;
+        let displaced = all.displaced.iter().filter(|(namespace, _)| is_own(namespace.as_ref()));
+        page.ungrouped += displaced.flat_map(|(_, steps)| steps.range(first..)).map(|(_, count)| count).sum::<u64>();
+        for (key, cell) in &all.cells {
+            if is_own(Some(&key.namespace))
+                && args.lane_id.as_ref().is_none_or(|lane| *lane == key.lane_id)
+                && args.kind.as_deref().is_none_or(|kind| *kind == *key.kind)
+                && (args.category.is_none() || args.category == key.category)
+            {
+                page.items.extend(group(key, cell, first, steps));
+            }
+        }
+    }
+}
+
+impl Cells {
+    fn displace(&mut self, now: TimestampMs) {
+        let mut sizes = BTreeMap::<_, usize>::new();
+        for key in self.cells.keys() {
+            *sizes.entry(&key.namespace).or_default() += 1;
+        }
+        let rank = |(key, cell): &(&Key, &Cell)| {
+            let is_over = step_of(cell.last_at) + STEPS_MAX as u64 <= step_of(now);
+            (is_over, sizes[&key.namespace], now.since(cell.last_at))
+        };
+        let Some(key) = self.cells.iter().max_by_key(rank).map(|(key, _)| key.clone()) else { return };
+        let cell = self.cells.remove(&key).unwrap_or_default();
+        let own = Some(key.namespace);
+        let has_room = self.displaced.len() < CELLS_MAX || self.displaced.contains_key(&own);
+        let sums = self.displaced.entry(own.filter(|_| has_room)).or_default();
+        for (number, step) in cell.steps {
+            *sums.entry(number).or_default() += step.counts.iter().sum::<u64>();
+        }
+        while sums.len() > STEPS_MAX {
+            sums.pop_first();
+        }
+    }
+}
+
+fn group(key: &Key, cell: &Cell, first: u64, steps: usize) -> Option<ErrorGroup> {
+    let (_, earliest) = cell.steps.range(first..).next()?;
+    let mut group = ErrorGroup::new(key.namespace.clone(), key.kind.to_string(), Rfc3339(earliest.first_at));
+    group.trend = vec![0; steps];
+    for (number, Step { counts: [failed, retried, tries], .. }) in cell.steps.range(first..) {
+        // After a step of the clock backwards, some lie ahead.
+        group.trend[((number - first) as usize).min(steps - 1)] += failed + retried + tries;
+        group.failed += failed;
+        group.retried += retried + tries;
+        group.step_tries += tries;
+    }
+    let Key { namespace, kind, category, pattern, is_undo, lane_id } = key.clone();
+    let name = [namespace.as_str(), &kind, category.as_deref().unwrap_or(""), &pattern, if is_undo { "u" } else { "" }];
+    group.id = format!("{:016x}", fnv1a64(name.join("\0").as_bytes()));
+    group.lanes = vec![LaneErrors::new(lane_id, group.failed, group.retried)];
+    (group.category, group.pattern, group.is_undo) = (category, pattern, is_undo);
+    (group.last_at, group.sample, group.execution_ids) =
+        (Rfc3339(cell.last_at), cell.sample.clone(), cell.named.clone());
+    Some(group)
+}

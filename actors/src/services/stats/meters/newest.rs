@@ -1,0 +1,91 @@
+//! Keeps the places of a partition's newest flows. Stores order flows by id, so only a full scan finds them there.
+
+use leasehold_core::ids::{FlowId, Namespace};
+use leasehold_core::time::TimestampMs;
+use std::collections::BTreeMap;
+
+/// The flows that are kept for each partition.
+pub(crate) const KEPT_MAX: usize = 128;
+
+/// The creation of a flow, and its id.
+pub(crate) type FlowPlace = (TimestampMs, FlowId);
+
+/// The state at the start of a scan.
+#[derive(Clone, Copy)]
+pub(crate) struct Mark {
+    floor: Option<FlowPlace>,
+    removals: u64,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct NewestFlows {
+    places: BTreeMap<FlowPlace, Namespace>,
+    /// The newest place that was dropped for lack of room.
+    floor: Option<FlowPlace>,
+    /// False while it lacks the flows of earlier owners.
+    is_known: bool,
+    removals: u64,
+}
+
+impl NewestFlows {
+    pub fn new(is_empty: bool) -> Self {
+        Self { is_known: is_empty, ..Self::default() }
+    }
+
+    pub fn insert(&mut self, place: FlowPlace, namespace: Namespace) {
+        if Some(place) > self.floor && self.places.insert(place, namespace).is_none() && self.places.len() > KEPT_MAX {
+            self.floor = self.places.pop_first().map(|(place, _)| place);
+        }
+    }
+
+    pub fn remove(&mut self, place: FlowPlace) {
+        self.places.remove(&place);
+        self.removals += 1;
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = (&FlowPlace, &Namespace)> {
+        self.places.iter()
+    }
+
+    /// Returns true if it has every flow after a place. `None` stands for the beginning.
+    pub fn is_whole_after(&self, place: Option<FlowPlace>) -> bool {
+        self.is_known && self.floor <= place
+    }
+
+    pub const fn mark(&self) -> Mark {
+        Mark { floor: self.floor, removals: self.removals }
+    }
+
+    /// Takes in the newest flows of a scan: more than [`KEPT_MAX`], or all. A removal since the `mark` voids them.
+    pub fn learn(&mut self, mark: Mark, scanned: BTreeMap<FlowPlace, Namespace>) {
+        if mark.removals == self.removals {
+            // A flow that was dropped during the scan may be newer than the scan.
+            self.floor.take_if(|floor| Some(*floor) == mark.floor);
+            scanned.into_iter().for_each(|(place, namespace)| self.insert(place, namespace));
+            self.is_known = true;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn flow(number: usize) -> (FlowPlace, Namespace) {
+        ((TimestampMs(number as i64), uuid::Uuid::nil().into()), Namespace::new("shop"))
+    }
+
+    #[test]
+    fn a_scan_does_not_undo_what_has_changed_since_its_start() {
+        let mut newest = NewestFlows::new(false);
+        let mark = newest.mark();
+        newest.remove(flow(0).0);
+        newest.learn(mark, [flow(0)].into());
+        assert!(newest.iter().next().is_none() && !newest.is_whole_after(None));
+
+        let mark = newest.mark();
+        (2..=KEPT_MAX + 2).map(flow).for_each(|(place, namespace)| newest.insert(place, namespace));
+        newest.learn(mark, [flow(1)].into());
+        assert_eq!([1, 2].map(|number| newest.is_whole_after(Some(flow(number).0))), [false, true]);
+    }
+}

@@ -1,0 +1,86 @@
+//! Implements `read_throughput`, which merges the minutes of all nodes.
+
+use super::meters::MINUTE_MS;
+use super::{known_since, within};
+use crate::engine::{EngineHandle, remote_calls};
+use leasehold_contract::{EngineResult, LaneSeries, ReadThroughput, Throughput, ThroughputSeries};
+use leasehold_core::ids::LaneId;
+use leasehold_core::time::{Rfc3339, TimestampMs};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+/// The question to each node. The asking node sets the minutes, so that all series line up.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Asked {
+    args: ReadThroughput,
+    start_at: Rfc3339,
+    minutes: usize,
+    /// One more than the page has, which shows that another follows.
+    lanes: usize,
+}
+
+pub(crate) async fn read_throughput(engine: &EngineHandle, args: ReadThroughput) -> EngineResult<ThroughputSeries> {
+    let minutes = within("minutes", args.minutes.unwrap_or(60).into(), 1..=60)?;
+    let limit = within("limit", args.limit.unwrap_or(50).into(), 0..=200)? as usize;
+    let first = (engine.env.time.now().since(TimestampMs(0)) / MINUTE_MS).saturating_sub(minutes - 1);
+    let start_at = Rfc3339(TimestampMs(0).plus(first * MINUTE_MS));
+    let asked = Asked { args, start_at, minutes: minutes as usize, lanes: limit + 1 };
+    let gathered = remote_calls::gather::<ThroughputSeries>(engine, remote_calls::READ_THROUGHPUT, &asked).await;
+    let mut sum = throughput_here(engine, &asked);
+    sum.missing_nodes = gathered.1;
+    for other in gathered.0 {
+        // A node that has started later had nothing to count before.
+        sum.known_since_at.0 = sum.known_since_at.0.min(other.known_since_at.0);
+        sum.is_partial |= other.is_partial;
+        add(&mut sum.total, &other.total);
+        for lane in other.items {
+            match sum.items.binary_search_by(|known| known.lane_id.cmp(&lane.lane_id)) {
+                Ok(at) => add(&mut sum.items[at].minutes, &lane.minutes),
+                Err(at) => sum.items.insert(at, lane),
+            }
+        }
+    }
+    let has_more = sum.items.len() > limit;
+    sum.items.truncate(limit);
+    sum.next = sum.items.last().filter(|_| has_more).map(|last| last.lane_id.clone());
+    Ok(sum)
+}
+
+fn add(sums: &mut [Throughput], minutes: &[Throughput]) {
+    sums.iter_mut().zip(minutes).for_each(|(sum, minute)| *sum += *minute);
+}
+
+/// Returns the minutes of this node.
+pub(crate) fn throughput_here(engine: &EngineHandle, asked: &Asked) -> ThroughputSeries {
+    let (Asked { args, start_at, minutes, lanes }, env) = (asked, &engine.env);
+    let prefix = args.namespace.as_ref().map(|namespace| format!("{namespace}:"));
+    let is_wanted = |lane: Option<&LaneId>| {
+        (args.lane_id.is_none() || args.lane_id.as_ref() == lane)
+            && prefix.as_ref().is_none_or(|prefix| lane.is_some_and(|lane| lane.as_str().starts_with(prefix)))
+    };
+    let kept = env.meters.drained().minutes();
+    // A step of the clock moves the minutes so far with it.
+    let step_ms = env.time.now().0 - env.meters.steady(env.clock.monotonic()).0;
+    let first = (start_at.0.0 - step_ms + MINUTE_MS as i64 / 2).div_euclid(MINUTE_MS as i64).max(0) as u64;
+    let place = |minute: u64| ((minute - first) as usize).min(minutes.saturating_sub(1));
+
+    let mut series = ThroughputSeries::new(*start_at, known_since(engine), (*minutes).max(1));
+    let mut listed = BTreeSet::new();
+    for (minute, by_lane) in kept.range(first..) {
+        series.is_partial |= by_lane.contains_key(&None);
+        for (lane, counts) in by_lane.iter().filter(|(lane, _)| is_wanted(lane.as_ref())) {
+            series.total[place(*minute)] += *counts;
+            if *lane > args.cursor && *counts != Throughput::default() && listed.insert(lane) && listed.len() > *lanes {
+                listed.pop_last();
+            }
+        }
+    }
+    for lane in listed {
+        let mut own = vec![Throughput::default(); series.total.len()];
+        for (minute, by_lane) in kept.range(first..) {
+            own[place(*minute)] += by_lane.get(lane).copied().unwrap_or_default();
+        }
+        series.items.extend(lane.clone().map(|lane| LaneSeries::new(lane, own)));
+    }
+    series
+}
