@@ -1,0 +1,375 @@
+//! Turns the credentials of a request into its caller, issues cookies and read tokens, and keeps the audit.
+
+use crate::caller::{Caller, CallerKind, Credential, beyond_token};
+use crate::denial::{Denial, Tallies, unauthorized};
+use crate::keys::{Keys, READ_MAX, TRUST, undecided};
+use crate::leases::KnownLeases;
+use crate::proxy::{Grant, Proxy};
+use crate::signed::{COOKIE, Claims, LOGIN_TTL, READ_TOKEN, READ_TOKEN_TTL, READ_TOKEN_TTL_MAX, Signed};
+use futures::future::BoxFuture;
+use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
+use leasehold_contract::{Engine, EngineError, EngineResult, Keystore};
+use leasehold_core::access::{ApiKey, ApiKeySecret, AuditCall, AuditId, SigningSecret};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::time::TimestampMs;
+use leasehold_operations::{Operation, Scope};
+use sha2::{Digest, Sha256};
+use std::fmt;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use subtle::ConstantTimeEq;
+use tokio::sync::{Mutex, OnceCell};
+
+/// The settings of an [`Access`]. By default anybody may do everything.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct AccessOptions {
+    /// The root key. Without one, no credentials are asked for and API keys are ignored.
+    pub token: Option<String>,
+    /// Refuses every change, also to the root key.
+    pub read_only: bool,
+    /// The proxy that names people.
+    pub proxy: Option<Proxy>,
+    /// The roles of the proxy's groups.
+    pub grants: Vec<Grant>,
+    /// The caller of every request while there is no token. By default it is [`Caller::anybody`].
+    pub everybody: Option<Caller>,
+    /// Measures how long a key is trusted. By default it is the machine's clock.
+    pub clock: Option<Arc<dyn Clock>>,
+    /// The store of keys. Without one there are no API keys and no audit, and signatures hold only in this process.
+    pub keystore: Option<Arc<dyn Keystore>>,
+    /// Writes no audit.
+    pub without_audit: bool,
+}
+
+pub(crate) struct State {
+    pub engine: Arc<dyn Engine>,
+    pub clock: Arc<dyn Clock>,
+    /// Draws ids that nobody can predict, so it is never a seeded source.
+    pub entropy: SystemEntropy,
+    pub leases: KnownLeases,
+    /// Locked from the count of a person's votes until the new one is stored.
+    pub voting: Mutex<()>,
+    token_digest: Option<[u8; 32]>,
+    root: Caller,
+    everybody: Caller,
+    is_read_only: bool,
+    proxy: Option<Proxy>,
+    grants: Vec<Grant>,
+    keys: Option<Arc<Keys>>,
+    audit: Option<Arc<dyn Keystore>>,
+    stored_secret: OnceCell<SigningSecret>,
+    own_secret: SigningSecret,
+    denials: Tallies,
+}
+
+/// The access to one engine. Clones share their state.
+///
+/// A method that finds a caller fails with a [`Denial`], or with a retryable `transport` error if the store is away.
+#[derive(Clone)]
+pub struct Access(pub(crate) Arc<State>);
+
+impl fmt::Debug for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Access").field("has_token", &self.has_token()).finish_non_exhaustive()
+    }
+}
+
+/// An entry of the audit that lacks its outcome.
+pub(crate) struct Begun(Arc<dyn Keystore>, Option<AuditId>, AuditCall);
+
+impl Begun {
+    pub async fn end(self, error: Option<&EngineError>) {
+        let outcome = error.map_or("ok", |error| Denial::of(error).map_or_else(|| error.code(), Denial::code));
+        self.0.end_audit(self.1, &self.2, outcome).await;
+    }
+}
+
+impl Access {
+    /// Returns the access to an engine.
+    pub fn new(engine: Arc<dyn Engine>, options: AccessOptions) -> Self {
+        let AccessOptions { token, read_only, proxy, grants, everybody, clock, keystore, without_audit } = options;
+        let clock = clock.unwrap_or_else(|| Arc::new(SystemClock::default()));
+        let entropy = SystemEntropy::default();
+        Self(Arc::new(State {
+            engine,
+            leases: KnownLeases::default(),
+            voting: Mutex::new(()),
+            token_digest: token.map(|token| Sha256::digest(token).into()),
+            root: Caller::root(),
+            everybody: everybody.unwrap_or_else(Caller::anybody),
+            is_read_only: read_only,
+            proxy,
+            grants,
+            keys: keystore.clone().map(|store| Keys::new(store, clock.clone())),
+            audit: keystore.filter(|_| !without_audit),
+            stored_secret: OnceCell::new(),
+            own_secret: SigningSecret::new(std::array::from_fn(|_| entropy.next_u64() as u8)),
+            denials: Tallies::default(),
+            clock,
+            entropy,
+        }))
+    }
+
+    /// Returns an access that lets anybody do everything.
+    pub fn open(engine: Arc<dyn Engine>) -> Self {
+        Self::new(engine, AccessOptions::default())
+    }
+
+    /// Returns an access that takes every request for one of this caller.
+    pub fn fixed(engine: Arc<dyn Engine>, caller: Caller) -> Self {
+        Self::new(engine, AccessOptions { everybody: Some(caller), ..AccessOptions::default() })
+    }
+
+    /// Returns true if callers need credentials.
+    pub fn has_token(&self) -> bool {
+        self.0.token_digest.is_some()
+    }
+
+    /// Returns the proxy that names people.
+    pub fn proxy(&self) -> Option<&Proxy> {
+        self.0.proxy.as_ref()
+    }
+
+    /// Returns the code of each denial with its count.
+    pub fn denials(&self) -> Vec<(&'static str, u64)> {
+        self.0.denials.counts()
+    }
+
+    /// Returns the caller who sends this bearer token: the root key, an API key or a read token.
+    pub async fn resolve(&self, bearer: Option<&[u8]>, peer: Option<IpAddr>) -> EngineResult<Caller> {
+        let text = bearer.and_then(|bearer| str::from_utf8(bearer).ok()).unwrap_or_default();
+        let found = if bearer.is_some_and(|bearer| self.is_root(bearer)) {
+            Ok(self.0.root.clone())
+        } else if text.starts_with(READ_TOKEN) {
+            Box::pin(self.holder(READ_TOKEN, text)).await
+        } else if self.has_token() {
+            self.key_holder(text).await
+        } else {
+            Ok(self.0.everybody.clone())
+        };
+        self.arrived(found, peer)
+    }
+
+    /// Returns the holder of a read token. Refuses keys, which do not belong in a URL.
+    pub async fn resolve_read_token(&self, token: &str, peer: Option<IpAddr>) -> EngineResult<Caller> {
+        self.arrived(self.holder(READ_TOKEN, token).await, peer)
+    }
+
+    /// Returns the holder of a cookie from [`login`](Self::login).
+    pub async fn resolve_cookie(&self, value: &str, peer: Option<IpAddr>) -> EngineResult<Caller> {
+        self.arrived(self.holder(COOKIE, value).await, peer)
+    }
+
+    /// Returns the person whom the proxy names; none if the socket's peer is not the proxy, or it names nobody.
+    ///
+    /// `users` and `groups` hold all values of the proxy's two headers.
+    pub fn resolve_proxy(
+        &self,
+        peer: Option<IpAddr>,
+        users: &[&[u8]],
+        groups: &[&[u8]],
+    ) -> EngineResult<Option<Caller>> {
+        let found = self.proxy().and_then(|proxy| proxy.person(&self.0.grants, peer, users, groups).transpose());
+        found.map(|found| self.arrived(found, peer)).transpose()
+    }
+
+    /// Checks the root key or an API key, and returns the value of a cookie that stands for it.
+    pub async fn login(&self, key: &str, peer: Option<IpAddr>) -> EngineResult<Signed> {
+        // A pasted key may bring space or a byte order mark.
+        let trimmed = key.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+        let is_root = self.is_root(key.as_bytes()) || self.is_root(trimmed.as_bytes());
+        let found = if is_root { Ok(self.0.root.clone()) } else { self.key_holder(trimmed).await };
+        let caller = self.arrived(found, peer)?;
+        let cookie = async { Ok(self.sign(&caller, LOGIN_TTL, None, &self.any_secret().await?)) };
+        self.audited(&caller, "login", String::new(), Box::pin(cookie)).await
+    }
+
+    /// Returns a token that opens the output, the state and the result of one execution. It ends with its key.
+    pub async fn read_token(&self, caller: &Caller, id: ExecutionId, ttl: Option<Duration>) -> EngineResult<Signed> {
+        const NAME: &str = "read_token";
+        let allowed = match caller.kind() {
+            CallerKind::Root | CallerKind::Anybody | CallerKind::Key => caller.require(Scope::Payloads, NAME),
+            CallerKind::ReadToken => Err(beyond_token()),
+            _ => Err(Denial::ScopeMissing.error("a read token ends with its key, so only a key gets one")),
+        };
+        allowed.inspect_err(|error| self.note(error, caller, NAME))?;
+        let ttl = ttl.unwrap_or(READ_TOKEN_TTL);
+        if !(Duration::from_secs(1)..=READ_TOKEN_TTL_MAX).contains(&ttl) {
+            let (given, most) = (ttl.as_millis(), READ_TOKEN_TTL_MAX.as_millis());
+            return Err(EngineError::invalid_input(format!("ttl_ms: {given}, from 1000 to {most}")));
+        }
+        let execution = self.0.engine.read_execution_info(id).await?.filter(|execution| caller.sees(execution));
+        let text = execution.ok_or_else(EngineError::execution_not_found)?.created_at;
+        let created_at = text.parse().map_err(|_| EngineError::corruption("execution", "created_at", &text))?;
+        Ok(self.sign(caller, ttl, Some((id, TimestampMs(created_at))), &self.secret().await?))
+    }
+
+    /// Refuses a caller who may call none of the rows of a route. It needs no body and no read.
+    pub fn admit(&self, caller: &Caller, rows: &[&Operation]) -> EngineResult<()> {
+        if rows.iter().any(|row| caller.may(row)) {
+            return Ok(());
+        }
+        // A caller who has the scope of a row learns what else is in the way.
+        let has_scope = |row: &&&Operation| caller.has(row.scope) || row.or_scope.is_some_and(|or| caller.has(or));
+        let Some(row) = rows.iter().find(has_scope).or(rows.first()) else {
+            return Err(Denial::ScopeMissing.error("no scope opens this route"));
+        };
+        let scope = row.or_scope.filter(|or| caller.has(*or)).unwrap_or(row.scope);
+        caller.check(row, scope).inspect_err(|error| self.note(error, caller, row.name))
+    }
+
+    /// Runs an action that has no row between its entry in the audit and its outcome. The target may be empty.
+    pub async fn audited<T>(
+        &self,
+        caller: &Caller,
+        operation: &str,
+        target: String,
+        action: BoxFuture<'_, EngineResult<T>>,
+    ) -> EngineResult<T> {
+        let begun = self.begin_audit(caller, operation, Some(target).filter(|target| !target.is_empty())).await?;
+        let answer = action.await;
+        if let Some(begun) = begun {
+            begun.end(answer.as_ref().err()).await;
+        }
+        answer
+    }
+
+    pub(crate) async fn begin_audit(
+        &self,
+        caller: &Caller,
+        operation: &str,
+        target: Option<String>,
+    ) -> EngineResult<Option<Begun>> {
+        let is_known = !matches!(caller.kind(), CallerKind::Anybody | CallerKind::Remote);
+        let Some(store) = self.0.audit.clone().filter(|_| is_known) else { return Ok(None) };
+        let mut call = AuditCall::new(caller.name(), operation);
+        call.key_id = caller.credential().map(|key| key.id);
+        (call.address, call.target) = (caller.address().map(|address| address.to_string()), target);
+        let id = store.begin_audit(&call).await?;
+        Ok(Some(Begun(store, id, call)))
+    }
+
+    /// Counts and logs an error if it is a denial.
+    pub(crate) fn note(&self, error: &EngineError, caller: &Caller, operation: &str) {
+        self.note_at(error, Some(caller.name()), caller.address(), operation);
+    }
+
+    /// The line has no text of the request, since any might be a secret.
+    fn note_at(&self, error: &EngineError, caller: Option<&str>, address: Option<IpAddr>, operation: &str) {
+        if let Some(denial) = Denial::of(error)
+            && let Some(repeats) = self.0.denials.add(denial, self.0.clock.monotonic())
+        {
+            let address = address.map(tracing::field::display);
+            tracing::warn!(code = denial.code(), caller, address, operation, repeats, "access was denied");
+        }
+    }
+
+    /// Refuses a caller whose credentials have ended. Returns the time of the next check, if they can end.
+    pub(crate) async fn recheck(&self, caller: &Caller) -> EngineResult<Option<Duration>> {
+        let trusted_until = match caller.credential() {
+            Some(credential) => Some(self.key(credential).await?.1),
+            None => None,
+        };
+        let Some(end) = caller.expires_at() else { return Ok(trusted_until) };
+        let checked_at = self.0.clock.monotonic();
+        match end.since(self.now()) {
+            0 if caller.kind() == CallerKind::ReadToken => {
+                Err(Denial::TokenExpired.error("the read token has expired; fetch another"))
+            }
+            0 => Err(unauthorized()),
+            left_ms => {
+                Ok(Some(trusted_until.unwrap_or(checked_at + TRUST).min(checked_at + Duration::from_millis(left_ms))))
+            }
+        }
+    }
+
+    /// Applies the node's settings to a caller.
+    pub(crate) fn bound(&self, caller: Caller) -> Caller {
+        if self.0.is_read_only { caller.read_only() } else { caller }
+    }
+
+    fn arrived(&self, found: EngineResult<Caller>, peer: Option<IpAddr>) -> EngineResult<Caller> {
+        found
+            .map(|caller| self.bound(caller.at(peer)))
+            .inspect_err(|error| self.note_at(error, None, peer, "authenticate"))
+    }
+
+    fn now(&self) -> TimestampMs {
+        self.0.keys.as_ref().map_or_else(|| self.0.clock.now(), |keys| keys.store.now())
+    }
+
+    fn is_root(&self, given: &[u8]) -> bool {
+        self.0.token_digest.is_some_and(|digest| digest.ct_eq(&<[u8; 32]>::from(Sha256::digest(given))).into())
+    }
+
+    fn keys(&self) -> EngineResult<&Arc<Keys>> {
+        self.0.keys.as_ref().filter(|_| self.has_token()).ok_or_else(unauthorized)
+    }
+
+    async fn key_holder(&self, text: &str) -> EngineResult<Caller> {
+        let (keys, (id, digest)) = (self.keys()?, ApiKeySecret::parse(text).ok_or_else(unauthorized)?);
+        let (key, now) = (keys.get(id).await?.0.ok_or_else(unauthorized)?, self.now());
+        let generation = key.verify(&digest, now).ok_or_else(unauthorized)?;
+        keys.note_use(&key, now);
+        Ok(Caller::of_key(&key, generation))
+    }
+
+    /// Returns a key that still accepts a secret, and the time until which it is trusted.
+    async fn key(&self, Credential { id, generation }: Credential) -> EngineResult<(Arc<ApiKey>, Duration)> {
+        let (key, until) = self.keys()?.get(id).await?;
+        Ok((key.filter(|key| key.accepts(generation, self.now())).ok_or_else(unauthorized)?, until))
+    }
+
+    /// Returns the holder of a cookie or a read token. A forged one costs no read of a key.
+    async fn holder(&self, prefix: &str, text: &str) -> EngineResult<Caller> {
+        let claims = Claims::read(prefix, text).ok_or_else(unauthorized)?;
+        if !claims.are_signed_in(text, &self.any_secret().await?, self.0.token_digest.as_ref()) {
+            return Err(unauthorized());
+        }
+        let issuer = match claims.issuer {
+            Some(credential) => {
+                let (key, _) = self.key(credential).await?;
+                self.keys()?.note_use(&key, self.now());
+                Caller::of_key(&key, credential.generation)
+            }
+            None => self.0.root.clone(),
+        };
+        let caller = issuer.narrowed(claims.expires_at, claims.execution);
+        self.recheck(&caller).await.map(|_| caller)
+    }
+
+    fn sign(
+        &self,
+        caller: &Caller,
+        ttl: Duration,
+        execution: Option<(ExecutionId, TimestampMs)>,
+        secret: &SigningSecret,
+    ) -> Signed {
+        let end = self.now().plus(ttl.as_millis() as u64);
+        let expires_at = caller.expires_at().map_or(end, |own| own.min(end));
+        Claims { issuer: caller.credential(), expires_at, execution }.sign(secret, self.0.token_digest.as_ref())
+    }
+
+    /// Returns the secret that all nodes share. A store of format 3 answers `unavailable`.
+    async fn secret(&self) -> EngineResult<SigningSecret> {
+        let Some(keys) = &self.0.keys else { return Ok(self.0.own_secret.clone()) };
+        if let Some(secret) = self.0.stored_secret.get() {
+            return Ok(secret.clone());
+        }
+        tokio::select! {
+            biased;
+            secret = self.0.stored_secret.get_or_try_init(|| keys.store.signing_secret()) => secret.cloned(),
+            () = self.0.clock.sleep(READ_MAX) => Err(undecided("the store did not answer in time")),
+        }
+    }
+
+    /// Returns that secret, or the process's own, so that the root key can log in before a store is migrated.
+    async fn any_secret(&self) -> EngineResult<SigningSecret> {
+        self.secret().await.or_else(|error| match error.root() {
+            EngineError::Unavailable { .. } => Ok(self.0.own_secret.clone()),
+            _ => Err(undecided(&format!("the signing secret cannot be read: {}", error.code()))),
+        })
+    }
+}

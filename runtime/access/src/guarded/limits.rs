@@ -1,0 +1,84 @@
+//! Attaches a confined caller's limits to its new work, and lists only those limits.
+
+use super::Checked;
+use crate::denial::Denial;
+use leasehold_contract::{
+    BudgetPage, EngineError, EngineResult, GetBudgetStatus, ListBudgets, ListQuotaPolicies, QuotaPolicyPage,
+    ReadQuotaPolicyLimits,
+};
+use leasehold_core::error::ValidationKind;
+use leasehold_core::ids::{BudgetId, QuotaPolicyId};
+use leasehold_core::policy::ExecutionPolicy;
+use serde_json::{Map, Value};
+
+const BUDGETS: &str = "budget_ids";
+const QUOTA: &str = "quota_policy_id";
+
+fn malformed(detail: String) -> EngineError {
+    EngineError::validation(ValidationKind::InvalidPolicyJson, detail)
+}
+
+impl Checked {
+    /// Checks the limits of a policy. Returns it with the caller's own, or none if it stays as it is.
+    ///
+    /// `inherited` holds the budgets that the work would get if its policy named none.
+    pub(super) fn limited(&self, policy: Option<&[u8]>, inherited: &[BudgetId]) -> EngineResult<Option<String>> {
+        let terms = self.caller.terms();
+        let json = policy.unwrap_or(b"{}");
+        let mut members: Map<String, Value> = serde_json::from_slice(json)
+            .map_err(|error| ExecutionPolicy::from_json(json).err().unwrap_or_else(|| malformed(error.to_string())))?;
+        let given = |name| members.get(name).filter(|value| !value.is_null()).cloned();
+        let named = given(BUDGETS).map(serde_json::from_value::<Vec<BudgetId>>).transpose();
+        let named = named.map_err(|error| malformed(format!("{BUDGETS}: {error}")))?;
+        for id in named.iter().flatten() {
+            self.check_limit("budget", id, terms.budget_ids.contains(id))?;
+        }
+        let quota = given(QUOTA).map(serde_json::from_value::<QuotaPolicyId>).transpose();
+        if let Some(id) = quota.map_err(|error| malformed(format!("{QUOTA}: {error}")))? {
+            self.check_limit("quota policy", &id, terms.quota_policy_id == Some(id))?;
+        }
+        if given("quota_key").is_some() {
+            let detail = "quota_key: each would get the whole quota, so a confined key names none; leave it out";
+            return Err(Denial::LimitRefused.error(detail));
+        }
+        if !terms.budget_ids.is_empty() {
+            let others = inherited.iter().filter(|id| named.is_none() && !terms.budget_ids.contains(id));
+            members
+                .insert(BUDGETS.to_owned(), terms.budget_ids.iter().chain(others).map(ToString::to_string).collect());
+        }
+        members.extend(terms.quota_policy_id.map(|id| (QUOTA.to_owned(), id.to_string().into())));
+        let has_limits = !terms.budget_ids.is_empty() || terms.quota_policy_id.is_some();
+        Ok(has_limits.then(|| Value::Object(members).to_string()))
+    }
+
+    pub(super) async fn list_budgets(&self, args: ListBudgets) -> EngineResult<BudgetPage> {
+        if self.caller.confinement().is_none() {
+            return self.engine().list_budgets(args).await;
+        }
+        let (mut page, limit) = (BudgetPage::default(), super::lists::page_length(args.limit, 100)?);
+        for &budget_id in self.caller.terms().budget_ids.iter().filter(|id| Some(**id) > args.cursor) {
+            if page.items.len() == limit {
+                page.next = page.items.last().map(|last| last.budget_id);
+                break;
+            }
+            match self.engine().get_budget_status(GetBudgetStatus { budget_id }).await {
+                Err(EngineError::NotFound { .. }) => {}
+                status => page.items.push(status?),
+            }
+        }
+        Ok(page)
+    }
+
+    pub(super) async fn list_quota_policies(&self, args: ListQuotaPolicies) -> EngineResult<QuotaPolicyPage> {
+        if self.caller.confinement().is_none() {
+            return self.engine().list_quota_policies(args).await;
+        }
+        super::lists::page_length(args.limit, 100)?;
+        let mut page = QuotaPolicyPage::default();
+        if let Some(quota_policy_id) = self.caller.terms().quota_policy_id.filter(|id| Some(*id) > args.cursor) {
+            let read = self.engine().read_quota_policy_limits(ReadQuotaPolicyLimits { quota_policy_id }).await?;
+            page.items.extend(read.policy);
+        }
+        Ok(page)
+    }
+}

@@ -1,0 +1,62 @@
+//! Removes the users' values from answers to a caller without `payloads`.
+
+use super::Checked;
+use leasehold_contract::{
+    DeleteSchedule, EngineResult, GetSchedule, ListSteps, PauseSchedule, ResumeSchedule, ScheduleAnswer, StepPage,
+    SuspensionView,
+};
+use leasehold_core::ids::ExecutionId;
+use leasehold_operations::Scope;
+
+impl Checked {
+    fn redacts(&self) -> bool {
+        !self.caller.has(Scope::Payloads)
+    }
+
+    pub(super) async fn list_steps(&self, args: ListSteps) -> EngineResult<StepPage> {
+        let mut page = self.engine().list_steps(args).await?;
+        if self.redacts() {
+            for entry in &mut page.items {
+                (entry.value, entry.value_base64) = (None, None);
+                if let Some(undo) = &mut entry.undo {
+                    (undo.payload, undo.input_payload) = (None, None);
+                }
+            }
+        }
+        Ok(page)
+    }
+
+    pub(super) async fn read_suspension(&self, id: ExecutionId) -> EngineResult<Option<SuspensionView>> {
+        let mut view = self.engine().read_suspension(id).await?;
+        if let Some(view) = view.as_mut().filter(|_| self.redacts()) {
+            view.continuation_metadata_pointer = None;
+            for keyed in &mut view.signals {
+                keyed.signal.payload = None;
+            }
+        }
+        Ok(view)
+    }
+
+    pub(super) fn shown_schedule(&self, mut answer: ScheduleAnswer) -> ScheduleAnswer {
+        if self.redacts() {
+            (answer.execution, answer.flow) = (None, None);
+        }
+        answer
+    }
+
+    pub(super) async fn get_schedule(&self, args: GetSchedule) -> EngineResult<ScheduleAnswer> {
+        Ok(self.shown_schedule(self.engine().get_schedule(args).await?))
+    }
+
+    pub(super) async fn delete_schedule(&self, args: DeleteSchedule) -> EngineResult<ScheduleAnswer> {
+        Ok(self.shown_schedule(self.engine().delete_schedule(args).await?))
+    }
+
+    pub(super) async fn pause_schedule(&self, args: PauseSchedule) -> EngineResult<ScheduleAnswer> {
+        Ok(self.shown_schedule(self.engine().pause_schedule(args).await?))
+    }
+
+    pub(super) async fn resume_schedule(&self, args: ResumeSchedule) -> EngineResult<ScheduleAnswer> {
+        Ok(self.shown_schedule(self.engine().resume_schedule(args).await?))
+    }
+}

@@ -1,0 +1,206 @@
+//! Checks what the arguments of a confined caller name.
+//!
+//! A foreign id must get the answer of an unknown one, and an unknown id may become foreign at any moment.
+//! So both are replaced by a *stand-in*, a random id that nothing has, and the engine answers for that.
+
+use super::Checked;
+use crate::caller::{Caller, beyond_token};
+use crate::denial::Denial;
+use leasehold_backend::Entropy;
+use leasehold_contract::{EngineError, EngineResult, FenceTriple, Handle};
+use leasehold_core::error::Entity;
+use leasehold_core::handle::BackendTag;
+use leasehold_core::ids::{BudgetId, ExecutionId, FlowId, LaneId, LeaseId, Namespace, QuotaPolicyId};
+use leasehold_operations::Scope;
+use std::fmt::Display;
+use uuid::Uuid;
+
+/// A part of a call's arguments that decides about access.
+pub(super) enum Name<'a> {
+    /// The scope that these arguments need in place of the row's. It stands first.
+    Scope(Scope),
+    /// An execution of the caller's namespace.
+    Execution(&'a mut ExecutionId),
+    /// The same, or for a worker one that it may be given.
+    Task(&'a mut ExecutionId),
+    /// A flow of the caller's namespace.
+    Flow(&'a mut FlowId),
+    /// The same, where the partition of a stand-in would show in the answer.
+    ExistingFlow(FlowId),
+    /// An execution in a private lane. It has a lease if the engine refuses the call under any other.
+    Lease(ExecutionId, Option<LeaseId>),
+    /// The same in a handle, with true if the engine refuses the call under any other lease.
+    Handle(&'a Handle, bool),
+    /// A private lane.
+    Lane(LaneId),
+    /// A namespace, which becomes the caller's if it is absent.
+    Namespace(&'a mut Option<Namespace>),
+    /// A budget of the caller.
+    Budget(BudgetId),
+    /// The quota policy of the caller.
+    Quota(QuotaPolicyId),
+    /// Something of all namespaces.
+    Everything(&'static str),
+    /// A text for the audit, which is not checked.
+    Label(&'a (dyn Display + Sync)),
+}
+
+impl Name<'_> {
+    /// Names a write under a fence.
+    pub fn fenced(execution_id: ExecutionId, fence: FenceTriple) -> Self {
+        Self::Lease(execution_id, fence.shape().ok().flatten().map(|fence| fence.lease_id))
+    }
+}
+
+/// Returns the target of a call for the audit.
+pub(super) fn target(caller: &Caller, names: &[Name<'_>]) -> Option<String> {
+    let word = |name: &Name<'_>| match name {
+        Name::Execution(id) | Name::Task(id) => Some(id.plain()),
+        Name::Flow(id) => Some(id.to_string()),
+        Name::Lane(lane) => Some(lane.to_string()),
+        Name::Namespace(given) => given.as_ref().or(caller.namespace()).map(|name| format!("in {name}")),
+        Name::Budget(id) => Some(id.to_string()),
+        Name::Quota(id) => Some(id.to_string()),
+        Name::Label(text) => Some(text.to_string()),
+        _ => None,
+    };
+    Some(names.iter().filter_map(word).collect::<Vec<_>>().join(" ")).filter(|words| !words.is_empty())
+}
+
+/// What the checks of a call have left for its error.
+#[derive(Default)]
+pub(super) struct Traces {
+    /// Each stand-in with the id that it replaces.
+    stand_ins: Vec<(Uuid, Uuid)>,
+    /// An execution that has passed without a read.
+    remembered: Option<ExecutionId>,
+}
+
+impl Checked {
+    /// Refuses or replaces a name that is not the caller's.
+    pub(super) async fn confine(&self, name: Name<'_>, traces: &mut Traces) -> EngineResult<()> {
+        let terms = self.caller.terms();
+        let mut stand_in = |id| {
+            let other = self.access.0.entropy.uuid();
+            traces.stand_ins.push((other, id));
+            other
+        };
+        let is_task = matches!(name, Name::Task(_));
+        match name {
+            Name::Scope(_) | Name::Label(_) => {}
+            Name::Execution(id) | Name::Task(id) => {
+                if terms.execution.is_some_and(|(own, _)| own != *id) {
+                    return Err(beyond_token());
+                }
+                if self.sees(*id, is_task).await? != Some(true) {
+                    *id = ExecutionId::from_parts(id.partition(), stand_in(id.uuid()));
+                }
+            }
+            Name::Flow(id) => {
+                if self.sees_flow(*id).await? != Some(true) {
+                    *id = stand_in(id.as_uuid()).into();
+                }
+            }
+            Name::ExistingFlow(id) => {
+                if self.sees_flow(id).await? != Some(true) {
+                    return Err(EngineError::not_found(Entity::Flow));
+                }
+            }
+            Name::Lease(id, lease_id) => self.check_lease(id, lease_id, traces).await?,
+            Name::Handle(handle, is_proven) => {
+                let held = handle.decode(BackendTag::parse(self.backend_label()).unwrap_or(handle.backend))?;
+                self.check_lease(held.execution_id, is_proven.then_some(held.lease_id), traces).await?;
+            }
+            Name::Lane(lane) => self.check_private(&lane)?,
+            Name::Namespace(given) => self.force_namespace(given)?,
+            Name::Budget(id) => self.check_limit("budget", &id, terms.budget_ids.contains(&id))?,
+            Name::Quota(id) => self.check_limit("quota policy", &id, terms.quota_policy_id == Some(id))?,
+            Name::Everything(what) => self.caller.require_all_namespaces(what)?,
+        }
+        Ok(())
+    }
+
+    /// Makes an error read as if there had been no stand-in, and no remembered lease.
+    pub(super) async fn disguise(&self, error: &mut EngineError, traces: &Traces) {
+        if let EngineError::Validation { detail, .. } = error {
+            for (stand_in, id) in &traces.stand_ins {
+                *detail = detail.replace(&stand_in.to_string(), &id.to_string());
+            }
+        }
+        // The lease may be long gone, and the refusal may describe a foreign execution with the same id.
+        if let Some(id) = traces.remembered
+            && let Err(other) = self.lane_of_lease(id).await
+        {
+            *error = other;
+        }
+    }
+
+    /// Returns whether an execution is the caller's; none if it is unknown.
+    pub(super) async fn sees(&self, id: ExecutionId, is_task: bool) -> EngineResult<Option<bool>> {
+        let is_worker = is_task && self.caller.has(Scope::Work);
+        let found = self.engine().read_execution_info(id).await?;
+        Ok(found.map(|found| self.caller.sees(&found) || is_worker && self.caller.owns_lane(&found.lane_id)))
+    }
+
+    /// Returns whether a flow is the caller's; none if it is unknown.
+    pub(super) async fn sees_flow(&self, id: FlowId) -> EngineResult<Option<bool>> {
+        Ok(self.engine().get_flow_namespace(id).await?.map(|found| self.is_own(Some(&found))))
+    }
+
+    /// Returns true if the caller may see what has this namespace, or has none.
+    pub(super) fn is_own(&self, namespace: Option<&Namespace>) -> bool {
+        self.caller.confinement().is_none_or(|own| Some(own) == namespace)
+    }
+
+    async fn check_lease(&self, id: ExecutionId, lease_id: Option<LeaseId>, traces: &mut Traces) -> EngineResult<()> {
+        let leases = &self.access.0.leases;
+        if lease_id.and_then(|lease_id| leases.lane(id, lease_id)).is_some_and(|lane| self.caller.owns_lane(&lane)) {
+            traces.remembered = Some(id);
+            return Ok(());
+        }
+        let lane = self.lane_of_lease(id).await?;
+        if let Some(lease_id) = lease_id {
+            leases.add(id, lease_id, lane);
+        }
+        Ok(())
+    }
+
+    /// Reads the lane of an execution, which must be private. A handle names one too, but anybody can write a handle.
+    async fn lane_of_lease(&self, id: ExecutionId) -> EngineResult<LaneId> {
+        let found = self.engine().read_execution_info(id).await?;
+        let found = found.filter(|found| self.caller.sees(found) || self.caller.owns_lane(&found.lane_id));
+        let lane = found.ok_or_else(EngineError::execution_not_found)?.lane_id;
+        self.check_private(&lane).map(|()| lane)
+    }
+
+    fn check_private(&self, lane: &LaneId) -> EngineResult<()> {
+        match self.caller.confinement() {
+            Some(own) if !self.caller.owns_lane(lane) => Err(Denial::LaneRefused
+                .error(format!("the lane {lane} is not private to {own}; private lanes are named {own}:NAME"))),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn check_namespace(&self, given: &Namespace) -> EngineResult<()> {
+        match self.caller.confinement() {
+            Some(own) if own != given => Err(Denial::NamespaceRefused.error(format!(
+                "namespace: {} is confined to {own}, and cannot use {given}; name {own}",
+                self.caller.name()
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn force_namespace(&self, given: &mut Option<Namespace>) -> EngineResult<()> {
+        let Some(own) = self.caller.confinement() else { return Ok(()) };
+        self.check_namespace(given.get_or_insert_with(|| own.clone()))
+    }
+
+    pub(super) fn check_limit(&self, kind: &str, id: &dyn Display, is_own: bool) -> EngineResult<()> {
+        if is_own {
+            return Ok(());
+        }
+        let detail = format!("the {kind} {id} is no limit of {}; a key gets its limits by --limit", self.caller.name());
+        Err(Denial::LimitRefused.error(detail))
+    }
+}

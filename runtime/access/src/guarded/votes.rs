@@ -1,0 +1,56 @@
+//! Gives a vote from a page the name of its caller, and counts each caller once.
+//!
+//! Elsewhere the holder of `approve` vouches for the names that it sends.
+
+use super::Checked;
+use crate::caller::CallerKind;
+use crate::denial::Denial;
+use leasehold_contract::{
+    DeliverApproval, DeliverApprovalSignal, EngineResult, ExplainExecution, ListPendingWaitpoints, SignalOutcome,
+    WaitpointName,
+};
+
+impl Checked {
+    fn votes_in_person(&self) -> bool {
+        (self.is_for_pages || self.caller.kind() == CallerKind::Person) && !self.caller.is_anonymous()
+    }
+
+    pub(super) async fn deliver_approval(&self, args: DeliverApproval) -> EngineResult<SignalOutcome> {
+        if self.votes_in_person() { self.vote(args).await } else { self.engine().deliver_approval(args).await }
+    }
+
+    pub(super) async fn deliver_approval_signal(&self, args: DeliverApprovalSignal) -> EngineResult<SignalOutcome> {
+        if !self.votes_in_person() {
+            return self.engine().deliver_approval_signal(args).await;
+        }
+        let DeliverApprovalSignal { execution_id, lane_id, waitpoint_id, signal_id, signal_name, .. } = args;
+        let waitpoint = WaitpointName::Id(waitpoint_id);
+        self.vote(DeliverApproval::new(execution_id, lane_id, waitpoint, signal_id, signal_name, "")).await
+    }
+
+    async fn vote(&self, mut args: DeliverApproval) -> EngineResult<SignalOutcome> {
+        let (execution_id, name) = (args.execution_id, self.caller.name());
+        let refuse = |detail: String| Err(Denial::VoteRefused.error(detail));
+        let _alone = self.access.0.voting.lock().await;
+        let list = ListPendingWaitpoints { execution_id, after: None, limit: Some(1000) };
+        let mut open = self.engine().list_pending_waitpoints(list).await?.entries;
+        open.retain(|waitpoint| waitpoint.activated_at.is_some());
+        let chosen = open.iter().find(|one| {
+            args.waitpoint.id() == Some(one.waitpoint_id) || args.waitpoint.key() == Some(one.waitpoint_key.as_str())
+        });
+        let approval = self.engine().explain_execution(ExplainExecution::new(execution_id)).await?.approval;
+        let (Some(chosen), Some(approval)) = (chosen, approval) else {
+            return refuse("the execution waits for no vote there; it may have been decided meanwhile".to_owned());
+        };
+        let key = &chosen.waitpoint_key;
+        if !self.caller.may_vote_at(key, open.len() == 1) {
+            return refuse(format!("this vote is for {key}, which is neither the name nor a group of {name}"));
+        }
+        if approval.votes.iter().any(|vote| vote.counted && vote.by == name) {
+            return refuse(format!("{name} has voted already, and counts once"));
+        }
+        args.waitpoint = WaitpointName::Id(chosen.waitpoint_id);
+        (args.source_identity, args.idempotency_key) = (name.to_owned(), name.to_owned());
+        self.engine().deliver_approval(args).await
+    }
+}

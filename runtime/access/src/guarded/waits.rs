@@ -1,0 +1,92 @@
+//! Checks the caller again during feeds and long calls.
+
+use super::Checked;
+use crate::watch::Watch;
+use futures::future::BoxFuture;
+use futures::{StreamExt, stream};
+use leasehold_contract::{
+    CancelFlow, CancelFlowOutcome, CancelWait, EngineError, EngineResult, EventFeed, Feed, FollowExecution, FollowFeed,
+    LaneDescription, StreamFrames, Subscribe, SubscribeCompletion, SubscribeInstanceTags, SubscribeLeaseHistory,
+    SubscribeSignalDelivery, TailStream, WatchLane,
+};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::state::PublicState;
+use std::time::Duration;
+
+/// The most items of a followed execution that share one read of its owner.
+const ITEMS_AT_ONCE: usize = 64;
+
+macro_rules! subscriptions {
+    ($($name:ident($args:ty);)*) => {$(
+        pub(super) async fn $name(&self, args: $args) -> EngineResult<EventFeed> {
+            Ok(self.watch().over(self.engine().$name(args).await?))
+        }
+    )*};
+}
+
+impl Checked {
+    fn watch(&self) -> Watch {
+        Watch::new(&self.access, &self.caller)
+    }
+
+    /// Waits for a call, and drops it once the caller's credentials have ended.
+    pub(super) async fn watched<T>(&self, call: BoxFuture<'_, EngineResult<T>>) -> EngineResult<T> {
+        if self.caller.credential().is_none() && self.caller.expires_at().is_none() {
+            return call.await;
+        }
+        self.watch().during(call).await?
+    }
+
+    /// Refuses what was read under an id that has meanwhile returned as a foreign execution.
+    async fn check_still_own(&self, id: ExecutionId) -> EngineResult<()> {
+        if self.caller.is_restricted() && self.sees(id, false).await? == Some(false) {
+            return Err(EngineError::execution_not_found());
+        }
+        Ok(())
+    }
+
+    subscriptions! {
+        subscribe_events(Subscribe);
+        subscribe_lease_history(SubscribeLeaseHistory);
+        subscribe_completion(SubscribeCompletion);
+        subscribe_signal_delivery(SubscribeSignalDelivery);
+        subscribe_instance_tags(SubscribeInstanceTags);
+    }
+
+    /// The engine reads as late as the caller asks, so the execution may be another one by then.
+    pub(super) async fn follow_execution(&self, args: FollowExecution) -> EngineResult<FollowFeed> {
+        let id = args.execution_id;
+        let mut feed = self.engine().follow_execution(args).await?;
+        if self.caller.is_restricted() {
+            let batches =
+                stream::unfold(Some((self.clone(), feed.ready_chunks(ITEMS_AT_ONCE))), move |open| async move {
+                    let (checked, mut batches) = open?;
+                    let items = batches.next().await?;
+                    Some(match checked.check_still_own(id).await {
+                        Ok(()) => (items, Some((checked, batches))),
+                        Err(error) => (vec![Err(error)], None),
+                    })
+                });
+            feed = Feed::new(batches.flat_map(stream::iter));
+        }
+        Ok(self.watch().over(feed))
+    }
+
+    pub(super) async fn tail_stream(&self, args: TailStream) -> EngineResult<StreamFrames> {
+        let id = args.execution_id;
+        let frames = self.watched(self.engine().tail_stream(args)).await?;
+        self.check_still_own(id).await.map(|()| frames)
+    }
+
+    pub(super) async fn wait_terminal(&self, id: ExecutionId, max_wait: Duration) -> EngineResult<Option<PublicState>> {
+        self.watched(self.engine().wait_terminal(id, max_wait)).await
+    }
+
+    pub(super) async fn watch_lane(&self, args: WatchLane) -> EngineResult<LaneDescription> {
+        self.watched(self.engine().watch_lane(args)).await
+    }
+
+    pub(super) async fn cancel_flow(&self, args: CancelFlow, wait: CancelWait) -> EngineResult<CancelFlowOutcome> {
+        self.watched(self.engine().cancel_flow(args, wait)).await
+    }
+}

@@ -1,0 +1,107 @@
+//! Confines polls and the registry of workers.
+//!
+//! Callers choose the ids of polls and instances, and the engine compares them across namespaces.
+
+use super::Checked;
+use super::creates::taken;
+use futures::{StreamExt, TryStreamExt, stream};
+use leasehold_contract::{
+    Assignment, ClaimPolicy, EngineResult, Handle, HeartbeatOutcome, HeartbeatWorker, ListWorkers, MarkDeadOutcome,
+    MarkWorkerDead, PollTasks, RegisterOutcome, RegisterWorker, Task, WorkerPage,
+};
+use leasehold_core::capability::CapabilitySet;
+use leasehold_core::ids::{LaneId, RequestId, WorkerInstanceId};
+use sha2::{Digest, Sha256};
+use uuid::Uuid;
+
+const READS_AT_ONCE: usize = 16;
+
+impl Checked {
+    /// Returns an id that no other namespace can send. A repeat gets the tasks of its id, whatever their lanes.
+    fn own_request(&self, given: Option<RequestId>) -> Option<RequestId> {
+        let (Some(own), Some(given)) = (self.caller.confinement(), given) else { return given };
+        let digest = Sha256::new().chain_update(given.as_uuid()).chain_update(own.as_str()).finalize();
+        Some(Uuid::from_bytes(std::array::from_fn(|index| digest[index])).into())
+    }
+
+    fn remember(&self, Task { claimed, .. }: &Task) {
+        if self.caller.confinement().is_some() {
+            self.access.0.leases.add(claimed.execution_id, claimed.lease_id, claimed.lane_id.clone());
+        }
+    }
+
+    pub(super) async fn poll_tasks(&self, mut args: PollTasks) -> EngineResult<Vec<Task>> {
+        args.request_id = self.own_request(args.request_id);
+        let tasks = self.watched(self.engine().poll_tasks(args)).await?;
+        for task in &tasks {
+            self.remember(task);
+        }
+        Ok(tasks)
+    }
+
+    pub(super) async fn poll_assignments(&self, mut args: PollTasks) -> EngineResult<Vec<Assignment>> {
+        args.request_id = self.own_request(args.request_id);
+        let tasks = self.watched(self.engine().poll_assignments(args)).await?;
+        for task in &tasks {
+            self.remember(task);
+        }
+        Ok(tasks)
+    }
+
+    pub(super) async fn claim(
+        &self,
+        lane: &LaneId,
+        capabilities: &CapabilitySet,
+        policy: &ClaimPolicy,
+    ) -> EngineResult<Option<Handle>> {
+        let policy = ClaimPolicy { request_id: self.own_request(policy.request_id), ..policy.clone() };
+        self.watched(self.engine().claim(lane, capabilities, &policy)).await
+    }
+
+    /// Returns true if the caller is confined, and its namespace does not list the instance.
+    ///
+    /// It asks by a heartbeat, because the list of workers reads all leases.
+    async fn lacks_instance(&self, instance: &WorkerInstanceId) -> EngineResult<bool> {
+        let Some(own) = self.caller.confinement() else { return Ok(false) };
+        let beat = HeartbeatWorker { worker_instance_id: instance.clone(), namespace: Some(own.clone()) };
+        Ok(self.engine().heartbeat_worker(beat).await? == HeartbeatOutcome::NotRegistered)
+    }
+
+    pub(super) async fn register_worker(&self, args: RegisterWorker) -> EngineResult<RegisterOutcome> {
+        let instance = &args.worker_instance_id;
+        let mut list = self.lacks_instance(instance).await?.then(ListWorkers::default);
+        while let Some(next) = list {
+            let page = self.engine().list_workers(next).await?;
+            if page.items.iter().any(|one| one.worker_instance_id == *instance && !self.is_own(Some(&one.namespace))) {
+                return Err(taken("worker_instance_id", instance));
+            }
+            list = page.next.map(|cursor| ListWorkers { cursor: Some(cursor), ..ListWorkers::default() });
+        }
+        self.engine().register_worker(args).await
+    }
+
+    /// The engine also forgets the polls of an instance with this id that is not listed here.
+    pub(super) async fn mark_worker_dead(&self, args: MarkWorkerDead) -> EngineResult<MarkDeadOutcome> {
+        if self.lacks_instance(&args.worker_instance_id).await? {
+            return Ok(MarkDeadOutcome::NotRegistered);
+        }
+        self.engine().mark_worker_dead(args).await
+    }
+
+    /// A foreign worker that never registered may hold leases under the id of a listed one.
+    pub(super) async fn list_workers(&self, args: ListWorkers) -> EngineResult<WorkerPage> {
+        let mut page = self.engine().list_workers(args).await?;
+        if self.caller.confinement().is_none() {
+            return Ok(page);
+        }
+        for worker in &mut page.items {
+            let reads =
+                stream::iter(std::mem::take(&mut worker.running)).map(|id| self.engine().read_execution_info(id));
+            let found: Vec<_> = reads.buffered(READS_AT_ONCE).boxed().try_collect().await?;
+            let own = found.iter().flatten().filter(|one| self.caller.sees(one) || self.caller.owns_lane(&one.lane_id));
+            worker.running = own.map(|one| one.execution_id).collect();
+            worker.busy = worker.busy.saturating_sub((found.len() - worker.running.len()) as u32);
+        }
+        Ok(page)
+    }
+}

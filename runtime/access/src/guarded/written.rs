@@ -1,0 +1,207 @@
+//! Guards the operations whose signatures are written by hand.
+//!
+//! An operation without names is refused to a confined caller by its row, or confined by its method of `Checked`.
+
+use super::subject::Name::{self, Execution, ExistingFlow, Flow, Lane, Lease, Task};
+use bytes::Bytes;
+use leasehold_contract as c;
+use leasehold_contract::{CancelExecution, EdgeDirection, FenceTriple, Handle};
+use leasehold_core::backoff::FailureClass;
+use leasehold_core::capability::CapabilitySet;
+use leasehold_core::flow::Resolution;
+use leasehold_core::ids::{AttemptIndex, EdgeId, ExecutionId, FlowId, LaneId, Namespace, WaitpointId};
+use leasehold_core::partition::Partition;
+use leasehold_core::state::PublicState;
+use leasehold_core::time::TimestampMs;
+use leasehold_core::token::{Kids, Seeded};
+use leasehold_core::wait_lists::SuspendedCursor;
+use leasehold_operations::Scope;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Names a write that only the lease of the handle can make.
+fn held(handle: &Handle) -> Vec<Name<'_>> {
+    vec![Name::Handle(handle, true)]
+}
+
+/// An end without a fence is an operator's.
+fn ending(id: &mut ExecutionId, fence: FenceTriple) -> Vec<Name<'_>> {
+    if fence == FenceTriple::NONE {
+        return vec![Name::Scope(Scope::Operate), Execution(id)];
+    }
+    vec![Name::fenced(*id, fence)]
+}
+
+/// A worker's cancel is a write under its lease. The repeat of any cancel succeeds, so it proves no lease.
+fn cancelling(args: &mut CancelExecution) -> Vec<Name<'_>> {
+    if args.source.is_worker() {
+        return vec![Name::Scope(Scope::Work), Lease(args.execution_id, None)];
+    }
+    vec![Execution(&mut args.execution_id)]
+}
+
+fn member<'a>(flow: &'a mut FlowId, id: &'a mut ExecutionId) -> Vec<Name<'a>> {
+    vec![Flow(flow), Execution(id)]
+}
+
+fn end_of(direction: &mut EdgeDirection) -> &mut ExecutionId {
+    let (EdgeDirection::Outgoing(id) | EdgeDirection::Incoming(id)) = direction;
+    id
+}
+
+macro_rules! edge {
+    ($args:ident) => {
+        vec![
+            Flow(&mut $args.flow_id),
+            Execution(&mut $args.upstream_execution_id),
+            Execution(&mut $args.downstream_execution_id),
+        ]
+    };
+}
+
+macro_rules! execution {
+    ($id:expr) => {
+        vec![Execution(&mut $id)]
+    };
+}
+
+guard! { c::Executions {
+    create_execution(args: c::CreateExecution) -> c::CreateOutcome = vec![];
+    create_executions(args: Vec<c::CreateExecution>) -> Vec<c::EngineResult<c::CreateOutcome>> = vec![];
+    cancel_execution(args: CancelExecution) -> c::Cancelled = cancelling(&mut args);
+    cancel(handle: &Handle, reason: String) -> c::Cancelled = vec![Name::Handle(handle, false)];
+    replay_execution(args: c::ReplayExecution) -> c::Replayed = execution!(args.execution_id);
+    change_priority(args: c::ChangePriority) -> c::Changed = execution!(args.execution_id);
+    progress(handle: &Handle, percent: Option<u8>, message: Option<String>) -> c::ProgressUpdated = held(handle);
+    expire_execution(args: c::ExpireExecution) -> c::ExpireOutcome = execution!(args.execution_id);
+    promote_delayed(args: c::PromoteDelayed) -> c::PromoteOutcome = execution!(args.execution_id);
+    set_execution_tag(args: c::SetExecutionTag) -> c::TagSet = execution!(args.execution_id);
+    get_execution_tag(id: ExecutionId, key: &str) -> Option<String> = execution!(id);
+} }
+
+guard! { c::Leases {
+    claim(lane: &LaneId, capabilities: &CapabilitySet, policy: &c::ClaimPolicy) -> Option<Handle>
+        = vec![Lane(lane.clone())];
+    scan_eligible_executions(lane: &LaneId, partition: Partition, limit: usize) -> Vec<ExecutionId> = vec![];
+    issue_claim_grant(args: c::IssueClaimGrant) -> c::GrantIssued = vec![];
+    claim_execution(args: c::ClaimExecution) -> c::Claimed = vec![];
+    claim_for_worker(args: c::ClaimForWorker) -> Option<c::ClaimGrant> = vec![];
+    issue_grant_and_claim(args: c::IssueGrantAndClaim) -> c::Claimed = vec![];
+    claim_resumed_execution(args: c::ClaimResumedExecution) -> c::Claimed = vec![];
+    claim_from_resume_grant(token: c::ResumeToken) -> Option<Handle> = vec![];
+    renew(handle: &Handle) -> c::Renewed = held(handle);
+    renew_lease(args: c::RenewLease) -> c::Renewed = vec![Name::fenced(args.execution_id, args.fence)];
+    complete(handle: &Handle, result: Option<Bytes>) -> c::Completed = held(handle);
+    complete_execution(args: c::CompleteExecution) -> c::Completed = ending(&mut args.execution_id, args.fence);
+    fail(handle: &Handle, reason: c::FailureReason, class: FailureClass) -> c::FailOutcome = held(handle);
+    fail_execution(args: c::FailExecution) -> c::FailOutcome = ending(&mut args.execution_id, args.fence);
+    delay(handle: &Handle, until: TimestampMs) -> c::Delayed = held(handle);
+    wait_children(handle: &Handle) -> c::Delayed = held(handle);
+    revoke_lease(args: c::RevokeLease) -> c::RevokeOutcome = execution!(args.execution_id);
+    mark_lease_expired_if_due(args: c::MarkLeaseExpired) -> c::MarkExpiredOutcome = execution!(args.execution_id);
+    issue_reclaim_grant(args: c::IssueReclaimGrant) -> c::ReclaimGrantOutcome = vec![];
+    reclaim_execution(args: c::ReclaimExecution) -> c::ReclaimClaim = vec![];
+    list_expired_leases(args: c::ListExpiredLeases) -> c::ExpiredLeasesPage = vec![];
+    block_route(id: ExecutionId, detail: Option<String>) -> c::BlockOutcome = execution!(id);
+    block_execution_for_admission(args: c::BlockExecution) -> c::BlockOutcome = execution!(args.execution_id);
+    unblock_execution(args: c::UnblockExecution) -> c::Unblocked = execution!(args.execution_id);
+} }
+
+// The repeat of a suspension is found by its key, and signals by their attempt. Neither proves a lease.
+guard! { c::Suspension {
+    create_waitpoint(handle: &Handle, key: String, expires_in_ms: u64) -> c::PendingWaitpoint = held(handle);
+    suspend(handle: &Handle, args: c::SuspendArgs) -> c::SuspendOutcome = vec![Name::Handle(handle, false)];
+    suspend_by_triple(id: ExecutionId, fence: FenceTriple, args: c::SuspendArgs) -> c::SuspendOutcome
+        = vec![Lease(id, None)];
+    observe_signals(handle: &Handle) -> Vec<c::ResumeSignal> = vec![Name::Handle(handle, false)];
+    read_suspension(id: ExecutionId) -> Option<c::SuspensionView> = vec![Task(&mut id)];
+    deliver_signal(args: c::DeliverSignal) -> c::SignalOutcome = execution!(args.execution_id);
+    deliver_approval_signal(args: c::DeliverApprovalSignal) -> c::SignalOutcome = execution!(args.execution_id);
+    deliver_approval(args: c::DeliverApproval) -> c::SignalOutcome = execution!(args.execution_id);
+    resume_execution(args: c::ResumeExecution) -> c::Resumed = execution!(args.execution_id);
+    read_waitpoint_token(partition: Partition, id: WaitpointId) -> Option<c::WaitpointTokenRead> = vec![];
+    list_pending_waitpoints(args: c::ListPendingWaitpoints) -> c::PendingWaitpointPage = execution!(args.execution_id);
+    list_suspended(partition: Partition, cursor: Option<SuspendedCursor>, limit: usize) -> c::SuspendedPage = vec![];
+    close_waitpoint(args: c::CloseWaitpoint) -> c::CloseWaitpointOutcome = vec![Lease(args.execution_id, None)];
+    expire_suspension(id: ExecutionId) -> c::ExpireSuspensionOutcome = execution!(id);
+    seed_waitpoint_hmac_secret(args: c::SeedHmacSecret) -> Seeded = vec![Name::Label(&args.kid)];
+    rotate_waitpoint_hmac_secret_all(args: c::RotateHmacSecret) -> Vec<c::PartitionRotation>
+        = vec![Name::Label(&args.new_kid)];
+    list_waitpoint_hmac_kids(partition: Partition) -> Kids = vec![];
+} }
+
+guard! { c::Flows {
+    create_flow(flow: FlowId, kind: String, namespace: Namespace) -> c::CreateFlowOutcome = vec![];
+    submit_flow(spec: c::FlowSpec) -> c::SubmitFlowOutcome = vec![];
+    add_execution_to_flow(flow: FlowId, id: ExecutionId) -> c::AddOutcome = vec![ExistingFlow(flow), Execution(&mut id)];
+    stage_dependency_edge(args: c::StageDependencyEdge) -> c::Staged = edge!(args);
+    apply_dependency_to_child(args: c::ApplyDependencyToChild) -> c::ApplyOutcome = edge!(args);
+    set_edge_group_policy(args: c::SetEdgeGroupPolicy) -> c::SetPolicyOutcome
+        = member(&mut args.flow_id, &mut args.downstream_execution_id);
+    resolve_dependency(args: c::ResolveDependency) -> Resolution = edge!(args);
+    cascade_completion(id: ExecutionId, flow: Option<FlowId>) -> c::CascadeOutcome
+        = [Execution(&mut id)].into_iter().chain(flow.as_mut().map(Flow)).collect();
+    evaluate_flow_eligibility(id: ExecutionId) -> c::FlowEligibility = execution!(id);
+    cancel_flow(args: c::CancelFlow, wait: c::CancelWait) -> c::CancelFlowOutcome = vec![Flow(&mut args.flow_id)];
+    cancel_flow_header(args: c::CancelFlowHeader) -> c::CancelHeaderOutcome = vec![Flow(&mut args.flow_id)];
+    ack_cancel_member(flow: FlowId, id: ExecutionId) -> () = member(&mut flow, &mut id);
+    drain_sibling_cancel_group(flow: FlowId, id: ExecutionId) -> c::DrainOutcome = member(&mut flow, &mut id);
+    reconcile_sibling_cancel_group(flow: FlowId, id: ExecutionId) -> c::ReconcileOutcome = member(&mut flow, &mut id);
+    project_flow_summary(flow: FlowId) -> bool = vec![Flow(&mut flow)];
+    describe_flow(flow: FlowId) -> Option<c::FlowSnapshot> = vec![Flow(&mut flow)];
+    describe_edge(flow: FlowId, edge: EdgeId) -> Option<c::EdgeSnapshot> = vec![Flow(&mut flow)];
+    list_edges(flow: FlowId, direction: EdgeDirection) -> Vec<c::EdgeSnapshot>
+        = member(&mut flow, end_of(&mut direction));
+    list_flows(partition: Partition, cursor: Option<FlowId>, limit: usize) -> c::FlowPage = vec![];
+    list_flow_members(flow: FlowId, cursor: Option<u32>, limit: usize) -> c::FlowMemberPage = vec![Flow(&mut flow)];
+    resolve_execution_flow_id(id: ExecutionId) -> Option<FlowId> = execution!(id);
+    set_flow_tag(args: c::SetFlowTag) -> c::FlowTagSet = vec![Flow(&mut args.flow_id)];
+    get_flow_tag(flow: FlowId, key: &str) -> Option<String> = vec![Flow(&mut flow)];
+} }
+
+guard! { c::Reads {
+    describe_execution(id: ExecutionId) -> Option<c::ExecutionSnapshot> = execution!(id);
+    read_execution_context(id: ExecutionId) -> c::ExecutionContext = vec![Task(&mut id)];
+    read_execution_info(id: ExecutionId) -> Option<c::ExecutionInfo> = execution!(id);
+    read_execution_state(id: ExecutionId) -> Option<PublicState> = execution!(id);
+    get_execution_result(id: ExecutionId) -> Option<Bytes> = execution!(id);
+    get_execution_namespace(id: ExecutionId) -> Option<Namespace> = execution!(id);
+    read_exec_core_fields(partition: Partition, id: ExecutionId, names: &[String]) -> BTreeMap<String, Option<String>>
+        = execution!(id);
+    read_current_attempt_index(id: ExecutionId) -> AttemptIndex = vec![Task(&mut id)];
+    read_total_attempt_count(id: ExecutionId) -> u32 = execution!(id);
+    list_executions(partition: Partition, cursor: Option<ExecutionId>, limit: usize) -> c::ExecutionPage = vec![];
+    list_lanes(cursor: Option<LaneId>, limit: usize) -> c::LanePage = vec![];
+    list_attempts(id: ExecutionId, cursor: Option<AttemptIndex>, limit: usize) -> c::AttemptPage = vec![Task(&mut id)];
+} }
+
+guard! { c::Operator {
+    reschedule_execution(args: c::RescheduleExecution) -> c::Rescheduled = execution!(args.execution_id);
+    read_execution_status(id: ExecutionId) -> Option<c::ExecutionStatus> = execution!(id);
+    compare_execution(id: ExecutionId, request: &c::CreateExecution) -> Vec<&'static str> = execution!(id);
+    replay_flow(args: c::ReplayFlow) -> Vec<c::ReplayedMember> = vec![Flow(&mut args.flow_id)];
+    list_recent_flows(cursor: Option<FlowId>, limit: usize) -> c::RecentFlowPage = vec![];
+    list_member_statuses(flow: FlowId, cursor: Option<u32>, limit: usize) -> c::MemberStatusPage
+        = vec![Flow(&mut flow)];
+} }
+
+guard! { c::Work {
+    poll_tasks(args: c::PollTasks) -> Vec<c::Task> = args.lanes.iter().cloned().map(Lane).collect();
+    poll_assignments(args: c::PollTasks) -> Vec<c::Assignment> = args.lanes.iter().cloned().map(Lane).collect();
+    wait_terminal(id: ExecutionId, max_wait: Duration) -> Option<PublicState> = execution!(id);
+} }
+
+guard! { c::Maintenance {
+    prepare() -> c::Prepared = vec![];
+    ping() -> () = vec![];
+    shutdown_prepare(grace: Duration) -> () = vec![];
+    server_time_ms() -> TimestampMs = vec![];
+}
+    fn capabilities(&self) -> c::Capabilities {
+        self.0.capabilities()
+    }
+
+    fn backend_label(&self) -> &'static str {
+        self.0.backend_label()
+    }
+}

@@ -1,0 +1,169 @@
+//! Keeps the API keys that a node has read.
+//!
+//! A key is read when it is used, so an idle node reads nothing. All users of a key share one read.
+//! That read is a task of its own, because a caller may stall or leave.
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, Shared};
+use leasehold_backend::Clock;
+use leasehold_contract::{EngineError, EngineResult, Keystore};
+use leasehold_core::access::{ApiKey, ApiKeyId};
+use leasehold_core::error::BackendErrorKind;
+use leasehold_core::time::TimestampMs;
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// The time for which a read counts, from its start. It bounds the delay of a revocation.
+pub(crate) const TRUST: Duration = Duration::from_secs(5);
+
+/// The same while the store does not answer.
+const GRACE: Duration = Duration::from_secs(60);
+
+/// The least time between two reads of one key.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// The longest wait for a read while the last one still counts.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The time after which a read has failed.
+pub(crate) const READ_MAX: Duration = Duration::from_secs(10);
+
+/// The most reads in a second for ids that are not known as keys.
+const UNKNOWN_READS_MAX: usize = 20;
+
+/// Returns the error for credentials that cannot be checked now. It is no denial, because workers exit on those.
+pub(crate) fn undecided(cause: &str) -> EngineError {
+    EngineError::Transport { backend: "keys", kind: BackendErrorKind::Transport, message: cause.to_owned() }
+}
+
+struct Load {
+    began: Duration,
+    has_ended: bool,
+    end: Shared<BoxFuture<'static, ()>>,
+}
+
+#[derive(Default)]
+struct Entry {
+    /// The answer of the last read that succeeded, and the start of that read.
+    key: Option<Arc<ApiKey>>,
+    read_at: Option<Duration>,
+    load: Option<Load>,
+    /// The last hour of use that this node has reported.
+    noted: Option<TimestampMs>,
+}
+
+/// A key or its absence, and the time at which to ask again.
+pub(crate) type Found = (Option<Arc<ApiKey>>, Duration);
+
+impl Entry {
+    fn fresh(&self, now: Duration) -> Option<Found> {
+        self.read_at.map(|at| (self.key.clone(), at + TRUST)).filter(|(_, until)| now < *until)
+    }
+
+    fn stale(&self, now: Duration) -> Option<Found> {
+        let until = self.key.as_ref().and(self.read_at)? + GRACE;
+        (now < until).then(|| (self.key.clone(), until.min(now + RETRY)))
+    }
+}
+
+#[derive(Default)]
+struct Table {
+    entries: HashMap<ApiKeyId, Entry>,
+    /// The recent reads for unknown ids, oldest first.
+    unknown: VecDeque<(Duration, ApiKeyId)>,
+}
+
+impl Table {
+    /// Counts a read for an unknown id, if one is left. Forgets the ids that such reads did not find.
+    fn admit_unknown(&mut self, id: ApiKeyId, now: Duration) -> bool {
+        while let Some((at, old)) = self.unknown.pop_front_if(|(at, _)| *at + READ_MAX <= now) {
+            let is_idle =
+                |entry: &Entry| entry.key.is_none() && entry.load.as_ref().is_none_or(|load| load.began <= at);
+            if self.entries.get(&old).is_some_and(is_idle) {
+                self.entries.remove(&old);
+            }
+        }
+        let oldest = self.unknown.iter().nth_back(UNKNOWN_READS_MAX - 1);
+        let has_room = oldest.is_none_or(|(at, _)| *at + Duration::from_secs(1) <= now);
+        self.unknown.extend(has_room.then_some((now, id)));
+        has_room
+    }
+}
+
+/// The keys of a node.
+pub(crate) struct Keys {
+    pub store: Arc<dyn Keystore>,
+    clock: Arc<dyn Clock>,
+    table: Mutex<Table>,
+}
+
+impl Keys {
+    pub fn new(store: Arc<dyn Keystore>, clock: Arc<dyn Clock>) -> Arc<Self> {
+        Arc::new(Self { store, clock, table: Mutex::default() })
+    }
+
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns a key as it was at most [`TRUST`] ago, or [`GRACE`] ago if the store does not answer.
+    pub async fn get(self: &Arc<Self>, id: ApiKeyId) -> EngineResult<Found> {
+        let (end, until) = {
+            let (mut table, now) = (self.table(), self.clock.monotonic());
+            let entry = table.entries.get(&id);
+            if let Some(found) = entry.and_then(|entry| entry.fresh(now)) {
+                return Ok(found);
+            }
+            let patience = if entry.and_then(|entry| entry.stale(now)).is_some() { PATIENCE } else { READ_MAX };
+            let is_recent = |load: &&Load| now < load.began + if load.has_ended { RETRY } else { READ_MAX };
+            if let Some(load) = entry.and_then(|entry| entry.load.as_ref()).filter(is_recent) {
+                (load.end.clone(), load.began + patience)
+            } else if entry.is_some_and(|entry| entry.key.is_some()) || table.admit_unknown(id, now) {
+                let end = tokio::spawn(self.clone().load(id, now)).map(drop).boxed().shared();
+                table.entries.entry(id).or_default().load =
+                    Some(Load { began: now, has_ended: false, end: end.clone() });
+                (end, now + patience)
+            } else {
+                return Err(undecided("too many unknown keys are being tried; try again in a second"));
+            }
+        };
+        tokio::select! {
+            biased;
+            () = end => {}
+            () = self.clock.sleep_until(until) => {}
+        }
+        let now = self.clock.monotonic();
+        let found = self.table().entries.get(&id).and_then(|entry| entry.fresh(now).or_else(|| entry.stale(now)));
+        found.ok_or_else(|| undecided("the key cannot be checked while the store does not answer; try again"))
+    }
+
+    async fn load(self: Arc<Self>, id: ApiKeyId, began: Duration) {
+        let read = tokio::select! {
+            biased;
+            read = self.store.load_api_key(id) => read,
+            () = self.clock.sleep_until(began + READ_MAX) => Err(undecided("the store did not answer in time")),
+        };
+        let mut table = self.table();
+        let Some(entry) = table.entries.get_mut(&id) else { return };
+        let Some(load) = entry.load.as_mut().filter(|load| load.began == began) else { return };
+        load.has_ended = true;
+        match read {
+            Ok(key) => (entry.key, entry.read_at) = (key, Some(began)),
+            Err(error) => tracing::debug!(%error, key_id = %id, "an API key cannot be read"),
+        }
+    }
+
+    /// Stores the hour of a use, once, and without delaying the caller.
+    pub fn note_use(&self, key: &ApiKey, now: TimestampMs) {
+        let (Some(hour), id) = (key.new_use(now), key.id) else { return };
+        if self.table().entries.get_mut(&id).is_some_and(|entry| entry.noted.replace(hour) != Some(hour)) {
+            let store = self.store.clone();
+            tokio::spawn(async move {
+                if let Err(error) = store.note_api_key_use(id).await {
+                    tracing::warn!(%error, key_id = %id, "the last use of an API key was not stored");
+                }
+            });
+        }
+    }
+}

@@ -1,0 +1,32 @@
+//! Remembers the lanes of recent leases, so that a confined worker's writes need no read.
+//!
+//! An execution's id may return in another namespace. So an entry counts only for a call that proves its lease.
+
+use leasehold_core::ids::{ExecutionId, LaneId, LeaseId};
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+
+/// The most entries of a generation.
+const GENERATION_MAX: usize = 16_384;
+
+type Generation = HashMap<(ExecutionId, LeaseId), LaneId>;
+
+/// Two generations of leases. When the young one is full, the old one is dropped.
+#[derive(Default)]
+pub(crate) struct KnownLeases(Mutex<[Generation; 2]>);
+
+impl KnownLeases {
+    pub fn lane(&self, execution_id: ExecutionId, lease_id: LeaseId) -> Option<LaneId> {
+        let both = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        both.iter().find_map(|generation| generation.get(&(execution_id, lease_id))).cloned()
+    }
+
+    pub fn add(&self, execution_id: ExecutionId, lease_id: LeaseId, lane: LaneId) {
+        let [young, old] = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if young.len() >= GENERATION_MAX {
+            std::mem::swap(young, old);
+            young.clear();
+        }
+        young.insert((execution_id, lease_id), lane);
+    }
+}

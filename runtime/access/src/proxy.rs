@@ -1,0 +1,111 @@
+//! Accepts the people whom a trusted proxy names, and gives them the roles of their groups.
+
+use crate::caller::{self, Caller};
+use crate::denial::Denial;
+use ipnet::IpNet;
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::access::Role;
+use leasehold_core::ids::Namespace;
+use std::net::IpAddr;
+
+/// A proxy that authenticates people, and names them in two headers.
+#[derive(Clone, Debug)]
+pub struct Proxy {
+    from: Vec<IpNet>,
+    user_header: String,
+    groups_header: String,
+}
+
+/// Gives the members of a group a role, in one namespace or in all.
+#[derive(Clone, Debug)]
+pub struct Grant {
+    group: String,
+    role: Role,
+    namespace: Option<Namespace>,
+}
+
+impl Grant {
+    /// Checks and returns a grant. The group must equal one that the proxy names, also in its letter case.
+    pub fn new(group: &str, role: &str, namespace: Option<&str>) -> EngineResult<Self> {
+        let group = group.trim().to_owned();
+        if group.is_empty() || group.contains(',') {
+            return Err(EngineError::invalid_input("group: give one name; a further group needs a further grant"));
+        }
+        Ok(Self { group, role: caller::role(role)?, namespace: namespace.map(caller::confinable).transpose()? })
+    }
+}
+
+fn range(text: &str) -> EngineResult<IpNet> {
+    let range = text.trim().parse().or_else(|_| text.trim().parse::<IpAddr>().map(|one| one.to_canonical().into()));
+    range.map_err(|_| EngineError::invalid_input(format!("from: {text:?} is no address or range such as 10.0.0.0/8")))
+}
+
+fn header(field: &str, name: &str) -> EngineResult<String> {
+    let name = name.trim().to_ascii_lowercase();
+    if name.is_empty() || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte)) {
+        return Err(EngineError::invalid_input(format!("{field}: {name:?} is no name of a header")));
+    }
+    Ok(name)
+}
+
+/// Returns the value of a header. One of two values may come from the client.
+fn only<'a>(name: &str, values: &[&'a [u8]]) -> EngineResult<&'a str> {
+    let refuse = |fault| Denial::Unauthorized.error(format!("the header {name} {fault}"));
+    match values {
+        [] => Ok(""),
+        [value] => str::from_utf8(value).map(str::trim).map_err(|_| refuse("is not UTF-8")),
+        _ => Err(refuse("is repeated; the proxy must replace the one that a client sends")),
+    }
+}
+
+impl Proxy {
+    /// Checks and returns a proxy. `from` holds its addresses, or ranges such as `10.0.0.0/8`.
+    pub fn new(from: &[String], user_header: &str, groups_header: &str) -> EngineResult<Self> {
+        if from.is_empty() {
+            return Err(EngineError::invalid_input("from: give the addresses from which the proxy connects"));
+        }
+        Ok(Self {
+            from: from.iter().map(|text| range(text)).collect::<Result<_, _>>()?,
+            user_header: header("user_header", user_header)?,
+            groups_header: header("groups_header", groups_header)?,
+        })
+    }
+
+    /// Returns the header with the person's name, in lower case.
+    pub fn user_header(&self) -> &str {
+        &self.user_header
+    }
+
+    /// Returns the header with the person's groups, in lower case. Commas separate them.
+    pub fn groups_header(&self) -> &str {
+        &self.groups_header
+    }
+
+    /// Returns the person of a request that came through this proxy.
+    ///
+    /// The first grant that fits decides the namespace. The roles of all grants that cover that namespace add up.
+    pub(crate) fn person(
+        &self,
+        grants: &[Grant],
+        peer: Option<IpAddr>,
+        users: &[&[u8]],
+        groups: &[&[u8]],
+    ) -> EngineResult<Option<Caller>> {
+        if !peer.is_some_and(|peer| self.from.iter().any(|range| range.contains(&peer.to_canonical()))) {
+            return Ok(None);
+        }
+        let (name, groups) = (only(&self.user_header, users)?, only(&self.groups_header, groups)?);
+        if name.is_empty() {
+            return Ok(None);
+        }
+        let groups: Vec<_> = groups.split(',').map(str::trim).filter(|one| !one.is_empty()).map(String::from).collect();
+        let own: Vec<_> = grants.iter().filter(|grant| groups.contains(&grant.group)).collect();
+        let Some(Grant { namespace, .. }) = own.first() else {
+            return Err(Denial::NoGrant.error("none of your groups has a grant; an administrator can add one"));
+        };
+        let covering = own.iter().filter(|grant| grant.namespace.is_none() || grant.namespace == *namespace);
+        let scopes = covering.flat_map(|grant| grant.role.scopes().iter()).collect();
+        let person = Caller::named(name, groups, scopes, namespace.clone());
+        person.map(Some).map_err(|error| Denial::Unauthorized.error(error.to_string()))
+    }
+}

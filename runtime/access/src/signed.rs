@@ -1,0 +1,101 @@
+//! Signs and checks login cookies and read tokens. Neither is stored.
+//!
+//! ```text
+//! lhc_ISSUER.GENERATION.EXPIRY.SIGNATURE
+//! lhr_ISSUER.GENERATION.EXPIRY.EXECUTION.CREATION.SIGNATURE
+//! ```
+//!
+//! The issuer is the id of a key, or `root`. The signature is an HMAC-SHA256 of all before it.
+
+use crate::caller::Credential;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use hmac::{Hmac, KeyInit, Mac};
+use leasehold_core::access::SigningSecret;
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::time::TimestampMs;
+use sha2::Sha256;
+use std::fmt;
+use std::time::Duration;
+use subtle::ConstantTimeEq;
+
+/// The life of a login.
+pub const LOGIN_TTL: Duration = Duration::from_hours(12);
+
+/// The default life of a read token.
+pub const READ_TOKEN_TTL: Duration = Duration::from_mins(15);
+
+/// The longest life of a read token.
+pub const READ_TOKEN_TTL_MAX: Duration = Duration::from_hours(24);
+
+pub(crate) const COOKIE: &str = "lhc_";
+pub(crate) const READ_TOKEN: &str = "lhr_";
+
+/// Returns true if a bearer token has the form of a read token, be it valid or not.
+pub fn is_read_token(bearer: &[u8]) -> bool {
+    bearer.starts_with(READ_TOKEN.as_bytes())
+}
+
+/// A cookie's value or a read token.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Signed {
+    /// The text, which needs no escaping in a cookie or a URL. It belongs in no log.
+    pub text: String,
+    /// The time from which it is refused.
+    pub expires_at: TimestampMs,
+}
+
+impl fmt::Debug for Signed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Signed").field("expires_at", &self.expires_at).finish_non_exhaustive()
+    }
+}
+
+/// The content of a cookie or a read token.
+pub(crate) struct Claims {
+    /// The key, or none for the root key.
+    pub issuer: Option<Credential>,
+    pub expires_at: TimestampMs,
+    /// The execution of a read token, with the time of its creation.
+    pub execution: Option<(ExecutionId, TimestampMs)>,
+}
+
+impl Claims {
+    /// Signs them. `root` is the digest of the server's token: what that token has issued ends when it changes.
+    pub fn sign(&self, secret: &SigningSecret, root: Option<&[u8; 32]>) -> Signed {
+        let issuer = self.issuer.map_or_else(|| "root.0".to_owned(), |key| format!("{}.{}", key.id, key.generation));
+        let mut text = match self.execution {
+            None => format!("{COOKIE}{issuer}.{}.", self.expires_at.0),
+            Some((id, at)) => format!("{READ_TOKEN}{issuer}.{}.{}.{}.", self.expires_at.0, id.plain(), at.0),
+        };
+        let mut mac = Hmac::<Sha256>::new_from_slice(secret.reveal()).expect("an HMAC takes a key of any length");
+        mac.update(text.as_bytes());
+        if let (None, Some(root)) = (self.issuer, root) {
+            mac.update(root);
+        }
+        URL_SAFE_NO_PAD.encode_string(mac.finalize().into_bytes(), &mut text);
+        Signed { text, expires_at: self.expires_at }
+    }
+
+    /// Reads a text that begins with `prefix`, without checking its signature.
+    pub fn read(prefix: &str, text: &str) -> Option<Self> {
+        let mut parts = text.strip_prefix(prefix)?.split('.');
+        let time = |text: &str| text.parse().ok().map(TimestampMs);
+        let issuer = match (parts.next()?, parts.next()?) {
+            ("root", _) => None,
+            (id, generation) => Some(Credential { id: id.parse().ok()?, generation: generation.parse().ok()? }),
+        };
+        let expires_at = time(parts.next()?)?;
+        let execution = match prefix {
+            READ_TOKEN => Some((parts.next()?.parse().ok()?, time(parts.next()?)?)),
+            _ => None,
+        };
+        Some(Self { issuer, expires_at, execution })
+    }
+
+    /// Returns true if signing them gives exactly this text.
+    pub fn are_signed_in(&self, text: &str, secret: &SigningSecret, root: Option<&[u8; 32]>) -> bool {
+        self.sign(secret, root).text.as_bytes().ct_eq(text.as_bytes()).into()
+    }
+}
