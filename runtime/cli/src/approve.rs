@@ -35,6 +35,10 @@ impl ApproveArgs {
             named => {
                 let open = waits::open_waitpoints(&server, id).await?;
                 let keys: Vec<_> = open.iter().map(|waitpoint| waitpoint.waitpoint_key.as_str()).collect();
+                if open.is_empty() && !self.connection.json {
+                    let state = server.ask(server.routes().read_execution_status(&id)).await?.status.info.public_state;
+                    output::note(&format!("its state is {state}; `leasehold explain {}` says why", id.plain()));
+                }
                 open[pick(&keys, named.as_deref())?].waitpoint_id.to_string()
             }
         };

@@ -4,7 +4,7 @@
 
 use crate::connection::Connection;
 use crate::error::CliError;
-use crate::output;
+use crate::{output, progress};
 use clap::Args;
 use leasehold_client::{DEADLINE_DEFAULT, Request};
 use serde_json::json;
@@ -80,6 +80,7 @@ impl BackupArgs {
 
     async fn download(&self, mut out: impl Write) -> Result<u64, CliError> {
         let server = self.connection.server()?;
+        progress::show("the server makes its copy");
         let mut download = server.download(Request::post("/v1/admin/backup").deadline(COPY_DEADLINE)).await?;
         let incomplete = |cause: String| CliError::Failed(format!("no backup was saved: {cause}"));
         let (mut header, mut bytes) = (Vec::new(), 0);
@@ -89,6 +90,7 @@ impl BackupArgs {
             header.extend(chunk.iter().take(HEADER_BYTES - header.len()));
             bytes += chunk.len() as u64;
             out.write_all(&chunk).map_err(|error| self.unwritable(&error))?;
+            progress::show_share(bytes >> 20, declared_size(&header).unwrap_or(0) >> 20, "MiB");
         }
         out.flush().map_err(|error| self.unwritable(&error))?;
         // A proxy may drop the announced length, or answer with a page of its own.

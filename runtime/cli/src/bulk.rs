@@ -5,7 +5,7 @@ use crate::error::CliError;
 use crate::fields::{Given, arguments, typed};
 use crate::server::Server;
 use crate::table::Table;
-use crate::{output, render, search};
+use crate::{output, progress, render, search};
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches, Subcommand};
 use leasehold_contract::{
     Bulk, BulkAction, BulkReport, BulkReports, BulkState, CancelBulk, DescribeBulk, ListBulks, SearchExecutions,
@@ -113,7 +113,7 @@ impl BulkArgs {
             Verb::Priority { priority, change } => {
                 return change.run(&server, BulkAction::Priority, Some(*priority)).await;
             }
-            Verb::Wait(job) => return judge(&follow(&server, job.id, as_json).await?, as_json),
+            Verb::Wait(job) => return judge(&follow(&server, job.id, None, as_json).await?, as_json),
             Verb::List(_) => {
                 return server
                     .ask(server.engine.list_bulks(ListBulks::default()))
@@ -125,7 +125,7 @@ impl BulkArgs {
             }
             Verb::Stop(job) => {
                 server.ask(server.engine.cancel_bulk(CancelBulk { bulk_id: job.id })).await?;
-                follow(&server, job.id, as_json).await?
+                follow(&server, job.id, None, as_json).await?
             }
         };
         render::show(&report, as_json);
@@ -165,7 +165,7 @@ impl Change {
             output::note(&format!("the job outlives this command; `leasehold bulk stop {id}` stops it"));
         }
         let started = server.ask(server.engine.start_bulk(order)).await?;
-        judge(&if self.no_wait { started } else { follow(server, id, as_json).await? }, as_json)
+        judge(&if self.no_wait { started } else { follow(server, id, Some(preview.matched), as_json).await? }, as_json)
     }
 }
 
@@ -174,6 +174,7 @@ async fn preview(server: &Server, mut order: StartBulk) -> Result<BulkReport, Cl
     order.dry_run = true;
     let mut all = server.ask(server.engine.start_bulk(order.clone())).await?;
     while let Some(cursor) = all.next.take() {
+        progress::show(&format!("{} matches so far", all.matched));
         order.filter.cursor = Some(cursor);
         order.filter.limit = all.filter.limit.map(|limit| u64::from(limit).saturating_sub(all.matched) as u32);
         let page = server.ask(server.engine.start_bulk(order.clone())).await?;
@@ -183,9 +184,10 @@ async fn preview(server: &Server, mut order: StartBulk) -> Result<BulkReport, Cl
     Ok(all)
 }
 
-async fn follow(server: &Server, id: BulkId, is_quiet: bool) -> Result<BulkReport, CliError> {
+/// Waits for the end of a job. `expected` is the count of its preview.
+async fn follow(server: &Server, id: BulkId, expected: Option<u64>, is_quiet: bool) -> Result<BulkReport, CliError> {
     loop {
-        let args = DescribeBulk { bulk_id: id, wait_ms: Some(2000) };
+        let args = DescribeBulk { bulk_id: id, wait_ms: Some(if progress::is_shown() { 500 } else { 2000 }) };
         let report = match server.ask(server.engine.describe_bulk(args)).await {
             Err(CliError::Client(cause)) if cause.may_pass() => {
                 return Err(CliError::EndUnknown { cause, command: format!("bulk wait {id}") });
@@ -195,11 +197,14 @@ async fn follow(server: &Server, id: BulkId, is_quiet: bool) -> Result<BulkRepor
         if !report.state.is_open() {
             return Ok(report);
         }
-        if !is_quiet {
-            output::note(&format!(
-                "{} changed, {} skipped, {} refused",
-                report.changed, report.skipped, report.refused
-            ));
+        let BulkReport { changed, skipped, refused, .. } = report;
+        let counts = format!("{changed} changed, {skipped} skipped, {refused} refused");
+        match expected {
+            Some(all) => progress::show_share(changed + skipped + refused, all, &counts),
+            None => progress::show(&counts),
+        }
+        if !(is_quiet || progress::is_shown()) {
+            output::note(&counts);
         }
     }
 }

@@ -19,7 +19,7 @@ pub type Configured = Result<(String, Option<String>), String>;
 /// Which server is asked, and how its answers are shown.
 #[derive(Args, Clone)]
 pub struct Connection {
-    /// The server, with http or https; otherwise where the configuration lets it listen.
+    /// The server, with http or https; or several nodes with commas. Otherwise that of the profile or the configuration.
     #[arg(long, env = "LEASEHOLD_URL", default_value = "", hide_default_value = true, hide_env_values = true)]
     pub url: String,
     /// The server's bearer token.
@@ -47,9 +47,20 @@ impl Connection {
     }
 
     pub(crate) fn server(&self) -> Result<Server, CliError> {
+        if let Some(shared) = Server::of_mode() {
+            return Ok(shared);
+        }
         let url = if self.url.is_empty() { DEFAULT_URL } else { &self.url };
         let server = Server::new(url, self.token.as_deref())?.trusting(self.ca_file.as_deref())?;
         Ok(server.watched(if self.json { Watch::silent() } else { Watch::with_notice() }))
+    }
+
+    /// Puts the first of several addresses that answers in front, so that a silent node costs little time.
+    pub(crate) async fn prefer_live(&mut self) -> Result<(), CliError> {
+        if self.url.contains(',') {
+            self.url = self.server()?.urls_from_live().await.join(",");
+        }
+        Ok(())
     }
 
     /// Returns the engine of the server, whose errors are those of the contract.

@@ -7,12 +7,14 @@ use crate::connection::Connection;
 use crate::error::{CliError, invalid};
 use crate::fields::{Given, arguments, handle};
 use crate::server::Server;
-use crate::{limits, output, render, retention, search};
+use crate::{api_key, limits, output, render, retention, search, tail, trends};
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches, Subcommand};
 use futures::future::BoxFuture;
 use leasehold_client::Call;
-use leasehold_contract::{ApprovalPage, Explanation, SearchPage};
+use leasehold_contract::{
+    ApprovalPage, AuditPage, ErrorPage, ExecutionEvents, Explanation, SearchPage, ThroughputSeries,
+};
 use leasehold_operations::{Operation, named};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -38,6 +40,12 @@ fn layout(outcome: TypeId) -> Option<Run> {
         (TypeId::of::<SearchPage>(), |server, fields, as_json| Box::pin(search::search(server, fields, as_json))),
         (TypeId::of::<Explanation>(), |server, fields, as_json| Box::pin(search::explain(server, fields, as_json))),
         (TypeId::of::<ApprovalPage>(), |server, fields, as_json| Box::pin(search::approvals(server, fields, as_json))),
+        (TypeId::of::<ErrorPage>(), |server, fields, as_json| Box::pin(trends::errors(server, fields, as_json))),
+        (TypeId::of::<ThroughputSeries>(), |server, fields, as_json| {
+            Box::pin(trends::throughput(server, fields, as_json))
+        }),
+        (TypeId::of::<ExecutionEvents>(), |server, fields, as_json| Box::pin(tail::history(server, fields, as_json))),
+        (TypeId::of::<AuditPage>(), |server, fields, as_json| Box::pin(api_key::audit(server, fields, as_json))),
     ];
     layouts.into_iter().find_map(|(laid_out, run)| (laid_out == outcome).then_some(run))
 }
@@ -117,8 +125,14 @@ impl Row {
         command.about(help.first().map_or("", |line| line.trim_end_matches('.'))).long_about(help.join("\n"))
     }
 
+    /// Returns the parameters of its path, and the one field by which `find` finds.
+    fn positionals(&self) -> Vec<&'static str> {
+        let key = (self.operation.name == "find_execution").then_some("idempotency_key");
+        self.operation.path_parameters().chain(key).collect()
+    }
+
     fn arguments(&self) -> Vec<Arg> {
-        let mut arguments = (self.arguments)(&self.operation.path_parameters().collect::<Vec<_>>());
+        let mut arguments = (self.arguments)(&self.positionals());
         if self.operation.lease_fields.is_some() {
             arguments.push(handle());
         }
@@ -129,6 +143,9 @@ impl Row {
             }
             _ if self.operation.lease_fields.is_some() && argument.is_required_set() && is_of_lease(&argument) => {
                 argument.required(false).required_unless_present("handle")
+            }
+            _ if self.operation.name == "list_errors" && argument.get_long() == Some("window") => {
+                argument.visible_alias("since")
             }
             _ => argument,
         };

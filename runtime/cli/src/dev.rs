@@ -31,6 +31,18 @@ pub struct DevArgs {
     /// Let the test's clock stand between its jumps.
     #[arg(long, requires = "test", hide = true)]
     pub still: bool,
+    /// Open the dashboard in a browser.
+    #[arg(long, conflicts_with = "test")]
+    pub open: bool,
+    /// Let the test's server ask for this token, the root key.
+    #[arg(long, requires = "test")]
+    pub token: Option<String>,
+    /// Let the test's server speak TLS with this chain of certificates.
+    #[arg(long, value_name = "FILE", requires_all = ["test", "tls_key"])]
+    pub tls_cert: Option<PathBuf>,
+    /// The private key of --tls-cert.
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    pub tls_key: Option<PathBuf>,
     /// The command to run, with the server's address in LEASEHOLD_URL.
     #[arg(last = true)]
     pub command: Vec<OsString>,

@@ -3,6 +3,7 @@
 //! The binary looks at the configuration and at the store, which need the
 //! engine, and hands its findings over; this asks the server.
 
+mod access;
 mod deep;
 mod leases;
 mod schedules;
@@ -149,14 +150,40 @@ pub async fn run(args: &DoctorArgs, mut findings: Vec<Finding>) -> ExitCode {
 
 /// Queries the running server and returns the findings about it.
 async fn examine(args: &DoctorArgs) -> Vec<Finding> {
-    let url = args.url.as_deref().unwrap_or(DEFAULT_URL);
-    let server =
-        match Server::new(url, args.token.as_deref()).and_then(|server| server.trusting(args.ca_file.as_deref())) {
-            Ok(server) => server.watched(Watch::with_notice()),
-            Err(error) => return vec![Finding::failure("http", error.to_string(), "mend --url, --token or --ca-file")],
-        };
-    let mut findings = Vec::new();
-    match in_time(&server, Box::pin(async { Ok(server.send(Request::get("/healthz")).await?) })).await {
+    let all = Server::new(args.url.as_deref().unwrap_or(DEFAULT_URL), args.token.as_deref());
+    let all = match all.and_then(|all| all.trusting(args.ca_file.as_deref())) {
+        Ok(all) => all,
+        Err(error) => return vec![Finding::failure("http", error.to_string(), "mend --url, --token or --ca-file")],
+    };
+    let mut findings = Vec::from_iter(access::plain_token(all.urls(), args.token.as_deref()));
+    let mut first = None;
+    for server in all.each() {
+        let server = server.watched(Watch::with_notice());
+        if answers(&server, &mut findings).await {
+            first.get_or_insert(server);
+        }
+    }
+    let Some(server) = first else { return findings };
+    let (engine, clock, retention, schedules, keys) = tokio::join!(
+        engine(&server),
+        clock(&server),
+        retention(&server),
+        schedules::finding(&server),
+        access::expiring_keys(&server),
+    );
+    let answers = engine.verdict == Verdict::Ok;
+    findings.extend([engine, clock]);
+    findings.extend(retention.into_iter().chain(schedules).chain(keys).filter(|_| answers));
+    if args.deep && answers {
+        findings.extend(deep::findings(&server, args.mend).await);
+    }
+    findings
+}
+
+/// Adds the findings about one address. Returns true if a server answers there.
+async fn answers(server: &Server, findings: &mut Vec<Finding>) -> bool {
+    let url = server.url();
+    match in_time(server, Box::pin(async { Ok(server.send(Request::get("/healthz")).await?) })).await {
         Ok(_) => {
             findings.push(Finding::ok("http", format!("{url} answers")));
             findings.push(Finding::ok("ownership", "every partition is served and the node's lease holds"));
@@ -171,7 +198,7 @@ async fn examine(args: &DoctorArgs) -> Vec<Finding> {
             Some(refusal) => {
                 let remedy = "another program seems to listen there; mend --url or [http] listen";
                 findings.push(Finding::failure("http", refusal.to_string(), remedy));
-                return findings;
+                return false;
             }
             None => {
                 let remedy = match error {
@@ -181,19 +208,16 @@ async fn examine(args: &DoctorArgs) -> Vec<Finding> {
                     _ => "start one with `leasehold serve`, or say how to reach it with --url and --ca-file",
                 };
                 findings.push(Finding::failure("http", error.to_string(), remedy));
-                return findings;
+                return false;
             }
         },
     }
-    let (engine, clock, retention, schedules) =
-        tokio::join!(engine(&server), clock(&server), retention(&server), schedules::finding(&server));
-    let answers = engine.verdict == Verdict::Ok;
-    findings.extend([engine, clock]);
-    findings.extend(retention.into_iter().chain(schedules).filter(|_| answers));
-    if args.deep && answers {
-        findings.extend(deep::findings(&server, args.mend).await);
-    }
-    findings
+    true
+}
+
+/// Returns true if the server or its store's format lacks what a check reads, or the key may not read it.
+fn is_out_of_reach(error: &CliError) -> bool {
+    error.is_forbidden() || schedules::are_unknown(error)
 }
 
 async fn in_time<T>(server: &Server, call: BoxFuture<'_, Result<T, CliError>>) -> Result<T, CliError> {
@@ -211,13 +235,13 @@ async fn engine(server: &Server) -> Finding {
     }
 }
 
-/// Returns nothing for a server of a release without retention.
+/// Returns nothing for a server of a release without retention, and to a key that may not read it.
 async fn retention(server: &Server) -> Option<Finding> {
     const CHECK: &str = "retention";
     let rules = match in_time(server, Box::pin(server.ask(server.engine.get_retention(GetRetention::default())))).await
     {
         Ok(rules) => rules,
-        Err(error) if error.refusal().is_some_and(|refusal| refusal.status == StatusCode::NOT_FOUND) => return None,
+        Err(error) if is_out_of_reach(&error) => return None,
         Err(error) => return Some(Finding::failure(CHECK, error.to_string(), remedy_of(&error))),
     };
     if let Some(cause) = &rules.trouble {
@@ -246,6 +270,7 @@ fn remedy_of(error: &CliError) -> &'static str {
         Some(refusal) if refusal.status == StatusCode::UNAUTHORIZED => {
             "give the server's token with --token or LEASEHOLD_TOKEN"
         }
+        _ if error.is_forbidden() => "give a key that may do this with --token or LEASEHOLD_TOKEN",
         _ => "look at the server's log",
     }
 }

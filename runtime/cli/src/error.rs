@@ -2,7 +2,8 @@
 
 use crate::output;
 use crate::refusal::{ClientError, Refusal};
-use leasehold_core::error::EngineError;
+use leasehold_client::StatusCode;
+use leasehold_core::error::{EngineError, ValidationKind};
 use serde_json::{Value, json};
 use thiserror::Error;
 
@@ -52,6 +53,16 @@ pub(crate) fn invalid(argument: &str, cause: impl std::fmt::Display) -> CliError
 
 impl From<EngineError> for CliError {
     fn from(error: EngineError) -> Self {
+        // A refusal of access has its code as the context. The typed client has kept nothing else of the envelope.
+        if let EngineError::Contextual { source, context } = &error
+            && let EngineError::Validation { kind, detail } = &**source
+            && !context.contains(' ')
+        {
+            let is_unknown = matches!(kind, ValidationKind::Unauthorized | ValidationKind::TokenExpired);
+            let status = if is_unknown { StatusCode::UNAUTHORIZED } else { StatusCode::FORBIDDEN };
+            let envelope = json!({"error": context, "code": context, "message": detail});
+            return ClientError::Refused(Box::new(Refusal { status, envelope })).into();
+        }
         Self::Refused(Box::new(error))
     }
 }
@@ -60,6 +71,18 @@ impl CliError {
     /// Returns the server's refusal, if it is one.
     pub(crate) fn refusal(&self) -> Option<&Refusal> {
         if let Self::Client(error) = self { error.refusal() } else { None }
+    }
+
+    /// Returns true if the caller's key may not make the call.
+    pub(crate) fn is_forbidden(&self) -> bool {
+        self.refusal().is_some_and(|refusal| refusal.status == StatusCode::FORBIDDEN)
+    }
+
+    /// Shows it as the error of one among many ids.
+    pub(crate) fn show_about(&self, id: &str, json: bool) {
+        let mut envelope = self.envelope();
+        envelope["id"] = id.into();
+        output::note(&if json { envelope.to_string() } else { output::printable(&format!("error: {id}: {self}")) });
     }
 
     /// The envelope programs read.

@@ -5,11 +5,17 @@ use crate::error::CliError;
 use crate::list::PAGE_MAX;
 use crate::server::Server;
 use crate::table::Table;
-use crate::{limits, output, payload, time};
+use crate::{limits, output, payload, time, wait};
 use clap::Args;
 use leasehold_contract::{AttachedLimit, AttemptView, ExecutionSnapshot, ExecutionStatus, ProgressView, Reads};
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::state::PublicState;
 use serde_json::json;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// The time for which `--watch` shows the same limits while the state stays.
+const LIMITS_LAST: Duration = Duration::from_secs(30);
 
 /// The maximum number of characters of a result in output for people.
 const RESULT_CHARS: usize = 200;
@@ -24,14 +30,23 @@ pub struct InspectArgs {
     pub connection: Connection,
 }
 
+/// The limits that an earlier round of `--watch` has read. Their read may look at every partition.
+#[derive(Debug, Default)]
+pub(crate) struct Memory(Option<(PublicState, Instant, Vec<AttachedLimit>)>);
+
 impl InspectArgs {
-    pub(crate) async fn run(&self) -> Result<(), CliError> {
+    pub(crate) async fn show(&self, memory: &mut Memory) -> Result<(), CliError> {
         let (id, server) = (execution_id(&self.id)?, self.connection.server()?);
         let execution = server.ask(server.routes().read_execution_status(&id)).await?;
         let snapshot = server.ask(server.routes().describe_execution(&id)).await?;
         let attempts = attempts(&server, id).await?;
-        let result = server.ask(server.engine.get_execution_result(id)).await?;
-        let limits = limits::attached(&server, id).await?;
+        let state = execution.status.info.public_state;
+        let result = wait::result(&server, id, state, self.connection.json).await?;
+        let (_, _, limits) = match memory.0.take().filter(|(then, at, _)| *then == state && at.elapsed() < LIMITS_LAST)
+        {
+            Some(known) => memory.0.insert(known),
+            None => memory.0.insert((state, Instant::now(), limits::attached(&server, id).await?)),
+        };
         if self.connection.json {
             let result = result.as_deref().map(payload::base64);
             output::json(&json!({
@@ -39,7 +54,7 @@ impl InspectArgs {
             }));
             return Ok(());
         }
-        output::data(&facts(&execution.status, &snapshot.snapshot, &limits, result.as_deref()).to_string());
+        output::data(&facts(&execution.status, &snapshot.snapshot, limits, result.as_deref()).to_string());
         if !attempts.is_empty() {
             output::data(&format!("\n{}", attempts_table(&attempts)));
         }

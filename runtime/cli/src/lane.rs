@@ -84,8 +84,9 @@ async fn wait_until_drained(Target { lane, connection, .. }: &Target) -> Result<
         if seen.state != LaneState::Draining {
             return Err(CliError::Failed(format!("lane {lane} is {} now, and still has open work", seen.state)));
         }
-        if let Some(open) = seen.open.filter(|_| !connection.json) {
-            output::note(&format!("{open} open; see `leasehold search --state open --lane={lane}`"));
+        if let Some(open) = seen.open {
+            let line = format!("{open} open; see `leasehold search --state open --lane={lane}`");
+            output::advance(&line, connection.json);
         }
     }
 }

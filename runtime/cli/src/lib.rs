@@ -3,7 +3,7 @@
 //! This crate is machinery of `leasehold`. Its items are hidden from the docs.
 //!
 //! Most subcommands are a client of a running server and
-//! [`run`] carries them out. `serve`, `dev`, `demo`, `migrate`, `cluster` and the part of `doctor`
+//! [`run`] carries them out. `serve`, `dev`, `demo`, `dashboard`, `migrate`, `cluster` and the part of `doctor`
 //! that looks at the store need the engine; the binary carries those out, and
 //! here are only their arguments.
 //!
@@ -14,12 +14,17 @@
 
 #![doc(hidden)]
 
+mod address;
+mod api_key;
 mod approve;
+mod arguments;
 mod backup;
 mod bulk;
+mod caller;
 mod cancel;
 mod cluster;
 mod connection;
+mod dashboard;
 mod demo;
 mod derived;
 mod dev;
@@ -32,14 +37,20 @@ mod help;
 #[doc(hidden)]
 pub mod http_client;
 mod inspect;
+mod invocation;
 mod keys;
 mod lane;
 mod limits;
 mod list;
+mod local;
 mod migrate;
+mod modes;
+mod open;
 pub mod output;
 mod payload;
 mod priority;
+mod profile;
+mod progress;
 mod promote;
 mod reconnect;
 mod refusal;
@@ -61,17 +72,21 @@ mod suspended;
 mod table;
 mod tail;
 mod time;
+mod trends;
 mod wait;
 mod waits;
 mod watch;
 mod workers;
 
+pub use api_key::ApiKeyArgs;
 pub use approve::ApproveArgs;
 pub use backup::BackupArgs;
 pub use bulk::BulkArgs;
+pub use caller::{ReadTokenArgs, WhoamiArgs};
 pub use cancel::CancelArgs;
 pub use cluster::{ClusterArgs, ClusterCommand};
 pub use connection::{Configured, Connection, DEFAULT_URL};
+pub use dashboard::DashboardArgs;
 pub use demo::{DemoArgs, DemoWorkerArgs};
 pub use derived::DerivedCommand;
 pub use dev::DevArgs;
@@ -82,8 +97,12 @@ pub use inspect::InspectArgs;
 pub use keys::{KeysArgs, RotateKeyArgs, SeedKeyArgs};
 pub use lane::LaneArgs;
 pub use list::ListArgs;
+pub use local::LocalCommand;
 pub use migrate::MigrateArgs;
+pub use modes::ModalCommand;
+pub use open::{OpenArgs, open_browser};
 pub use priority::PriorityArgs;
+pub use profile::ProfileArgs;
 pub use promote::PromoteArgs;
 pub use refusal::{ClientError, Refusal};
 pub use replay::ReplayArgs;
@@ -103,7 +122,7 @@ pub use wait::WaitArgs;
 pub use waits::{CloseWaitpointArgs, ExpireSuspensionArgs, ResumeArgs, WaitpointTokenArgs, WaitpointsArgs};
 pub use workers::WorkersArgs;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -119,7 +138,8 @@ pub struct Cli {
 impl Cli {
     /// Parses the process's arguments, and exits on wrong usage. An empty variable counts as not set.
     pub fn read() -> Self {
-        read()
+        let (Self { command }, invocation) = arguments::read(arguments::with_shared_options(Self::command()));
+        Self { command: arguments::apply(invocation, command) }
     }
 }
 
@@ -137,34 +157,22 @@ pub enum Program {
     Cluster(ClusterArgs),
     /// Run a server for development or for a test, and your worker with it.
     Dev(DevArgs),
+    /// Serve the dashboard of a remote server on this machine.
+    Dashboard(DashboardArgs),
+    /// `demo --open`.
+    #[command(skip)]
+    OpenDemo(DemoArgs),
+    /// A subcommand that needs no server.
+    #[command(flatten)]
+    Local(LocalCommand),
 }
 
 impl Program {
     /// Acts as [`Cli::read`], with all subcommands of the binary.
     pub fn read() -> Self {
-        read()
+        let (program, invocation) = arguments::read(arguments::program());
+        arguments::apply_to_program(invocation, program)
     }
-}
-
-fn read<T: Parser>() -> T {
-    let matches = help::arranged(with_clean_variables(T::command())).try_get_matches();
-    matches.and_then(|matches| T::from_arg_matches(&matches)).unwrap_or_else(|error| {
-        let word = std::env::args_os().nth(1).and_then(|word| word.into_string().ok());
-        help::with_remedy(error, word.as_deref()).exit()
-    })
-}
-
-/// Removes the blanks, line ends and quotes that `.env` files leave around values, as the server does.
-fn with_clean_variables(command: clap::Command) -> clap::Command {
-    command.mut_subcommands(with_clean_variables).mut_args(|arg| {
-        let Some(given) = arg.get_env().and_then(|name| std::env::var(name).ok()) else { return arg };
-        let unquoted = ['"', '\''].into_iter().find_map(|quote| given.trim().strip_prefix(quote)?.strip_suffix(quote));
-        match unquoted.unwrap_or(&given).trim() {
-            "" => arg.env(None),
-            clean if clean == given => arg,
-            clean => arg.env(None).required(false).hide_default_value(true).default_value(&*clean.to_owned().leak()),
-        }
-    })
 }
 
 /// The subcommands of `leasehold`.
@@ -254,14 +262,30 @@ pub enum ClientCommand {
     Lane(LaneArgs),
     /// List the live workers.
     Workers(WorkersArgs),
+    /// Open the page of an execution or a flow in a browser.
+    Open(OpenArgs),
+    /// Create, list, rotate and revoke the keys of callers.
+    ApiKey(ApiKeyArgs),
+    /// Show the name, the scopes and the namespace of your key.
+    Whoami(WhoamiArgs),
+    /// Print a token with which a browser follows one execution.
+    ReadToken(ReadTokenArgs),
+    /// Another of these with `--watch`, `--output` or `--stdin`.
+    #[command(skip)]
+    Modal(Box<ModalCommand>),
     /// A command that derives from the table of operations.
     #[command(flatten)]
     Derived(DerivedCommand),
 }
 
 impl ClientCommand {
-    const fn connection(&mut self) -> &mut Connection {
+    fn connection(&mut self) -> &mut Connection {
         match self {
+            Self::Open(args) => &mut args.connection,
+            Self::ApiKey(args) => args.connection(),
+            Self::Whoami(args) => &mut args.connection,
+            Self::ReadToken(args) => &mut args.connection,
+            Self::Modal(modal) => modal.connection(),
             Self::Tail(args) => &mut args.connection,
             Self::Wait(args) => &mut args.connection,
             Self::Reschedule(args) => &mut args.connection,
@@ -308,9 +332,10 @@ pub async fn run_configured(
     configured: impl FnOnce(Option<&Path>) -> Configured,
 ) -> ExitCode {
     let ended = match command.connection().complete(configured) {
-        Ok(()) => Box::pin(dispatch(&mut command)).await,
+        Ok(()) => Box::pin(carry_out(&mut command)).await,
         Err(error) => Err(error),
     };
+    progress::erase();
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -320,15 +345,28 @@ pub async fn run_configured(
     }
 }
 
+async fn carry_out(command: &mut ClientCommand) -> Result<(), CliError> {
+    command.connection().prefer_live().await?;
+    match command {
+        ClientCommand::Modal(modal) => modal.run().await,
+        plain => Box::pin(dispatch(plain)).await,
+    }
+}
+
 async fn dispatch(command: &mut ClientCommand) -> Result<(), CliError> {
     match command {
+        ClientCommand::Modal(_) => unreachable!("a mode holds a plain command"),
+        ClientCommand::Open(args) => args.run(),
+        ClientCommand::ApiKey(args) => args.run().await,
+        ClientCommand::Whoami(args) => args.run().await,
+        ClientCommand::ReadToken(args) => args.run().await,
         ClientCommand::Tail(args) => args.run().await,
         ClientCommand::Wait(args) => args.run().await,
         ClientCommand::Reschedule(args) => args.run().await,
         ClientCommand::Promote(args) => args.run().await,
         ClientCommand::Backup(args) => args.run().await,
         ClientCommand::Submit(args) => args.run().await,
-        ClientCommand::Inspect(args) => args.run().await,
+        ClientCommand::Inspect(args) => args.show(&mut inspect::Memory::default()).await,
         ClientCommand::List(args) => args.run().await,
         ClientCommand::Cancel(args) => args.run().await,
         ClientCommand::Replay(args) => args.run().await,

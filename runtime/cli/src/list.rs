@@ -17,6 +17,8 @@ use leasehold_contract::Reads;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::{Partition, PartitionFamily};
+use leasehold_core::state::PublicState;
+use leasehold_core::steps::NEVER;
 use serde_json::json;
 
 /// The number of executions fetched concurrently.
@@ -141,9 +143,11 @@ pub(crate) const fn partition(index: u16) -> Partition {
 fn table(executions: &[ReadExecutionInfoAnswer]) -> Table {
     let mut table = Table::new(["EXECUTION", "STATE", "KIND", "LANE", "PRIORITY", "CREATED"]);
     for ReadExecutionInfoAnswer { status, .. } in executions {
+        let state = status.info.public_state;
+        let is_parked = state == PublicState::Delayed && status.delay_until == Some(NEVER);
         table.row([
-            &status.info.execution_id.to_string(),
-            status.info.public_state.as_str(),
+            status.info.execution_id.to_string().as_str(),
+            if is_parked { time::WAITING } else { state.as_str() },
             &status.info.execution_kind,
             status.info.lane_id.as_str(),
             &status.info.priority.to_string(),

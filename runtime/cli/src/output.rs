@@ -3,11 +3,14 @@
 //! An output that has been closed, as `| head` does, is no error: whoever
 //! closed it wants no more. Any other failure to write changes the exit code.
 
+use crate::progress;
 use crate::table::Table;
+use futures::future::BoxFuture;
 use leasehold_contract::SignalOutcome;
 use serde_json::{Value, json};
+use std::cell::RefCell;
 use std::fmt::Display;
-use std::io::{ErrorKind, Write};
+use std::io::{self, ErrorKind, Write};
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -19,8 +22,46 @@ const UNWRITTEN: u8 = 4;
 static CLOSED: AtomicBool = AtomicBool::new(false);
 static DATA_LOST: AtomicBool = AtomicBool::new(false);
 
+tokio::task_local! {
+    /// The lines of a command whose mode writes them later.
+    static COLLECTED: RefCell<Vec<Line>>;
+}
+
+/// A line that is not written yet.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Line {
+    Data(String),
+    Note(String),
+}
+
+impl Line {
+    pub fn write(&self) {
+        match self {
+            Self::Data(text) => data(text),
+            Self::Note(text) => note(text),
+        }
+    }
+}
+
+/// Returns the lines that `work` would have written.
+pub(crate) async fn collected<T>(work: BoxFuture<'_, T>) -> (Vec<Line>, T) {
+    let collecting = async {
+        let ended = work.await;
+        (COLLECTED.with(RefCell::take), ended)
+    };
+    COLLECTED.scope(RefCell::default(), collecting).await
+}
+
+/// Returns false if the line must be written now, and then clears its place on the terminal.
+fn is_collected(kind: fn(String) -> Line, text: &str) -> bool {
+    COLLECTED.try_with(|lines| lines.borrow_mut().push(kind(text.to_owned()))).map_err(|_| progress::erase()).is_ok()
+}
+
 /// Writes a line of data to the standard output.
 pub fn data(line: &str) {
+    if is_collected(Line::Data, line) {
+        return;
+    }
     let mut out = std::io::stdout().lock();
     match writeln!(out, "{line}").and_then(|()| out.flush()) {
         Ok(()) => {}
@@ -109,7 +150,18 @@ pub(crate) fn delivered(answer: &SignalOutcome, as_json: bool) {
 
 /// Writes a line that is no data to the standard error output.
 pub fn note(line: &str) {
-    drop(writeln!(std::io::stderr().lock(), "{line}"));
+    if !is_collected(Line::Note, line) {
+        drop(writeln!(std::io::stderr().lock(), "{line}"));
+    }
+}
+
+/// Shows progress. Without a terminal it writes a note, unless a program reads the notes.
+pub(crate) fn advance(text: &str, as_json: bool) {
+    if progress::is_shown() {
+        progress::show(text);
+    } else if !as_json {
+        note(text);
+    }
 }
 
 /// A value as people read it: no quotes, nothing for null.
@@ -123,12 +175,15 @@ pub(crate) fn plain(value: &Value) -> String {
 
 /// Asks a question at the terminal. Returns false without one.
 pub(crate) fn is_confirmed(question: &str) -> bool {
-    if !std::io::IsTerminal::is_terminal(&std::io::stdin()) {
-        return false;
-    }
+    let input = std::io::stdin();
+    std::io::IsTerminal::is_terminal(&input) && is_answered_yes(question, &mut |answer| input.read_line(answer))
+}
+
+/// Asks a question, and reads the answer with `read_line`.
+pub(crate) fn is_answered_yes(question: &str, read_line: &mut dyn FnMut(&mut String) -> io::Result<usize>) -> bool {
     note(&format!("{question} [y/N]"));
     let mut answer = String::new();
-    std::io::stdin().read_line(&mut answer).is_ok() && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+    read_line(&mut answer).is_ok() && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
 }
 
 #[cfg(test)]

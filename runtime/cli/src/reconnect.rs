@@ -2,6 +2,7 @@
 
 use crate::connection::Connection;
 use crate::error::CliError;
+use crate::refusal::ClientError;
 use crate::server::Server;
 use crate::watch::Watch;
 use crate::{output, time};
@@ -45,10 +46,15 @@ impl Reconnect {
                 return Err(CliError::EndUnknown { cause, command });
             }
             if is_first {
-                let notice = output::printable(&format!("reconnecting: {cause}"));
-                output::note(&if connection.json { json!({"notice": notice}).to_string() } else { notice });
+                note(&cause, connection.json);
             }
             time::pause(PAUSE).await;
         }
     }
+}
+
+/// Says that the server is away.
+pub(crate) fn note(cause: &ClientError, as_json: bool) {
+    let notice = output::printable(&format!("reconnecting: {cause}"));
+    output::note(&if as_json { json!({"notice": notice}).to_string() } else { notice });
 }

@@ -1,5 +1,6 @@
 //! Words a server's refusals, and the lack of an answer, for people.
 
+use crate::address::is_on_this_machine;
 use leasehold_client::wire::Envelope;
 use leasehold_client::{Cause, StatusCode};
 use serde_json::{Value, json};
@@ -52,6 +53,9 @@ impl Refusal {
         }
         if self.status == StatusCode::UNAUTHORIZED {
             text.push_str(" (give the server's token with --token or LEASEHOLD_TOKEN)");
+        }
+        if self.code() == "scope_missing" {
+            text.push_str(" (`leasehold whoami` shows what your key may do)");
         }
         if self.status.is_redirection() {
             text.push_str(" (redirects are not followed; give the final address, often with https://)");
@@ -127,6 +131,7 @@ impl ClientError {
             Error::TooLarge(_) => return Self::Garbled(error.to_string()),
             Error::Authority(_) | Error::Tls { .. } => "--ca-file or LEASEHOLD_CA_FILE names the CA file",
             Error::Broken(_) => "the request may have been carried out; a port with TLS needs https://",
+            _ if is_on_this_machine(url) => "`leasehold dev` starts a server; --url or LEASEHOLD_URL names another one",
             _ => "--url or LEASEHOLD_URL names another server",
         };
         Self::Unreachable { url: url.to_owned(), reason: format!("{error} ({hint})") }

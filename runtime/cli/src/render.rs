@@ -173,9 +173,14 @@ pub(crate) fn page(answer: &impl Serialize, option: &str, as_json: bool) {
 
 /// Names the option that shows the next page, if there is one.
 pub(crate) fn more(option: &str, next: Option<&str>) {
-    if let Some(next) = next.filter(|next| !next.is_empty()) {
-        output::note(&printable(&format!("go on with --{option}={}", leasehold_core::explain::quoted(next))));
+    if let Some(way) = continuation(option, next.unwrap_or_default()) {
+        output::note(&way);
     }
+}
+
+/// Returns the words that [`more`] notes. An empty cursor ends a list.
+pub(crate) fn continuation(option: &str, next: &str) -> Option<String> {
+    (!next.is_empty()).then(|| printable(&format!("go on with --{option}={}", leasehold_core::explain::quoted(next))))
 }
 
 #[cfg(test)]

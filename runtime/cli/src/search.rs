@@ -4,10 +4,11 @@ use crate::error::CliError;
 use crate::fields::typed;
 use crate::server::Server;
 use crate::table::{Table, printable};
-use crate::{output, render, time};
+use crate::{output, progress, render, time};
 use leasehold_contract::{ExplainExecution, FindExecutions, FoundExecution, Looking, SearchPage};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::search::{IGNORE_CASE, is_end};
+use leasehold_core::steps::NEVER;
 use leasehold_core::time::Rfc3339;
 use serde_json::Value;
 
@@ -20,6 +21,7 @@ pub(crate) async fn find(server: &Server, mut search: FindExecutions) -> Result<
     let limit = search.limit.unwrap_or(50) as usize;
     for _ in 1..PAGES_MAX {
         let Some(cursor) = found.next.as_deref().filter(|_| found.items.len() < limit) else { break };
+        progress::show(&format!("{} found among {} executions so far", found.items.len(), found.examined));
         search.cursor = Some(cursor.to_owned());
         search.limit = Some((limit - found.items.len()) as u32);
         let page = server.ask(server.engine.find_executions(search.clone())).await?;
@@ -64,6 +66,7 @@ pub(crate) fn rows(items: &[FoundExecution]) -> Table {
 /// Formats an instant with its distance from now.
 fn moment(at: Rfc3339, now: i64) -> String {
     match at.0.0.saturating_sub(now) {
+        _ if at.0 == NEVER => time::WAITING.to_owned(),
         ahead @ 0.. => format!("{at} (in {})", time::age(ahead)),
         past => format!("{at} ({} ago)", time::age(past.saturating_neg())),
     }

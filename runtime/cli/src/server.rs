@@ -3,8 +3,12 @@
 use crate::error::CliError;
 use crate::refusal::{ClientError, Refusal};
 use crate::watch::Watch;
+use futures::StreamExt;
 use futures::future::BoxFuture;
-use leasehold_client::{Authority, Client, DEADLINE_DEFAULT, Download, HttpEngine, Request, Response, Routes};
+use futures::stream::FuturesOrdered;
+use leasehold_client::{
+    Authority, Cause, Client, DEADLINE_DEFAULT, Download, Error, HttpEngine, Request, Response, Routes,
+};
 use leasehold_contract::{EngineError, EngineResult, Maintenance};
 use leasehold_core::time::TimestampMs;
 use std::cell::Cell;
@@ -14,42 +18,59 @@ use std::time::Duration;
 /// The time within which the opening of a feed is tried again.
 const FEED_PATIENCE: Duration = Duration::from_secs(10);
 
+/// The time after which a silent address loses its place in front of others.
+const CHOICE_DEADLINE: Duration = Duration::from_secs(2);
+
 tokio::task_local! {
+    /// The server of the commands that a mode runs.
+    static SHARED: Server;
+
     /// The failure of the current call in the terms of HTTP. An `EngineError` lacks the status and the envelope.
     static CAUSE: Cell<Option<ClientError>>;
 }
 
-/// The server of a command. Clones share their connections.
+/// The server of a command, under one address or several. Clones share their connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Server {
-    client: Client,
+    /// At least one.
+    clients: Vec<Client>,
     /// Its calls go through [`Self::ask`].
     pub engine: HttpEngine,
     watch: Option<Watch>,
 }
 
 impl Server {
-    pub fn new(url: &str, token: Option<&str>) -> Result<Self, ClientError> {
-        let client = Client::new(url, token).map_err(|error| ClientError::of_transport("the server", error))?;
-        Ok(Self::of(client, None))
+    /// Takes addresses with commas between them.
+    pub fn new(urls: &str, token: Option<&str>) -> Result<Self, ClientError> {
+        // An address with a password or a query is refused whole, so that its refusal hides all of the secret.
+        let parts = urls.split(|c| c == ',' && !urls.contains(['@', '?'])).enumerate();
+        let parts = parts.filter(|(place, url)| *place == 0 || !url.trim().is_empty());
+        let clients: Result<_, _> = parts.map(|(_, url)| Client::new(url, token)).collect();
+        Ok(Self::of(clients.map_err(|error| ClientError::of_transport("the server", error))?, None))
     }
 
-    fn of(client: Client, watch: Option<Watch>) -> Self {
-        let url = client.url().to_owned();
-        let engine = HttpEngine::new(client.clone()).patience(Duration::ZERO).deadline(DEADLINE_DEFAULT);
-        let engine = engine.map_errors(move |_, cause, error| {
+    fn of(clients: Vec<Client>, watch: Option<Watch>) -> Self {
+        let url = clients.iter().map(Client::url).collect::<Vec<_>>().join(" or ");
+        let engine = clients[1..].iter().cloned().fold(HttpEngine::new(clients[0].clone()), HttpEngine::or);
+        let engine = engine.patience(Duration::ZERO).deadline(DEADLINE_DEFAULT).map_errors(move |_, cause, error| {
+            // An address that got no request says less than an earlier one, which may have carried it out.
+            let is_unsent = matches!(cause, Cause::Unanswered(Error::Connect(_)));
+            let note = |noted: &Cell<Option<ClientError>>| {
+                noted.set(noted.take().filter(|_| is_unsent).or_else(|| Some(ClientError::of_cause(&url, cause))));
+            };
             // Outside `ask` nobody reads the cause.
-            CAUSE.try_with(|noted| noted.set(Some(ClientError::of_cause(&url, cause)))).unwrap_or_default();
+            CAUSE.try_with(note).unwrap_or_default();
             error
         });
-        Self { client, engine, watch }
+        Self { clients, engine, watch }
     }
 
     /// Trusts the authorities in this file, if one is given, instead of the system's.
     pub fn trusting(self, ca_file: Option<&Path>) -> Result<Self, ClientError> {
         let Some(ca_file) = ca_file else { return Ok(self) };
-        match Authority::from_file(ca_file).and_then(|authority| self.client.trusting(&authority)) {
-            Ok(client) => Ok(Self::of(client, self.watch)),
+        let trusting = |authority| self.clients.iter().map(|client| client.trusting(&authority)).collect();
+        match Authority::from_file(ca_file).and_then(trusting) {
+            Ok(clients) => Ok(Self::of(clients, self.watch)),
             Err(error) => {
                 let reason = format!("{}: {error}", ca_file.display());
                 Err(ClientError::Unreachable { url: self.url().to_owned(), reason })
@@ -57,13 +78,47 @@ impl Server {
         }
     }
 
+    /// Lets all commands within `work` use this server's connections.
+    pub async fn shared(self, work: BoxFuture<'_, Result<(), CliError>>) -> Result<(), CliError> {
+        SHARED.scope(self, work).await
+    }
+
+    /// Returns the server that [`Self::shared`] has set.
+    pub fn of_mode() -> Option<Self> {
+        SHARED.try_with(Self::clone).ok()
+    }
+
+    /// Returns the addresses, beginning with the first that is healthy.
+    pub async fn urls_from_live(&self) -> Vec<&str> {
+        let probe = Request::get("/healthz").deadline(CHOICE_DEADLINE);
+        let mut probes: FuturesOrdered<_> = self.clients.iter().map(|client| client.send(probe.clone())).collect();
+        let mut urls: Vec<_> = self.urls().collect();
+        while let Some(answer) = probes.next().await {
+            if answer.is_ok_and(|answer| answer.status.is_success()) {
+                break;
+            }
+            urls.rotate_left(1);
+        }
+        urls
+    }
+
+    /// Returns a server for each address.
+    pub fn each(&self) -> Vec<Self> {
+        self.clients.iter().map(|client| Self::of(vec![client.clone()], self.watch.clone())).collect()
+    }
+
+    pub fn urls(&self) -> impl Iterator<Item = &str> {
+        self.clients.iter().map(Client::url)
+    }
+
     /// Gives up on a server that has stopped answering.
     pub fn watched(self, watch: Watch) -> Self {
         Self { watch: Some(watch), ..self }
     }
 
+    /// Returns the first address.
     pub fn url(&self) -> &str {
-        self.client.url()
+        self.clients[0].url()
     }
 
     /// Returns an engine for feeds. It tries again if a load balancer has picked a dead node.
@@ -99,14 +154,14 @@ impl Server {
         self.ask(self.engine.server_time_ms()).await
     }
 
-    /// Sends a request that is no operation.
+    /// Sends a request that is no operation to the first address.
     pub async fn send(&self, request: Request<'_>) -> Result<Response, ClientError> {
-        let response = self.guard(self.client.send(request)).await?;
+        let response = self.guard(self.clients[0].send(request)).await?;
         if response.status.is_success() { Ok(response) } else { Err(refused(&response)) }
     }
 
     pub async fn download(&self, request: Request<'_>) -> Result<Download, ClientError> {
-        let download = self.guard(self.client.download(request)).await?;
+        let download = self.guard(self.clients[0].download(request)).await?;
         if !download.status().is_success() {
             return Err(refused(&self.guard(download.finish(DEADLINE_DEFAULT)).await?));
         }
@@ -114,12 +169,9 @@ impl Server {
     }
 
     /// Awaits a call for as long as the server shows signs of life.
-    pub async fn guard<T>(
-        &self,
-        call: impl Future<Output = Result<T, leasehold_client::Error>>,
-    ) -> Result<T, ClientError> {
+    pub async fn guard<T>(&self, call: impl Future<Output = Result<T, Error>>) -> Result<T, ClientError> {
         let ended = match &self.watch {
-            Some(watch) => Box::pin(watch.guard(&self.client, call)).await,
+            Some(watch) => Box::pin(watch.guard(&self.clients[0], call)).await,
             None => call.await,
         };
         ended.map_err(|error| ClientError::of_transport(self.url(), error))

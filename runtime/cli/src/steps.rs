@@ -7,6 +7,7 @@ use crate::time::utc;
 use crate::{output, render};
 use clap::Args;
 use leasehold_contract::{ListSteps, StepEntry, Streams};
+use leasehold_core::steps::JsonText;
 
 /// The characters of a value, a reason or a list of names in the table.
 const TEXT_MAX: usize = 80;
@@ -48,6 +49,11 @@ impl StepsArgs {
         } else {
             output::data(&table(&page.items).to_string());
         }
+        // The end of a reason often holds its remedy.
+        let last = page.items.iter().rev().find_map(|entry| Some((entry.seq, entry.reason.as_deref()?)));
+        if let Some((seq, reason)) = last.filter(|(_, reason)| reason.chars().count() > TEXT_MAX) {
+            output::data(&format!("\nthe whole reason of {seq}: {}", output::printable(reason)));
+        }
         render::more("after", page.next.map(|next| next.to_string()).as_deref());
         Ok(())
     }
@@ -66,14 +72,18 @@ fn table(entries: &[StepEntry]) -> Table {
 
 fn detail(entry: &StepEntry) -> String {
     let short = |text: &str| output::shortened(text, TEXT_MAX);
+    // The value of a step that took a message only says that it did.
+    let taken = entry.of.filter(|_| entry.outcome.is_none());
+    let value = entry.value.as_ref().map(JsonText::bytes);
+    let is_message = taken.is_some() && value.is_some_and(|value| value[..] == *br#""message""#);
     let parts = [
         entry.child_id.map(|id| id.plain()),
         entry.outcome.map(|state| format!("{state}{}", if entry.by_parent { " by its parent" } else { "" })),
         entry.undoes.map(|seq| format!("undoes {seq}")),
-        entry.of.filter(|_| entry.outcome.is_none()).map(|seq| format!("takes {seq}")),
+        taken.map(|seq| format!("took {} {seq}", if is_message { "message" } else { "entry" })),
         entry.floor.map(|_| "restart".to_owned()).or_else(|| entry.from.map(|seq| format!("all steps from {seq}"))),
         entry.names.as_ref().map(|names| short(&format!("{names:?}"))),
-        entry.value.as_ref().map(|json| short(&String::from_utf8_lossy(json.bytes()))),
+        value.filter(|_| !is_message).map(|json| short(&String::from_utf8_lossy(json))),
         entry.value_base64.as_ref().map(|binary| format!("{} bytes", binary.bytes().len())),
         entry.category.as_ref().map(|category| format!("[{category}]")),
         entry.reason.as_deref().map(short),
@@ -86,6 +96,12 @@ fn detail(entry: &StepEntry) -> String {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn a_taken_message_is_no_value() {
+        let taken = r#"{"seq": 2, "at": 0, "kind": "result", "name": "ask", "value": "message", "of": 1}"#;
+        assert_eq!(super::detail(&serde_json::from_str(taken).unwrap()), "took message 1");
+    }
+
     #[test]
     fn an_end_has_the_name_of_its_spawn_and_no_text_steers_the_terminal() {
         let entries: Vec<_> = serde_json::from_str(

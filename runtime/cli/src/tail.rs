@@ -2,14 +2,18 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::{CliError, invalid};
-use crate::output;
+use crate::fields::typed;
+use crate::server::Server;
+use crate::{output, render};
 use clap::Args;
-use leasehold_contract::{CursorTooOld, EventCursor, EventFeed, EventItem, EventView, Events, Reads, Subscribe};
+use leasehold_contract::{
+    CursorTooOld, EventCursor, EventFeed, EventItem, EventView, Events, Looking, Reads, Subscribe,
+};
 use leasehold_core::event::EventId;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::search::is_end;
 use leasehold_core::time::Rfc3339;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::io::{ErrorKind, Write};
 
 /// Print events as they happen, or the frames of one execution.
@@ -28,7 +32,7 @@ pub struct TailArgs {
     #[arg(long)]
     no_follow: bool,
     /// Only this family of events.
-    #[arg(long, ignore_case = true, value_parser = ["lease", "completion", "signal", "tag", "operator", "worker", "budget", "step", "schedule"])]
+    #[arg(long, ignore_case = true, value_parser = ["lease", "completion", "signal", "tag", "operator", "worker", "budget", "step", "schedule", "audit"])]
     family: Option<String>,
     /// Only this namespace.
     #[arg(long)]
@@ -133,6 +137,26 @@ impl TailArgs {
         }
         Ok(())
     }
+}
+
+/// `leasehold history`: prints the stored events of one execution.
+pub(crate) async fn history(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
+    let page = server.ask(server.engine.list_execution_events(typed(&fields)?)).await?;
+    if as_json {
+        render::show(&page, true);
+        return Ok(());
+    }
+    for event in &page.items {
+        output::data(&line(event));
+    }
+    if page.items.is_empty() {
+        output::note("no events");
+    }
+    if let Some(at) = page.removed_until_at {
+        output::note(&format!("history may be missing: retention has removed events up to {at}"));
+    }
+    render::more("cursor", page.next.as_deref());
+    Ok(())
 }
 
 fn line(event: &EventView) -> String {

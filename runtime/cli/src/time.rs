@@ -1,11 +1,30 @@
 //! Formats timestamps for people.
 
+use leasehold_core::steps::NEVER;
 use leasehold_core::time::TimestampMs;
 use std::time::Duration;
 
+/// Stands for the due time of an execution that waits for a child or a message, and for no time.
+pub(crate) const WAITING: &str = "Waiting";
+
 /// Formats a moment as a date and time in UTC, and none as an empty text.
 pub(crate) fn utc(at: impl Into<Option<TimestampMs>>) -> String {
-    at.into().map(|at| leasehold_input::rfc3339(at).replace('T', " ")).unwrap_or_default()
+    match at.into() {
+        Some(NEVER) => WAITING.to_owned(),
+        at => at.map(|at| leasehold_input::rfc3339(at).replace('T', " ")).unwrap_or_default(),
+    }
+}
+
+/// Formats a moment as [`utc`] does, without its seconds.
+pub(crate) fn minute(at: TimestampMs) -> String {
+    let whole = utc(at);
+    whole.rsplit_once(':').map_or_else(|| whole.clone(), |(minute, _)| format!("{minute}Z"))
+}
+
+/// Formats a moment as the clocks of a zone show it. Returns nothing for a zone that this program does not know.
+pub(crate) fn in_zone(at: TimestampMs, zone: &str) -> Option<String> {
+    let zoned = jiff::Timestamp::from_millisecond(at.0).ok()?.in_tz(zone).ok()?;
+    Some(zoned.strftime("%a %Y-%m-%d %H:%M:%S %Z").to_string())
 }
 
 /// Formats a span of milliseconds in its largest unit.
@@ -34,6 +53,7 @@ mod tests {
             (-1, "1969-12-31 23:59:59.999Z"),
             (951_782_400_000, "2000-02-29 00:00:00.000Z"),
             (1_700_000_000_123, "2023-11-14 22:13:20.123Z"),
+            (NEVER.0, "Waiting"),
             (4_107_542_400_000, "2100-03-01 00:00:00.000Z"),
         ] {
             assert_eq!(utc(TimestampMs(ms)), text);

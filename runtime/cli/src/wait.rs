@@ -4,13 +4,15 @@ use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
 use crate::reconnect::Reconnect;
 use crate::server::Server;
-use crate::{output, payload};
+use crate::{output, payload, progress, time};
+use bytes::Bytes;
 use clap::Args;
 use leasehold_contract::{Reads, Work};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use serde_json::{Value, json};
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// The length of one long poll.
 const POLL: Duration = Duration::from_secs(10);
@@ -40,13 +42,15 @@ pub(crate) async fn finish(
     id: ExecutionId,
     mut shown: Value,
 ) -> Result<(), CliError> {
+    let began = Instant::now();
     let end = |server: Server| async move {
+        progress::show(&format!("waiting for {} ({})", id.plain(), time::age(began.elapsed().as_millis() as i64)));
         let Some(state) = poll(&server, id).await? else { return Ok(None) };
         let reason = match state {
             PublicState::Completed => None,
             _ => server.ask(server.routes().read_execution_status(&id)).await?.status.reason,
         };
-        let result = server.ask(server.engine.get_execution_result(id)).await?;
+        let result = result(&server, id, state, connection.json).await?;
         Ok(Some((state, reason.filter(|reason| !reason.is_empty()), result)))
     };
     let (state, reason, result) = reconnect.until(connection, format!("wait {}", id.plain()), end).await?;
@@ -70,6 +74,25 @@ pub(crate) async fn finish(
         return Err(CliError::EndedOtherwise { execution_id: id.to_string(), public_state: state.to_string() });
     }
     Ok(())
+}
+
+/// Returns the result. A key that may not read it gets a note, because it may still see the rest.
+pub(crate) async fn result(
+    server: &Server,
+    id: ExecutionId,
+    state: PublicState,
+    as_json: bool,
+) -> Result<Option<Bytes>, CliError> {
+    match server.ask(server.engine.get_execution_result(id)).await {
+        Err(error) if error.refusal().is_some_and(|refusal| refusal.code() == "scope_missing") => {
+            let notice = "the result is left out, because it needs the scope `payloads`";
+            if state == PublicState::Completed {
+                output::note(&if as_json { json!({"notice": notice}).to_string() } else { notice.to_owned() });
+            }
+            Ok(None)
+        }
+        result => result,
+    }
 }
 
 /// Makes one long poll, and returns the final state if the execution has ended.

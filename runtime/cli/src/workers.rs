@@ -23,12 +23,12 @@ pub struct WorkersArgs {
 
 impl WorkersArgs {
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let engine = self.connection.engine()?;
+        let server = self.connection.server()?;
         let args =
             |cursor| ListWorkers { namespace: self.namespace.clone(), lane_id: self.lane.clone(), cursor, limit: None };
-        let mut all = engine.list_workers(args(None)).await?;
+        let mut all = server.ask(server.engine.list_workers(args(None))).await?;
         while all.next.is_some() {
-            let page = engine.list_workers(args(all.next)).await?;
+            let page = server.ask(server.engine.list_workers(args(all.next))).await?;
             all.items.extend(page.items);
             all.next = page.next;
         }

@@ -2,17 +2,18 @@
 
 use super::{Finding, remedy_of};
 use crate::error::CliError;
-use crate::output;
+use crate::list::PAGE_MAX;
 use crate::server::Server;
+use crate::{output, progress};
 use leasehold_contract::{
-    Budgets, CheckJournals, CountersReconciled, IndexFlawKind, IndexReconciled, Quotas, ReconcileBudgetCounters,
-    ReconcileFlowCounters, ReconcileIndex, ReconcileQuotaCounters, ReconcileSchedules, Upkeep,
+    Budgets, CheckJournals, CountersReconciled, IndexFlawKind, IndexReconciled, ListApiKeys, ListAudit, Quotas,
+    ReconcileBudgetCounters, ReconcileFlowCounters, ReconcileIndex, ReconcileQuotaCounters, ReconcileSchedules, Upkeep,
 };
 
 /// The most flaws of one check that are shown singly.
 const SHOWN_MAX: usize = 20;
 
-/// Progress is shown after so many entries.
+/// A log gets a line after so many entries.
 const NOTE_EVERY: u64 = 200_000;
 
 #[derive(Clone, Copy)]
@@ -23,15 +24,19 @@ enum Subject {
     Quotas,
     Timers,
     Journals,
+    Keys,
+    Audit,
 }
 
-const CHECKS: [(&str, Subject); 6] = [
+const CHECKS: [(&str, Subject); 8] = [
     ("indexes", Subject::Indexes),
     ("flows", Subject::Flows),
     ("budgets", Subject::Budgets),
     ("quotas", Subject::Quotas),
     ("timers", Subject::Timers),
     ("journals", Subject::Journals),
+    ("key records", Subject::Keys),
+    ("audit", Subject::Audit),
 ];
 
 pub(super) async fn findings(server: &Server, mend: bool) -> Vec<Finding> {
@@ -40,9 +45,10 @@ pub(super) async fn findings(server: &Server, mend: bool) -> Vec<Finding> {
         let mut walk = Walk { check, mend, ..Walk::default() };
         findings.push(match walk.run(server, subject).await {
             Ok(()) => walk.verdict(),
-            // An older server and a store of format 3 have neither.
+            // An older server and a store of format 3 have none of these.
             Err(error)
-                if matches!(subject, Subject::Timers | Subject::Journals) && super::schedules::are_unknown(&error) =>
+                if matches!(subject, Subject::Timers | Subject::Journals | Subject::Keys | Subject::Audit)
+                    && super::schedules::are_unknown(&error) =>
             {
                 continue;
             }
@@ -72,8 +78,11 @@ impl Walk {
         loop {
             let before = self.checked;
             cursor = self.page(server, subject, cursor).await?;
-            if before / NOTE_EVERY < self.checked / NOTE_EVERY {
-                output::note(&format!("{}: {} so far", self.check, self.counts()));
+            let line = format!("{}: {} so far", self.check, self.counts());
+            if progress::is_shown() {
+                progress::show(&line);
+            } else if before / NOTE_EVERY < self.checked / NOTE_EVERY {
+                output::note(&line);
             }
             if cursor.is_none() {
                 return Ok(());
@@ -93,6 +102,21 @@ impl Walk {
                 let mut args = CheckJournals::default();
                 args.cursor = cursor;
                 return Ok(self.add_flaws(server.ask(engine.check_journals(args)).await?));
+            }
+            // These two have no derived data. A list decodes each record, and fails at a damaged one.
+            Subject::Keys => {
+                let mut args = ListApiKeys::default();
+                (args.cursor, args.limit) = (cursor, Some(PAGE_MAX as u32));
+                let page = server.ask(engine.list_api_keys(args)).await?;
+                self.checked += page.items.len() as u64;
+                return Ok(page.next);
+            }
+            Subject::Audit => {
+                let mut args = ListAudit::default();
+                (args.cursor, args.limit) = (cursor, Some(PAGE_MAX as u32));
+                let page = server.ask(engine.list_audit(args)).await?;
+                self.checked += page.items.len() as u64;
+                return Ok(page.next);
             }
             Subject::Flows => engine.reconcile_flow_counters(ReconcileFlowCounters { cursor, limit, dry_run }),
             Subject::Budgets => engine.reconcile_budget_counters(ReconcileBudgetCounters { cursor, limit, dry_run }),

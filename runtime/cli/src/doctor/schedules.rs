@@ -1,6 +1,6 @@
 //! Warns of schedules that rest because the clock has stepped back.
 
-use super::{Finding, in_time, remedy_of};
+use super::{Finding, in_time, is_out_of_reach, remedy_of};
 use crate::error::CliError;
 use crate::output;
 use crate::server::Server;
@@ -24,7 +24,7 @@ pub(super) async fn finding(server: &Server) -> Option<Finding> {
     for _ in 0..PAGES_MAX {
         let page = match in_time(server, Box::pin(server.ask(server.engine.list_schedules(args.clone())))).await {
             Ok(page) => page,
-            Err(error) if are_unknown(&error) => return None,
+            Err(error) if is_out_of_reach(&error) => return None,
             Err(error) => return Some(Finding::failure(CHECK, error.to_string(), remedy_of(&error))),
         };
         schedules.extend(page.items);

@@ -5,7 +5,7 @@ use crate::connection::Connection;
 use crate::error::CliError;
 use crate::reconnect::{PAUSE, Reconnect};
 use crate::server::Server;
-use crate::{output, time, wait};
+use crate::{output, progress, time, wait};
 use clap::Args;
 use leasehold_client::wire::MemberView;
 use leasehold_core::flow::PublicFlowState;
@@ -63,6 +63,8 @@ async fn poll(server: Server, id: FlowId) -> Result<Option<(PublicFlowState, Vec
     let is_open = |member: &&MemberView| {
         !has_failed(member) && !matches!(member.public_state, PublicState::Completed | PublicState::Skipped)
     };
+    let ended = members.len() - members.iter().filter(is_open).count();
+    progress::show_share(ended as u64, members.len() as u64, "members have ended");
     match members.iter().rfind(is_open) {
         Some(member) => drop(wait::poll(&server, member.execution.execution_id).await?),
         None => time::pause(PAUSE).await,

@@ -2,8 +2,8 @@
 
 /// The words of each daily command with its examples, in the order of the lists.
 pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
-    ("demo", &["leasehold demo", "leasehold demo --executions 500 --path demo.db"]),
-    ("dev", &["leasehold dev", "leasehold dev --watch . -- python -m leasehold work:worker"]),
+    ("demo", &["leasehold demo", "leasehold demo --open", "leasehold demo --executions 500 --path demo.db"]),
+    ("dev", &["leasehold dev --open", "leasehold dev --watch . -- python -m leasehold work:worker"]),
     ("serve", &["leasehold serve", "leasehold serve --config /etc/leasehold/cluster.toml"]),
     (
         "submit",
@@ -22,11 +22,14 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
             "leasehold search --state failed --since 2h",
             "leasehold search --kind resize --error timeout",
             "leasehold search --tag app.customer=42 --json",
+            "leasehold search --state waiting --kind resize -o ids",
         ],
     ),
     ("explain", &["leasehold explain $ID"]),
-    ("stats", &["leasehold stats", "leasehold stats --lane nightly --json"]),
-    ("cancel", &["leasehold cancel $ID --reason 'sent by mistake'"]),
+    ("errors", &["leasehold errors", "leasehold errors --since 12h --lane mail"]),
+    ("open", &["leasehold open", "leasehold open $ID"]),
+    ("stats", &["leasehold stats --watch", "leasehold stats --lane nightly --json"]),
+    ("cancel", &["leasehold cancel $ID --reason 'sent by mistake'", "leasehold cancel --stdin"]),
     ("replay", &["leasehold replay $ID --reason 'the mail server is back'", "leasehold replay $ID --from ship"]),
     ("flow", &["leasehold flow submit deploy.json --wait", "leasehold flow show $FLOW"]),
     ("flow submit", &["leasehold flow submit deploy.json", "leasehold flow submit deploy.json --flow-id $FLOW --wait"]),

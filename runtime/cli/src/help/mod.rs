@@ -21,7 +21,9 @@ enum Group {
     Executions,
     Waits,
     Limits,
+    Access,
     Operating,
+    Shell,
     Manual,
 }
 
@@ -35,6 +37,9 @@ impl Group {
             None if rank(words).is_some() => Self::Everyday,
             Some((Tier::Manual, _)) => Self::Manual,
             _ if words.contains(' ') => Self::Further,
+            _ if ["api-key", "audit", "read-token", "whoami"].contains(&words) => Self::Access,
+            _ if ["completions", "man", "profile"].contains(&words) => Self::Shell,
+            _ if words == "nodes" => Self::Operating,
             Some((_, "suspension")) => Self::Waits,
             Some((_, "budgets" | "quotas")) => Self::Limits,
             Some((_, "retention" | "workers")) | None => Self::Operating,
@@ -49,7 +54,9 @@ impl Group {
             Self::Executions => "More on executions and lanes",
             Self::Waits => "Waitpoints and their keys",
             Self::Limits => "Limits",
+            Self::Access => "Access",
             Self::Operating => "Operating",
+            Self::Shell => "Your shell",
             Self::Manual => "Manual steps, which the engine takes by itself",
         }
     }
@@ -67,20 +74,25 @@ pub(crate) fn sentence(operation: &str) -> &'static str {
 
 /// Adds groups and examples to the pages of a program.
 pub(crate) fn arranged(program: Command) -> Command {
-    page(program, "")
+    page(program, "", true)
 }
 
-fn page(command: Command, words: &str) -> Command {
+/// Adds only the examples. A man page has a list of commands of its own.
+pub(crate) fn with_examples(program: Command) -> Command {
+    page(program, "", false)
+}
+
+fn page(command: Command, words: &str, has_groups: bool) -> Command {
     let below = |name: &str| format!("{words} {name}").trim_start().to_owned();
     let command = command.mut_subcommands(|inner| {
         let words = below(inner.get_name());
-        page(inner, &words)
+        page(inner, &words, has_groups)
     });
     let (header, literal) = (*command.get_styles().get_header(), *command.get_styles().get_literal());
     let mut parts = Vec::new();
     let shown = command.get_subcommands().filter(|inner| !inner.is_hide_set());
     let mut shown: Vec<_> = shown.map(|inner| (Group::of(&below(inner.get_name())), inner)).collect();
-    let is_grouped = shown.iter().any(|(group, _)| *group == Group::Manual);
+    let is_grouped = has_groups && shown.iter().any(|(group, _)| *group == Group::Manual);
     if is_grouped {
         shown.sort_by_key(|(group, inner)| (*group, rank(&below(inner.get_name()))));
         let width = shown.iter().map(|(_, inner)| inner.get_name().len()).max().unwrap_or(0);
@@ -145,13 +157,14 @@ mod tests {
 
     #[test]
     fn every_example_parses_and_stands_on_the_page_of_its_command() {
-        let mut program = arranged(Program::command());
+        let program = arranged(crate::arguments::program());
         for (words, lines) in EXAMPLES {
             let mut page = listed(&program, "").into_iter().find(|(own, _)| own == words).expect(words).1.clone();
             for line in *lines {
                 assert!(line.starts_with(&format!("leasehold {words}")), "{line}");
                 assert!(page.render_help().to_string().contains(line), "{line}");
-                let matches = program.try_get_matches_from_mut(split(line));
+                let words: Vec<_> = split(line).into_iter().map(Into::into).collect();
+                let matches = crate::modes::each::prepared(program.clone(), &words).try_get_matches_from(words);
                 matches.and_then(|matches| Program::from_arg_matches(&matches)).expect(line);
             }
         }

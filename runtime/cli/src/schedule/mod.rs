@@ -168,6 +168,9 @@ impl ScheduleArgs {
         };
         let answer = server.ask(call).await?;
         named.require(answer.outcome)?;
+        if answer.outcome == ScheduleOutcome::Found {
+            return show::whole(&server, &answer, as_json).await;
+        }
         show::answer(&answer, as_json);
         Ok(())
     }
@@ -203,9 +206,7 @@ async fn backfill(server: &Server, named: &Named, mut args: BackfillSchedule) ->
             render::show(&done, as_json);
             return Ok(());
         };
-        if !as_json {
-            output::note(&format!("{created} runs created; going on from {next}"));
-        }
+        output::advance(&format!("{created} runs created; going on from {next}"), as_json);
         args.from_at = next;
     }
 }

@@ -1,9 +1,11 @@
 //! Shows schedules to people.
 
+use crate::error::CliError;
 use crate::output;
 use crate::render::{self, span};
+use crate::server::Server;
 use crate::table::Table;
-use leasehold_contract::{ScheduleAnswer, ScheduleOutcome, SchedulePage, ScheduleView};
+use leasehold_contract::{Flows, Reads, ScheduleAnswer, ScheduleOutcome, SchedulePage, ScheduleRun, ScheduleView};
 use leasehold_core::explain::quoted;
 use leasehold_core::ids::{ExecutionId, FlowId};
 use leasehold_core::time::Rfc3339;
@@ -15,6 +17,36 @@ const JSON_CHARS_MAX: usize = 200;
 
 fn utc(at: Option<Rfc3339>) -> String {
     crate::time::utc(at.map(|at| at.0)).replace(".000Z", "Z")
+}
+
+/// Adds the time of the schedule's zone.
+fn zoned(at: Rfc3339, schedule: &ScheduleView) -> String {
+    let zone = schedule.time_zone.as_deref().filter(|zone| *zone != "UTC");
+    let local = zone.and_then(|zone| crate::time::in_zone(at.0, zone));
+    local.map_or_else(|| utc(Some(at)), |local| format!("{} ({local})", utc(Some(at))))
+}
+
+/// Reads the state of a run, which retention may have removed.
+async fn run_state(server: &Server, run: &ScheduleRun) -> Result<&'static str, CliError> {
+    let state = match (run.execution_id, run.flow_id) {
+        (Some(id), _) => server.ask(server.engine.read_execution_state(id)).await?.map(|state| state.as_str()),
+        (_, Some(id)) => server.ask(server.engine.describe_flow(id)).await?.map(|flow| flow.public_flow_state.as_str()),
+        _ => Some(""),
+    };
+    Ok(state.unwrap_or("(removed)"))
+}
+
+/// Shows a schedule with its definition and its runs.
+pub(super) async fn whole(server: &Server, found: &ScheduleAnswer, as_json: bool) -> Result<(), CliError> {
+    answer(found, as_json);
+    let Some(schedule) = found.schedule.as_ref().filter(|one| !(as_json || one.runs.is_empty())) else { return Ok(()) };
+    let mut runs = Table::new(["TIME", "CAUSE", "RUN", "STATE"]);
+    for run in &schedule.runs {
+        let (id, state) = (run_id(run.execution_id, run.flow_id), run_state(server, run).await?);
+        runs.row([&zoned(run.scheduled_at, schedule), run.cause.as_str(), &id, state]);
+    }
+    output::data(&format!("\n{runs}"));
+    Ok(())
 }
 
 fn timing(schedule: &ScheduleView) -> String {
@@ -49,7 +81,7 @@ fn warn(schedule: &ScheduleView) {
     }
 }
 
-/// Shows the answer about one schedule. Only that of `show` has the definition and the runs.
+/// Shows the answer about one schedule. Only that of `show` has the definition.
 pub(super) fn answer(answer: &ScheduleAnswer, as_json: bool) {
     if as_json {
         return render::show(answer, true);
@@ -68,19 +100,12 @@ pub(super) fn answer(answer: &ScheduleAnswer, as_json: bool) {
         pairs.extend(definition(answer, schedule));
     }
     let labels = std::iter::once("next").chain(std::iter::repeat(""));
-    pairs.extend(labels.zip(answer.upcoming.iter().map(|at| utc(Some(*at)))));
+    pairs.extend(labels.zip(answer.upcoming.iter().map(|at| zoned(*at, schedule))));
     let mut table = Table::of_pairs();
     for (name, value) in pairs.iter().filter(|(_, value)| !value.is_empty()) {
         table.row([*name, value]);
     }
     output::data(&table.to_string());
-    if is_whole && !schedule.runs.is_empty() {
-        let mut runs = Table::new(["TIME", "CAUSE", "RUN"]);
-        for run in &schedule.runs {
-            runs.row([&utc(Some(run.scheduled_at)), run.cause.as_str(), &run_id(run.execution_id, run.flow_id)]);
-        }
-        output::data(&format!("\n{runs}"));
-    }
     warn(schedule);
 }
 

@@ -1,0 +1,265 @@
+//! `leasehold api-key` and `audit`: the keys of callers, and what they have changed.
+
+use crate::connection::Connection;
+use crate::error::{CliError, invalid};
+use crate::fields::typed;
+use crate::server::Server;
+use crate::table::Table;
+use crate::{output, render, time};
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{Args, Subcommand};
+use leasehold_client::wire::millis;
+use leasehold_contract::{
+    ApiKeyIssued, ApiKeyView, Budgets, CreateApiKey, GetApiKey, GetBudgetStatus, ListApiKeys, Quotas,
+    ReadQuotaPolicyLimits, RevokeApiKey, Role, RotateApiKey, Upkeep,
+};
+use leasehold_core::explain::quoted;
+use leasehold_core::ids::{BudgetId, LaneId, Namespace, QuotaPolicyId};
+use leasehold_core::time::Rfc3339;
+use leasehold_operations::Scope;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+const EXAMPLES: &str = "Examples:
+  leasehold api-key create prometheus --role viewer
+  leasehold api-key create checkout --role producer --namespace shop --lane mail --expires 90d";
+
+/// Create, list, rotate and revoke the keys of callers.
+#[derive(Args, Debug)]
+pub struct ApiKeyArgs {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Create a key, and print its secret once.
+    #[command(after_help = EXAMPLES)]
+    Create(Create),
+    /// List the keys by name.
+    List {
+        /// Only those that are confined to this namespace.
+        #[arg(long, value_parser = |text: &str| Namespace::try_new(text.trim()))]
+        namespace: Option<Namespace>,
+        #[command(flatten)]
+        connection: Connection,
+    },
+    /// Show a key, without its secret.
+    Show(Named),
+    /// Give a key a new secret, and print it once.
+    Rotate {
+        #[command(flatten)]
+        named: Named,
+        /// The time for which the old secret still works, up to 30d. Give 0s after a leak [default: 1d].
+        #[arg(long, value_name = "DURATION", value_parser = leasehold_input::duration)]
+        grace: Option<Duration>,
+        /// A new life from now. Without it the expiry stays.
+        #[arg(long, alias = "expires-in", value_name = "DURATION", value_parser = leasehold_input::duration)]
+        expires: Option<Duration>,
+    },
+    /// Delete a key. Every node refuses it within five seconds.
+    Revoke(Named),
+}
+
+#[derive(Args, Debug)]
+struct Named {
+    /// The name or the id of the key.
+    key: String,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+#[derive(Args, Debug)]
+struct Create {
+    /// Its name: up to 64 letters, digits and `._@-`. The audit and votes show it.
+    name: String,
+    /// A fixed set of scopes.
+    #[arg(long, ignore_case = true, value_parser = roles(), required_unless_present = "scope")]
+    role: Option<Role>,
+    /// Scopes in place of a role, or besides it. May be repeated.
+    #[arg(long, alias = "scopes", ignore_case = true, value_delimiter = ',', value_parser = scopes())]
+    scope: Vec<Scope>,
+    /// Confine it to this namespace, and to the lanes whose names begin with it and a colon.
+    #[arg(long, value_parser = |text: &str| Namespace::try_new(text.trim()))]
+    namespace: Option<Namespace>,
+    /// A shared lane to which it may submit too. May be repeated.
+    #[arg(long, requires = "namespace", value_delimiter = ',', value_parser = |text: &str| LaneId::try_new(text.trim()))]
+    lane: Vec<LaneId>,
+    /// A budget or a quota policy that all its work gets. May be repeated.
+    #[arg(long, requires = "namespace", value_delimiter = ',', value_name = "ID", aliases = ["budget", "quota"])]
+    limit: Vec<String>,
+    /// Its life, such as 90d. Without one it does not expire.
+    #[arg(long, alias = "expires-in", value_name = "DURATION", value_parser = leasehold_input::duration)]
+    expires: Option<Duration>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+fn roles() -> impl TypedValueParser<Value = Role> {
+    let named = |name: String| Role::ALL.iter().copied().find(|role| role.name().eq_ignore_ascii_case(&name));
+    PossibleValuesParser::new(Role::ALL.iter().map(|role| role.name()))
+        .try_map(move |name| named(name).ok_or("no role"))
+}
+
+fn scopes() -> impl TypedValueParser<Value = Scope> {
+    PossibleValuesParser::new(Scope::ALL.map(Scope::name)).try_map(|name| Scope::named(&name).ok_or("no scope"))
+}
+
+impl ApiKeyArgs {
+    pub(crate) const fn connection(&mut self) -> &mut Connection {
+        match &mut self.verb {
+            Verb::Create(Create { connection, .. }) | Verb::List { connection, .. } => connection,
+            Verb::Show(named) | Verb::Revoke(named) | Verb::Rotate { named, .. } => &mut named.connection,
+        }
+    }
+
+    pub(crate) async fn run(&mut self) -> Result<(), CliError> {
+        let (server, as_json) = (self.connection().server()?, self.connection().json);
+        let engine = &server.engine;
+        match &self.verb {
+            Verb::Create(create) => {
+                show_issued(&server.ask(engine.create_api_key(create.args(&server).await?)).await?, as_json);
+            }
+            Verb::List { namespace, .. } => list(&all(&server, namespace.clone()).await?, as_json),
+            Verb::Show(named) => {
+                render::show(&server.ask(engine.get_api_key(GetApiKey::new(named.key.trim()))).await?, as_json);
+            }
+            Verb::Rotate { named, grace, expires } => {
+                let mut args = RotateApiKey::new(named.key.trim());
+                (args.grace_ms, args.expires_in_ms) = (grace.map(millis), expires.map(millis));
+                show_issued(&server.ask(engine.rotate_api_key(args)).await?, as_json);
+            }
+            Verb::Revoke(named) => {
+                let key = server.ask(engine.revoke_api_key(RevokeApiKey::new(named.key.trim()))).await?;
+                output::outcome(&json!(key), &[&key.name, &"revoked"], as_json);
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Create {
+    /// Asks the server whether each limit is a budget or a quota policy.
+    async fn args(&self, server: &Server) -> Result<CreateApiKey, CliError> {
+        let mut args = CreateApiKey::default();
+        (args.name, args.role) = (self.name.trim().to_owned(), self.role);
+        (args.scopes, args.expires_in_ms) = (self.scope.iter().copied().collect(), self.expires.map(millis));
+        (args.namespace, args.lanes) = (self.namespace.clone(), self.lane.clone());
+        for id in self.limit.iter().map(|id| id.trim()) {
+            let budget_id: BudgetId = id.parse().map_err(|error| invalid("limit", error))?;
+            let quota_policy_id: QuotaPolicyId = id.parse().map_err(|error| invalid("limit", error))?;
+            let quota = server.engine.read_quota_policy_limits(ReadQuotaPolicyLimits { quota_policy_id });
+            let is_quota = server.ask(quota).await?.policy.is_some();
+            if is_quota && args.quota_policy_id.replace(quota_policy_id).is_some_and(|other| other != quota_policy_id) {
+                return Err(invalid("limit", "a key takes one quota policy"));
+            }
+            match server.ask(server.engine.get_budget_status(GetBudgetStatus { budget_id })).await {
+                Ok(_) => args.budget_ids.push(budget_id),
+                Err(error) if error.refusal().is_none_or(|refusal| refusal.status != 404) => return Err(error),
+                Err(_) if is_quota => {}
+                Err(_) => {
+                    return Err(invalid("limit", format!("{id} is no budget and no quota policy; create it first")));
+                }
+            }
+        }
+        Ok(args)
+    }
+}
+
+/// Prints only the secret as data, so that a shell can keep it.
+fn show_issued(issued: &ApiKeyIssued, as_json: bool) {
+    let ApiKeyIssued { secret, key, private_lanes, warnings, .. } = issued;
+    if as_json {
+        return render::show(issued, true);
+    }
+    output::data(secret.reveal());
+    let note = |line: String| output::note(&output::printable(&line));
+    if output::is_closed() {
+        return note(format!("the secret was lost; `leasehold api-key rotate {}` makes another", quoted(&key.name)));
+    }
+    let place = key.namespace.as_ref().map_or_else(|| "all namespaces".to_owned(), |name| format!("namespace {name}"));
+    let end = key.expires_at.map(|at| format!(", until {at}")).unwrap_or_default();
+    note(format!("{} has {} in {place}{end}", key.name, key.scopes));
+    note("keep the secret now; it is not shown again".to_owned());
+    if let Some(at) = key.old_secret_expires_at {
+        note(format!("the old secret works until {at}"));
+    }
+    if !private_lanes.is_empty() {
+        note(format!("it reaches all work in these lanes: {}", private_lanes.join(", ")));
+    }
+    for warning in warnings {
+        note(format!("warning: {warning}"));
+    }
+}
+
+/// Returns all keys, page by page.
+pub(crate) async fn all(server: &Server, namespace: Option<Namespace>) -> Result<Vec<ApiKeyView>, CliError> {
+    let (mut keys, mut args) = (Vec::new(), ListApiKeys::default());
+    (args.namespace, args.limit) = (namespace, Some(1000));
+    loop {
+        let page = server.ask(server.engine.list_api_keys(args.clone())).await?;
+        keys.extend(page.items);
+        args.cursor = page.next;
+        if args.cursor.is_none() {
+            return Ok(keys);
+        }
+    }
+}
+
+fn list(keys: &[ApiKeyView], as_json: bool) {
+    if as_json {
+        return output::json(&json!({"items": keys, "next": null}));
+    }
+    if keys.is_empty() {
+        return output::note("no keys; `leasehold api-key create NAME --role ROLE` makes one");
+    }
+    let minute = |at: Option<Rfc3339>| at.map_or_else(|| "never".to_owned(), |at| time::minute(at.0));
+    let mut table = Table::new(["NAME", "ID", "ROLE OR SCOPES", "NAMESPACE", "EXPIRES", "LAST USED"]);
+    for key in keys {
+        table.row([
+            key.name.as_str(),
+            &key.key_id.to_string(),
+            &key.role.map_or_else(|| key.scopes.to_string(), |role| role.name().to_owned()),
+            key.namespace.as_ref().map_or("(all)", Namespace::as_str),
+            &format!("{}{}", minute(key.expires_at), if key.is_expired { " (expired)" } else { "" }),
+            &minute(key.last_used_at),
+        ]);
+    }
+    output::data(&table.to_string());
+}
+
+pub(crate) async fn audit(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
+    let page = server.ask(server.engine.list_audit(typed(&fields)?)).await?;
+    if as_json {
+        render::show(&page, true);
+        return Ok(());
+    }
+    let mut table = Table::new(["AT", "CALLER", "FROM", "OPERATION", "TARGET", "OUTCOME"]);
+    for entry in &page.items {
+        table.row([
+            time::utc(entry.began_at.0).as_str(),
+            &entry.call.caller,
+            entry.call.address.as_deref().unwrap_or("-"),
+            &entry.call.operation,
+            entry.call.target.as_deref().unwrap_or("-"),
+            entry.outcome.as_deref().unwrap_or("unknown"),
+        ]);
+    }
+    if page.items.is_empty() {
+        output::note("no entry matches");
+    } else {
+        output::data(&table.to_string());
+    }
+    render::more("cursor", page.next.as_deref());
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_examples_parse() {
+        for line in super::EXAMPLES.lines().skip(1) {
+            crate::arguments::program().try_get_matches_from(line.split_whitespace()).unwrap();
+        }
+    }
+}

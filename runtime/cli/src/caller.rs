@@ -1,0 +1,72 @@
+//! `leasehold whoami` and `read-token`: the caller's rights, and a share of them for a browser.
+
+use crate::connection::{Connection, execution_id};
+use crate::error::CliError;
+use crate::table::Table;
+use crate::{output, render};
+use clap::Args;
+use std::time::Duration;
+
+/// Show the name, the scopes and the namespace of your key.
+#[derive(Args, Debug)]
+pub struct WhoamiArgs {
+    #[command(flatten)]
+    pub(crate) connection: Connection,
+}
+
+impl WhoamiArgs {
+    pub(crate) async fn run(&self) -> Result<(), CliError> {
+        let server = self.connection.server()?;
+        let caller = server.ask(Box::pin(server.engine.whoami())).await?;
+        if self.connection.json {
+            render::show(&caller, true);
+            return Ok(());
+        }
+        let name = match caller.kind.as_str() {
+            "root" => "root, by the server's token".to_owned(),
+            "anonymous" => "anonymous; the server asks for no token".to_owned(),
+            _ => caller.name,
+        };
+        let facts = [
+            ("server", server.url().to_owned()),
+            ("caller", name),
+            ("key id", caller.key_id.unwrap_or_default()),
+            ("scopes", caller.scopes.join(", ")),
+            ("namespace", caller.namespace.unwrap_or_else(|| "(all)".to_owned())),
+            ("shared lanes", caller.lanes.join(", ")),
+            ("limits", caller.limits.join(", ")),
+            ("expires", caller.expires_at.map(|at| at.to_string()).unwrap_or_default()),
+            ("read-only", if caller.read_only { "the server refuses all changes" } else { "" }.to_owned()),
+        ];
+        let mut table = Table::of_pairs();
+        for (name, value) in facts.iter().filter(|(_, value)| !value.is_empty()) {
+            table.row([*name, value]);
+        }
+        output::data(&table.to_string());
+        Ok(())
+    }
+}
+
+/// Print a token with which a browser follows one execution.
+#[derive(Args, Debug)]
+pub struct ReadTokenArgs {
+    /// The execution.
+    id: String,
+    /// The life of the token, up to a day [default: 15m].
+    #[arg(long, value_name = "DURATION", value_parser = leasehold_input::duration)]
+    ttl: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) connection: Connection,
+}
+
+impl ReadTokenArgs {
+    pub(crate) async fn run(&self) -> Result<(), CliError> {
+        let (id, server) = (execution_id(&self.id)?, self.connection.server()?);
+        let issued = server.ask(Box::pin(server.engine.read_token(id, self.ttl))).await?;
+        output::outcome(&serde_json::json!(issued), &[&issued.token], self.connection.json);
+        if !self.connection.json {
+            output::note(&format!("it works until {}", issued.expires_at));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,57 @@
+//! The commands that need neither a server nor a store: profiles, completions and man pages.
+
+use crate::error::CliError;
+use crate::profile::ProfileArgs;
+use crate::{arguments, help, output};
+use clap::Subcommand;
+use clap_complete::Shell;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+/// The subcommands that work on this machine alone.
+#[derive(Debug, Subcommand)]
+#[non_exhaustive]
+pub enum LocalCommand {
+    /// Keep the addresses and tokens of your servers under names.
+    Profile(ProfileArgs),
+    /// Print the script that completes commands and options in a shell.
+    #[command(after_help = "For example, in ~/.bashrc:\n  source <(leasehold completions bash)")]
+    Completions {
+        /// The shell.
+        #[arg(ignore_case = true)]
+        shell: Shell,
+    },
+    /// Write a man page for each command.
+    Man {
+        /// The folder, such as ~/.local/share/man/man1. Pages that are there are replaced.
+        folder: PathBuf,
+    },
+}
+
+impl LocalCommand {
+    /// Carries it out.
+    pub fn run(&self) -> ExitCode {
+        let ended = match self {
+            Self::Profile(args) => args.run(),
+            Self::Completions { shell } => {
+                // The generator panics if its output fails, as a closed pipe does.
+                let mut script = Vec::new();
+                clap_complete::generate(*shell, &mut arguments::program(), "leasehold", &mut script);
+                output::data(String::from_utf8_lossy(&script).trim_end());
+                Ok(())
+            }
+            Self::Man { folder } => write_pages(folder),
+        };
+        let Err(error) = ended else { return ExitCode::SUCCESS };
+        error.show(matches!(self, Self::Profile(args) if args.is_json()));
+        error.exit_code().into()
+    }
+}
+
+fn write_pages(folder: &Path) -> Result<(), CliError> {
+    let program = help::with_examples(arguments::program());
+    let written = std::fs::create_dir_all(folder).and_then(|()| clap_mangen::generate_to(program, folder));
+    written.map_err(|error| CliError::Failed(format!("{} cannot be written: {error}", folder.display())))?;
+    output::data(&output::printable(&folder.join("leasehold.1").display().to_string()));
+    Ok(())
+}

@@ -1,0 +1,176 @@
+//! `leasehold profile`: keeps the addresses and tokens of servers under names.
+
+pub(crate) mod choice;
+mod file;
+
+use crate::error::{CliError, invalid};
+use crate::output;
+use crate::server::Server;
+use crate::table::Table;
+use clap::{Args, Subcommand};
+use file::{Profile, Profiles};
+use serde_json::{Value, json};
+use std::fmt;
+use std::io::{BufRead, IsTerminal, Read, stdin};
+use std::path::PathBuf;
+
+/// The most bytes of a token on the standard input.
+const TOKEN_BYTES_MAX: u64 = 16 << 10;
+
+/// Keep the addresses and tokens of your servers under names.
+#[derive(Args, Debug)]
+pub struct ProfileArgs {
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Store the address of a server, with its token.
+    Add(Add),
+    /// Choose the profile of all commands that name no server.
+    Use {
+        /// The profile.
+        #[arg(required_unless_present = "none")]
+        name: Option<String>,
+        /// Use none again.
+        #[arg(long, conflicts_with = "name")]
+        none: bool,
+    },
+    /// List the profiles, without their tokens.
+    List {
+        /// Print JSON for programs.
+        #[arg(long)]
+        json: bool,
+    },
+    /// Delete a profile and its token.
+    Remove {
+        /// The profile.
+        name: String,
+    },
+}
+
+#[derive(Args)]
+struct Add {
+    /// Its name: letters, digits and `._-`.
+    name: String,
+    /// The server, with http or https; or several nodes with commas between them.
+    #[arg(long)]
+    url: String,
+    /// Its token. The shell's history keeps this, so prefer --token-stdin.
+    #[arg(long)]
+    token: Option<String>,
+    /// Read its token from the standard input.
+    #[arg(long, conflicts_with = "token")]
+    token_stdin: bool,
+    /// A PEM file with the authorities to trust instead of the system's.
+    #[arg(long)]
+    ca_file: Option<PathBuf>,
+    /// Ask before each command that changes something.
+    #[arg(long)]
+    protected: bool,
+    /// Replace a profile of this name as a whole.
+    #[arg(long)]
+    replace: bool,
+}
+
+impl fmt::Debug for Add {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Add").field("name", &self.name).finish_non_exhaustive()
+    }
+}
+
+impl ProfileArgs {
+    pub(crate) const fn is_json(&self) -> bool {
+        matches!(self.verb, Verb::List { json: true })
+    }
+
+    pub(crate) fn run(&self) -> Result<(), CliError> {
+        match &self.verb {
+            Verb::Add(add) => add.run(),
+            Verb::List { json } => Profiles::load().map(|all| list(&all, *json)),
+            Verb::Use { name, .. } => {
+                Profiles::change(&mut |all| {
+                    name.as_deref().map(|name| all.get(name)).transpose()?;
+                    all.current.clone_from(name);
+                    Ok(())
+                })?;
+                let is_set = |variable: &&str| std::env::var(variable).is_ok_and(|text| !text.trim().is_empty());
+                let variables = ["LEASEHOLD_URL", "LEASEHOLD_PROFILE", "LEASEHOLD_CONFIG"];
+                if let Some(variable) = variables.into_iter().find(is_set) {
+                    output::note(&format!("warning: {variable} is set in this shell, and goes before this choice"));
+                }
+                Ok(())
+            }
+            Verb::Remove { name } => Profiles::change(&mut |all| {
+                all.get(name)?;
+                all.profiles.remove(name);
+                all.current.take_if(|current| current == name);
+                Ok(())
+            }),
+        }
+    }
+}
+
+impl Add {
+    fn run(&self) -> Result<(), CliError> {
+        let name = self.name.as_str();
+        if name.is_empty() || !name.chars().all(|c| c.is_alphanumeric() || "._-".contains(c)) {
+            return Err(invalid("name", "use letters, digits and `._-`"));
+        }
+        let token = if self.token_stdin { Some(read_token()?) } else { self.token.clone() };
+        let token = token.map(|token| token.trim().to_owned()).filter(|token| !token.is_empty());
+        let ca_file = self.ca_file.as_ref().map(std::path::absolute).transpose();
+        let ca_file = ca_file.map_err(|error| invalid("ca_file", error))?;
+        Server::new(&self.url, token.as_deref())?.trusting(ca_file.as_deref())?;
+        let profile = Profile { url: self.url.trim().to_owned(), token, ca_file, protected: self.protected };
+        Profiles::change(&mut |all| match all.profiles.insert(name.to_owned(), profile.clone()) {
+            Some(_) if !self.replace => Err(CliError::Failed(format!("the profile {name} exists; give --replace"))),
+            _ => Ok(()),
+        })?;
+        output::note(&format!("use it with `--profile {name}`, or always after `leasehold profile use {name}`"));
+        Ok(())
+    }
+}
+
+fn read_token() -> Result<String, CliError> {
+    let (mut bytes, mut input) = (Vec::new(), stdin().lock().take(TOKEN_BYTES_MAX + 1));
+    let read = if stdin().is_terminal() {
+        output::note("Paste the token, and press Enter:");
+        input.read_until(b'\n', &mut bytes)
+    } else {
+        input.read_to_end(&mut bytes)
+    };
+    read.map_err(|source| CliError::Unreadable { path: "the standard input".to_owned(), source })?;
+    let text = leasehold_input::text(&bytes).map_err(|error| invalid("token", error))?;
+    if text.trim().is_empty() || bytes.len() as u64 > TOKEN_BYTES_MAX {
+        return Err(invalid(
+            "token",
+            format!("the standard input must hold it alone, in up to {TOKEN_BYTES_MAX} bytes"),
+        ));
+    }
+    Ok(text.into_owned())
+}
+
+fn list(all: &Profiles, as_json: bool) {
+    let is_current = |name: &String| all.current.as_ref() == Some(name);
+    if as_json {
+        let items = all.profiles.iter().map(|(name, Profile { url, token, ca_file, protected })| {
+            json!({
+                "name": name, "url": url, "has_token": token.is_some(), "protected": protected,
+                "ca_file": ca_file.as_ref().map(|file| file.to_string_lossy()), "is_current": is_current(name),
+            })
+        });
+        return output::json(&json!({"items": items.collect::<Value>()}));
+    }
+    if all.profiles.is_empty() {
+        return output::note("no profiles; `leasehold profile add NAME --url URL` makes one");
+    }
+    let mut table = Table::new(["", "PROFILE", "URL", "TOKEN", "PROTECTED"]);
+    let word = |is_so| if is_so { "yes" } else { "no" };
+    for (name, profile) in &all.profiles {
+        let mark = if is_current(name) { "*" } else { "" };
+        table.row([mark, name, &profile.url, word(profile.token.is_some()), word(profile.protected)]);
+    }
+    output::data(&table.to_string());
+}
