@@ -267,7 +267,8 @@ mod tests {
             assert_eq!(refusal(status, code), within(code, EngineError::invalid_input("why")));
             assert!(!refusal(status, code).is_retryable());
         }
-        let unauthorized = EngineError::validation(ValidationKind::Unauthorized, "why");
-        assert_eq!(refusal(401, "token_expired"), within("token_expired", unauthorized));
+        for kind in [ValidationKind::Unauthorized, ValidationKind::TokenExpired] {
+            assert_eq!(refusal(401, kind.code()), within(kind.code(), EngineError::validation(kind, "why")));
+        }
     }
 }

@@ -10,7 +10,8 @@ use async_trait::async_trait;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::HttpEngine;
 use leasehold_client::wire::{
-    CreateExecutionRequest, CreateExecutionsRequest, CreateFlowAnswer, CreateFlowRequest, CreatedItem, unreadable,
+    CreateExecutionRequest, CreateExecutionsRequest, CreateFlowAnswer, CreateFlowRequest, CreatedItem, ReadTokenAnswer,
+    unreadable,
 };
 use leasehold_contract::{DeliverSignal, Engine, EngineResult, Maintenance, Reads, SignalOutcome, Suspension, Work};
 use leasehold_core::ids::ExecutionId;
@@ -62,13 +63,22 @@ impl RemoteClient {
         self.target.addresses.clone().or(url).map(Self::of)
     }
 
-    /// Trusts the certificate authorities in this PEM file instead of the system's.
+    /// Trusts the certificate authorities in this PEM file instead of those in `LEASEHOLD_CA_FILE`, or the system's.
     ///
     /// # Errors
     ///
     /// [`RemoteError::Address`] if the file is unreadable or holds no certificate.
     pub fn ca_file(self, path: impl AsRef<std::path::Path>) -> Result<Self, RemoteError> {
         self.target.addresses.clone().ca_file(path.as_ref()).map(Self::of)
+    }
+
+    /// Returns a token with which a browser follows one execution. It lasts 15 minutes by default, and a day at most.
+    ///
+    /// # Errors
+    ///
+    /// `execution_not_found`, or a refusal if the key lacks the scope `payloads`.
+    pub async fn read_token(&self, id: ExecutionId, ttl: Option<Duration>) -> EngineResult<ReadTokenAnswer> {
+        self.target.engine.read_token(id, ttl).await
     }
 
     /// Returns the engine of the server, which has every operation of the contract.

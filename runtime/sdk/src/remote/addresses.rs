@@ -4,6 +4,9 @@ use super::RemoteError;
 use leasehold_client::{Authority, Client, Error, HttpEngine};
 use std::path::Path;
 
+/// Names the authorities of a program that names none itself.
+const CA_FILE: &str = "LEASEHOLD_CA_FILE";
+
 /// The servers of a remote worker or client.
 #[derive(Clone)]
 pub(crate) struct Addresses {
@@ -19,6 +22,13 @@ impl Addresses {
     }
 
     pub fn or(mut self, url: &str) -> Result<Self, RemoteError> {
+        let is_https = url.trim_start().get(..6).is_some_and(|scheme| scheme.eq_ignore_ascii_case("https:"));
+        if is_https
+            && self.authority.is_none()
+            && let Some(file) = std::env::var(CA_FILE).ok().filter(|file| !file.trim().is_empty())
+        {
+            self = self.ca_file(Path::new(file.trim()))?;
+        }
         let client = Client::new(url, self.token.as_deref()).and_then(|client| match &self.authority {
             Some(authority) => client.trusting(authority),
             None => Ok(client),
