@@ -1,0 +1,71 @@
+
+// Follows the output of an execution, and scrolls to what somebody has chosen.
+(() => {
+  "use strict";
+  /** The most letters of output that the page holds. Older ones go. */
+  const KEPT = 262144;
+  let following;
+
+  function append(block, className, textContent) {
+    const isAtEnd = block.scrollHeight - block.scrollTop - block.clientHeight < 40;
+    const last = block.lastElementChild;
+    if (!className && last && !last.className && last.textContent.length < 4096) last.firstChild.appendData(textContent);
+    else block.append(Object.assign(document.createElement("span"), { className, textContent }));
+    following.size += textContent.length;
+    while (following.size > KEPT && block.childElementCount > 1) {
+      following.size -= block.firstElementChild.textContent.length;
+      block.firstElementChild.remove();
+    }
+    if (isAtEnd) block.scrollTop = block.scrollHeight;
+  }
+
+  /** Holds a connection only while the output is visible, because a browser has six to a host. */
+  function follow() {
+    const block = document.querySelector("[data-follow]");
+    const isSame = following?.block === block && following?.id === block?.id;
+    if (!isSame || document.hidden) following?.source?.close();
+    if (!isSame) following = block ? { block, id: block.id, size: 0 } : undefined;
+    const mine = following;
+    if (!mine || mine.hasEnded || document.hidden || (mine.source && mine.source.readyState !== EventSource.CLOSED)) return;
+    const address = new URL(block.dataset.follow, location.href);
+    if (mine.cursor) address.searchParams.set("cursor", mine.cursor);
+    mine.source = new EventSource(address);
+    for (const name of ["text", "remark", "end"]) {
+      mine.source.addEventListener(name, ({ data, lastEventId }) => {
+        const text = JSON.parse(data);
+        // The feed begins at the first attempt, and replaces what the page brought.
+        if (!mine.cursor && name !== "end") block.replaceChildren();
+        mine.cursor = lastEventId;
+        if (text) append(block, name === "text" ? "" : "remark", text);
+        if (name === "end") (mine.hasEnded = true), mine.source.close();
+      });
+    }
+  }
+
+  /** Scrolls a large graph to its chosen or failed box, once for each such box. */
+  let centred;
+  function centre() {
+    const box = document.querySelector("[data-centre]");
+    const address = box?.getAttribute("href");
+    if (address === centred) return;
+    centred = address;
+    if (!box) return;
+    const graph = box.closest(".graph");
+    const [inner, outer] = [box, graph].map((element) => element.getBoundingClientRect());
+    if (inner.left < outer.left || inner.right > outer.right) graph.scrollLeft += inner.x - outer.x - (outer.width - inner.width) / 2;
+    if (inner.top < outer.top || inner.bottom > outer.bottom) graph.scrollTop += inner.y - outer.y - (outer.height - inner.height) / 2;
+  }
+
+  let hasChosen = false;
+  function shown() {
+    follow();
+    centre();
+    if (hasChosen) document.querySelector("#chosen > header")?.scrollIntoView({ block: "nearest" });
+    hasChosen = false;
+  }
+
+  document.addEventListener("click", ({ target }) => (hasChosen = Boolean(target.closest("[data-choose]"))), true);
+  document.addEventListener("leasehold:shown", shown);
+  document.addEventListener("visibilitychange", follow);
+  shown();
+})();

@@ -1,0 +1,272 @@
+//! Asks before a change of one execution, and makes it.
+
+use super::{Subject, id, reason_field, replay};
+use crate::fields::refused;
+use crate::prelude::*;
+use leasehold_contract::{
+    CancelExecution, ChangePriority, CommandSource, FenceTriple, HoldExecution, JsonText, ReleaseHold, ReplayExecution,
+    ReplaySteps, RescheduleExecution, ResumeExecution, SendMessage,
+};
+use leasehold_core::ids::{ExecutionId, SignalId};
+use leasehold_core::record::ResumeTrigger;
+use leasehold_core::state::PublicState;
+use leasehold_core::time::TimestampMs;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Action {
+    Cancel,
+    Replay,
+    Promote,
+    Reschedule,
+    Priority,
+    Hold,
+    Release,
+    Resume,
+    Send,
+}
+
+impl Action {
+    /// The first two stand beside the title, and the others in a menu.
+    pub const ALL: [Self; 9] = [
+        Self::Cancel,
+        Self::Replay,
+        Self::Promote,
+        Self::Reschedule,
+        Self::Priority,
+        Self::Hold,
+        Self::Release,
+        Self::Resume,
+        Self::Send,
+    ];
+
+    /// Returns the word of its path and its command, its label, and its scope.
+    const fn row(self) -> (&'static str, &'static str, Scope) {
+        match self {
+            Self::Cancel => ("cancel", "Cancel", Scope::Submit),
+            Self::Replay => ("replay", "Replay", Scope::Operate),
+            Self::Promote => ("promote", "Run now", Scope::Operate),
+            Self::Reschedule => ("reschedule", "Reschedule", Scope::Operate),
+            Self::Priority => ("priority", "Change the priority", Scope::Operate),
+            Self::Hold => ("hold", "Hold", Scope::Operate),
+            Self::Release => ("release-hold", "Release the hold", Scope::Operate),
+            Self::Resume => ("resume", "Resume", Scope::Operate),
+            Self::Send => ("send", "Send a message", Scope::Signal),
+        }
+    }
+
+    pub const fn label(self) -> &'static str {
+        self.row().1
+    }
+
+    /// Returns true if the caller may do it and the execution's state allows it.
+    pub fn is_offered(self, cx: &Cx, subject: &Subject) -> bool {
+        use PublicState::{Active, Delayed, RateLimited, Suspended, Waiting};
+        let (state, is_open, is_held) = (subject.state(), !subject.has_ended(), subject.is_blocked_by("held"));
+        let is_attached = subject.terms.as_ref().is_ok_and(|terms| terms.is_attached);
+        let is_spent = subject.terms.as_ref().is_ok_and(|terms| terms.replays >= terms.max_replays);
+        let is_barred =
+            is_attached || is_spent || ["unwinding", "flow_cancelled"].iter().any(|it| subject.is_blocked_by(it));
+        let has_steps = subject.terms.as_ref().is_ok_and(|terms| {
+            terms.required_capabilities.iter().any(|name| name == leasehold_contract::STEPS_CAPABILITY)
+        });
+        cx.may(self.row().2)
+            && match self {
+                Self::Cancel => is_open,
+                Self::Replay => !is_open && !is_barred,
+                Self::Promote => state == Delayed && subject.status.delay_until < Some(leasehold_core::steps::NEVER),
+                Self::Reschedule => matches!(state, Waiting | Delayed | RateLimited) && !is_held && !has_steps,
+                Self::Priority => is_open && state != Active,
+                Self::Hold => is_open && !matches!(state, Active | Suspended) && !is_held,
+                Self::Release => is_held,
+                Self::Resume => state == Suspended,
+                Self::Send => is_open && (has_steps || subject.is_blocked_by("waits_for_message")),
+            }
+    }
+
+    pub fn link(self, cx: &Cx, subject: &Subject) -> Link {
+        cx.links.execution(subject.id).at(self.row().0)
+    }
+
+    pub fn button(self, cx: &Cx, subject: &Subject) -> Markup {
+        ask(self.label(), &self.link(cx, subject))
+    }
+}
+
+/// Reads the path, and refuses a caller who may not do that.
+fn requested(cx: &Cx) -> EngineResult<(ExecutionId, Action)> {
+    let action = Action::ALL.into_iter().find(|action| cx.path.get("action") == Some(action.row().0));
+    let (id, action) = id(cx).zip(action).ok_or_else(EngineError::execution_not_found)?;
+    let scope = action.row().2;
+    if cx.may(scope) {
+        Ok((id, action))
+    } else {
+        Err(Denial::ScopeMissing.error(format!("that needs the scope `{scope}`")))
+    }
+}
+
+pub(super) async fn question(cx: &Cx) -> Answer {
+    let (id, action) = requested(cx)?;
+    let subject = Subject::read(cx, id).await?.ok_or_else(EngineError::execution_not_found)?;
+    let (plain, priority) = (id.plain(), subject.status.info.priority.to_string());
+    let name = format!("{} {}", subject.kind(), short_id(id));
+    let topic = awaited_topic(&subject).unwrap_or_default();
+    let (question, button, more, body): (_, _, &[&str], _) = match action {
+        Action::Replay => return replay::question(cx, &subject, &name).await,
+        Action::Cancel => (
+            format!("Cancel {name}?"),
+            "Cancel the execution",
+            &[],
+            html! {
+                p {
+                    "This one execution ends at once. Its open children are cancelled, and the undos of its steps run."
+                    @if subject.status.info.flow_id.is_some() { " Members of its flow that need it are skipped." }
+                }
+                (reason_field())
+            },
+        ),
+        Action::Promote => (
+            format!("Run {name} now?"),
+            "Run now",
+            &["--now"],
+            html! {
+                p { "This ends its delay, its backoff or its next sleep." }
+            },
+        ),
+        Action::Reschedule => (
+            format!("Reschedule {name}?"),
+            "Reschedule",
+            &["--in", "10m"],
+            html! {
+                (field("Start", "start", "10m", "A time from now or a date: 1h30m, 2027-01-05T09:00+01:00."))
+            },
+        ),
+        Action::Priority => (
+            format!("Change the priority of {name}?"),
+            "Change the priority",
+            &[&priority],
+            html! {
+                (field("Priority", "priority", &priority, "From 0 to 9000. A higher one runs first."))
+            },
+        ),
+        Action::Hold => (
+            format!("Hold {name}?"),
+            "Hold",
+            &[],
+            html! {
+                p { "It does not start until somebody releases it. Its deadline still applies." }
+                (reason_field())
+            },
+        ),
+        Action::Release => (
+            format!("Release {name}?"),
+            "Release",
+            &[],
+            html! {
+                p { "It returns to its place in the queue." }
+            },
+        ),
+        Action::Resume => (
+            format!("Resume {name}?"),
+            "Resume",
+            &[],
+            html! {
+                p { "It goes on without the signals or the votes that it waits for." }
+            },
+        ),
+        Action::Send => {
+            let shown = if topic.is_empty() { "TOPIC" } else { &topic };
+            let body = html! {
+                (field("Topic", "topic", &topic, ""))
+                label.field { span { "Value" } textarea.code name="value" rows="4" {} small { "JSON, or nothing." } }
+                // The key makes a form that is sent twice count once.
+                input type="hidden" name="key" value=(SignalId::new());
+            };
+            let confirm = Confirm::new(format!("Send a message to {name}?"), "Send", cx.links.execution(id), body);
+            return confirm
+                .command(command(&["send", &plain, shown, "--value", "JSON"]))
+                .reply(cx, Section::Executions);
+        }
+    };
+    let mut confirm = Confirm::new(question, button, cx.links.execution(id), body);
+    confirm.destroys = matches!(action, Action::Cancel | Action::Resume);
+    confirm.command(command(&[&[action.row().0, &plain], more].concat())).reply(cx, Section::Executions)
+}
+
+/// Returns the topic in the command of a wait for a message.
+fn awaited_topic(subject: &Subject) -> Option<String> {
+    let opening = command(&["send", &subject.id.plain()]) + " ";
+    let mut blockers = subject.explanation.as_ref().ok()?.blockers.iter();
+    let word = blockers.find_map(|blocker| blocker.command.as_ref()?.strip_prefix(&opening))?;
+    let quoted = word.strip_prefix('\'').and_then(|word| word.strip_suffix('\''));
+    Some(quoted.map_or_else(|| word.to_owned(), |text| text.replace(r"'\''", "'")))
+}
+
+fn start(cx: &Cx) -> EngineResult<TimestampMs> {
+    let text: String = cx.form.need("start")?;
+    let start = if text.contains(['-', ':']) {
+        leasehold_input::instant(&text)
+    } else {
+        leasehold_input::duration(&text).map(|time| cx.now.plus(u64::try_from(time.as_millis()).unwrap_or(u64::MAX)))
+    };
+    start.map_err(|error| refused("start", &error))
+}
+
+fn message(cx: &Cx, id: ExecutionId) -> EngineResult<SendMessage> {
+    let mut message = SendMessage::new(id, cx.form.need::<String>("topic")?);
+    if let Some(text) = cx.form.get("value") {
+        let json = JsonText::new(text.replace("\r\n", "\n"));
+        message.value = Some(json.ok_or_else(|| refused("value", &"that is not JSON; put a text in double quotes"))?);
+    }
+    message.idempotency_key = cx.form.parse("key")?;
+    Ok(message)
+}
+
+pub(super) async fn change(cx: &Cx) -> Answer {
+    let (execution_id, action) = requested(cx)?;
+    let (engine, reason) = (&cx.engine, cx.form.parse::<String>("reason")?);
+    let requested_by = Some(cx.caller.name().to_owned());
+    let done = match action {
+        Action::Cancel => {
+            let (source, fence) = (CommandSource::OperatorOverride, FenceTriple::NONE);
+            engine
+                .cancel_execution(CancelExecution { execution_id, reason: reason.unwrap_or_default(), source, fence })
+                .await?;
+            "Cancelled the execution."
+        }
+        Action::Replay => {
+            match cx.query.parse("step")? {
+                Some(from) => {
+                    let mut args = ReplaySteps::new(execution_id, from);
+                    (args.requested_by, args.reason) = (requested_by, reason);
+                    engine.replay_steps(args).await?
+                }
+                None => engine.replay_execution(ReplayExecution { execution_id, requested_by, reason }).await?,
+            };
+            "The execution runs again."
+        }
+        Action::Promote => {
+            engine.reschedule_execution(RescheduleExecution { execution_id, delay_until: None }).await?;
+            "The execution is due now."
+        }
+        Action::Reschedule => {
+            engine.reschedule_execution(RescheduleExecution { execution_id, delay_until: Some(start(cx)?) }).await?;
+            "Rescheduled the execution."
+        }
+        Action::Priority => {
+            let new_priority =
+                leasehold_input::priority(cx.form.need("priority")?).map_err(|it| refused("priority", &it))?;
+            engine.change_priority(ChangePriority { execution_id, new_priority }).await?;
+            "Changed the priority."
+        }
+        Action::Hold => {
+            engine.hold_execution(HoldExecution { execution_id, reason }).await.map(|_| "The execution is held.")?
+        }
+        Action::Release => engine.release_hold(ReleaseHold { execution_id }).await.map(|_| "Released the hold.")?,
+        Action::Resume => {
+            let args = ResumeExecution { execution_id, trigger: ResumeTrigger::Operator, resume_delay_ms: 0 };
+            engine.resume_execution(args).await.map(|_| "Resumed the execution.")?
+        }
+        Action::Send => engine.send_message(message(cx, execution_id)?).await.map(|_| "Sent the message.")?,
+    };
+    Reply::done(cx.back(cx.links.execution(execution_id)), done)
+}

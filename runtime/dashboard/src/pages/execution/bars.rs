@@ -1,0 +1,100 @@
+//! Draws the bars of a timeline and its axis. Work is solid, waiting is dashed, and a group is thin.
+
+use super::scale::{Scale, Stretch};
+use crate::prelude::*;
+use leasehold_core::time::TimestampMs;
+
+/// The least width of a bar, in percent.
+const WIDTH_MIN: f64 = 0.9;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    Work,
+    /// The time of a child, in which this execution may do nothing.
+    Child,
+    Wait,
+    Group,
+}
+
+pub(super) struct Bar {
+    pub form: Form,
+    pub tone: Tone,
+    pub start: TimestampMs,
+    pub end: TimestampMs,
+}
+
+/// The scale of a page.
+pub(super) struct Ruler {
+    scale: Scale,
+    /// The position of the present, unless all has ended.
+    now: Option<f64>,
+}
+
+fn share(percent: f64) -> String {
+    format!("{percent:.2}%")
+}
+
+impl Ruler {
+    pub fn new<'a>(bars: impl Iterator<Item = &'a Bar>, now: Option<TimestampMs>) -> Self {
+        let stretch = |bar: &Bar| Stretch { start: bar.start, end: bar.end, is_work: bar.form == Form::Work };
+        let stretches: Vec<_> = bars.map(stretch).collect();
+        let scale = Scale::new(&stretches);
+        let now = now.filter(|now| stretches.iter().any(|it| it.end >= *now)).map(|now| scale.position(now));
+        Self { scale, now }
+    }
+
+    pub fn is_folded(&self) -> bool {
+        self.scale.folds().next().is_some()
+    }
+
+    pub fn axis(&self, origin: TimestampMs) -> Markup {
+        let mut ticks: Vec<_> = self.scale.ticks(origin).into_iter().map(|(ms, x)| (label(ms), x)).collect();
+        ticks.dedup_by(|a, b| a.0 == b.0);
+        html! {
+            svg.axis aria-hidden="true" {
+                (self.ground())
+                @for (text, x) in ticks {
+                    text x=(share(x)) y="20" text-anchor=(if x < 4.0 { "start" } else { "middle" }) { (text) }
+                }
+                @for fold in self.scale.folds().filter(|fold| self.now.is_none() || fold.left < 84.0) {
+                    text x=(share(fold.left + fold.width / 2.0)) y="20" text-anchor="middle" { "···" }
+                }
+                @if let Some(now) = self.now.filter(|now| *now > 95.0) {
+                    text.present x=(share(now - 1.5)) y="20" text-anchor="end" { "now" }
+                }
+            }
+        }
+    }
+
+    pub fn track(&self, bars: &[Bar]) -> Markup {
+        html! {
+            svg.track aria-hidden="true" {
+                (self.ground())
+                @for bar in bars.iter().filter(|bar| bar.form != Form::Wait || bar.start < bar.end) {
+                    @let left = self.scale.position(bar.start).min(100.0 - WIDTH_MIN);
+                    @let width = (self.scale.position(bar.end) - left).max(WIDTH_MIN);
+                    @let (class, y, height) = match bar.form {
+                        Form::Work | Form::Child => ("fill", 10.0, 12),
+                        Form::Wait => ("pause", 10.5, 11),
+                        Form::Group => ("span", 13.0, 6),
+                    };
+                    rect.(class).(bar.tone) x=(share(left)) y=(y) width=(share(width)) height=(height)
+                        rx=(if width < 2.0 { "1.5" } else { "3" }) {}
+                }
+            }
+        }
+    }
+
+    fn ground(&self) -> Markup {
+        html! {
+            @for fold in self.scale.folds() {
+                rect.fold x=(share(fold.left)) width=(share(fold.width)) height="100%" {}
+            }
+            @if let Some(now) = self.now { line.now x1=(share(now)) x2=(share(now)) y2="100%" {} }
+        }
+    }
+}
+
+fn label(ms: u64) -> String {
+    if ms == 0 { "0".to_owned() } else { duration(ms).replace(".0 ", " ") }
+}

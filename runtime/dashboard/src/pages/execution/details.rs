@@ -1,0 +1,162 @@
+//! Shows the payload, the result, the facts and the policy of an execution.
+
+use super::Subject;
+use crate::prelude::*;
+use leasehold_contract::{AttachedLimit, FindExecutions, GetBudgetStatus};
+use leasehold_core::state::PublicState;
+
+/// Draws the cards of the result and the payload.
+pub(super) async fn values(cx: &Cx, subject: &Subject) -> Markup {
+    if !cx.has(Scope::Payloads) {
+        return card("Payload", html! {}, needs("Payloads", Scope::Payloads));
+    }
+    let value = |heading: &str, what: &str, read: EngineResult<bytes::Bytes>| match read {
+        Ok(bytes) => {
+            let link = cx.links.execution(subject.id).at("download").at(what);
+            let beside = html! {
+                small { (json::describe(&bytes)) }
+                @if !bytes.is_empty() {
+                    a.more href=(link) download aria-label={ "Download the " (what) } { "Download" }
+                }
+            };
+            card(heading, beside, json::value(&bytes, Some(&link)))
+        }
+        Err(error) => card(heading, html! {}, failed(&error)),
+    };
+    let result = match subject.state() {
+        PublicState::Completed => cx.engine.get_execution_result(subject.id).await.transpose(),
+        _ => None,
+    };
+    let payload = cx.engine.read_execution_context(subject.id).await.map(|context| context.input_payload);
+    html! {
+        @if let Some(result) = result { (value("Result", "result", result)) } (value("Payload", "payload", payload))
+    }
+}
+
+pub(super) async fn show(cx: &Cx, subject: &Subject) -> Markup {
+    let (status, info, terms) = (&subject.status, &subject.status.info, subject.terms.as_ref().ok());
+    let mut limits = Vec::new();
+    for attached in subject.explanation.iter().flat_map(|explanation| &explanation.limits) {
+        limits.push(limit(cx, attached).await);
+    }
+    let search = |set: &dyn Fn(&mut FindExecutions)| {
+        let mut filter = FindExecutions::default();
+        set(&mut filter);
+        cx.links.search(&filter)
+    };
+    let lane = match cx.caller.owns_lane(&info.lane_id) {
+        true => cx.links.lane(info.lane_id.as_str()),
+        false => search(&|filter| filter.lane = Some(info.lane_id.clone())),
+    };
+    let facts = html! {
+        dt { "Lane" } dd.wrap { a href=(lane) { (info.lane_id.as_str()) } }
+        dt { "Namespace" }
+        dd.wrap {
+            a href=(search(&|filter| filter.namespace = Some(info.namespace.clone()))) { (info.namespace.as_str()) }
+        }
+        @if let Some(id) = terms.and_then(|terms| terms.parent_id) {
+            dt { "Parent" } dd { a.link href=(cx.links.execution(id)) { code { (short_id(id)) } } }
+        }
+        @if let Some(id) = info.flow_id {
+            dt { "Flow" }
+            dd { a.link href=(cx.links.flow(id).with("member", subject.id.plain())) { "Show in its flow" } }
+        }
+        @if let Some(name) = subject.snapshot.tags.get("schedule.name") {
+            dt { "Schedule" } dd.wrap { a.link href=(cx.links.schedule(&info.namespace, name)) { (name) } }
+        }
+        dt { "Created" }
+        dd.wrap {
+            (cx.exact(status.created_at_ms))
+            @if let Some(terms) = terms.filter(|terms| !terms.creator_identity.is_empty()) {
+                span.faint { " by " (terms.creator_identity) }
+            }
+        }
+        @if let Some(at) = status.completed_at_ms { dt { "Ended" } dd { (cx.exact(at)) } }
+        @if info.priority != 0 { dt { "Priority" } dd { (info.priority) } }
+        @if let Some(terms) = terms {
+            dt { "Retries" }
+            dd {
+                @if terms.max_retries == 0 { "None allowed" } @else {
+                    (terms.retries) " of " (terms.max_retries) " used"
+                }
+            }
+            @if terms.replays > 0 { dt { "Replays" } dd { (terms.replays) " of " (terms.max_replays) " used" } }
+        }
+        @if !subject.has_ended() {
+            dt { "Lease" }
+            dd.wrap {
+                @match &subject.snapshot.current_lease {
+                    Some(lease) => {
+                        (lease.worker_instance_id.as_str()) span.faint { " until " (cx.exact(lease.expires_at)) }
+                    },
+                    None => { "None" span.faint { " · it holds no slot" } },
+                }
+            }
+        }
+        @for limit in limits { (limit) }
+        @if !subject.snapshot.tags.is_empty() {
+            dt { "Tags" }
+            dd.row { @for (key, value) in &subject.snapshot.tags {
+                @let tag = format!("{key}={value}");
+                a.tagged href=(search(&|filter| filter.tag = Some(tag.clone()))) { code.tag title=(tag) { (tag) } }
+            } }
+        }
+    };
+    card("Details", html! {}, html! { dl.facts { (facts) } })
+}
+
+/// Names a limit. A budget also shows its fullest dimension, if the caller may read it.
+async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
+    let (is_budget, name) = (limit.kind == "budget", limit.id.get(..8).unwrap_or(&limit.id));
+    let is_readable = limit.exists && (!cx.is_confined() || cx.caller.limits().contains(&limit.id));
+    let status = match limit.id.parse() {
+        Ok(budget_id) if is_budget && is_readable => {
+            Some(cx.engine.get_budget_status(GetBudgetStatus { budget_id }).await)
+        }
+        _ => None,
+    };
+    let shares = status.iter().flatten().flat_map(|status| {
+        let limited = status.hard_limits.iter().filter(|(_, most)| **most > 0);
+        limited.map(|(dimension, most)| (status.usage.get(dimension).copied().unwrap_or(0), *most, dimension))
+    });
+    let fullest = shares.max_by_key(|(used, most, _)| u128::from(*used) * 1000 / u128::from(*most));
+    let link = if is_budget { cx.links.budget(&limit.id) } else { cx.links.quota(&limit.id) };
+    html! {
+        dt { @if is_budget { "Budget" } @else { "Quota" } }
+        dd.wrap {
+            @if let Some((used, most, dimension)) = fullest {
+                a href=(link) {
+                    (gauge(used, most, if used >= most { Tone::Late } else { Tone::Run }))
+                    (percent(used, most)) span.faint { " of " (dimension) }
+                }
+            } @else if is_readable { a.link href=(link) { code { (name) } } } @else { code { (name) } }
+            @if let Some(key) = &limit.key { span.faint { " key " } (key) }
+            @if !limit.exists { span.faint { " does not exist, and limits nothing" } }
+        }
+    }
+}
+
+pub(super) fn policy(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
+    let body = match &subject.terms {
+        Err(error) => failed(error),
+        Ok(terms) => html! {
+            dl.facts.broad {
+                dt { "Retries" } dd { (terms.retries) " of " (terms.max_retries) " used" }
+                dt { "Replays" } dd { (terms.replays) " of " (terms.max_replays) " used" }
+                dt { "Priority" } dd { (subject.status.info.priority) }
+                dt { "Deadline" } dd { @if let Some(at) = terms.deadline_at { (cx.exact(at.0)) } @else { "None" } }
+                @if let Some(key) = &terms.idempotency_key { dt { "Idempotency key" } dd.wrap { code { (key) } } }
+                @if !terms.required_capabilities.is_empty() {
+                    dt { "A worker needs" } dd.wrap { (terms.required_capabilities.join(", ")) }
+                }
+            }
+            @if terms.policy.is_null() {
+                (notice(Tone::Idle, html! { "It was submitted without a policy." }))
+            } @else {
+                (json::value(crate::pages::submit::tidied(&terms.policy).to_string().as_bytes(), None))
+            }
+            (shell(&command(&["policy", &subject.id.plain()])))
+        },
+    };
+    card("Policy", switch, body)
+}

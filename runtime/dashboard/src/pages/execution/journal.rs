@@ -1,0 +1,280 @@
+//! Folds the entries of a journal into steps. It keeps no value, so viewers with any scope may share the result.
+
+use leasehold_contract::{EntryKind, StepEntry};
+use leasehold_core::command::fitted;
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::state::PublicState;
+use leasehold_core::time::TimestampMs;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The bytes of a reason that a row keeps. The side panel reads the whole entry.
+const REASON_BYTES: usize = 240;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// One try of a body.
+    Try,
+    Sleep,
+    Child,
+    Undo,
+    /// The arrival of a message.
+    Message,
+    /// A step that has taken a message.
+    Receive,
+    Restart,
+    /// An error that belongs to no step.
+    Misuse,
+}
+
+/// One try, sleep, child, undo or message.
+#[derive(Clone, Debug)]
+pub(super) struct Step {
+    /// The entry that has begun it.
+    pub seq: u64,
+    /// The first entry of this name since it was last forgotten. A replay starts there.
+    pub first_seq: u64,
+    /// The entry that holds its value or its whole reason.
+    pub last_seq: u64,
+    pub name: String,
+    pub kind: Kind,
+    /// `None` while a sleep or a child is open.
+    pub outcome: Option<PublicState>,
+    pub stored_at: TimestampMs,
+    pub start: TimestampMs,
+    pub end: Option<TimestampMs>,
+    /// False if the worker did not report a duration, so that the step is a point.
+    pub is_timed: bool,
+    /// The end of a sleep, or the time of the next try.
+    pub wake_at: Option<TimestampMs>,
+    /// The start of the next try, once that is stored.
+    pub next_try_at: Option<TimestampMs>,
+    /// Counts from 1.
+    pub try_number: usize,
+    pub error: Option<String>,
+    pub child_id: Option<ExecutionId>,
+    /// The kind of its undo.
+    pub undo: Option<String>,
+    pub is_forgotten: bool,
+}
+
+impl Step {
+    /// Returns true if it has failed and no further try follows.
+    pub fn is_final_failure(&self) -> bool {
+        self.has_failed() && self.wake_at.is_none()
+    }
+
+    pub fn has_failed(&self) -> bool {
+        matches!(self.outcome, Some(PublicState::Failed | PublicState::Expired))
+    }
+
+    /// Returns true if a replay from here runs it again.
+    pub fn is_replayable(&self) -> bool {
+        matches!(self.kind, Kind::Try | Kind::Sleep | Kind::Child | Kind::Receive)
+    }
+}
+
+/// The steps of consecutive entries, ordered by `seq`.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Journal {
+    pub steps: Vec<Step>,
+    /// The `seq` of the last entry that was folded.
+    pub read_to: u64,
+    /// The places of each name's steps that are not forgotten.
+    kept: BTreeMap<String, Vec<usize>>,
+    /// The open sleeps, by their end.
+    sleeps: BTreeSet<(TimestampMs, usize)>,
+}
+
+impl Journal {
+    pub fn step(&self, seq: u64) -> Option<&Step> {
+        self.place(seq).map(|place| &self.steps[place])
+    }
+
+    /// Returns the last step of each name that a replay from `seq` forgets, oldest first.
+    pub fn forgotten_from(&self, seq: u64) -> Vec<&Step> {
+        let last = self.kept.values().filter_map(|places| places.last()).map(|place| &self.steps[*place]);
+        let mut steps: Vec<_> = last.filter(|step| step.seq >= seq).collect();
+        steps.sort_by_key(|step| step.first_seq);
+        steps
+    }
+
+    /// Folds the next entry.
+    pub fn push(&mut self, entry: &StepEntry) {
+        self.read_to = entry.seq;
+        let reach = entry.until.map_or(entry.at, |until| until.max(entry.at));
+        while let Some(&(wake_at, place)) = self.sleeps.first().filter(|(wake_at, _)| *wake_at <= reach) {
+            self.end_sleep(place, wake_at.min(entry.at), PublicState::Completed);
+        }
+        match entry.kind {
+            EntryKind::Result => {
+                self.drop_timers(entry);
+                self.begin(entry, if entry.of.is_some() { Kind::Receive } else { Kind::Try });
+            }
+            EntryKind::Error => self.begin(entry, if entry.name.is_some() { Kind::Try } else { Kind::Misuse }),
+            EntryKind::Sleep => self.begin(entry, Kind::Sleep),
+            EntryKind::Spawn if entry.undoes.is_some() => {
+                if let Some(undone) = entry.undoes.and_then(|seq| self.step(seq)).filter(|step| !step.is_forgotten) {
+                    self.forget(&undone.name.clone(), entry.at);
+                }
+                self.begin(entry, Kind::Undo);
+            }
+            EntryKind::Spawn => self.begin(entry, Kind::Child),
+            EntryKind::Message => self.begin(entry, Kind::Message),
+            EntryKind::Ended => {
+                if let Some(place) = entry.of.and_then(|seq| self.place(seq)) {
+                    let step = &mut self.steps[place];
+                    (step.outcome, step.end, step.last_seq) = (entry.outcome, Some(entry.at), entry.seq);
+                    step.error = error(entry, REASON_BYTES);
+                }
+            }
+            EntryKind::Forget => {
+                let mut names = entry.names.clone().unwrap_or_default();
+                if let Some(from) = entry.floor.map(|_| 0).or(entry.from) {
+                    names.extend(self.forgotten_from(from).into_iter().map(|step| step.name.clone()));
+                }
+                for name in &names {
+                    self.forget(name, entry.at);
+                }
+                if entry.floor.is_some() {
+                    self.begin(entry, Kind::Restart);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn place(&self, seq: u64) -> Option<usize> {
+        self.steps.binary_search_by_key(&seq, |step| step.seq).ok()
+    }
+
+    fn begin(&mut self, entry: &StepEntry, kind: Kind) {
+        let is_open = matches!(kind, Kind::Sleep | Kind::Child | Kind::Undo);
+        let outcome = if entry.kind == EntryKind::Error { PublicState::Failed } else { PublicState::Completed };
+        let unnamed = if kind == Kind::Restart { "Restart" } else { "Misuse of steps" };
+        let mut step = Step {
+            seq: entry.seq,
+            first_seq: entry.seq,
+            last_seq: entry.seq,
+            name: entry.name.as_deref().or(entry.topic.as_deref()).unwrap_or(unnamed).to_owned(),
+            kind,
+            outcome: (!is_open).then_some(outcome),
+            stored_at: entry.at,
+            start: entry.at.minus(entry.took_ms.unwrap_or(0)),
+            end: (!is_open).then_some(entry.at),
+            is_timed: is_open || entry.took_ms.is_some(),
+            wake_at: entry.wake_at,
+            next_try_at: None,
+            try_number: 1,
+            error: error(entry, REASON_BYTES),
+            child_id: entry.child_id,
+            undo: entry.undo.as_ref().map(|undo| undo.execution_kind.clone()),
+            is_forgotten: false,
+        };
+        if step.is_replayable() {
+            let places = self.kept.entry(step.name.clone()).or_default();
+            step.first_seq = places.first().map_or(entry.seq, |first| self.steps[*first].seq);
+            if let Some(last) = places.last() {
+                self.steps[*last].next_try_at = Some(step.start);
+            }
+            places.push(self.steps.len());
+            step.try_number = places.len();
+        }
+        self.sleeps.extend(entry.wake_at.filter(|_| kind == Kind::Sleep).map(|wake_at| (wake_at, self.steps.len())));
+        self.steps.push(step);
+    }
+
+    /// Ends the timers that have lost a choice. They sleep under its name and a slash, and it has no duration.
+    fn drop_timers(&mut self, choice: &StepEntry) {
+        let Some(name) = choice.name.as_ref().filter(|_| choice.took_ms.is_none()) else { return };
+        // `0` follows `/` in ASCII.
+        let below = self.kept.range(format!("{name}/")..format!("{name}0"));
+        for place in below.flat_map(|(_, places)| places).copied().collect::<Vec<_>>() {
+            self.end_sleep(place, choice.at, PublicState::Skipped);
+        }
+    }
+
+    /// Does nothing unless the step is an open sleep.
+    fn end_sleep(&mut self, place: usize, at: TimestampMs, outcome: PublicState) {
+        let step = &mut self.steps[place];
+        if step.wake_at.is_some_and(|wake_at| self.sleeps.remove(&(wake_at, place))) {
+            (step.end, step.outcome) = (Some(at.max(step.start)), Some(outcome));
+        }
+    }
+
+    fn forget(&mut self, name: &str, at: TimestampMs) {
+        for place in self.kept.remove(name).unwrap_or_default() {
+            self.steps[place].is_forgotten = true;
+            self.end_sleep(place, at, PublicState::Skipped);
+        }
+    }
+}
+
+/// Returns the category and the reason of an entry, cut to `bytes`.
+pub(super) fn error(entry: &StepEntry, bytes: usize) -> Option<String> {
+    failure(entry.category.as_deref(), entry.reason.as_deref()).map(|text| fitted(&text, bytes))
+}
+
+/// Joins a category and a reason, unless the reason names the category itself.
+pub(super) fn failure(category: Option<&str>, reason: Option<&str>) -> Option<String> {
+    match (category.filter(|text| !text.is_empty()), reason.filter(|text| !text.is_empty())) {
+        (Some(category), Some(reason)) if !reason.starts_with(category) => Some(format!("{category}: {reason}")),
+        (category, reason) => reason.or(category).map(str::to_owned),
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    /// Folds one entry from each line. An entry's time is its `seq` unless the line has an `at`.
+    pub fn journal(lines: &str) -> Journal {
+        let mut journal = Journal::default();
+        for (line, seq) in lines.lines().zip(1..) {
+            let at = if line.contains(r#""at""#) { String::new() } else { format!(r#""at":{seq},"#) };
+            journal.push(&serde_json::from_str(&format!(r#"{{"seq":{seq},{at}{line}}}"#)).unwrap());
+        }
+        journal
+    }
+
+    #[test]
+    fn tries_count_until_their_name_is_forgotten() {
+        let journal = journal(
+            r#""kind":"result","name":"load"
+            "kind":"error","name":"pay","reason":"busy","wake_at":3
+            "kind":"result","name":"pay"
+            "kind":"forget","from":2
+            "kind":"result","name":"pay""#,
+        );
+        let seen: Vec<_> = journal.steps.iter().map(|it| (it.try_number, it.first_seq, it.is_forgotten)).collect();
+        assert_eq!(seen, [(1, 1, false), (1, 2, true), (2, 2, true), (1, 5, false)]);
+        assert_eq!(journal.forgotten_from(2).iter().map(|step| step.seq).collect::<Vec<_>>(), [5]);
+    }
+
+    #[test]
+    fn a_sleep_ends_at_its_time_at_a_promotion_or_with_its_choice() {
+        let journal = journal(
+            r#""kind":"sleep","name":"nap","wake_at":50
+            "kind":"woke","at":60
+            "kind":"sleep","name":"long","at":70,"wake_at":9000
+            "kind":"woke","at":80,"until":9000
+            "kind":"sleep","name":"ask/timeout","at":90,"wake_at":99000
+            "kind":"sleep","name":"asking","at":90,"wake_at":99000
+            "kind":"result","name":"ask","at":95"#,
+        );
+        let ends: Vec<_> = journal.steps.iter().map(|step| step.end.map(|end| end.0).zip(step.outcome)).collect();
+        let (over, lost) = (PublicState::Completed, PublicState::Skipped);
+        assert_eq!(ends[..4], [Some((50, over)), Some((80, over)), Some((95, lost)), None]);
+    }
+
+    #[test]
+    fn an_undo_forgets_its_step_and_a_restart_all() {
+        let lines = r#""kind":"result","name":"a"
+            "kind":"result","name":"b"
+            "kind":"spawn","name":"b","undoes":2
+            "kind":"ended","of":3,"outcome":"failed","reason":"no","category":"Gone""#;
+        let undone = journal(lines);
+        assert_eq!(undone.steps.iter().map(|step| step.is_forgotten).collect::<Vec<_>>(), [false, true, false]);
+        assert_eq!((undone.steps[2].kind, undone.steps[2].error.as_deref()), (Kind::Undo, Some("Gone: no")));
+        assert!(journal(&format!("{lines}\n\"kind\":\"forget\",\"floor\":1")).steps[0].is_forgotten);
+    }
+}

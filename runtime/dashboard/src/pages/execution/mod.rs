@@ -1,0 +1,200 @@
+//! Shows one execution: why it waits, what it has done, and what can be done to it.
+//!
+//! The query holds the whole view: `tab`, the chosen `row`, the groups and children in `open`, the `page`,
+//! and in `from` the first entry of a journal that is too long to read whole.
+
+mod actions;
+mod bars;
+mod chosen;
+mod details;
+mod download;
+mod events;
+mod history;
+mod journal;
+mod output;
+mod replay;
+mod rows;
+mod scale;
+mod timeline;
+mod why;
+
+use crate::prelude::*;
+use actions::Action;
+use axum::http::StatusCode;
+use leasehold_contract::{
+    ExecutionSnapshot, ExecutionStatus, ExecutionTerms, ExplainExecution, Explanation, GetRetention,
+    ReadExecutionPolicy,
+};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::state::PublicState;
+use std::sync::Arc;
+
+pub(super) const ROUTES: &[Route] = &[
+    Route::get("/executions/{id}", |cx| Box::pin(show(cx))),
+    Route::get("/executions/{id}/follow", |cx| Box::pin(output::follow(cx))),
+    Route::get("/executions/{id}/download/{what}", |cx| Box::pin(download::serve(cx))),
+    Route::action(
+        "/executions/{id}/{action}",
+        Scope::Any,
+        |cx| Box::pin(actions::question(cx)),
+        |cx| Box::pin(actions::change(cx)),
+    ),
+];
+
+/// The most parents in the breadcrumb.
+const PARENTS_MAX: usize = 4;
+
+/// The facts of which most parts of the page need some.
+struct Subject {
+    id: ExecutionId,
+    status: ExecutionStatus,
+    snapshot: ExecutionSnapshot,
+    /// An error if the server is older than the dashboard.
+    terms: EngineResult<ExecutionTerms>,
+    explanation: EngineResult<Arc<Explanation>>,
+}
+
+impl Subject {
+    async fn read(cx: &Cx, id: ExecutionId) -> EngineResult<Option<Self>> {
+        let (status, snapshot, terms) = tokio::join!(
+            cx.engine.read_execution_status(id),
+            cx.engine.describe_execution(id),
+            cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)),
+        );
+        let (Some(status), Some(snapshot)) = (status?, snapshot?) else { return Ok(None) };
+        // An explanation of waiting work reads every partition, so it is kept until the execution changes.
+        // A vote and the end of an unwinding may leave its record as it is.
+        let for_ms = match status.info.public_state {
+            PublicState::Suspended => 4000,
+            _ if status.completed_at_ms.is_some() => 1000,
+            _ => 30_000,
+        };
+        let changed = snapshot.current_lease.is_none().then_some(snapshot.last_mutation_at);
+        let key = format!("{id} {:?} {changed:?}", status.info.state_vector);
+        let explanation = cx.cached(&key, for_ms, cx.engine.explain_execution(ExplainExecution::new(id))).await;
+        Ok(Some(Self { id, status, snapshot, terms, explanation }))
+    }
+
+    fn kind(&self) -> &str {
+        &self.status.info.execution_kind
+    }
+
+    fn state(&self) -> PublicState {
+        self.status.info.public_state
+    }
+
+    fn has_ended(&self) -> bool {
+        self.status.completed_at_ms.is_some()
+    }
+
+    /// Returns true if the explanation has a blocker with this code.
+    fn is_blocked_by(&self, cause: &str) -> bool {
+        self.explanation.iter().flat_map(|explanation| &explanation.blockers).any(|blocker| blocker.cause == cause)
+    }
+}
+
+/// Reads the id of the path in either spelling and any letter case.
+fn id(cx: &Cx) -> Option<ExecutionId> {
+    cx.path.get("id")?.to_lowercase().parse().ok()
+}
+
+fn reason_field() -> Markup {
+    field("Reason", "reason", "", "Optional. It is kept with the execution.")
+}
+
+async fn show(cx: &Cx) -> Answer {
+    let subject = match id(cx) {
+        Some(id) => Subject::read(cx, id).await?,
+        None => None,
+    };
+    let Some(subject) = subject else { return unknown(cx).await };
+    let history = history::read(cx, &subject).await?;
+    let tab = cx.query.get("tab").filter(|tab| ["output", "events", "policy"].contains(tab));
+    let link = |name, value| (name, cx.links.execution(subject.id).maybe("tab", value), tab == value);
+    let links = [
+        link("Steps", None),
+        link("Output", Some("output")),
+        link("Events", Some("events")),
+        link("Policy", Some("policy")),
+    ];
+    let switch = html! { div.end { (tabs("Views of the execution", &links)) } };
+    let main = match tab {
+        Some("output") => output::show(cx, &subject, switch).await,
+        Some("events") => events::show(cx, &subject, switch).await,
+        Some(_) => details::policy(cx, &subject, switch),
+        None => timeline::show(cx, &subject, &history, switch).await,
+    };
+    let (chosen, values, details) = tokio::join!(
+        chosen::show(cx, &subject, &history.0),
+        details::values(cx, &subject),
+        details::show(cx, &subject),
+    );
+    let reason = why::Reason::of(cx, &subject, &history.0);
+    let plain = subject.id.plain();
+    let body = html! {
+        div.title {
+            h1.wrap { (subject.kind()) }
+            (reason.pill(&subject))
+            div.row.end { (buttons(cx, &subject)) }
+            p { code.wrap { (plain) } " " (copy("Copy the id", &plain)) }
+        }
+        div.split {
+            div.stack { (reason.card(cx, &subject)) (main) }
+            div.stack #panel { (chosen) (values) (details) }
+        }
+    };
+    let mut page = Page::new(Section::Executions, subject.kind(), body);
+    for (name, link) in parents(cx, &subject).await? {
+        page = page.crumb(name, link);
+    }
+    page.every(if subject.has_ended() && !subject.is_blocked_by("unwinding") { 10_000 } else { 2000 }).reply()
+}
+
+fn buttons(cx: &Cx, subject: &Subject) -> Markup {
+    let offered = |action: &Action| action.is_offered(cx, subject);
+    let others: Vec<_> = Action::ALL[2..].iter().copied().filter(offered).collect();
+    html! {
+        @if cx.may(Scope::Submit) { (button("Submit a copy", &cx.links.submit().with("copy", subject.id.plain()))) }
+        @for action in Action::ALL[..2].iter().copied().filter(offered) { (action.button(cx, subject)) }
+        @if !others.is_empty() { (menu("More", html! { @for action in others { (action.button(cx, subject)) } })) }
+    }
+}
+
+/// Returns the nearest parents, the oldest first. A parent that retention has removed ends the line.
+async fn parents(cx: &Cx, subject: &Subject) -> EngineResult<Vec<(String, Link)>> {
+    let (mut next, mut parents) = (subject.terms.as_ref().ok().and_then(|terms| terms.parent_id), Vec::new());
+    while let Some(id) = next {
+        let Some(parent) = cx.engine.read_execution_info(id).await? else { break };
+        if parents.len() == PARENTS_MAX {
+            parents.insert(0, ("…".to_owned(), cx.links.execution(id)));
+            break;
+        }
+        parents.insert(0, (parent.execution_kind, cx.links.execution(id)));
+        next = cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)).await?.parent_id;
+    }
+    Ok(parents)
+}
+
+/// Answers for an id that the store does not have, with the rule that may have removed it.
+async fn unknown(cx: &Cx) -> Answer {
+    let rule = match id(cx) {
+        None => "That is not the id of an execution, which looks like fp7-01937c1e-52d0-7f06-8b1d-5e2a90c4d7f3.".into(),
+        Some(_) if cx.is_confined() => "It may have ended and been removed.".to_owned(),
+        Some(_) => {
+            let retention = cx.engine.get_retention(GetRetention { lane_id: None }).await?;
+            let kept = match (retention.executions.max_age_ms, retention.executions.max_count) {
+                (Some(ms), _) if ms % 86_400_000 == 0 => format!("for {}", plural(ms / 86_400_000, "day")),
+                (Some(ms), _) => format!("for {}", duration(ms)),
+                (None, Some(count)) => format!("until {} newer ones have ended", grouped(count)),
+                (None, None) => "for ever".to_owned(),
+            };
+            let others = if retention.lanes.is_empty() { "" } else { ", unless their lane has its own rule" };
+            format!("Ended executions are kept {kept}{others}.")
+        }
+    };
+    let body = html! {
+        (title("No such execution", html! {}, html! { code.wrap { (cx.path.get("id").unwrap_or_default()) } }))
+        section.card { (empty(&format!("Not found. {rule}"), button("Search the executions", &cx.links.executions()))) }
+    };
+    Page::new(Section::Executions, "No such execution", body).status(StatusCode::NOT_FOUND).reply()
+}

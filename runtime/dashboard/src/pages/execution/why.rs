@@ -1,0 +1,219 @@
+//! Says why an execution waits or how it has ended, with the remedy beside each cause.
+
+use super::Subject;
+use super::actions::Action;
+use super::journal::Kind;
+use super::rows::History;
+use crate::pages::approvals;
+use crate::prelude::*;
+use leasehold_contract::{Blocker, PendingApproval};
+use leasehold_core::state::PublicState;
+
+/// The causes for which a parked execution is `delayed` to the engine.
+const PARKS: [&str; 4] = ["waits_for_children", "waits_for_message", "step_backoff", "sleeping"];
+
+/// The headline of an execution, and the blockers behind it.
+pub(super) struct Reason<'a> {
+    headline: String,
+    tone: Tone,
+    blockers: &'a [Blocker],
+    approval: Option<&'a PendingApproval>,
+}
+
+fn heading(blocker: &Blocker, state: PublicState) -> (&'static str, Tone) {
+    match blocker.cause.as_str() {
+        "approval_missing" => ("Waits for approval", Tone::Ask),
+        "needs_review" => ("Waits for an operator's review", Tone::Ask),
+        "signal_missing" => ("Waits for a signal", Tone::Ask),
+        "waits_for_message" => ("Waits for a message", Tone::Ask),
+        "paused" => ("Paused", Tone::Ask),
+        "held" => ("Held by an operator", Tone::Late),
+        "sleeping" => ("Sleeping", Tone::Idle),
+        "delayed" => ("Waits for its start time", Tone::Idle),
+        "waits_for_children" => ("Waits for children", Tone::Idle),
+        "dependency_open" => ("Waits for members of its flow", Tone::Idle),
+        "flow_incomplete" => ("Its flow is incomplete", Tone::Late),
+        "queued" | "granted" => ("Waits for its turn", Tone::Idle),
+        "retry_backoff" => ("Waits for a retry", Tone::Late),
+        "step_backoff" => ("Waits to try a step again", Tone::Late),
+        "lease_expired" | "lease_revoked" => ("Its worker lost the lease", Tone::Late),
+        "no_worker" | "no_worker_for_kind" | "capability_missing" | "workers_draining" => {
+            ("No worker can run it", Tone::Late)
+        }
+        "workers_busy" => ("All its workers are busy", Tone::Late),
+        "budget_spent" | "budget_reserved" | "stopped_by_budget" => ("Waits for a budget", Tone::Late),
+        "concurrency_limit" | "rate_limit" | "limit_queue" => ("Waits for a limit", Tone::Late),
+        "limit_stopped" => ("One of its limits is stopped", Tone::Late),
+        "lane_paused" => ("Its lane is paused", Tone::Late),
+        "lane_disabled" => ("Its lane is disabled", Tone::Late),
+        "dependency_failed" => ("Skipped, because an upstream did not succeed", Tone::Idle),
+        _ => (look(state).2, look(state).1),
+    }
+}
+
+/// Gives the engine's clause a capital and a full stop.
+fn as_sentence(clause: &str) -> String {
+    let mut letters = clause.chars();
+    let first = letters.next().into_iter().flat_map(char::to_uppercase);
+    first.chain(letters).chain((!clause.ends_with(['.', '!', '?'])).then_some('.')).collect()
+}
+
+impl<'a> Reason<'a> {
+    pub fn of(cx: &Cx, subject: &'a Subject, history: &History) -> Self {
+        let explanation = subject.explanation.as_deref().ok();
+        let blockers = explanation.map_or(&[][..], |explanation| &explanation.blockers);
+        let approval = explanation.and_then(|explanation| explanation.approval.as_ref());
+        let (state, status) = (subject.state(), &subject.status);
+        let (words, tone) = blockers.first().map_or((look(state).2, look(state).1), |first| heading(first, state));
+        let steps = history.own.journal.steps.iter();
+        let children = steps.filter(|it| it.kind == Kind::Child && it.outcome.is_none() && !it.is_forgotten).count();
+        let headline = match (blockers.first().map(|first| first.cause.as_str()), approval) {
+            (Some("approval_missing"), Some(approval)) => {
+                let more = if approval.votes.iter().any(|vote| vote.counted) { "more " } else { "" };
+                match approval.missing {
+                    1 => format!("Waits for one {more}approval"),
+                    missing => format!("Waits for {missing} {more}approvals"),
+                }
+            }
+            (Some("waits_for_children"), _) if children == 1 => "Waits for 1 child".to_owned(),
+            (Some("waits_for_children"), _) if children > 1 => {
+                format!("Waits for {} children", grouped(children as u64))
+            }
+            (None, _) if state == PublicState::Active => match history.attempts.last() {
+                Some(attempt) => format!("Running on {}", attempt.worker_id),
+                None => words.to_owned(),
+            },
+            _ if subject.has_ended() && words == look(state).2 => {
+                format!(
+                    "{words} after {}",
+                    duration(status.completed_at_ms.unwrap_or(cx.now).since(status.created_at_ms))
+                )
+            }
+            _ => words.to_owned(),
+        };
+        Self { headline, tone, blockers, approval }
+    }
+
+    /// Shows the state, or the reason of a park in its place.
+    pub fn pill(&self, subject: &Subject) -> Markup {
+        let park = self.blockers.first().map(|first| first.cause.as_str()).filter(|cause| PARKS.contains(cause));
+        match park.filter(|_| subject.state() == PublicState::Delayed) {
+            Some(cause) => {
+                let name = if cause == "waits_for_children" { "waiting_children" } else { "delayed" };
+                html! { span.pill.(self.tone) { (mark(name, self.tone, "")) (self.headline) } }
+            }
+            None => state_pill(subject.state()),
+        }
+    }
+
+    pub fn card(&self, cx: &Cx, subject: &Subject) -> Markup {
+        let (first, status) = (self.blockers.first(), &subject.status);
+        let deadline = subject.explanation.as_ref().ok().and_then(|explanation| explanation.deadline_at);
+        // The causes of an ended execution share one remedy, and it is shown once.
+        let is_new = |blocker: &Blocker| first.is_some_and(|first| first.command != blocker.command);
+        let error = status.failure_reason.as_ref().or(status.cancellation_reason.as_ref());
+        let error =
+            error.filter(|text| !text.is_empty() && first.is_some_and(|it| it.cause == subject.state().as_str()));
+        html! {
+            section #why .card.why.(self.tone) aria-label="Why" {
+                div {
+                    div {
+                        h2 { (self.headline) }
+                        p.soft {
+                            @match (self.approval, first, status.completed_at_ms) {
+                                (Some(approval), ..) if !approval.needs_review => (approvals::terms(cx, approval)),
+                                _ if error.is_some() => code.error { (error.map_or("", String::as_str)) },
+                                (_, Some(blocker), _) => (detail(cx, blocker)),
+                                (_, None, Some(at)) => { "It ended at " (cx.exact(at)) "." },
+                                (_, None, None) => (progress(cx, subject)),
+                            }
+                            @if let Some(at) = deadline { " It expires " (cx.ago(at.0)) "." }
+                        }
+                    }
+                    div.row.end {
+                        @match (self.approval, first) {
+                            (Some(approval), _) if !approval.needs_review => {
+                                (approvals::buttons(cx, approval, &cx.here))
+                            },
+                            (_, Some(blocker)) => (remedy(cx, subject, blocker, true)),
+                            _ => {},
+                        }
+                    }
+                }
+                @if let Err(error) = &subject.explanation { (failed(error)) }
+                @if let Some(approval) = self.approval { (approvals::votes(cx, approval)) }
+                @if let Some(line) = first.and_then(|first| first.command.as_ref()) { (shell(line)) }
+                @if self.blockers.len() > 1 {
+                    ul.also { @for blocker in &self.blockers[1..] {
+                        @let tone = heading(blocker, subject.state()).1.max(Tone::Late);
+                        li {
+                            (mark(if tone == Tone::Late { "warning" } else { "info" }, tone, "Also"))
+                            p {
+                                (detail(cx, blocker))
+                                @if let Some(line) = blocker.command.as_ref().filter(|_| is_new(blocker)) {
+                                    small { code { (line) } " " (copy("Copy the command", line)) }
+                                }
+                            }
+                            @if is_new(blocker) { (remedy(cx, subject, blocker, false)) }
+                        }
+                    } }
+                }
+            }
+        }
+    }
+}
+
+fn detail(cx: &Cx, blocker: &Blocker) -> Markup {
+    html! {
+        (as_sentence(&blocker.detail))
+        @if let Some(at) = blocker.changes_at { " That lasts until " (cx.minute(at.0)) ", " (cx.ago(at.0)) "." }
+    }
+}
+
+fn progress(cx: &Cx, subject: &Subject) -> Markup {
+    html! {
+        @if let Some(progress) = &subject.status.progress {
+            @if let Some(share) = progress.percent { (gauge(share.into(), 100, Tone::Run)) (share) " % " }
+            @if let Some(message) = &progress.message { (message) " " }
+            span.faint { "reported " (cx.ago(progress.updated_at)) }
+        } @else if let Some(at) = subject.status.started_at_ms {
+            "It started " (cx.ago(at)) "."
+        }
+    }
+}
+
+/// Returns the button or the link that does what the blocker's command does.
+fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Markup {
+    let words: Vec<_> = blocker.command.iter().flat_map(|line| line.split(' ').skip(1)).collect();
+    let (lane, flow) = (&subject.status.info.lane_id, subject.status.info.flow_id.map(|id| cx.links.flow(id)));
+    let asks =
+        |text: &str, to: Link| html! { a.button.main[is_main] href=(to.back_to(&cx.here)) data-dialog { (text) "…" } };
+    let shows = |text: &str, to: Link| html! { a.link href=(to) { (text) } };
+    let offers = |action: Action| {
+        html! {
+            @if action.is_offered(cx, subject) { (asks(action.label(), action.link(cx, subject))) }
+        }
+    };
+    match (&words[..], flow) {
+        (["promote", ..], _) => offers(Action::Promote),
+        (["resume", ..], _) => offers(Action::Resume),
+        (["release-hold", ..], _) => offers(Action::Release),
+        (["replay", ..], _) => offers(Action::Replay),
+        (["send", ..], _) => offers(Action::Send),
+        (["flow", "replay", ..], Some(flow)) if cx.may(Scope::Operate) => asks("Replay the flow", flow.at("replay")),
+        (["flow", ..], Some(flow)) => shows("Show the flow", flow),
+        (["explain", id], _) => {
+            let is_parent = subject.terms.as_ref().is_ok_and(|terms| terms.parent_id == id.parse().ok());
+            shows(if is_parent { "Show its parent" } else { "Show that member" }, cx.links.executions().at(id))
+        }
+        (["workers", ..], _) => shows("Show the workers", cx.links.workers()),
+        (["budget", _, id, ..], _) => shows("Show the budget", cx.links.budget(id)),
+        (["quota", "key", _, id, ..] | ["quota", _, id, ..], _) => shows("Show the quota", cx.links.quota(id)),
+        _ if !cx.caller.owns_lane(lane) => html! {},
+        (["lane", ..], _) if cx.may(Scope::Operate) => {
+            asks("Resume the lane", cx.links.lane_state(lane.as_str(), "active"))
+        }
+        (["lane" | "describe-lane", ..], _) => shows("Show the lane", cx.links.lane(lane.as_str())),
+        _ => html! {},
+    }
+}

@@ -1,0 +1,97 @@
+//! Asks before the replay or the cancel of a flow, and makes it.
+
+use super::members::name;
+use super::read::{Flow, id};
+use super::short;
+use crate::fields::refused;
+use crate::prelude::*;
+use leasehold_contract::{CancelFlow, CancelWait, ReplayFlow};
+use leasehold_core::record::flow::CancellationPolicy;
+use leasehold_core::state::PublicState;
+use std::collections::{HashMap, HashSet};
+
+fn reason_field() -> Markup {
+    field("Reason", "reason", "", "Optional. It is kept with the members.")
+}
+
+/// Counts the members that follow from one.
+fn followers(flow: &Flow, from: usize) -> u64 {
+    let mut downstreams = HashMap::<_, Vec<_>>::new();
+    for member in flow.graph.members.iter().map(|status| &status.member) {
+        for edge in &member.inbound {
+            downstreams.entry(edge.upstream_execution_id).or_default().push(member.execution_id);
+        }
+    }
+    let (mut open, mut seen) = (vec![flow.graph.members[from].member.execution_id], HashSet::new());
+    while let Some(id) = open.pop() {
+        open.extend(downstreams.remove(&id).into_iter().flatten().filter(|next| seen.insert(*next)));
+    }
+    seen.len() as u64
+}
+
+pub(super) async fn ask_replay(cx: &Cx) -> Answer {
+    let flow = Flow::read(cx).await?;
+    let (header, id) = (&flow.header, flow.header.flow_id.to_string());
+    let called = format!("{} {}", header.flow_kind, short(header.flow_id));
+    let (question, text, line) = match (cx.query.get("member"), flow.member(cx, "member")) {
+        (Some(_), None) => return Err(refused("member", &"the flow has no such member")),
+        (_, Some(at)) => {
+            let member = &flow.graph.members[at].member;
+            let from = format!("--from={}", member.name.clone().unwrap_or_else(|| member.execution_id.plain()));
+            let text = match followers(&flow, at) {
+                0 => "This one member runs again, whatever its outcome. No member follows it.".to_owned(),
+                count => format!(
+                    "This member runs again, whatever its outcome, with up to {} after it.",
+                    plural(count, "member")
+                ),
+            };
+            (format!("Replay {called} from {}?", name(member)), text, command(&["flow", "replay", &id, &from]))
+        }
+        (None, None) => {
+            let text = format!(
+                "{} ended without success. Those that the flow needs run again, with all that follows from them.",
+                plural(flow.lost().into(), "member"),
+            );
+            (format!("Replay {called}?"), text, command(&["flow", "replay", &id]))
+        }
+    };
+    let body = html! { p { (text) } (reason_field()) };
+    Confirm::new(question, "Replay", cx.links.flow(header.flow_id), body).command(line).reply(cx, Section::Flows)
+}
+
+pub(super) async fn replay(cx: &Cx) -> Answer {
+    let (flow_id, from, reason) = (id(cx)?, cx.query.parse("member")?, cx.form.parse("reason")?);
+    let requested_by = Some(cx.caller.name().to_owned());
+    let done = match cx.engine.replay_flow(ReplayFlow { flow_id, from, requested_by, reason }).await?.len() {
+        0 => "No member had to run again.".to_owned(),
+        count => format!("Replayed {}.", plural(count as u64, "member")),
+    };
+    Reply::done(cx.back(cx.links.flow(flow_id)), done)
+}
+
+pub(super) async fn ask_cancel(cx: &Cx) -> Answer {
+    let flow = Flow::read(cx).await?;
+    let (header, counts) = (&flow.header, &flow.header.counts);
+    let open = u64::from(counts.total() - counts.ended());
+    let begun = u64::from(counts.of(PublicState::Active) + counts.of(PublicState::Suspended));
+    let body = html! {
+        p { "This cancels " (plural(open, "open member")) ". A cancelled flow cannot be replayed." }
+        @if begun > 0 {
+            label.check {
+                input type="checkbox" name="spare"; "Let " (plural(begun, "running or suspended member")) " finish"
+            }
+        }
+        (reason_field())
+    };
+    let question = format!("Cancel {} {}?", header.flow_kind, short(header.flow_id));
+    let confirm = Confirm::new(question, "Cancel the flow", cx.links.flow(header.flow_id), body).destroys();
+    confirm.command(command(&["flow", "cancel", &header.flow_id.to_string()])).reply(cx, Section::Flows)
+}
+
+pub(super) async fn cancel(cx: &Cx) -> Answer {
+    let (flow_id, reason) = (id(cx)?, cx.form.parse("reason")?.unwrap_or_default());
+    let spares = cx.form.get("spare").is_some();
+    let cancellation_policy = if spares { CancellationPolicy::CancelPending } else { CancellationPolicy::CancelAll };
+    cx.engine.cancel_flow(CancelFlow { flow_id, reason, cancellation_policy }, CancelWait::NoWait).await?;
+    Reply::done(cx.back(cx.links.flow(flow_id)), "Cancelled the flow.")
+}

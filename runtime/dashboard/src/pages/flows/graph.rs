@@ -1,0 +1,137 @@
+//! Turns the members of a flow into boxes and arrows, and chooses the boxes that a page shows.
+
+use leasehold_contract::MemberStatus;
+use leasehold_core::flow::{SlotState, StateCounts};
+use leasehold_core::state::PublicState;
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+
+/// The most boxes of a page.
+pub(super) const BOXES_MAX: usize = 300;
+
+/// The fewest members of a stack. Fewer keep their own boxes, and so their names.
+const STACK_MIN: usize = 4;
+
+/// One member, or a stack of members of one kind with equal upstreams.
+pub(super) struct Node {
+    /// Places in [`Graph::members`], ascending.
+    pub members: Vec<usize>,
+    /// The length of the longest path that leads here.
+    pub depth: usize,
+    pub counts: StateCounts,
+}
+
+impl Node {
+    pub fn has_failed(&self) -> bool {
+        self.counts.of(PublicState::Failed) + self.counts.of(PublicState::Expired) > 0
+    }
+}
+
+/// The state of the dependencies between two boxes. The greatest stands for all.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Arrow {
+    Met,
+    Open,
+    /// An upstream did not succeed.
+    Broken,
+}
+
+pub(super) struct Graph {
+    pub members: Vec<MemberStatus>,
+    /// Ordered by depth. Only a new revision of the flow changes their order or their members.
+    pub nodes: Vec<Node>,
+    /// The node of each member.
+    pub node_of: Vec<usize>,
+    /// By upstream and downstream node.
+    pub arrows: BTreeMap<(usize, usize), Arrow>,
+}
+
+impl Graph {
+    pub fn new(members: Vec<MemberStatus>) -> Self {
+        let places: HashMap<_, _> = members.iter().enumerate().map(|(at, it)| (it.member.execution_id, at)).collect();
+        let inbound = |at: usize| {
+            let edges = members[at].member.inbound.iter();
+            edges.filter_map(|edge| Some((*places.get(&edge.upstream_execution_id)?, edge.state)))
+        };
+        let (mut lacks, mut downstreams) = (vec![0_usize; members.len()], vec![Vec::new(); members.len()]);
+        for (at, lack) in lacks.iter_mut().enumerate() {
+            for (upstream, _) in inbound(at) {
+                *lack += 1;
+                downstreams[upstream].push(at);
+            }
+        }
+        let (mut nodes, mut node_of, mut arrows) = (Vec::new(), vec![0; members.len()], BTreeMap::new());
+        let (mut level, mut depth) = ((0..members.len()).filter(|at| lacks[*at] == 0).collect::<Vec<_>>(), 0);
+        while !level.is_empty() {
+            let mut equals = HashMap::<_, Vec<usize>>::new();
+            for &at in &level {
+                let member = &members[at].member;
+                let upstreams: BTreeSet<_> = inbound(at).map(|(upstream, _)| node_of[upstream]).collect();
+                let join = member.edge_group.as_ref().map(|join| join.policy);
+                equals.entry((&member.execution_kind, join, upstreams)).or_default().push(at);
+            }
+            let split = |all: Vec<usize>| match all.len() {
+                STACK_MIN.. => vec![all],
+                _ => all.into_iter().map(|at| vec![at]).collect(),
+            };
+            let mut boxes: Vec<_> = equals.into_values().flat_map(split).collect();
+            boxes.sort_unstable();
+            level.clear();
+            for own in boxes {
+                let mut counts = StateCounts::default();
+                for &at in &own {
+                    node_of[at] = nodes.len();
+                    counts.moved(None, Some(members[at].member.public_state));
+                    for (upstream, state) in inbound(at) {
+                        let arrow = arrows.entry((node_of[upstream], nodes.len())).or_insert(Arrow::Met);
+                        *arrow = (*arrow).max(Arrow::of(state));
+                    }
+                    for &next in &downstreams[at] {
+                        lacks[next] -= 1;
+                        level.extend((lacks[next] == 0).then_some(next));
+                    }
+                }
+                nodes.push(Node { members: own, depth, counts });
+            }
+            level.sort_unstable();
+            depth += 1;
+        }
+        Self { members, nodes, node_of, arrows }
+    }
+
+    /// Returns at most [`BOXES_MAX`] nodes, ascending: those nearest to the chosen one, a failure or the open work.
+    pub fn shown(&self, chosen: Option<usize>) -> Vec<usize> {
+        let all = 0..self.nodes.len();
+        if all.len() <= BOXES_MAX {
+            return all.collect();
+        }
+        let mut neighbours = vec![Vec::new(); all.len()];
+        for &(upstream, downstream) in self.arrows.keys() {
+            neighbours[upstream].push(downstream);
+            neighbours[downstream].push(upstream);
+        }
+        let failed = all.clone().filter(|at| self.nodes[*at].has_failed()).take(BOXES_MAX / 10);
+        let mut queue: VecDeque<_> = chosen.map_or_else(|| failed.collect(), |chosen| [chosen].into());
+        // Rounding keeps the picture still while the work advances.
+        let open = self.nodes.iter().position(|node| node.counts.ended() < node.counts.total()).unwrap_or(0);
+        let mut others = (open / 100 * 100..all.len()).chain(all);
+        let mut shown = BTreeSet::new();
+        while shown.len() < BOXES_MAX
+            && let Some(at) = queue.pop_front().or_else(|| others.next())
+        {
+            if shown.insert(at) {
+                queue.extend(&neighbours[at]);
+            }
+        }
+        shown.into_iter().collect()
+    }
+}
+
+impl Arrow {
+    fn of(state: SlotState) -> Self {
+        match state {
+            SlotState::Satisfied => Self::Met,
+            SlotState::Staged | SlotState::Unsatisfied => Self::Open,
+            SlotState::Impossible => Self::Broken,
+        }
+    }
+}

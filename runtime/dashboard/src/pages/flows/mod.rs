@@ -1,0 +1,94 @@
+//! Lists flows, and shows one as a live graph.
+
+mod actions;
+mod graph;
+mod layout;
+mod members;
+mod one;
+mod picture;
+mod read;
+
+use crate::prelude::*;
+use leasehold_core::flow::PublicFlowState;
+use leasehold_core::ids::FlowId;
+use leasehold_core::state::PublicState;
+
+pub(super) const ROUTES: &[Route] = &[
+    Route::get("/flows", |cx| Box::pin(list(cx))),
+    Route::get("/flows/{id}", |cx| Box::pin(one::show(cx))),
+    Route::action(
+        "/flows/{id}/replay",
+        Scope::Operate,
+        |cx| Box::pin(actions::ask_replay(cx)),
+        |cx| Box::pin(actions::replay(cx)),
+    ),
+    Route::action(
+        "/flows/{id}/cancel",
+        Scope::Submit,
+        |cx| Box::pin(actions::ask_cancel(cx)),
+        |cx| Box::pin(actions::cancel(cx)),
+    ),
+];
+
+const PAGE: usize = 50;
+
+/// Returns the symbol, the tone and the word of a flow's state.
+pub(super) const fn flow_look(state: PublicFlowState) -> (&'static str, Tone, &'static str) {
+    match state {
+        PublicFlowState::Open => look(PublicState::Waiting),
+        PublicFlowState::Running => look(PublicState::Active),
+        PublicFlowState::Blocked => ("waiting_children", Tone::Idle, "Blocked"),
+        PublicFlowState::Completed => look(PublicState::Completed),
+        PublicFlowState::Failed => look(PublicState::Failed),
+        PublicFlowState::Cancelled => look(PublicState::Cancelled),
+    }
+}
+
+/// Returns the last eight digits of an id.
+fn short(id: FlowId) -> String {
+    format!("{:08x}", id.as_uuid().as_u128() as u32)
+}
+
+async fn list(cx: &Cx) -> Answer {
+    let cursor = cx.query.parse::<FlowId>("after")?;
+    let read = match &cx.namespace {
+        Some(namespace) => cx.engine.list_recent_flows_of(namespace, cursor, PAGE),
+        None => cx.engine.list_recent_flows(cursor, PAGE),
+    };
+    let page = cx.cached(&format!("{cursor:?}"), SHARED_MS, read).await?;
+    let rows = html! {
+        @for flow in &page.flows {
+            @let (symbol, tone, word) = flow_look(flow.public_flow_state);
+            tr id={ "flow-" (flow.flow_id) } {
+                th.clip.marked scope="row" {
+                    (mark(symbol, tone, word))
+                    a href=(cx.links.flow(flow.flow_id)) { (flow.flow_kind) " " code.faint { (short(flow.flow_id)) } }
+                }
+                td.extra { (word) }
+                td.extra { (flow.namespace.as_str()) }
+                td.num { (count(flow.node_count.into())) }
+                td.num.soft { (cx.ago(flow.created_at)) }
+            }
+        }
+    };
+    let has_pages = cursor.is_some() || page.next_cursor.is_some();
+    let content = html! {
+        @if page.flows.is_empty() && !has_pages {
+            (empty("No flows yet.", html! { "Describe executions and their order in a file, and submit it." }))
+            (shell(&command(&["flow", "submit", "FILE"])))
+        } @else {
+            (table("Flows", &["Kind", "~State", "~Namespace", ">Members", ">Created"], rows))
+        }
+        @if has_pages {
+            nav.foot aria-label="Pages of flows" { div.row.end {
+                @if cursor.is_some() { (button("Newest", &cx.links.flows())) }
+                @if let Some(next) = page.next_cursor { (button("Older", &cx.links.flows().with("after", next))) }
+            } }
+        }
+    };
+    let body = html! {
+        (title("Flows", html! {}, html! { "Executions that depend on one another." }))
+        (card("Recent flows", html! { small { "newest first" } }, content))
+    };
+    Page::new(Section::Flows, "Flows", body).every(5000).reply()
+}

@@ -1,0 +1,216 @@
+//! Submits an execution from a form, which is empty or holds a copy of another execution.
+
+use crate::fields::{Fields, refused};
+use crate::parts::refusal::status;
+use crate::prelude::*;
+use bytes::Bytes;
+use leasehold_contract::{CreateExecution, CreateOutcome, ReadExecutionPolicy};
+use leasehold_core::ids::{ExecutionId, FlowId, LaneId, Namespace};
+use serde_json::Value;
+use std::collections::BTreeMap;
+
+pub(super) const ROUTES: &[Route] =
+    &[Route::action("/submit", Scope::Submit, |cx| Box::pin(form(cx)), |cx| Box::pin(submit(cx)))];
+
+/// The largest payload that the form lets people edit.
+const EDITED_MAX: usize = 64 * 1024;
+
+/// The execution that is copied.
+struct Original {
+    id: ExecutionId,
+    /// The values with which the form begins.
+    fields: Fields,
+    /// `None` if the caller may not see it.
+    payload: Option<Bytes>,
+    encoding: Option<String>,
+}
+
+/// Returns a policy without the members that are `null` or empty.
+pub(super) fn tidied(policy: &Value) -> Value {
+    let Value::Object(members) = policy else { return policy.clone() };
+    let is_set = |value: &Value| !value.is_null() && value.as_array().is_none_or(|items| !items.is_empty());
+    members.iter().filter(|(_, value)| is_set(value)).map(|(name, value)| (name.clone(), tidied(value))).collect()
+}
+
+/// Returns a payload as a text area can hold it.
+fn editable(payload: &[u8]) -> Option<&str> {
+    str::from_utf8(payload).ok().filter(|text| text.len() <= EDITED_MAX && !text.contains('\0'))
+}
+
+/// A browser sends every line end as CRLF.
+fn lines(text: &str) -> String {
+    text.replace("\r\n", "\n").replace('\r', "\n")
+}
+
+async fn original(cx: &Cx) -> EngineResult<Option<Original>> {
+    let Some(id) = cx.query.parse::<ExecutionId>("copy")? else { return Ok(None) };
+    let terms = cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)).await?;
+    let (info, snapshot) = (cx.engine.read_execution_info(id).await?, cx.engine.describe_execution(id).await?);
+    let (info, snapshot) = info.zip(snapshot).ok_or_else(EngineError::execution_not_found)?;
+    let payload = match cx.has(Scope::Payloads) {
+        true => Some(cx.engine.read_execution_context(id).await?.input_payload),
+        false => None,
+    };
+    let mut policy = tidied(&terms.policy);
+    policy.as_object_mut().map(|members| members.remove("delay_until"));
+    // A copy is no run of a schedule.
+    let tags = snapshot.tags.iter().filter(|(key, _)| !key.starts_with("schedule."));
+    let is_json = payload.as_ref().is_none_or(|bytes| bytes.is_empty() || json::describe(bytes).starts_with("JSON"));
+    let fields = [
+        ("kind", info.execution_kind),
+        ("lane", info.lane_id.to_string()),
+        ("in", info.namespace.to_string()),
+        ("priority", info.priority.to_string()),
+        ("payload", payload.as_deref().and_then(editable).unwrap_or_default().to_owned()),
+        ("text", if is_json { String::new() } else { "on".to_owned() }),
+        ("policy", if policy.is_null() { String::new() } else { format!("{policy:#}") }),
+        ("tags", tags.map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join("\n")),
+    ];
+    let fields = Vec::from(fields.map(|(name, value)| (name.to_owned(), value))).into();
+    Ok(Some(Original { id, fields, payload, encoding: terms.payload_encoding }))
+}
+
+async fn form(cx: &Cx) -> Answer {
+    let original = original(cx).await?;
+    page(cx, original.as_ref().map_or(&cx.query, |original| &original.fields), original.as_ref(), None).reply()
+}
+
+fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, error: Option<&EngineError>) -> Page {
+    let value = |name| fields.raw(name).unwrap_or_default();
+    let namespace = fields.get("in").or(cx.namespace.as_ref().map(Namespace::as_str)).unwrap_or("default");
+    let own_lane = cx.caller.namespace().map_or_else(|| "default".to_owned(), |own| format!("{own}:default"));
+    let lane = fields.get("lane").unwrap_or(&own_lane);
+    // The form names the id, so that sending it twice creates one execution. Every store has the partition 0.
+    let id = ExecutionId::from_parts(original.map_or(0, |it| it.id.partition()), FlowId::new().as_uuid());
+    let id = cx.form.get("id").map_or_else(|| id.plain(), str::to_owned);
+    // A parser drops the first line end of a text area.
+    let area = |label: &str, name, rows: usize, hint: &str| {
+        html! {
+            label.field {
+                span { (label) }
+                textarea.code name=(name) rows=(value(name).lines().count().clamp(rows, 16)) spellcheck="false" {
+                    "\n" (value(name))
+                }
+                small { (hint) }
+            }
+        }
+    };
+    let fixed = original.and_then(|it| it.payload.as_ref()).filter(|payload| editable(payload).is_none());
+    let mut words = vec!["submit", fields.get("kind").unwrap_or("KIND"), "--lane", lane, "--namespace", namespace];
+    words.extend(match value("payload") {
+        payload if fixed.is_some() || payload.len() > 200 || payload.contains('\n') => ["--payload-file", "FILE"],
+        "" => ["--payload", "{}"],
+        payload => ["--payload", payload],
+    });
+    let policy =
+        fields.get("policy").and_then(|text| serde_json::from_str::<Value>(text).ok()).map(|it| it.to_string());
+    words.extend(policy.iter().flat_map(|policy| ["--policy", policy]));
+    let heading = if original.is_some() { "Submit a copy" } else { "Submit an execution" };
+    let sentence_below = html! {
+        @if let Some(original) = original {
+            "This creates a new execution. " a.link href=(cx.links.execution(original.id)) {
+                "The original"
+            } " stays as it is."
+        } @else {
+            "Try a handler: name its kind and its lane, and give it a payload."
+        }
+    };
+    let body = html! {
+        (title(heading, html! {}, sentence_below))
+        form.card.submit method="post" action=(cx.here) {
+            @if let Some(error) = error { div role="alert" { (notice(Tone::Bad, html! { (sentence(error)) })) } }
+            div {
+                input type="hidden" name="id" value=(id);
+                div.fields {
+                    (field("Kind", "kind", value("kind"), "It selects the handler."))
+                    (field("Lane", "lane", lane, ""))
+                    (field("Namespace", "in", namespace, ""))
+                    (field("Priority", "priority", fields.get("priority").unwrap_or("0"), "From 0 to 9000."))
+                }
+                @if let Some(payload) = fixed {
+                    p.soft {
+                        "The payload (" (json::describe(payload)) ") cannot be edited here. The copy gets it unchanged."
+                    }
+                } @else {
+                    @let is_hidden = original.is_some_and(|it| it.payload.is_none());
+                    (area("Payload", "payload", 6, if is_hidden {
+                        "Copying it needs the scope payloads."
+                    } else { "JSON, or nothing." }))
+                    label.check {
+                        input type="checkbox" name="text" checked[fields.get("text").is_some()]; "Send it as plain text"
+                    }
+                }
+                div.fields {
+                    (area("Policy", "policy", 3, r#"Optional JSON, such as {"max_retries": 3}."#))
+                    (area("Tags", "tags", 3, "Optional. One on each line, such as shop.order=A-20417."))
+                }
+                div.row { button.button.main.end { "Submit" } }
+            }
+            (shell(&command(&words)))
+        }
+    };
+    Page::new(Section::Executions, heading, body)
+}
+
+/// Returns the payload and its encoding. One that was not edited keeps its bytes.
+fn payload(cx: &Cx, original: Option<&Original>) -> EngineResult<(Bytes, Option<String>)> {
+    let text = lines(cx.form.raw("payload").unwrap_or_default());
+    if let Some(Original { payload: Some(bytes), encoding, .. }) = original
+        && editable(bytes).is_none_or(|before| lines(before) == text)
+    {
+        return Ok((bytes.clone(), encoding.clone()));
+    }
+    if cx.form.get("text").is_some() {
+        return Ok((text.into(), None));
+    }
+    let json = text.trim_start_matches('\u{feff}').trim();
+    if json.is_empty() {
+        return Ok((Bytes::new(), None));
+    }
+    serde_json::from_str::<serde::de::IgnoredAny>(json).map_err(|error| {
+        refused("payload", &format!("that is not JSON ({error}); mend it, or send it as plain text"))
+    })?;
+    Ok((json.to_owned().into(), Some("json".to_owned())))
+}
+
+fn tags(text: &str) -> EngineResult<BTreeMap<String, String>> {
+    let tag = |line: &str| {
+        let pair = line.split_once('=').map(|(key, value)| (key.trim().to_owned(), value.trim().to_owned()));
+        pair.ok_or_else(|| refused("tags", &format!("write `{}` as key=value", leasehold_input::shown(line))))
+    };
+    text.lines().filter(|line| !line.trim().is_empty()).map(tag).collect()
+}
+
+fn request(cx: &Cx, original: Option<&Original>) -> EngineResult<CreateExecution> {
+    let (form, (input_payload, encoding)) = (&cx.form, payload(cx, original)?);
+    let priority = leasehold_input::priority(form.parse("priority")?.unwrap_or(0));
+    let policy = form.get("policy").map(|policy| leasehold_input::policy(policy.as_bytes())).transpose()?;
+    Ok(CreateExecution {
+        execution_id: form.need("id")?,
+        execution_kind: form.need::<String>("kind")?.into(),
+        lane_id: form.parse("lane")?.unwrap_or_else(|| LaneId::new("default")),
+        namespace: form.parse("in")?.or_else(|| cx.namespace.clone()).unwrap_or_else(|| Namespace::new("default")),
+        input_payload,
+        payload_encoding: encoding.map(Into::into),
+        priority: priority.map_err(|error| refused("priority", &error))?,
+        creator_identity: cx.caller.name().into(),
+        idempotency_key: None,
+        tags: tags(form.raw("tags").unwrap_or_default())?,
+        policy_json: policy.map(Into::into),
+        delay_until: None,
+        execution_deadline_at: None,
+    })
+}
+
+async fn submit(cx: &Cx) -> Answer {
+    let original = original(cx).await?;
+    match async { cx.engine.create_execution(request(cx, original.as_ref())?).await }.await {
+        Ok(CreateOutcome::Created { execution_id, .. }) => {
+            Reply::done(cx.links.execution(execution_id), "Submitted the execution.")
+        }
+        Ok(CreateOutcome::Duplicate { execution_id }) => {
+            Reply::done(cx.links.execution(execution_id), "That form was sent before, and created this execution.")
+        }
+        Err(error) => page(cx, &cx.form, original.as_ref(), Some(&error)).status(status(&error)).reply(),
+    }
+}
