@@ -1,0 +1,62 @@
+//! Shares costly reads between viewers for some seconds.
+
+use futures::future::BoxFuture;
+use leasehold_access::Rights;
+use leasehold_contract::EngineResult;
+use leasehold_core::ids::Namespace;
+use leasehold_core::time::TimestampMs;
+use std::any::{Any, TypeId};
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::OnceCell;
+
+/// The most entries. One more displaces the oldest.
+const ENTRIES_MAX: usize = 256;
+
+pub(crate) type Kept = Arc<dyn Any + Send + Sync>;
+
+/// The viewer's rights and chosen namespace, the value's type and its name.
+pub(crate) type Key = (Rights, Option<Namespace>, TypeId, String);
+
+struct Entry {
+    made: TimestampMs,
+    ends: TimestampMs,
+    value: Arc<OnceCell<Kept>>,
+}
+
+/// Values by key. Viewers who ask at once wait for one read. A failed read is not kept.
+#[derive(Default)]
+pub(crate) struct Cache(Mutex<HashMap<Key, Entry>>);
+
+impl Cache {
+    pub async fn get(
+        &self,
+        key: Key,
+        now: TimestampMs,
+        for_ms: u64,
+        read: BoxFuture<'_, EngineResult<Kept>>,
+    ) -> EngineResult<Kept> {
+        self.cell(key, now, for_ms).get_or_try_init(|| read).await.cloned()
+    }
+
+    /// Forgets all, so that the page after a change shows that change.
+    pub fn clear(&self) {
+        self.entries().clear();
+    }
+
+    fn cell(&self, key: Key, now: TimestampMs, for_ms: u64) -> Arc<OnceCell<Kept>> {
+        let mut entries = self.entries();
+        // A clock that steps back must not keep an entry. Requests overtake each other by less than a second.
+        entries.retain(|_, entry| now < entry.ends && entry.made.since(now) < 1000);
+        if entries.len() >= ENTRIES_MAX && !entries.contains_key(&key) {
+            let oldest = entries.iter().min_by_key(|(_, entry)| entry.made).map(|(key, _)| key.clone());
+            oldest.and_then(|key| entries.remove(&key));
+        }
+        let new = || Entry { made: now, ends: now.plus(for_ms), value: Arc::default() };
+        entries.entry(key).or_insert_with(new).value.clone()
+    }
+
+    fn entries(&self) -> MutexGuard<'_, HashMap<Key, Entry>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

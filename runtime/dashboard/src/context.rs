@@ -1,0 +1,112 @@
+//! Holds what a handler knows of its request.
+
+use crate::cache::{Cache, Kept};
+use crate::fields::Fields;
+use crate::links::{Link, Links};
+use jiff::tz::TimeZone;
+use leasehold_access::{Caller, Scope};
+use leasehold_contract::{
+    ApprovalPage, ClusterDescription, DescribeCluster, Engine, EngineResult, ListApprovals, ListWorkers, WorkerPage,
+};
+use leasehold_core::ids::Namespace;
+use leasehold_core::time::TimestampMs;
+use std::any::{Any, TypeId};
+use std::sync::Arc;
+
+/// The time for which viewers share a read that walks the partitions.
+pub(crate) const SHARED_MS: u64 = 10_000;
+
+/// The zone in which a page shows times, and the other one, which stands in tooltips.
+#[derive(Clone, Debug)]
+pub(crate) struct Zones {
+    pub shown: TimeZone,
+    pub other: Option<TimeZone>,
+    pub is_local: bool,
+}
+
+pub(crate) struct Cx {
+    /// The engine as this caller may use it.
+    pub engine: Arc<dyn Engine>,
+    pub caller: Caller,
+    /// The engine's time at the start of the request.
+    pub now: TimestampMs,
+    pub links: Links,
+    /// The namespace of the switch, or that of a confined caller. Lists filter by it.
+    pub namespace: Option<Namespace>,
+    /// The segments that the route names.
+    pub path: Fields,
+    pub query: Fields,
+    /// The body of a `POST`.
+    pub form: Fields,
+    /// The address of this request, with its query.
+    pub here: Link,
+    pub headers: axum::http::HeaderMap,
+    pub zones: Zones,
+    /// The address of the API, for snippets.
+    pub server: String,
+    pub cache: Arc<Cache>,
+}
+
+impl Cx {
+    /// Returns true if the caller holds a scope. Decides what a page shows.
+    pub fn has(&self, scope: Scope) -> bool {
+        self.caller.has(scope)
+    }
+
+    /// Returns true if the caller may make the changes of a scope. Decides which buttons a page has.
+    pub fn may(&self, scope: Scope) -> bool {
+        !self.caller.is_read_only() && self.has(scope)
+    }
+
+    /// Returns true if the caller sees one namespace only, and nothing of the server as a whole.
+    pub fn is_confined(&self) -> bool {
+        self.caller.namespace().is_some()
+    }
+
+    /// Returns the page that [`Link::back_to`] has named, or else `default`.
+    pub fn back(&self, default: Link) -> Link {
+        let named = self.form.get("back").or_else(|| self.query.get("back"));
+        named.and_then(|address| self.links.read(address)).unwrap_or(default)
+    }
+
+    /// Shares a value between viewers with equal access and namespace. Any `POST` ends that early.
+    pub async fn cached<T: Any + Send + Sync>(
+        &self,
+        key: &str,
+        for_ms: u64,
+        read: impl Future<Output = EngineResult<T>> + Send,
+    ) -> EngineResult<Arc<T>> {
+        let read = Box::pin(async move { read.await.map(|value| Arc::new(value) as Kept) });
+        let key = (self.caller.rights(), self.namespace.clone(), TypeId::of::<T>(), key.to_owned());
+        let kept = self.cache.get(key, self.now, for_ms, read).await?;
+        Ok(kept.downcast().expect("the key names the type"))
+    }
+
+    /// Returns the first 1,000 live workers, as of the last ten seconds.
+    pub async fn workers(&self) -> EngineResult<Arc<WorkerPage>> {
+        self.workers_of(self.namespace.as_ref()).await
+    }
+
+    /// Acts as [`Self::workers`] for any namespace, or all. A lane's workers may be listed in any.
+    pub async fn workers_of(&self, namespace: Option<&Namespace>) -> EngineResult<Arc<WorkerPage>> {
+        let args = ListWorkers { namespace: namespace.cloned(), ..ListWorkers::default() };
+        let key = namespace.map_or("", Namespace::as_str);
+        self.cached(key, SHARED_MS, async { self.engine.list_workers(args).await }).await
+    }
+
+    /// Returns the nodes, as of the last two seconds.
+    pub async fn cluster(&self) -> EngineResult<Arc<ClusterDescription>> {
+        self.cached("", 2000, async { self.engine.describe_cluster(DescribeCluster::default()).await }).await
+    }
+
+    /// Returns true if script fetches the page to update it, and no person has asked for it.
+    pub fn is_poll(&self) -> bool {
+        self.headers.contains_key("leasehold-poll")
+    }
+
+    /// Returns the 200 most urgent approvals, as of the last ten seconds.
+    pub async fn approvals(&self) -> EngineResult<Arc<ApprovalPage>> {
+        let args = ListApprovals { namespace: self.namespace.clone(), limit: Some(200), ..ListApprovals::default() };
+        self.cached("", SHARED_MS, async { self.engine.list_approvals(args).await }).await
+    }
+}

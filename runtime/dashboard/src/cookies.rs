@@ -1,0 +1,47 @@
+//! Reads and sets the cookies of the pages. They travel only to addresses below the prefix.
+
+use crate::links::{Links, encoded};
+use axum::http::header::{COOKIE, SET_COOKIE};
+use axum::http::{HeaderMap, HeaderValue};
+use axum::response::Response;
+
+/// The signed name of the key with which a browser has logged in.
+pub(crate) const SESSION: &str = "leasehold_session";
+/// The message of a `POST` for the next page.
+pub(crate) const SAID: &str = "leasehold_said";
+/// `light` or `dark`. Script also sets it.
+pub(crate) const THEME: &str = "leasehold_theme";
+/// `local` or `utc`.
+pub(crate) const CLOCK: &str = "leasehold_clock";
+/// The browser's time zone. Only script sets it.
+pub(crate) const ZONE: &str = "leasehold_zone";
+
+pub(crate) fn get(headers: &HeaderMap, name: &str) -> Option<String> {
+    let pairs = headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+    let mut pairs = pairs.filter_map(|pair| form_urlencoded::parse(pair.trim_ascii()).next());
+    pairs.find(|(given, value)| given == name && !value.is_empty()).map(|(_, value)| value.into_owned())
+}
+
+/// Sets the cookies of one response.
+pub(crate) struct Jar {
+    path: String,
+    is_secure: bool,
+}
+
+impl Jar {
+    pub fn new(links: &Links, is_secure: bool) -> Self {
+        Self { path: links.bare("").path().to_owned(), is_secure }
+    }
+
+    pub fn set(&self, response: &mut Response, name: &str, value: &str, seconds: u64) {
+        let hidden = if [SESSION, SAID].contains(&name) { "; HttpOnly" } else { "" };
+        let secure = if self.is_secure { "; Secure" } else { "" };
+        let (value, path) = (encoded(value), &self.path);
+        let line = format!("{name}={value}; Path={path}; Max-Age={seconds}; SameSite=Lax{hidden}{secure}");
+        response.headers_mut().extend(HeaderValue::try_from(line).map(|line| (SET_COOKIE, line)));
+    }
+
+    pub fn remove(&self, response: &mut Response, name: &str) {
+        self.set(response, name, "", 0);
+    }
+}

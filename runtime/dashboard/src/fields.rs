@@ -1,0 +1,50 @@
+//! Reads the fields of a query or a form.
+
+use leasehold_contract::{EngineError, EngineResult};
+use std::fmt::Display;
+use std::str::FromStr;
+
+/// Names and values, in their order.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Fields(Vec<(String, String)>);
+
+impl Fields {
+    pub fn decode(bytes: &[u8]) -> Self {
+        Self(form_urlencoded::parse(bytes).into_owned().collect())
+    }
+
+    pub fn pairs(&self) -> &[(String, String)] {
+        &self.0
+    }
+
+    /// Returns a value as it was sent.
+    pub fn raw(&self, name: &str) -> Option<&str> {
+        self.0.iter().rfind(|(given, _)| given == name).map(|(_, value)| value.as_str())
+    }
+
+    /// Returns a value without the space around it. An empty one counts as absent.
+    pub fn get(&self, name: &str) -> Option<&str> {
+        self.raw(name).map(str::trim).filter(|value| !value.is_empty())
+    }
+
+    /// Reads a value if it is there, or refuses it with the field's name.
+    pub fn parse<T: FromStr<Err: Display>>(&self, name: &str) -> EngineResult<Option<T>> {
+        self.get(name).map(|value| value.parse().map_err(|error| refused(name, &error))).transpose()
+    }
+
+    /// Reads a value that must be there.
+    pub fn need<T: FromStr<Err: Display>>(&self, name: &str) -> EngineResult<T> {
+        self.parse(name)?.ok_or_else(|| refused(name, &"give a value"))
+    }
+}
+
+impl From<Vec<(String, String)>> for Fields {
+    fn from(pairs: Vec<(String, String)>) -> Self {
+        Self(pairs)
+    }
+}
+
+pub(crate) fn refused(name: &str, cause: &dyn Display) -> EngineError {
+    let cause = cause.to_string();
+    EngineError::invalid_input(format!("{name}: {}", cause.trim_start_matches("invalid_input: ")))
+}

@@ -1,0 +1,91 @@
+//! Keeps other sites away from the pages, and finds the caller of a request.
+//!
+//! Any site can make a browser post a form here; the browser then names that site in `Origin`.
+//! A site can also point its own name at this server and read the answers; that name then stands in `Host`.
+//! Such a request carries no cookie of ours, so only a dashboard without a login checks the host.
+
+use crate::cookies;
+use axum::extract::ConnectInfo;
+use axum::http::header::{HOST, ORIGIN};
+use axum::http::request::Parts;
+use axum::http::uri::Authority;
+use axum::http::{HeaderValue, Method};
+use leasehold_access::{Access, Caller, Denial};
+use leasehold_contract::EngineResult;
+use leasehold_input::shown;
+use std::net::{IpAddr, SocketAddr};
+
+fn header<'a>(request: &'a Parts, name: &str) -> Option<&'a str> {
+    request.headers.get(name).and_then(|value| value.to_str().ok())
+}
+
+/// Returns the name and the port under which the browser has asked.
+pub(crate) fn host(request: &Parts) -> &str {
+    header(request, HOST.as_str()).or(request.uri.authority().map(Authority::as_str)).unwrap_or("localhost")
+}
+
+/// Returns true if the browser speaks TLS, to this server or to a proxy before it.
+pub(crate) fn is_secure(request: &Parts) -> bool {
+    request.uri.scheme_str() == Some("https")
+        || header(request, "x-forwarded-proto") == Some("https")
+        || header(request, ORIGIN.as_str()).is_some_and(|origin| origin.starts_with("https://"))
+}
+
+pub(crate) fn peer(request: &Parts) -> Option<IpAddr> {
+    request.extensions.get::<ConnectInfo<SocketAddr>>().map(|peer| peer.0.ip())
+}
+
+/// Returns the cause and the remedy if another site may be behind the request.
+pub(crate) fn foreign(request: &Parts, access: &Access, hosts: &[String]) -> Option<String> {
+    let has_login = access.has_token() || request.extensions.get::<Caller>().is_some();
+    if !has_login && !is_own_host(host(request), hosts) {
+        let host = shown(host(request));
+        return Some(format!(
+            "The host `{host}` is not a name of this server. Add it to http.hosts, or set http.token."
+        ));
+    }
+    (request.method == Method::POST && !is_own_form(request))
+        .then(|| "This form was not sent from a page of the dashboard, so nothing has changed.".to_owned())
+}
+
+fn name_of(host: &str) -> &str {
+    let name = host.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok()).map_or(host, |(name, _)| name);
+    name.trim_matches(['[', ']']).trim_end_matches('.')
+}
+
+fn is_own_host(host: &str, hosts: &[String]) -> bool {
+    let name = name_of(host);
+    // No site can point an address elsewhere.
+    name.parse::<IpAddr>().is_ok()
+        || name.rsplit('.').next().is_some_and(|last| last.eq_ignore_ascii_case("localhost"))
+        || hosts.iter().any(|entry| entry == "*" || name_of(entry.trim()).eq_ignore_ascii_case(name))
+}
+
+/// A browser's own verdict comes first, because a proxy may have rewritten `Host`. No page can set either header.
+fn is_own_form(request: &Parts) -> bool {
+    let Some(origin) = header(request, ORIGIN.as_str()) else { return false };
+    match header(request, "sec-fetch-site") {
+        Some(site) => site == "same-origin",
+        None => origin.split_once("://").is_some_and(|(_, named)| named.eq_ignore_ascii_case(host(request))),
+    }
+}
+
+/// Asks the application, the proxy and the cookie in turn.
+pub(crate) async fn caller(request: &Parts, access: &Access) -> EngineResult<Caller> {
+    let peer = peer(request);
+    if let Some(caller) = request.extensions.get::<Caller>() {
+        return Ok(caller.clone().at(caller.address().or(peer)));
+    }
+    if let Some(proxy) = access.proxy() {
+        let all = |name: &str| request.headers.get_all(name).iter().map(HeaderValue::as_bytes).collect::<Vec<_>>();
+        if let Some(person) = access.resolve_proxy(peer, &all(proxy.user_header()), &all(proxy.groups_header()))? {
+            return Ok(person);
+        }
+    }
+    match cookies::get(&request.headers, cookies::SESSION) {
+        Some(cookie) if access.has_token() => access.resolve_cookie(&cookie, peer).await,
+        // A first visit is no denial, and must not be counted as one.
+        None if access.has_token() => Err(Denial::Unauthorized.error("log in with a key")),
+        _ => access.resolve(None, peer).await,
+    }
+}

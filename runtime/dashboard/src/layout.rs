@@ -1,0 +1,298 @@
+//! Puts the frame around a page: the side bar, the top bar and the messages.
+
+use crate::assets;
+use crate::context::{Cx, SHARED_MS};
+use crate::cookies::Jar;
+use crate::links::{Link, Links};
+use crate::parts::mark::{Tone, icon, mark};
+use crate::parts::number::{grouped, plural};
+use crate::reply::{Page, Section};
+use axum::http::StatusCode;
+use axum::response::{Html, IntoResponse, Response};
+use leasehold_access::{CallerKind, Scope};
+use leasehold_contract::{ClusterDescription, ListErrors, NodeState};
+use maud::{DOCTYPE, Markup, Render, html};
+
+/// What is known of a request before its caller.
+pub(crate) struct Visit {
+    pub links: Links,
+    pub jar: Jar,
+    pub theme: Option<String>,
+}
+
+/// Each section with its name and its path, which also names its icon. Some open a group.
+const SECTIONS: [(Section, &str, &str, Option<&str>); 12] = [
+    (Section::Overview, "Overview", "", None),
+    (Section::Executions, "Executions", "/executions", None),
+    (Section::Flows, "Flows", "/flows", None),
+    (Section::Schedules, "Schedules", "/schedules", None),
+    (Section::Approvals, "Approvals", "/approvals", None),
+    (Section::Errors, "Errors", "/errors", None),
+    (Section::Lanes, "Lanes", "/lanes", Some("Capacity")),
+    (Section::Workers, "Workers", "/workers", None),
+    (Section::Limits, "Limits", "/limits", None),
+    (Section::Bulk, "Bulk jobs", "/bulk", Some("Operate")),
+    (Section::System, "System", "/system", None),
+    (Section::Access, "Access", "/access", None),
+];
+
+/// The symbols of all icons and marks. They are our own markup, and the only text that is not escaped.
+struct Symbols;
+
+impl Render for Symbols {
+    fn render_to(&self, buffer: &mut String) {
+        buffer.push_str(include_str!("../assets/icons.svg"));
+    }
+}
+
+fn document(visit: &Visit, status: StatusCode, title: &str, body: Markup) -> Response {
+    let file = |name| visit.links.bare(&assets::path(name));
+    let document = html! {
+        (DOCTYPE)
+        html lang="en" data-theme=[&visit.theme] data-prefix=(visit.links.overview()) {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta name="htmx-config" content="history:false includeIndicatorCSS:false";
+                title { (title) " · Leasehold" }
+                link rel="icon" href=(file("logo.svg"));
+                link rel="preload" href=(file("inter.woff2")) as="font" type="font/woff2" crossorigin;
+                link rel="stylesheet" href=(file("app.css"));
+                script defer src=(file("app.js")) {}
+            }
+            body { (Symbols) (body) }
+        }
+    };
+    (status, Html(document.into_string())).into_response()
+}
+
+fn brand(to: &Link) -> Markup {
+    html! {
+        a.brand href=(to) aria-label="Leasehold" {
+            svg viewBox="0 0 24 24" aria-hidden="true" {
+                rect.solid width="24" height="24" rx="6.5" {}
+                path d="M7.5 6.5v11h10M12.5 12.5h5v-6h-5z" {}
+            }
+            span { "Leasehold" }
+        }
+    }
+}
+
+/// Draws a page for a visitor without a caller.
+pub(crate) fn alone(visit: &Visit, status: StatusCode, title: &str, body: Markup) -> Response {
+    document(visit, status, title, html! { main #page .alone { (brand(&visit.links.overview())) (body) } })
+}
+
+/// Draws an error for a visitor without a caller.
+pub(crate) fn refusal(visit: &Visit, status: StatusCode, text: &str) -> Response {
+    alone(visit, status, heading(status), explained(status, text, &visit.links.overview()))
+}
+
+/// Returns the page of an error.
+pub(crate) fn trouble(cx: &Cx, status: StatusCode, text: &str) -> Page {
+    Page::new(None, heading(status), explained(status, text, &cx.back(cx.links.overview()))).status(status)
+}
+
+fn heading(status: StatusCode) -> &'static str {
+    match status.as_u16() {
+        404 => "Not found",
+        401 | 403 => "Not allowed",
+        400..=499 | 501 => "That cannot be done",
+        _ => "The server has no answer",
+    }
+}
+
+fn explained(status: StatusCode, text: &str, back: &Link) -> Markup {
+    html! {
+        div #trouble .card.question {
+            div {
+                h1 { (heading(status)) }
+                p { (text) }
+                div.row { a.button.end href=(back) data-close { "Go back" } }
+            }
+        }
+    }
+}
+
+/// Draws a page in its frame, with the message of the `POST` before it.
+pub(crate) async fn framed(visit: &Visit, cx: &Cx, page: Page, said: Option<&str>) -> Response {
+    let side = side(cx, page.section).await;
+    let body = html! {
+        a.skip href="#page" { "Skip to the content" }
+        aside.side { (brand(&cx.links.overview())) (switch(cx, page.section)) (side) }
+        main {
+            (top(visit, cx, &page))
+            div #away role="status" {}
+            div #page .page data-poll=[page.poll_ms] tabindex="-1" { (page.body) }
+            div #said role="status" {
+                @if let Some(said) = said {
+                    div.card {
+                        (mark("completed", Tone::Good, ""))
+                        p { (said) }
+                        a.plain href=(cx.here) data-dismiss aria-label="Dismiss" { (icon("close")) }
+                    }
+                }
+            }
+        }
+        dialog #dialog {}
+        (keys())
+    };
+    document(visit, page.status, &page.title, body)
+}
+
+/// Draws the choice of a namespace. Nothing lists the namespaces, so it takes a typed name.
+fn switch(cx: &Cx, section: Option<Section>) -> Markup {
+    let path = SECTIONS.iter().find(|entry| Some(entry.0) == section).map_or("", |entry| entry.2);
+    let name = cx.namespace.as_ref().map(ToString::to_string);
+    html! {
+        @if cx.is_confined() {
+            p.switch.fixed title="This key sees one namespace" { small { "Namespace" } b { (name.unwrap_or_default()) } }
+        } @else {
+            details.menu.switch.chosen[name.is_some()] {
+                summary.button { span { (name.as_deref().unwrap_or("All namespaces")) } (icon("down")) }
+                form action=(cx.links.bare(path)) {
+                    label.field {
+                        span { "Namespace" }
+                        input name="namespace" value=[&name] autocomplete="off" autocapitalize="none" required;
+                    }
+                    div.row {
+                        button.button.main { "Switch" }
+                        @if name.is_some() { a.button href=(cx.links.bare(path)) { "Show all" } }
+                    }
+                }
+            }
+        }
+    }
+}
+
+/// Counts the groups of errors with a final failure in the last hour.
+async fn failing(cx: &Cx) -> u64 {
+    let read = async {
+        let mut args = ListErrors::default();
+        (args.namespace, args.limit) = (cx.namespace.clone(), Some(1000));
+        Ok(cx.engine.list_errors(args).await?.items.iter().filter(|group| group.failed > 0).count() as u64)
+    };
+    cx.cached("failing", SHARED_MS, read).await.map_or(0, |count| *count)
+}
+
+/// Draws the sections and the state of the nodes. A badge whose read fails is left out; its page shows the cause.
+async fn side(cx: &Cx, present: Option<Section>) -> Markup {
+    let (mut approvals, mut errors, mut cluster) = (0, 0, None);
+    if cx.has(Scope::Read) {
+        approvals = cx.approvals().await.map_or(0, |page| page.total.into());
+        errors = failing(cx).await;
+        if !cx.is_confined() {
+            cluster = cx.cluster().await.ok();
+        }
+    }
+    let is_offered = |section| match section {
+        Section::System => !cx.is_confined(),
+        Section::Access => !cx.is_confined() && cx.has(Scope::Admin),
+        _ => true,
+    };
+    html! {
+        nav #sections aria-label="Pages" {
+            @for (section, name, path, group) in SECTIONS {
+                @if let Some(group) = group { small { (group) } }
+                @if is_offered(section) {
+                    a href=(cx.links.to(path)) aria-current=[(present == Some(section)).then_some("page")] {
+                        (icon(path.strip_prefix('/').unwrap_or("overview")))
+                        (name)
+                        @if section == Section::Approvals && approvals > 0 { " " span.pill.ask.end { (grouped(approvals)) } }
+                        @if section == Section::Errors && errors > 0 { " " span.pill.bad.end { (grouped(errors)) } }
+                    }
+                }
+            }
+        }
+        footer #nodes { @if let Some(cluster) = cluster { (nodes(cx, &cluster)) } }
+    }
+}
+
+fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
+    let count = |states: &[NodeState]| cluster.items.iter().filter(|node| states.contains(&node.state)).count() as u64;
+    let (serving, missing) =
+        (count(&[NodeState::Serving, NodeState::Forwarding]), count(&[NodeState::Silent, NodeState::Lost]));
+    let store = match cluster.store.as_str() {
+        "sqlite" => "SQLite",
+        "postgres" => "PostgreSQL",
+        "redis" => "Valkey or Redis",
+        "memory" => "In memory",
+        other => other,
+    };
+    html! {
+        @if missing > 0 || serving == 0 { (mark("warning", Tone::Late, "")) } @else { (mark("completed", Tone::Good, "")) }
+        a href=(cx.links.system()) {
+            @if missing > 0 { (plural(missing, "node")) " missing" } @else { (plural(serving, "node")) " serving" }
+        }
+        small { (store) " · version " (cluster.version) }
+    }
+}
+
+fn top(visit: &Visit, cx: &Cx, page: &Page) -> Markup {
+    let section = SECTIONS.iter().find(|entry| Some(entry.0) == page.section && entry.1 != page.title);
+    let prefer = |name, value| visit.links.bare("/prefer").with(name, value).back_to(&cx.here);
+    let (clock, other) = if cx.zones.is_local { ("utc", "Show times in UTC") } else { ("local", "Show local times") };
+    let theme = if visit.theme.as_deref() == Some("dark") { "light" } else { "dark" };
+    html! {
+        div.top {
+            nav #crumbs aria-label="Breadcrumb" {
+                @if let Some((_, name, path, _)) = section { a href=(cx.links.to(path)) { (name) } span.faint { " / " } }
+                @for (text, to) in &page.crumbs { a href=(to) { (text) } span.faint { " / " } }
+                (page.title)
+            }
+            form.find role="search" aria-label="Everything" action=(cx.links.bare("/find")) {
+                (icon("find"))
+                input #find name="q" aria-label="Find" placeholder="Find an id, a tag or an error" autocomplete="off" required;
+                @for (name, value) in cx.links.overview().query() { input type="hidden" name=(name) value=(value); }
+                kbd.scripted { "/" }
+            }
+            span #pulse {
+                @if page.poll_ms.is_some() { span.live.scripted { "Live" } }
+                a href=(prefer("clock", clock)) title=(other) { (cx.format(cx.now, "%H:%M %Z")) }
+            }
+            a.plain href=(prefer("theme", theme)) data-theme-switch aria-label="Theme" title="Light or dark" { (icon("theme")) }
+            (account(cx))
+        }
+    }
+}
+
+fn account(cx: &Cx) -> Markup {
+    let caller = &cx.caller;
+    let scopes = caller.scopes().iter().map(|scope| scope.name()).collect::<Vec<_>>().join(", ");
+    html! {
+        @if caller.is_read_only() { span.pill.idle { "Read-only" } }
+        @if caller.kind() != CallerKind::Anybody {
+            details.menu.account {
+                summary.plain aria-label="Account" title=(caller.name()) { (icon("user")) }
+                div {
+                    p { b { (caller.name()) } small { (scopes) } }
+                    @if matches!(caller.kind(), CallerKind::Root | CallerKind::Key) {
+                        form method="post" action=(cx.links.bare("/logout")) { button.button { (icon("logout")) "Log out" } }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn keys() -> Markup {
+    const KEYS: [(&str, &str); 6] = [
+        ("/", "Find"),
+        ("f", "Filter the list"),
+        ("j", "Next row"),
+        ("k", "Previous row"),
+        ("Enter", "Open the row"),
+        ("?", "Show these keys"),
+    ];
+    html! {
+        dialog #keys aria-label="Keys" {
+            form.card.question method="dialog" {
+                div {
+                    h2 { "Keys" }
+                    dl.facts { @for (key, effect) in KEYS { dt { kbd { (key) } } dd { (effect) } } }
+                    div.row { button.button.end { "Close" } }
+                }
+            }
+        }
+    }
+}

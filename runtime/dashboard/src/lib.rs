@@ -1,0 +1,64 @@
+//! The dashboard of Leasehold: pages of HTML over any engine, as a router for axum.
+//!
+//! ```text
+//! request ─▶ gate (host, origin, caller) ─▶ route ─▶ handler(&Cx) ─▶ Reply ─▶ layout
+//!                                                      │
+//!                                                      ▼
+//!                                               Guarded ─▶ Engine
+//! ```
+//!
+//! Every view is a link, and every change a `POST`. Script only improves that.
+//! A page reaches the engine only through the guard of its caller, so it cannot show or change more than the API would.
+
+mod assets;
+mod cache;
+mod context;
+mod cookies;
+mod fields;
+mod gate;
+mod layout;
+mod links;
+mod login;
+mod options;
+mod pages;
+mod parts;
+mod prelude;
+mod reply;
+mod route;
+mod serve;
+
+pub use options::Options;
+
+use axum::Router;
+use axum::extract::Request;
+use leasehold_access::Access;
+use std::sync::Arc;
+
+/// Returns the dashboard, to be nested under any prefix. `access` holds the engine, and decides who may do what.
+pub fn router(access: Access) -> Router {
+    router_with(access, Options::default())
+}
+
+/// Returns the dashboard with options.
+///
+/// A [`leasehold_access::Caller`] among the extensions of a request takes the place of the login.
+/// A proxy is known by the extension `ConnectInfo<SocketAddr>`.
+///
+/// # Panics
+///
+/// If [`Options::check`] refuses the options.
+pub fn router_with(access: Access, options: Options) -> Router {
+    options.check().unwrap_or_else(|error| panic!("{error}"));
+    let prefix = options.clean_prefix();
+    let dashboard = Arc::new(serve::Dashboard::new(access, options));
+    let all = axum::routing::any(move |request: Request| Box::pin(dashboard.clone().answer(request)));
+    let router = Router::new().route(&format!("{prefix}/"), all.clone());
+    let router = router.route(&format!("{prefix}/{{*rest}}"), all.clone());
+    if prefix.is_empty() { router } else { router.route(&prefix, all) }
+}
+
+/// Returns the path of each route, and true with it if it takes a `POST`. Tests prove with it that they miss none.
+#[doc(hidden)]
+pub fn paths() -> Vec<(&'static str, bool)> {
+    pages::routes().map(|route| (route.path, route.post.is_some())).collect()
+}

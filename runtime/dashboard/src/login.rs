@@ -1,0 +1,62 @@
+//! Exchanges a key for a signed cookie, and drops that cookie.
+
+use crate::cookies::{Jar, SESSION};
+use crate::fields::Fields;
+use crate::layout::{self, Visit};
+use crate::links::Link;
+use crate::parts::controls::{command, shell};
+use crate::parts::mark::Tone;
+use crate::parts::refusal::{notice, sentence, status};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Redirect, Response};
+use leasehold_access::{Access, LOGIN_TTL};
+use maud::html;
+use std::net::IpAddr;
+
+/// Draws the form. After the login the browser goes to `back`.
+pub(crate) fn form(visit: &Visit, back: &Link, refusal: Option<(StatusCode, &str)>) -> Response {
+    let body = html! {
+        form.card.question method="post" action=(visit.links.bare("/login").back_to(back)) {
+            div {
+                h1 { "Log in" }
+                p.soft { "Give an API key, or the server's token. The login lasts 12 hours." }
+                @if let Some((_, text)) = refusal { div role="alert" { (notice(Tone::Bad, html! { (text) })) } }
+                label.field {
+                    span { "Key" }
+                    input type="password" name="key" placeholder="lh_…" autocomplete="current-password" required autofocus;
+                }
+                button.button.main { "Log in" }
+                small { "No key yet? Whoever has the token can create one:" }
+            }
+            (shell(&command(&["api-key", "create", "NAME", "--role", "operator"])))
+        }
+    };
+    layout::alone(visit, refusal.map_or(StatusCode::OK, |(status, _)| status), "Log in", body)
+}
+
+pub(crate) async fn enter(
+    visit: &Visit,
+    access: &Access,
+    sent: &Fields,
+    back: &Link,
+    peer: Option<IpAddr>,
+) -> Response {
+    match access.login(sent.raw("key").unwrap_or_default(), peer).await {
+        Ok(signed) => {
+            let mut response = Redirect::to(&back.to_string()).into_response();
+            visit.jar.set(&mut response, SESSION, &signed.text, LOGIN_TTL.as_secs());
+            response
+        }
+        Err(error) if status(&error) == StatusCode::UNAUTHORIZED => {
+            let text = "This key is wrong, revoked or expired. Paste it whole, or ask for a new one.";
+            form(visit, back, Some((StatusCode::UNAUTHORIZED, text)))
+        }
+        Err(error) => form(visit, back, Some((status(&error), &sentence(&error)))),
+    }
+}
+
+pub(crate) fn leave(jar: &Jar, login: &Link) -> Response {
+    let mut response = Redirect::to(&login.to_string()).into_response();
+    jar.remove(&mut response, SESSION);
+    response
+}

@@ -1,0 +1,148 @@
+//! Cancels, replays or reprioritises all matches of a filter, after a preview that counts them.
+//!
+//! The form carries the preview's times, its count and the job's id. So the job reaches nothing newer than the
+//! preview and no more than it has named, and a second click starts no second job.
+
+use super::filter::{Filter, OF_JOBS};
+use super::search::TIME_MAX;
+use crate::fields::refused;
+use crate::prelude::*;
+use leasehold_contract::{BulkAction, SearchExecutions, StartBulk};
+use leasehold_core::time::Rfc3339;
+use tokio::time::Instant;
+
+fn order(cx: &Cx) -> EngineResult<StartBulk> {
+    let actions = ["cancel", "replay", "priority"];
+    let name = cx.path.get("action").unwrap_or_default();
+    let action = BulkAction::parse(name).ok_or_else(|| leasehold_input::unknown("action", name, &actions))?;
+    // A condition that is dropped would widen the change.
+    if let Some((word, _)) =
+        cx.query.pairs().iter().find(|(word, _)| word != "back" && !OF_JOBS.contains(&word.as_str()))
+    {
+        return Err(refused(&leasehold_input::shown(word), &"a bulk job does not take this term; drop it"));
+    }
+    let mut filter = Filter::read(cx)?.search.search();
+    filter.state.get_or_insert_with(|| if action == BulkAction::Replay { "failed,expired" } else { "open" }.to_owned());
+    Ok(StartBulk::new(action, filter))
+}
+
+pub(super) async fn preview(cx: &Cx) -> Answer {
+    let mut order = order(cx)?;
+    let soon = cx.now.plus(1);
+    order.filter.until = Some(Rfc3339(order.filter.until.map_or(soon, |until| until.0.min(soon))));
+    (order.dry_run, order.priority) = (true, (order.action == BulkAction::Priority).then_some(0));
+    let began = Instant::now();
+    let mut report = cx.engine.start_bulk(order.clone()).await?;
+    let (mut matched, mut incomplete) = (report.matched, report.incomplete_flows);
+    while report.next.is_some() && began.elapsed() < TIME_MAX {
+        order.filter.cursor = report.next;
+        report = cx.engine.start_bulk(order.clone()).await?;
+        (matched, incomplete) = (matched + report.matched, incomplete + report.incomplete_flows);
+    }
+    let (verb, effect) = match order.action {
+        BulkAction::Cancel => (
+            "Cancel",
+            "They end at once, and running handlers are told to stop. Their open children are cancelled, and their undos run.",
+        ),
+        BulkAction::Replay => (
+            "Replay",
+            "Each runs again, and keeps the results of its finished steps. A child is refused: replay its parent.",
+        ),
+        BulkAction::Priority => {
+            ("Reprioritise", "A higher priority starts sooner. Running and suspended executions stay as they are.")
+        }
+    };
+    let is_counted = report.next.is_none();
+    let is_none = is_counted && matched == 0;
+    let filter = &report.filter;
+    let has_list = [filter.lane.as_ref().map(AsRef::as_ref), filter.kind.as_deref()]
+        .iter()
+        .flatten()
+        .any(|name: &&str| name.contains(','));
+    let body = html! {
+        @if !is_none { p.soft { (effect) } }
+        (conditions(cx, filter))
+        @if has_list { (notice(Tone::Late, html! { "A bulk job takes one lane and one kind. It reads a comma as part of the name." })) }
+        @if !is_counted { (notice(Tone::Late, html! { "Counting stopped after two seconds. The job also changes all older matches." })) }
+        @if incomplete > 0 { (notice(Tone::Late, html! { "In " (plural(incomplete, "flow")) " other members stay failed or skipped." })) }
+        @if !is_none {
+            @if order.action == BulkAction::Priority {
+                label.field { span { "Priority" } input type="number" name="priority" min="0" required autofocus; }
+            } @else {
+                (field("Reason", "reason", "", "Optional. Each execution keeps it."))
+            }
+            input type="hidden" name="job" value=(report.bulk_id);
+            input type="hidden" name="since" value=[filter.since];
+            input type="hidden" name="until" value=[filter.until];
+            @if is_counted { input type="hidden" name="most" value=(matched); }
+        }
+    };
+    let (question, button) = match is_counted {
+        true if is_none => (format!("Nothing to {}", verb.to_lowercase()), None),
+        true => (format!("{verb} {}?", plural(matched, "execution")), Some(format!("{verb} {}", grouped(matched)))),
+        false => (format!("{verb} at least {}?", plural(matched, "execution")), Some(format!("{verb} all"))),
+    };
+    let (destroys, command) =
+        (order.action == BulkAction::Cancel, Some(command_line(order.action, filter)).filter(|_| !is_none));
+    let back = cx.links.executions().with_all(cx.query.pairs()).without("back");
+    Confirm { question, body, button, destroys, command, back }.reply(cx, Section::Executions)
+}
+
+/// Returns the conditions by their flags in the command line.
+fn flags(filter: &SearchExecutions) -> Vec<(&'static str, String)> {
+    let all = [
+        ("state", filter.state.clone()),
+        ("lane", filter.lane.as_ref().map(ToString::to_string)),
+        ("kind", filter.kind.clone()),
+        ("namespace", filter.namespace.as_ref().map(ToString::to_string)),
+        ("tag", filter.tag.clone()),
+        ("flow", filter.flow_id.map(|id| id.to_string())),
+        ("error", filter.error.clone()),
+        ("since", filter.since.map(|at| at.to_string())),
+        ("until", filter.until.map(|at| at.to_string())),
+    ];
+    all.into_iter().filter_map(|(name, value)| Some((name, value?))).collect()
+}
+
+/// Lists the conditions of a job.
+pub(in crate::pages) fn conditions(cx: &Cx, filter: &SearchExecutions) -> Markup {
+    html! {
+        dl.facts {
+            @for (name, value) in flags(filter) {
+                dt { (name[..1].to_uppercase()) (name[1..]) }
+                dd {
+                    @match (name, filter.since, filter.until) {
+                        ("since", Some(at), _) | ("until", _, Some(at)) => (cx.exact(at.0)),
+                        ("state", ..) => (value.replace(',', ", ").replace('_', " ")),
+                        _ => (value),
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn command_line(action: BulkAction, filter: &SearchExecutions) -> String {
+    let flags: Vec<_> = flags(filter).into_iter().map(|(name, value)| format!("--{name}={value}")).collect();
+    let priority = (action == BulkAction::Priority).then_some("PRIORITY");
+    command(
+        &["bulk", action.as_str()]
+            .into_iter()
+            .chain(priority)
+            .chain(flags.iter().map(String::as_str))
+            .collect::<Vec<_>>(),
+    )
+}
+
+pub(super) async fn start(cx: &Cx) -> Answer {
+    let mut order = order(cx)?;
+    let time = |name| cx.form.get(name).map(|text| leasehold_input::instant(text).map(Rfc3339)).transpose();
+    order.filter.since = time("since")?.or(order.filter.since);
+    order.filter.until = time("until")?.or(order.filter.until);
+    order.filter.limit = cx.form.parse("most")?;
+    order.bulk_id = Some(cx.form.need("job")?);
+    order.reason = cx.form.get("reason").map(str::to_owned);
+    order.priority = if order.action == BulkAction::Priority { Some(cx.form.need("priority")?) } else { None };
+    let report = cx.engine.start_bulk(order).await?;
+    Reply::done(cx.links.bulk(report.bulk_id), "The job has started. It goes on if you leave this page.")
+}

@@ -1,0 +1,117 @@
+//! Reads the filter of the list: the terms that people type, and the query that they become.
+
+use crate::fields::refused;
+use crate::prelude::*;
+use jiff::civil::{DateTime, Time};
+use leasehold_contract::{FindExecutions, SearchExecutions};
+use leasehold_core::time::{Rfc3339, TimestampMs};
+
+/// Each term with its word in the query, and what it selects.
+pub(super) const TERMS: [(&str, &str, &str); 15] = [
+    ("state", "state", "One or more states"),
+    ("lane", "lane", "One or more lanes"),
+    ("kind", "kind", "One or more kinds"),
+    ("tag", "tag", "A key, or key=value"),
+    ("error", "error", "A part of the error"),
+    ("since", "since", "2h, 13:20 or 2027-01-05"),
+    ("until", "until", "2h, 13:20 or 2027-01-05"),
+    ("payload", "payload", "A part of the payload; reads 500 at a time"),
+    ("namespace", "namespace", "A namespace"),
+    ("id", "id", "A part of the id"),
+    ("flow", "flow_id", "The id of a flow"),
+    ("budget", "budget", "The id of a budget"),
+    ("quota", "quota", "The id of a quota policy"),
+    ("slot_of", "slot_of", "Holds a slot of this quota policy"),
+    ("held", "held", "true: held by an operator"),
+];
+
+/// The words of the query that a bulk job takes.
+pub(super) const OF_JOBS: [&str; 9] =
+    ["state", "lane", "kind", "tag", "error", "since", "until", "namespace", "flow_id"];
+
+/// The conditions of a list.
+pub(super) struct Filter {
+    /// Those that the engine checks.
+    pub search: FindExecutions,
+    /// Parts of the payload and of the id, in lower case. The page checks these itself.
+    pub payload: Option<String>,
+    pub id: Option<String>,
+}
+
+impl Filter {
+    pub fn read(cx: &Cx) -> EngineResult<Self> {
+        let query = &cx.query;
+        let text = |name| query.get(name).map(str::to_owned);
+        let time = |name| query.get(name).map(|text| instant(cx, name, text).map(Rfc3339)).transpose();
+        let search = SearchExecutions {
+            state: text("state"),
+            lane: query.parse("lane")?,
+            kind: text("kind"),
+            namespace: cx.namespace.clone(),
+            tag: text("tag"),
+            flow_id: query.parse("flow_id")?,
+            // Space at the ends of a part narrows the search.
+            error: query.raw("error").filter(|part| !part.trim().is_empty()).map(str::to_owned),
+            since: time("since")?,
+            until: time("until")?,
+            cursor: text("cursor"),
+            limit: None,
+        };
+        search.filter()?;
+        let mut search = FindExecutions::from(search);
+        (search.budget, search.quota) = (query.parse("budget")?, query.parse("quota")?);
+        (search.slot_of, search.held) = (query.parse("slot_of")?, query.parse("held")?.unwrap_or(false));
+        let lower = |name| query.get(name).map(str::to_lowercase);
+        Ok(Self { search, payload: lower("payload"), id: lower("id") })
+    }
+}
+
+/// Reads a time before now, an instant, or a date or a time of day in the viewer's zone.
+pub(in crate::pages) fn instant(cx: &Cx, name: &str, text: &str) -> EngineResult<TimestampMs> {
+    if let Ok(ago) = leasehold_input::duration(text) {
+        return Ok(cx.now.minus(ago.as_millis() as u64));
+    }
+    let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
+    if let (Ok(at), true) = (leasehold_input::instant(text), !is_number || text.len() > 9) {
+        return Ok(at);
+    }
+    let local = |civil: DateTime| Some(TimestampMs(cx.zones.shown.to_timestamp(civil).ok()?.as_millisecond()));
+    let of_day = || {
+        let time: Time = format!("{text:0>5}").parse().ok()?;
+        let today: DateTime = format!("{}T{time}", cx.format(cx.now, "%F")).parse().ok()?;
+        local(today).filter(|at| *at <= cx.now).or_else(|| local(today.yesterday().ok()?))
+    };
+    let read = if is_number { None } else { text.parse().ok().and_then(local).or_else(of_day) };
+    let remedy = "give a time ago like 2h, a time of day like 13:20, or a date like 2027-01-05T09:00";
+    read.ok_or_else(|| refused(name, &format!("`{}` is not a time; {remedy}", leasehold_input::shown(text))))
+}
+
+/// What was typed: terms by their words in the query, and the remaining text.
+pub(super) struct Typed {
+    pub terms: Vec<(&'static str, String)>,
+    pub rest: String,
+}
+
+/// Splits `lane:mail error:"no route" refused`. A word before a colon that names no term is text.
+pub(super) fn split(text: &str) -> Typed {
+    let (mut words, mut word, mut is_quoted) = (Vec::new(), String::new(), false);
+    for sign in text.chars().filter(|sign| *sign != '\u{feff}').chain([' ']) {
+        match sign {
+            '"' | '“' | '”' => is_quoted = !is_quoted,
+            _ if sign.is_whitespace() && !is_quoted => words.push(std::mem::take(&mut word)),
+            _ => word.push(sign),
+        }
+    }
+    words.push(word.trim_end().to_owned());
+    let mut words = words.into_iter().filter(|word| !word.is_empty());
+    let (mut terms, mut rest) = (Vec::new(), Vec::new());
+    while let Some(word) = words.next() {
+        let known = |name: &str| TERMS.iter().find(|term| term.0.eq_ignore_ascii_case(name) || term.1 == name);
+        match word.split_once(':').and_then(|(name, value)| Some((known(name)?.1, value))) {
+            Some((name, "")) => terms.extend(words.next().map(|value| (name, value))),
+            Some((name, value)) => terms.push((name, value.to_owned())),
+            None => rest.push(word),
+        }
+    }
+    Typed { terms, rest: rest.join(" ") }
+}

@@ -1,0 +1,222 @@
+//! Draws the list of executions: its tabs, its filter with chips and suggestions, and its rows.
+
+use super::filter::{Filter, OF_JOBS, TERMS};
+use super::find::{Names, names};
+use super::search::{self, Found};
+use crate::parts::refusal::status;
+use crate::prelude::*;
+use leasehold_contract::FoundExecution;
+use leasehold_core::search::{IGNORE_CASE, Place, is_end};
+use leasehold_core::state::PublicState;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+const TABS: [(&str, Option<&str>); 3] = [("Open", Some("open")), ("Failed", Some("failed,expired")), ("All", None)];
+
+/// A search that reads more is not repeated every two seconds.
+const LIVE_READS_MAX: u64 = 2000;
+
+/// The most values that are suggested for one term.
+const SUGGESTED_MAX: usize = 100;
+
+pub(super) async fn show(cx: &Cx) -> Answer {
+    let first = cx.here.clone().without("cursor");
+    let searched = Box::pin(searched(cx)).await;
+    let found = searched.as_ref().ok().map(|(_, found)| &**found);
+    let is_live = found.is_some_and(|found| found.examined <= LIVE_READS_MAX && found.payloads_read == 0)
+        && cx.query.get("cursor").is_none();
+    let state = cx.query.get("state");
+    let choices = TABS.map(|(name, value)| (name, first.clone().maybe("state", value), state == value));
+    let names = names(cx).await;
+    let buttons = html! { @if cx.may(Scope::Submit) { (button("Submit", &cx.links.submit())) } };
+    let body = html! {
+        (title("Executions", buttons, html! {}))
+        div.sieve { (tabs("States", &choices)) (field_with_chips(cx, &first, &names, found)) }
+        section #matches .card {
+            @match &searched {
+                Ok((filter, found)) => (matches(cx, &first, filter, found, is_live)),
+                Err(error) => (failed(error)),
+            }
+        }
+    };
+    let page = Page::new(Section::Executions, "Executions", body);
+    match &searched {
+        Err(error) => page.status(status(error)),
+        Ok(_) if is_live => page.live(),
+        Ok(_) => page,
+    }
+    .reply()
+}
+
+/// Viewers who watch one list share its search. A person who opens it gets a new one.
+async fn searched(cx: &Cx) -> EngineResult<(Filter, Arc<Found>)> {
+    let filter = Filter::read(cx)?;
+    if filter.payload.is_some() && !cx.has(Scope::Payloads) {
+        return Err(Denial::ScopeMissing.error("payloads need the scope `payloads`; drop that term"));
+    }
+    let run = Box::pin(search::run(cx, &filter));
+    let found = if cx.is_poll() { cx.cached(&cx.here.to_string(), 1900, run).await? } else { Arc::new(run.await?) };
+    Ok((filter, found))
+}
+
+/// Returns the terms of the query by their names and their words. The state of a tab is none.
+fn terms(cx: &Cx) -> Vec<(&'static str, &'static str, &str)> {
+    let given = TERMS.iter().filter_map(|(name, word, _)| Some((*name, *word, cx.query.get(word)?)));
+    given.filter(|(name, _, value)| *name != "state" || !TABS.iter().any(|tab| tab.1 == Some(value))).collect()
+}
+
+fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>) -> Markup {
+    let rows = || found.iter().flat_map(|found| &found.rows);
+    let kinds: BTreeSet<_> = names.kinds.iter().chain(rows().map(|row| &row.kind)).cloned().collect();
+    let lanes: BTreeSet<_> = names.lanes.iter().cloned().chain(rows().map(|row| row.lane_id.to_string())).collect();
+    let tags: BTreeSet<_> = rows().flat_map(|row| &row.tags).map(|(key, value)| format!("{key}={value}")).collect();
+    let spaces: BTreeSet<_> = rows().map(|row| row.namespace.to_string()).collect();
+    let states = PublicState::ALL.iter().map(|state| state.as_str()).chain(["open", "ended"]);
+    let times = ["15m", "1h", "2h", "12h", "1d", "7d"].map(str::to_owned);
+    let values: [(&str, Vec<String>); 8] = [
+        ("state", states.map(str::to_owned).collect()),
+        ("lane", lanes.into_iter().collect()),
+        ("kind", kinds.into_iter().collect()),
+        ("tag", tags.into_iter().collect()),
+        ("namespace", spaces.into_iter().collect()),
+        ("since", times.to_vec()),
+        ("until", times.to_vec()),
+        ("held", vec!["true".to_owned()]),
+    ];
+    html! {
+        form #sieve .terms role="search" aria-label="Executions" action=(cx.links.bare("/find")) {
+            (icon("filter"))
+            @for (name, word, value) in terms(cx) {
+                @let value = value.parse().ok().filter(|_| name == "since" || name == "until").map_or_else(
+                    || value.trim_start_matches(IGNORE_CASE).to_owned(),
+                    |at: jiff::Timestamp| cx.format(leasehold_core::time::TimestampMs(at.as_millisecond()), "%-d %b %H:%M"),
+                );
+                a.chip href=(first.clone().without(word)) title={ "Drop " (name) ":" (value) } {
+                    span.unseen { "Drop " } span { span.faint { (name) ":" } (value) } (icon("close"))
+                }
+            }
+            (hidden(first))
+            input #filter name="q" aria-label="Filter" list="suggested" autocomplete="off" autocapitalize="none" spellcheck="false" hx-morph-skip
+                placeholder=(if terms(cx).is_empty() { "Filter, such as lane:mail since:2h refused" } else { "Add a term" });
+            ul #choices role="listbox" aria-label="Suggestions" hidden hx-morph-skip {}
+            datalist #suggested {
+                @for (name, _, hint) in TERMS {
+                    @if name != "payload" || cx.has(Scope::Payloads) { option value={ (name) ":" } label=(hint) {} }
+                }
+                @for (name, values) in &values {
+                    @for value in values.iter().filter(|value| !value.contains('"')).take(SUGGESTED_MAX) {
+                        @let quote = if value.contains(char::is_whitespace) { "\"" } else { "" };
+                        option value={ (name) ":" (quote) (value) (quote) } {}
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn matches(cx: &Cx, first: &Link, filter: &Filter, found: &Found, is_live: bool) -> Markup {
+    let is_all = found.next.is_none() && filter.search.cursor.is_none();
+    let reached = found.next.as_ref().and_then(|next| next.parse::<Place>().ok()).filter(|_| !found.is_full());
+    let rows = html! { @for row in &found.rows { (show_row(cx, first, row)) } };
+    html! {
+        @if found.rows.is_empty() {
+            (nothing(cx, first, filter, is_all))
+        } @else {
+            header {
+                h2 { @if is_all { (plural(found.rows.len() as u64, "execution")) } @else { "Matches" } }
+                small { "newest first" }
+                div.row.end { (changes(cx, first, filter, found)) }
+            }
+            div.executions { (table("Executions", &["Execution", "~Error or tags", "~Lane", "~>Attempts", ">Age"], rows)) }
+        }
+        @if !is_all || !is_live {
+            div.foot {
+                p.soft {
+                    @if filter.payload.is_some() { "Read " (plural(found.payloads_read as u64, "payload")) ". Tags find work faster. " }
+                    @if let Some(Place(at, _)) = reached { "Searched back to " (cx.minute(at)) "." }
+                }
+                div.row.end {
+                    @if filter.search.cursor.is_some() { (button("Newest", first)) } @else if !is_live { (button("Search again", first)) }
+                    @if let Some(next) = &found.next {
+                        (button(if found.is_full() { "Older" } else { "Search further" }, &first.clone().with("cursor", next)))
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn nothing(cx: &Cx, first: &Link, filter: &Filter, is_all: bool) -> Markup {
+    let terms = terms(cx);
+    let ago = cx.query.get("since").and_then(|since| leasehold_input::duration(since).ok());
+    let text = match (ago, cx.query.get("state")) {
+        _ if !is_all => "Nothing matches in this stretch.".to_owned(),
+        (Some(ago), _) => format!("Nothing matches in the last {}.", duration(ago.as_millis() as u64)),
+        _ if !terms.is_empty() => "Nothing matches.".to_owned(),
+        (_, Some("open")) => "Nothing is open.".to_owned(),
+        (_, Some(_)) => "Nothing has failed.".to_owned(),
+        (_, None) => "No executions yet.".to_owned(),
+    };
+    let (step, to) = match terms.last() {
+        _ if filter.search.since.is_some() => ("Search all times".to_owned(), first.clone().without("since")),
+        Some((name, word, _)) => (format!("Drop the term {name}"), first.clone().without(word)),
+        None if filter.search.state.is_some() => ("Show all executions".to_owned(), first.clone().without("state")),
+        None => ("See the first steps".to_owned(), cx.links.overview()),
+    };
+    empty(&text, html! { a.link href=(to) { (step) } })
+}
+
+/// Offers the changes that apply to a row in sight, if a bulk job can take the filter.
+fn changes(cx: &Cx, first: &Link, filter: &Filter, found: &Found) -> Markup {
+    use PublicState::{Delayed, Expired, Failed, RateLimited, Resumable, Waiting};
+    if !cx.may(Scope::Operate) {
+        return html! {};
+    }
+    if let Some((name, ..)) = terms(cx).iter().find(|(_, word, _)| !OF_JOBS.contains(word)) {
+        return html! { small { "No bulk job takes the term " (name) } };
+    }
+    let any = |fits: &dyn Fn(PublicState) -> bool| found.rows.iter().any(|row| fits(row.state));
+    let to = |action| cx.links.change_all(action, first).back_to(first);
+    let replays =
+        any(&|state| if filter.search.state.is_some() { is_end(state) } else { matches!(state, Failed | Expired) });
+    html! {
+        @if any(&|state| matches!(state, Waiting | Delayed | Resumable | RateLimited)) { (ask("Set priority", &to("priority"))) }
+        @if replays { (ask(if filter.search.state.is_some() { "Replay all" } else { "Replay failed" }, &to("replay"))) }
+        @if any(&|state| !is_end(state)) { (ask("Cancel all", &to("cancel"))) }
+    }
+}
+
+fn show_row(cx: &Cx, first: &Link, row: &FoundExecution) -> Markup {
+    let tone = if matches!(row.state, PublicState::Failed | PublicState::Expired) {
+        "bad"
+    } else if is_end(row.state) {
+        "idle"
+    } else {
+        "late"
+    };
+    let error = row.error.as_deref().and_then(|error| error.lines().next());
+    html! {
+        tr id={ "row-" (row.id) } {
+            th scope="row" {
+                a.lead href=(cx.links.execution(row.execution_id)) title=(look(row.state).2) {
+                    (state_mark(row.state)) span.name { (row.kind) } " " code.faint { (short_id(row.execution_id)) }
+                }
+                @if let Some(error) = error { small.below.cause.(tone) { (error) } }
+            }
+            td.clip.extra {
+                @if let Some(error) = error {
+                    span.cause.(tone) title=[&row.error] { (error) }
+                } @else {
+                    @for (key, value) in row.tags.iter().take(3) {
+                        @let tag = format!("{key}={value}");
+                        a href=(first.clone().with("tag", &tag)) { code.tag { (tag) } } " "
+                    }
+                    @if row.tags.len() > 3 { small { "and " (row.tags.len() - 3) " more" } }
+                }
+            }
+            td.extra { a.name.soft href=(first.clone().with("lane", &row.lane_id)) { (row.lane_id) } }
+            td.num.extra { (count(row.attempts.into())) }
+            td.num.soft { (cx.ago(row.ended_at.unwrap_or(row.created_at).0)) }
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! The pages, each with its routes.
+
+mod access;
+mod approvals;
+mod bulk;
+mod errors;
+mod execution;
+mod executions;
+mod flows;
+mod lanes;
+mod limits;
+mod overview;
+mod schedules;
+mod submit;
+mod system;
+mod workers;
+
+use crate::route::Route;
+
+/// Returns all routes. The first that matches a path serves it.
+pub(crate) fn routes() -> impl Iterator<Item = &'static Route> {
+    const PAGES: [&[Route]; 14] = [
+        overview::ROUTES,
+        executions::ROUTES,
+        execution::ROUTES,
+        submit::ROUTES,
+        flows::ROUTES,
+        schedules::ROUTES,
+        approvals::ROUTES,
+        errors::ROUTES,
+        lanes::ROUTES,
+        workers::ROUTES,
+        limits::ROUTES,
+        bulk::ROUTES,
+        system::ROUTES,
+        access::ROUTES,
+    ];
+    PAGES.into_iter().flatten()
+}

@@ -1,0 +1,246 @@
+//! Draws the counts, the lanes, the errors, the approvals and the next schedule of the overview.
+
+use super::facts::{Facts, LANES_SHOWN, Lane, Trouble, in_states};
+use crate::prelude::*;
+use leasehold_contract::{ERROR_STEP_MS, PendingApproval};
+use leasehold_core::state::PublicState::{
+    Active, Completed, Delayed, Failed, RateLimited, Resumable, Suspended, Waiting, WaitingChildren,
+};
+
+const ROWS_MAX: usize = 3;
+
+/// A deadline nearer than this is urgent.
+const SOON_MS: u64 = 3_600_000;
+
+/// Returns the time that the counts of ended work cover: as words, and as a term of the list.
+fn window(facts: &Facts) -> (String, String) {
+    match facts.stats.window_ms {
+        3_540_000.. => ("the last hour".to_owned(), "1h".to_owned()),
+        ms => (format!("the last {}", rough(ms.max(1000))), format!("{}m", ms / 60_000 + 1)),
+    }
+}
+
+pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
+    let total = &facts.stats.total;
+    let (window, since) = window(facts);
+    let list = |state| cx.links.executions().with("state", state);
+    let oldest = match (total.oldest_runnable_ms, in_states(total, &[RateLimited, WaitingChildren])) {
+        (Some(ms), _) => format!("oldest for {}", rough(ms)),
+        (None, 0) if total.held == 0 => "none for a worker".to_owned(),
+        (None, _) => "none of them can start yet".to_owned(),
+    };
+    let slots = match &facts.workers {
+        Ok(page)
+            if cx.namespace.is_none()
+                && !page.items.is_empty()
+                && page.items.iter().all(|worker| worker.slots.is_some()) =>
+        {
+            format!("on {}", plural(page.items.iter().filter_map(|worker| worker.slots).map(u64::from).sum(), "slot"))
+        }
+        _ => "right now".to_owned(),
+    };
+    let delaying = facts.lanes.iter().filter(|lane| in_states(&lane.stats, &[Delayed]) > 0).count() as u64;
+    let delayed = if delaying == 0 { "none for later".to_owned() } else { format!("in {}", plural(delaying, "lane")) };
+    let people = match facts.approvals.as_ref().map(|page| u64::from(page.total)) {
+        Ok(0) => "none for people".to_owned(),
+        Ok(1) => "1 waits for people".to_owned(),
+        Ok(number) => format!("{} wait for people", grouped(number)),
+        Err(_) => "for a signal or a person".to_owned(),
+    };
+    let hour = total.last_hour;
+    let cells = [
+        (
+            Waiting,
+            in_states(total, &[Waiting, Resumable, RateLimited, WaitingChildren]),
+            oldest,
+            list("waiting,resumable,rate_limited,waiting_children"),
+        ),
+        (Active, in_states(total, &[Active]), slots, list("active")),
+        (Delayed, in_states(total, &[Delayed]), delayed, list("delayed")),
+        (Suspended, in_states(total, &[Suspended]), people, list("suspended")),
+        (Completed, hour.completed, format!("in {window}"), list("completed").with("since", &since)),
+        (
+            Failed,
+            hour.failed,
+            format!("{} of {window}", percent(hour.failed, hour.ended)),
+            list("failed,expired").with("since", &since),
+        ),
+    ];
+    html! {
+        div #counts .card.counts {
+            @for (state, number, note, to) in cells {
+                @let (name, tone, word) = look(state);
+                a href=(to) { span { (mark(name, tone, "")) (word) } strong { (count(number)) } small { (note) } }
+            }
+        }
+    }
+}
+
+pub(super) fn lanes(cx: &Cx, facts: &Facts) -> Markup {
+    let beside = html! {
+        small { "worst first" @if facts.lanes.len() > LANES_SHOWN { ", " (LANES_SHOWN) " of " (grouped(facts.lanes.len() as u64)) } }
+        (more("All lanes", &cx.links.lanes()))
+    };
+    let headings = ["Lane", ">Oldest", ">Waiting", "~Busy slots", "~Last hour", "~>Completed", "~>Failed"];
+    let body = if facts.lanes.is_empty() {
+        empty("No lane has work.", html! { a.link href=(cx.links.executions()) { "Look at the executions" } })
+    } else {
+        table(
+            "Lanes",
+            &headings,
+            html! { @for lane in facts.lanes.iter().take(LANES_SHOWN) { (lane_row(cx, facts, lane)) } },
+        )
+    };
+    html! { section.card.lanes { header { h2 { "Lanes" } (beside) } (body) } }
+}
+
+fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
+    let stats = &lane.stats;
+    let label = match (lane.trouble, lane.state.map(|state| state.as_str())) {
+        (_, Some("paused")) => Some((Tone::Idle, "Paused")),
+        (_, Some("disabled")) => Some((Tone::Idle, "Disabled")),
+        (Some(Trouble::NoWorker), _) => Some((Tone::Late, "No worker")),
+        (Some(Trouble::Failing), _) => Some((Tone::Bad, "Failing")),
+        (Some(Trouble::Behind), _) => Some((Tone::Late, "Behind")),
+        (None, Some("draining")) => Some((Tone::Idle, "Draining")),
+        (None, _) => None,
+    };
+    let series =
+        facts.series.iter().find_map(|all| Some((all, all.items.iter().find(|item| item.lane_id == lane.id)?)));
+    let trend: Option<Vec<u64>> = series.map(|(all, item)| {
+        // The present minute has only begun, and would look like a drop.
+        let known = item.minutes.get(all.unknown_minutes()..item.minutes.len().saturating_sub(1)).unwrap_or_default();
+        known
+            .rchunks_exact(known.len() / 20 + 1)
+            .rev()
+            .map(|minutes| minutes.iter().map(|minute| minute.completed).sum())
+            .collect()
+    });
+    let list = |state| cx.links.executions().with("state", state).with("lane", &lane.id);
+    let since = window(facts).1;
+    let (busy, failed) = (in_states(stats, &[Active]), stats.last_hour.failed);
+    let is_late = matches!(lane.trouble, Some(Trouble::NoWorker | Trouble::Behind));
+    html! {
+        tr id={ "lane-" (lane.id) } {
+            th scope="row" {
+                a.name href=(cx.links.lane(lane.id.as_str())) { (lane.id) }
+                @if let Some((tone, text)) = label { " " (pill(tone, text)) }
+            }
+            td.num {
+                @match stats.oldest_runnable_ms {
+                    Some(ms) => span.toned[is_late].late[is_late] { @if ms < 10_000 { (duration(ms)) } @else { (rough(ms)) } },
+                    None => (dash()),
+                }
+            }
+            td.num { a href=(list("waiting,resumable")) { (count(stats.runnable)) } }
+            td.extra {
+                (gauge(busy, lane.slots.map_or(busy, |slots| slots.all), Tone::Run))
+                @match lane.slots {
+                    Some(slots) if slots.is_known => { (grouped(busy)) span.faint { " of " (grouped(slots.all)) } },
+                    None if busy == 0 && facts.workers.is_ok() => span.faint { "none" },
+                    _ => (count(busy)),
+                }
+            }
+            td.extra {
+                @match trend.filter(|trend| trend.len() > 1) {
+                    Some(trend) => (spark(&trend, label.map_or(Tone::Idle, |(tone, _)| tone))),
+                    None => (dash()),
+                }
+            }
+            td.num.extra { a href=(list("completed").with("since", &since)) { (count(stats.last_hour.completed)) } }
+            td.num.extra {
+                @let is_bad = lane.trouble == Some(Trouble::Failing) && failed > 0;
+                a.toned[is_bad].bad[is_bad] href=(list("failed,expired").with("since", &since)) { (count(failed)) }
+            }
+        }
+    }
+}
+
+pub(super) fn errors(cx: &Cx, facts: &Facts) -> Markup {
+    let late_start =
+        facts.errors.as_ref().ok().map(|page| page.known_since_at.0).filter(|at| cx.now.since(*at) < 3_600_000);
+    let body = match &facts.errors {
+        Err(error) => failed(error),
+        Ok(page) if page.items.is_empty() => {
+            let text =
+                late_start.map_or("in the last hour".to_owned(), |at| format!("since {}", cx.format(at, "%H:%M")));
+            empty(&format!("No failures {text}."), html! {})
+        }
+        Ok(page) => html! {
+            ul.list {
+                @for group in page.items.iter().take(ROWS_MAX) {
+                    @let is_bad = group.failed > 0 && facts.surges.iter().any(|surge| surge.group == group.id);
+                    @let steps = (3_600_000 / ERROR_STEP_MS) as usize;
+                    li {
+                        a href=(cx.links.errors().with("group", &group.id)) title=(group.sample) {
+                            (group.sample.lines().find(|line| !line.trim().is_empty()).unwrap_or("No reason given"))
+                        }
+                        @if group.failed > 0 {
+                            b.toned[is_bad].bad[is_bad] { (grouped(group.failed)) }
+                        } @else {
+                            small { (grouped(group.retried)) " retried" }
+                        }
+                        small { (group.kind) " · " (cx.ago(group.last_at.0)) }
+                        (bars(&group.trend[group.trend.len().saturating_sub(steps)..], if group.failed > 0 { Tone::Bad } else { Tone::Late }))
+                    }
+                }
+            }
+        },
+    };
+    let beside = html! {
+        small { @if let Some(at) = late_start { "since " (cx.minute(at)) } @else { "last hour" } }
+        (more("All errors", &cx.links.errors()))
+    };
+    card("Errors", beside, body)
+}
+
+pub(super) fn approvals(cx: &Cx, facts: &Facts) -> Markup {
+    let body = match &facts.approvals {
+        Err(error) => failed(error),
+        Ok(page) if page.items.is_empty() => empty("Nobody is waiting for you.", html! {}),
+        Ok(page) => html! { ul.list { @for item in page.items.iter().take(ROWS_MAX) { (approval(cx, item)) } } },
+    };
+    card("Approvals", html! { small { "by deadline" } (more("Open inbox", &cx.links.approvals())) }, body)
+}
+
+fn approval(cx: &Cx, item: &PendingApproval) -> Markup {
+    let given = item.votes.iter().filter(|vote| vote.counted).count() as u64;
+    let (tone, left) = match item.deadline_at.map(|at| at.0.since(cx.now)) {
+        _ if item.needs_review => (Tone::Ask, "In review".to_owned()),
+        Some(ms) => (if ms < SOON_MS { Tone::Late } else { Tone::Idle }, format!("{} left", rough(ms))),
+        None => (Tone::Idle, "No deadline".to_owned()),
+    };
+    let joint = if item.missing as usize >= item.waiting_for.len() { " and " } else { " or " };
+    html! {
+        li {
+            a href=(cx.links.execution(item.execution_id)) { (item.kind) }
+            (pill(tone, &left))
+            small { "Waits for " @if item.waiting_for.is_empty() { "an operator" } @else { (item.waiting_for.join(joint)) } }
+            small { @if item.missing > 0 { (given) " of " (given + u64::from(item.missing)) } }
+        }
+    }
+}
+
+pub(super) fn schedule(cx: &Cx, facts: &Facts) -> Markup {
+    let body = match &facts.schedules {
+        Err(error) => failed(error),
+        Ok(page) => {
+            let next = page
+                .items
+                .iter()
+                .filter_map(|schedule| Some((schedule.next_at?.0, schedule)))
+                .min_by_key(|next| next.0);
+            let Some((at, schedule)) = next else { return html! {} };
+            html! {
+                ul.list { li {
+                    a href=(cx.links.schedule(&schedule.namespace, &schedule.name)) { (schedule.name) }
+                    span.soft { (cx.ago(at)) }
+                } }
+            }
+        }
+    };
+    let is_partial = facts.schedules.as_ref().is_ok_and(|page| page.next.is_some());
+    let beside =
+        html! { @if is_partial { small { "of the first 200" } } (more("All schedules", &cx.links.schedules())) };
+    card("Next schedule", beside, body)
+}

@@ -1,0 +1,49 @@
+//! The overview: it says whether all is well, and puts a remedy beside each finding.
+
+mod cards;
+pub(super) mod facts;
+mod findings;
+mod first_steps;
+pub(super) mod throughput;
+
+use crate::prelude::*;
+use facts::Facts;
+use leasehold_contract::{DescribeLane, FindExecutions};
+use leasehold_core::ids::LaneId;
+use leasehold_core::time::Rfc3339;
+
+pub(super) const ROUTES: &[Route] =
+    &[Route::get("/", |cx| Box::pin(show(cx))), Route::get("/oldest", |cx| Box::pin(oldest(cx)))];
+
+async fn show(cx: &Cx) -> Answer {
+    let facts = Facts::read(cx).await?;
+    if facts.is_new() {
+        return Page::new(Section::Overview, "Overview", first_steps::show(cx, &facts)).live().reply();
+    }
+    let found = findings::all(cx, &facts);
+    let (verdict, summary) = findings::verdict(cx, &facts, &found);
+    let body = html! {
+        (title(&verdict, html! {}, html! { (summary) }))
+        @if !found.is_empty() {
+            ul #findings .card.findings aria-label="Findings" { @for finding in &found { (finding.show()) } }
+        }
+        (cards::counts(cx, &facts))
+        div #cards .split {
+            div.stack { (throughput::show(cx, &facts.series)) (cards::lanes(cx, &facts)) }
+            div.stack { (cards::errors(cx, &facts)) (cards::approvals(cx, &facts)) (cards::schedule(cx, &facts)) }
+        }
+    };
+    Page::new(Section::Overview, "Overview", body).live().reply()
+}
+
+/// Leads to the execution that has waited longest in a lane, whose page says why.
+async fn oldest(cx: &Cx) -> Answer {
+    let lane_id: LaneId = cx.query.need("lane")?;
+    let mut waiting = FindExecutions::default();
+    (waiting.state, waiting.lane) = (Some("waiting,resumable".to_owned()), Some(lane_id.clone()));
+    let list = cx.links.search(&waiting);
+    let lane = cx.engine.describe_lane(DescribeLane { lane_id, limit: None }).await?;
+    (waiting.until, waiting.limit) = (lane.oldest_ready_at.map(|at| Rfc3339(at.0.plus(1))), Some(1));
+    let found = cx.engine.find_executions(waiting).await?;
+    Reply::go(found.items.first().map_or(list, |found| cx.links.execution(found.execution_id)))
+}

@@ -1,0 +1,52 @@
+//! Draws titles, cards, tables and empty states.
+
+use crate::links::Link;
+use maud::{Markup, html};
+
+/// Draws the title of a page, with its buttons and the sentence below it. Either may be empty.
+pub(crate) fn title(heading: &str, buttons: Markup, sentence: Markup) -> Markup {
+    html! {
+        div.title {
+            h1 { (heading) }
+            @if !buttons.0.is_empty() { div.row.end { (buttons) } }
+            @if !sentence.0.is_empty() { p { (sentence) } }
+        }
+    }
+}
+
+/// Draws a card. `beside` follows the heading: a `small` note, a [`more`] link, tabs, or nothing.
+pub(crate) fn card(heading: &str, beside: Markup, body: Markup) -> Markup {
+    html! { section.card { header { h2 { (heading) } (beside) } (body) } }
+}
+
+/// Draws the link at the right end of a card's header.
+pub(crate) fn more(text: &str, to: &Link) -> Markup {
+    html! { a.more href=(to) { (text) } }
+}
+
+/// Draws a table that scrolls sideways within its card.
+///
+/// A heading that starts with `>` stands over numbers. One that starts with `_` is only for screen readers.
+/// One that starts with `~`, before those, marks a column that a phone leaves out; its cells need the class `extra`.
+/// Rows that have an `id` keep their places while the pointer is on them.
+pub(crate) fn table(label: &str, headings: &[&str], rows: Markup) -> Markup {
+    html! {
+        div.wide role="group" aria-label=(label) tabindex="0" {
+            table {
+                thead { tr { @for heading in headings {
+                    @let name = heading.trim_start_matches(['~', '>', '_']);
+                    @let signs = &heading[..heading.len() - name.len()];
+                    th.num[signs.contains('>')].extra[signs.contains('~')] scope="col" {
+                        @if signs.contains('_') { span.unseen { (name) } } @else { (name) }
+                    }
+                } } }
+                tbody data-rows=(label) { (rows) }
+            }
+        }
+    }
+}
+
+/// Draws an empty state inside a card: one sentence, and one next step.
+pub(crate) fn empty(sentence: &str, step: Markup) -> Markup {
+    html! { div.empty { p { b { (sentence) } } @if !step.0.is_empty() { div { (step) } } } }
+}

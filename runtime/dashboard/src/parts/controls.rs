@@ -1,0 +1,66 @@
+//! Draws buttons, tabs, fields and command lines.
+
+use super::mark::icon;
+use crate::links::Link;
+use leasehold_core::explain::quoted;
+use maud::{Markup, html};
+
+/// Draws a link that looks like a button.
+pub(crate) fn button(text: &str, to: &Link) -> Markup {
+    html! { a.button href=(to) { (text) } }
+}
+
+/// Draws a button that asks first, and adds `…` to its text. The question is a dialog, or a page without script.
+pub(crate) fn ask(text: &str, to: &Link) -> Markup {
+    html! { a.button href=(to) data-dialog { (text) "…" } }
+}
+
+/// Draws a button that acts at once.
+pub(crate) fn act(text: &str, to: &Link, is_main: bool) -> Markup {
+    html! { form.act method="post" action=(to) { button.button.main[is_main] { (text) } } }
+}
+
+/// Draws a button that opens a list of further buttons.
+pub(crate) fn menu(text: &str, items: Markup) -> Markup {
+    html! { details.menu { summary.button { (text) (icon("down")) } div { (items) } } }
+}
+
+/// Draws tabs from their text, their address and whether each is the present one.
+pub(crate) fn tabs(label: &str, tabs: &[(&str, Link, bool)]) -> Markup {
+    html! {
+        nav.tabs aria-label=(label) {
+            @for (text, to, is_present) in tabs { a href=(to) aria-current=[is_present.then_some("true")] data-soft { (text) } }
+        }
+    }
+}
+
+/// Draws a labelled field of one line. The hint may be empty.
+pub(crate) fn field(label: &str, name: &str, value: &str, hint: &str) -> Markup {
+    html! {
+        label.field {
+            span { (label) }
+            input name=(name) value=(value) autocomplete="off";
+            @if !hint.is_empty() { small { (hint) } }
+        }
+    }
+}
+
+/// Carries the query of an address through a form with the method `GET`.
+pub(crate) fn hidden(of: &Link) -> Markup {
+    html! { @for (name, value) in of.query() { input type="hidden" name=(name) value=(value); } }
+}
+
+/// Draws an icon that copies a text. It needs script, and is hidden without.
+pub(crate) fn copy(label: &str, text: &str) -> Markup {
+    html! { button.plain.scripted type="button" data-copy=(text) aria-label=(label) title=(label) { (icon("copy")) } }
+}
+
+/// Writes a command line from the words after `leasehold`, each quoted for a shell.
+pub(crate) fn command(words: &[&str]) -> String {
+    words.iter().fold("leasehold".to_owned(), |line, word| line + " " + &quoted(word))
+}
+
+/// Draws a [`command`] at the foot of a card.
+pub(crate) fn shell(line: &str) -> Markup {
+    html! { p.shell { (icon("prompt")) code title=(line) { (line) } (copy("Copy the command", line)) } }
+}

@@ -1,0 +1,88 @@
+//! Draws icons, and the marks of states. A state has a shape, a colour and a word.
+
+use leasehold_core::state::PublicState;
+use maud::{Markup, Render, html};
+
+/// The meaning of a colour. It renders as its class.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Tone {
+    Bad,
+    Late,
+    Ask,
+    Run,
+    Good,
+    Idle,
+}
+
+impl Tone {
+    pub const fn class(self) -> &'static str {
+        match self {
+            Self::Bad => "bad",
+            Self::Late => "late",
+            Self::Ask => "ask",
+            Self::Run => "run",
+            Self::Good => "good",
+            Self::Idle => "idle",
+        }
+    }
+}
+
+impl Render for Tone {
+    fn render_to(&self, buffer: &mut String) {
+        buffer.push_str(self.class());
+    }
+}
+
+/// Returns the symbol, the tone and the word of a state.
+pub(crate) const fn look(state: PublicState) -> (&'static str, Tone, &'static str) {
+    match state {
+        PublicState::Waiting => ("waiting", Tone::Idle, "Waiting"),
+        PublicState::Resumable => ("waiting", Tone::Idle, "Resumable"),
+        PublicState::Active => ("active", Tone::Run, "Running"),
+        PublicState::Delayed => ("delayed", Tone::Idle, "Delayed"),
+        PublicState::Suspended => ("suspended", Tone::Ask, "Suspended"),
+        PublicState::RateLimited => ("rate_limited", Tone::Late, "Rate limited"),
+        PublicState::WaitingChildren => ("waiting_children", Tone::Idle, "Waits for others"),
+        PublicState::Completed => ("completed", Tone::Good, "Completed"),
+        PublicState::Failed => ("failed", Tone::Bad, "Failed"),
+        PublicState::Expired => ("expired", Tone::Bad, "Expired"),
+        PublicState::Cancelled => ("cancelled", Tone::Idle, "Cancelled"),
+        PublicState::Skipped => ("skipped", Tone::Idle, "Skipped"),
+    }
+}
+
+/// Returns the address of a symbol of `assets/icons.svg`, for a `use` element.
+pub(crate) fn symbol(name: &str) -> String {
+    format!("#i-{name}")
+}
+
+/// Draws an icon in the colour of its text.
+pub(crate) fn icon(name: &str) -> Markup {
+    html! { svg.icon aria-hidden="true" { use href=(symbol(name)) {} } }
+}
+
+/// Draws a symbol in a tone. The label is empty if a word stands beside it.
+pub(crate) fn mark(name: &str, tone: Tone, label: &str) -> Markup {
+    let label = Some(label).filter(|label| !label.is_empty());
+    html! {
+        svg.mark.(tone) role=[label.map(|_| "img")] aria-label=[label] aria-hidden=[label.is_none().then_some("true")] {
+            use href=(symbol(name)) {}
+        }
+    }
+}
+
+/// Draws the mark of a state, with its word for a screen reader.
+pub(crate) fn state_mark(state: PublicState) -> Markup {
+    let (name, tone, word) = look(state);
+    mark(name, tone, word)
+}
+
+/// Shows the mark and the word of a state.
+pub(crate) fn state_pill(state: PublicState) -> Markup {
+    let (name, tone, word) = look(state);
+    html! { span.pill.(tone) { (mark(name, tone, "")) (word) } }
+}
+
+pub(crate) fn pill(tone: Tone, text: &str) -> Markup {
+    html! { span.pill.(tone) { (text) } }
+}

@@ -1,0 +1,13 @@
+//! The parts that pages share.
+
+pub(crate) mod card;
+pub(crate) mod chart;
+pub(crate) mod confirm;
+pub(crate) mod controls;
+pub(crate) mod figures;
+pub(crate) mod json;
+pub(crate) mod mark;
+pub(crate) mod number;
+pub(crate) mod paging;
+pub(crate) mod refusal;
+pub(crate) mod time;

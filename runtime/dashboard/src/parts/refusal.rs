@@ -1,0 +1,62 @@
+//! Shows why something cannot be read or done.
+
+use super::mark::{Tone, mark};
+use axum::http::StatusCode;
+use leasehold_access::{Denial, Scope};
+use leasehold_contract::EngineError;
+use leasehold_core::error::ValidationKind;
+use maud::{Markup, html};
+
+/// Returns the cause and the remedy of an error as a sentence, without its code.
+pub(crate) fn sentence(error: &EngineError) -> String {
+    let root = error.root();
+    let text = match root {
+        EngineError::Unavailable { op } if !op.contains(' ') => format!("this server does not offer `{op}`"),
+        EngineError::Unavailable { op } => (*op).to_owned(),
+        _ => root.to_string(),
+    };
+    let text = text.strip_prefix(root.code()).and_then(|rest| rest.strip_prefix(": ")).unwrap_or(&text);
+    let mut letters = text.chars();
+    let first = letters.next().into_iter().flat_map(char::to_uppercase);
+    first.chain(letters).chain((!text.ends_with('.')).then_some('.')).collect()
+}
+
+/// Draws a line inside a card: a warning, or a fact about what is shown.
+pub(crate) fn notice(tone: Tone, text: Markup) -> Markup {
+    let name = match tone {
+        Tone::Bad => "failed",
+        Tone::Late => "warning",
+        Tone::Good => "completed",
+        _ => "info",
+    };
+    html! { div.notice.(tone) { (mark(name, tone, "")) p { (text) } } }
+}
+
+/// Stands in a card in place of data that could not be read.
+pub(crate) fn failed(error: &EngineError) -> Markup {
+    let is_denied = Denial::of(error).is_some();
+    notice(if is_denied { Tone::Idle } else { Tone::Late }, html! { (sentence(error)) })
+}
+
+/// Stands in a card in place of data for which a scope is missing: `Payloads need the scope payloads.`
+pub(crate) fn needs(things: &str, scope: Scope) -> Markup {
+    notice(Tone::Idle, html! { (things) " need the scope " code { (scope.name()) } "." })
+}
+
+/// Returns the status of the page that shows an error.
+pub(crate) fn status(error: &EngineError) -> StatusCode {
+    if let Some(denial) = Denial::of(error) {
+        return StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
+    }
+    match error.root() {
+        EngineError::NotFound { .. } => StatusCode::NOT_FOUND,
+        EngineError::Validation { kind: ValidationKind::Unauthorized, .. } => StatusCode::FORBIDDEN,
+        EngineError::Validation { .. } => StatusCode::BAD_REQUEST,
+        EngineError::Contention { .. } | EngineError::Conflict { .. } | EngineError::State { .. } => {
+            StatusCode::CONFLICT
+        }
+        EngineError::Unavailable { .. } => StatusCode::NOT_IMPLEMENTED,
+        EngineError::Bug { .. } => StatusCode::INTERNAL_SERVER_ERROR,
+        _ => StatusCode::SERVICE_UNAVAILABLE,
+    }
+}

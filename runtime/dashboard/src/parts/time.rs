@@ -1,0 +1,72 @@
+//! Shows instants in the viewer's zone. The tooltip has the whole time, and that of the other zone.
+
+use super::number::rough;
+use crate::context::Cx;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use leasehold_core::steps::NEVER;
+use leasehold_core::time::{Rfc3339, TimestampMs};
+use maud::{Markup, html};
+
+const WHOLE: &str = "%Y-%m-%d %H:%M:%S %Z";
+
+fn written(at: TimestampMs, zone: &TimeZone, format: &str) -> String {
+    let limit = if at.0 < 0 { Timestamp::MIN } else { Timestamp::MAX };
+    Timestamp::from_millisecond(at.0).unwrap_or(limit).to_zoned(zone.clone()).strftime(format).to_string()
+}
+
+impl Cx {
+    /// Writes an instant by a format of `strftime`.
+    pub fn format(&self, at: TimestampMs, format: &str) -> String {
+        written(at, &self.zones.shown, format)
+    }
+
+    /// Shows the distance from now, for lists: `3 s ago`, `in 3 min`.
+    pub fn ago(&self, at: TimestampMs) -> Markup {
+        let text = match (at.since(self.now), self.now.since(at)) {
+            (0..1000, 0..1000) => "just now".to_owned(),
+            (0, past) => format!("{} ago", rough(past)),
+            (ahead, _) => format!("in {}", rough(ahead)),
+        };
+        self.time(at, &text)
+    }
+
+    /// Shows the minute, with the date unless it is today: `14:24`, `5 Jan 14:24`.
+    pub fn minute(&self, at: TimestampMs) -> Markup {
+        self.dated(at, "%H:%M")
+    }
+
+    /// Shows the second, for details: `13:41:07`.
+    pub fn exact(&self, at: TimestampMs) -> Markup {
+        self.dated(at, "%H:%M:%S")
+    }
+
+    /// Shows the millisecond: `13:41:43.710`.
+    pub fn precise(&self, at: TimestampMs) -> Markup {
+        self.dated(at, "%H:%M:%S%.3f")
+    }
+
+    fn dated(&self, at: TimestampMs, time: &str) -> Markup {
+        let shares = |format| self.format(at, format) == self.format(self.now, format);
+        let date = if shares("%F") {
+            ""
+        } else if shares("%Y") {
+            "%-d %b "
+        } else {
+            "%-d %b %Y "
+        };
+        self.time(at, &self.format(at, &format!("{date}{time}")))
+    }
+
+    fn time(&self, at: TimestampMs, text: &str) -> Markup {
+        if at >= NEVER {
+            return html! { "never" };
+        }
+        let other = self.zones.other.as_ref().map(|zone| written(at, zone, WHOLE));
+        html! {
+            time datetime=(Rfc3339(at)) title={ (self.format(at, WHOLE)) @if let Some(other) = other { "\n" (other) } } {
+                (text)
+            }
+        }
+    }
+}

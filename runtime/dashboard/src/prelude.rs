@@ -1,0 +1,17 @@
+//! Names all that a page uses.
+
+pub(crate) use crate::context::{Cx, SHARED_MS};
+pub(crate) use crate::links::Link;
+pub(crate) use crate::parts::card::{card, empty, more, table, title};
+pub(crate) use crate::parts::chart::{bars, gauge, spark};
+pub(crate) use crate::parts::confirm::Confirm;
+pub(crate) use crate::parts::controls::{act, ask, button, command, copy, field, hidden, menu, shell, tabs};
+pub(crate) use crate::parts::json;
+pub(crate) use crate::parts::mark::{Tone, icon, look, mark, pill, state_mark, state_pill, symbol};
+pub(crate) use crate::parts::number::{count, dash, duration, grouped, percent, plural, rough, short_id, size};
+pub(crate) use crate::parts::refusal::{failed, needs, notice, sentence};
+pub(crate) use crate::reply::{Answer, Page, Reply, Section};
+pub(crate) use crate::route::Route;
+pub(crate) use leasehold_access::{Denial, Scope};
+pub(crate) use leasehold_contract::{EngineError, EngineResult};
+pub(crate) use maud::{Markup, html};

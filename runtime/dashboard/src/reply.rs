@@ -1,0 +1,99 @@
+//! Defines what a handler answers.
+
+use crate::links::Link;
+use axum::http::StatusCode;
+use axum::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use leasehold_contract::EngineResult;
+use maud::Markup;
+
+/// The outcome of a handler. An error becomes a page, or a note in the open dialog.
+pub(crate) type Answer = EngineResult<Reply>;
+
+pub(crate) enum Reply {
+    Page(Page),
+    /// Sends the browser on, maybe with a message for the next page.
+    Go(Link, Option<String>),
+    /// A response of the handler's own, such as a stream. It still gets the headers of all pages.
+    Raw(Response),
+}
+
+impl Reply {
+    /// Ends a `POST`: the page `to` then shows what has happened.
+    pub fn done(to: Link, message: impl Into<String>) -> Answer {
+        Ok(Self::Go(to, Some(message.into())))
+    }
+
+    pub const fn go(to: Link) -> Answer {
+        Ok(Self::Go(to, None))
+    }
+
+    /// Offers bytes as a file, which no browser shows as a page.
+    pub fn download(name: &str, bytes: Bytes) -> Answer {
+        let name = name.replace(|c: char| !c.is_ascii_alphanumeric() && !"-_.".contains(c), "_");
+        let kind = (CONTENT_TYPE, "application/octet-stream".to_owned());
+        Ok(Self::Raw(
+            ([kind, (CONTENT_DISPOSITION, format!("attachment; filename=\"{name}\""))], bytes).into_response(),
+        ))
+    }
+}
+
+/// The entries of the side bar.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Section {
+    Overview,
+    Executions,
+    Flows,
+    Schedules,
+    Approvals,
+    Errors,
+    Lanes,
+    Workers,
+    Limits,
+    Bulk,
+    System,
+    Access,
+}
+
+/// The content of a page. The layout puts the frame around it.
+pub(crate) struct Page {
+    pub section: Option<Section>,
+    pub title: String,
+    pub crumbs: Vec<(String, Link)>,
+    pub body: Markup,
+    pub poll_ms: Option<u32>,
+    pub status: StatusCode,
+}
+
+impl Page {
+    /// Takes the title for the tab and the breadcrumb. The body brings its own `h1`.
+    pub fn new(section: impl Into<Option<Section>>, title: impl Into<String>, body: Markup) -> Self {
+        let (section, title) = (section.into(), title.into());
+        Self { section, title, crumbs: Vec::new(), body, poll_ms: None, status: StatusCode::OK }
+    }
+
+    /// Adds a step between the section and the title.
+    pub fn crumb(mut self, text: impl Into<String>, to: Link) -> Self {
+        self.crumbs.push((text.into(), to));
+        self
+    }
+
+    /// Makes the browser fetch the page every two seconds, and change what differs.
+    pub fn live(self) -> Self {
+        self.every(2000)
+    }
+
+    /// Acts as [`Self::live`] at another pace.
+    pub fn every(self, ms: u32) -> Self {
+        Self { poll_ms: Some(ms), ..self }
+    }
+
+    pub fn status(self, status: StatusCode) -> Self {
+        Self { status, ..self }
+    }
+
+    pub const fn reply(self) -> Answer {
+        Ok(Reply::Page(self))
+    }
+}

@@ -1,0 +1,12 @@
+//! Requests the pages of a node on the memory store, and reads their HTML.
+
+mod site;
+mod world;
+
+mod every_page;
+mod execution;
+mod executions;
+mod flows;
+mod login;
+mod overview;
+mod pages;

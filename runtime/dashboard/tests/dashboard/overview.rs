@@ -1,0 +1,178 @@
+//! The overview.
+
+use crate::site::{START, Site};
+use leasehold_backend::ManualClock;
+use leasehold_contract::{Controls, SetLaneState};
+use leasehold_core::state::{LaneState, PublicState};
+use leasehold_memory::{MemoryBackend, MemoryStore};
+use leasehold_sdk::{Child, HandlerError, Steps, Wait};
+use std::sync::Arc;
+use std::time::Duration;
+
+#[tokio::test]
+async fn a_new_store_shows_the_first_steps_until_work_arrives() {
+    let site = Site::new().await;
+    let root = site.root().await;
+    let page = root.get("").await;
+    assert_eq!(page.text("h1"), "No work yet");
+    assert_eq!(page.all(".tabs a"), ["Python", "TypeScript", "Rust", "curl"]);
+    for name in page.all(".tabs a") {
+        let tab = root.get(&page.link(&name)).await;
+        tab.says("export LEASEHOLD_URL=http://localhost:7420").says("LEASEHOLD_TOKEN").says("greet");
+        assert!(!tab.page().contains("BEARER") && tab.text(".tabs [aria-current]") == name);
+    }
+    site.submit(site.client.submit("greet", "")).await;
+    site.complete("default", "").await;
+    root.get("").await.says("All is well One lane keeps up. Nothing is stuck.").says("Nobody is waiting for you.");
+}
+
+#[tokio::test]
+async fn each_count_leads_to_its_list() {
+    let site = Site::new().await;
+    let new = || site.client.submit("job", "");
+    for _ in 0..10 {
+        site.submit(new()).await;
+    }
+    for _ in 0..3 {
+        site.complete("default", "").await;
+    }
+    site.fail("default", "no").await;
+    site.claim("default").await;
+    site.claim("default").await;
+    site.submit(new().delay(Duration::from_hours(9))).await;
+    site.advance(Duration::from_secs(130));
+    let root = site.root().await;
+    let page = root.get("").await;
+    assert_eq!(page.all(".counts strong"), ["4", "2", "1", "0", "3", "1"]);
+    page.says("oldest for 2 min").says("25 % of the last 2 min").says("Not counted before 22:13");
+    assert_eq!(
+        page.attrs(".minutes", "aria-label"),
+        ["Executions each minute. In all: 11 created, 3 completed, 1 failed."]
+    );
+    for (link, count) in page.attrs(".counts a", "href").iter().zip(page.all(".counts strong")) {
+        assert_eq!(root.get(link).await.all("tbody tr").len().to_string(), count, "{link}");
+    }
+}
+
+#[tokio::test]
+async fn waiting_work_is_a_finding_unless_its_lane_is_paused() {
+    let site = Site::new().await;
+    let new = |lane| site.client.submit("job", "").lane(lane);
+    let oldest = site.submit(new("media")).await;
+    for lane in ["mail", "mail", "reports"] {
+        site.submit(new(lane)).await;
+    }
+    site.claim("mail").await;
+    site.engine.set_lane_state(SetLaneState::new("reports".parse().unwrap(), LaneState::Paused)).await.unwrap();
+    site.advance(Duration::from_secs(60));
+    site.submit(new("media")).await;
+    let root = site.root().await;
+    root.get("").await.says("One lane needs attention");
+    site.advance(Duration::from_secs(1));
+    let page = root.get("").await;
+    page.says("Two lanes need attention One lane is paused.");
+    let found = [
+        "No worker serves the lane media. 2 executions wait, the oldest for 1 min.",
+        "The lane mail is behind. 1 execution waits for 1 min.",
+    ];
+    assert_eq!(page.all(".findings p"), found);
+    assert_eq!(page.all(".lanes tbody th"), ["media No worker", "mail Behind", "reports Paused"]);
+    assert!(root.get(&page.link("Explain the oldest")).await.address.ends_with(&oldest.plain()));
+}
+
+#[tokio::test]
+async fn errors_above_five_percent_are_a_finding_that_two_clicks_replay() {
+    let site = Site::new().await;
+    let new = || site.client.submit("mail.send", "").lane("mail");
+    let first = site.submit(new()).await;
+    site.fail("mail", "SmtpError: 421 refused").await;
+    for _ in 0..19 {
+        site.submit(new()).await;
+        site.complete("mail", "").await;
+    }
+    let root = site.root().await;
+    root.get("").await.says("All is well").says("SmtpError: 421 refused");
+    site.submit(new()).await;
+    site.fail("mail", "SmtpError: 450 refused").await;
+    let page = root.get("").await;
+    assert_eq!(page.all(".findings p"), ["mail.send has failed 2 times since 22:13. SmtpError: 450 refused"]);
+    assert_eq!(page.all(".findings .button"), ["Pause lane…", "Replay 2…"]);
+    assert_eq!(site.role("viewer").await.get("").await.all(".findings .button"), ["Show the error"]);
+
+    site.advance(Duration::from_mins(20));
+    root.get("").await.says("All is well");
+    root.confirm(root.get(&page.link("Replay 2")).await.says("Replay 2 executions?"), &[]).await;
+    site.until(first, PublicState::Waiting).await;
+}
+
+#[tokio::test]
+async fn a_misused_step_a_failed_undo_and_a_review_are_findings() {
+    async fn twice(steps: Steps) -> Result<(), HandlerError> {
+        for _ in 0..2 {
+            steps.run("same", |_| async { Ok::<_, HandlerError>(1) }).await?;
+        }
+        Ok(())
+    }
+    async fn book(steps: Steps) -> Result<(), HandlerError> {
+        steps.run("seat", |_| async { Ok::<_, HandlerError>(1) }).undo(|_| Child::new("release", "")).await?;
+        Err(HandlerError::permanent("sold out"))
+    }
+    async fn release() -> Result<(), HandlerError> {
+        Err(HandlerError::permanent("no such seat"))
+    }
+    async fn review(steps: Steps) -> Result<(), HandlerError> {
+        steps.wait("look", Wait::operator()).await?;
+        Ok(())
+    }
+    let site = Site::new().await;
+    let worker = site.worker("w").on("twice", twice).on("book", book).on("release", release).on("review", review);
+    let _worker = worker.start().await.unwrap();
+    for (kind, state) in
+        [("twice", PublicState::Delayed), ("book", PublicState::Failed), ("review", PublicState::Suspended)]
+    {
+        site.until(site.submit(site.client.submit(kind, "")).await, state).await;
+    }
+    let root = site.root().await;
+    crate::site::eventually("the undo has failed", async || {
+        root.get("").await.page().contains("The undo release has failed")
+    })
+    .await;
+    let page = root.get("").await;
+    page.says("twice misuses a step").says("1 approval waits for an operator's review.").says("things need attention");
+    root.get(&page.link("Open the undo")).await.says("no such seat");
+}
+
+#[tokio::test]
+async fn a_namespace_narrows_the_counts_to_its_private_lanes_and_stays_in_the_links() {
+    let site = Site::new().await;
+    for (namespace, lane) in
+        [("shop", "shop:mail"), ("shop", "shop:"), ("shop", "mail"), ("shop9", "shop9:mail"), ("z", "z:a")]
+    {
+        site.submit(site.client.submit("job", "").namespace(namespace).lane(lane)).await;
+    }
+    let root = site.root().await;
+    let page = root.get("?namespace=shop").await;
+    assert_eq!(page.says("Counts cover the private lanes of shop").all(".lanes .name"), ["shop:", "shop:mail"]);
+    assert_eq!(page.all(".counts strong")[0], "2");
+    assert!(page.attrs("#sections a, #page a", "href").iter().all(|link| link.contains("namespace=shop")));
+    assert_eq!(root.get("/executions?namespace=shop").await.all("tbody tr").len(), 3);
+}
+
+#[tokio::test]
+async fn ten_viewers_read_the_store_as_often_as_one() {
+    let clock = Arc::new(ManualClock::new(START));
+    let backend = Arc::new(MemoryBackend::new(MemoryStore::new(), clock.clone()));
+    let site = Site::on(backend.clone(), clock, |_| {}).await;
+    for lane in ["mail", "media"] {
+        site.submit(site.client.submit("job", "").lane(lane)).await;
+    }
+    let mut costs = Vec::new();
+    for count in [1, 1, 10] {
+        site.advance(Duration::from_secs(10));
+        let before = backend.reads();
+        let viewers: Vec<_> = (0..count).map(|index| site.person(&format!("p{index}"), &[], "viewer")).collect();
+        futures::future::join_all(viewers.iter().map(|viewer| viewer.get(""))).await;
+        costs.push(backend.reads() - before);
+    }
+    assert!(costs[1] > 0 && costs[2] <= 2 * costs[1], "{costs:?}");
+}
