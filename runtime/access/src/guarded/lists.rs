@@ -6,11 +6,9 @@ use leasehold_contract::{
     BulkReport, BulkReports, CancelBulk, DescribeBulk, EngineError, EngineResult, EngineStats, ErrorPage,
     ExecutionEvents, ExplainExecution, Explanation, LaneChange, LanePage, LaneStats, ListBulks, ListErrors,
     ListExecutionEvents, ReadStats, ReadThroughput, RecentFlowPage, SetLaneState, StartBulk, ThroughputSeries,
-    WaitpointTokenRead,
 };
 use leasehold_core::bulk::{self, Order};
-use leasehold_core::ids::{BulkId, FlowId, LANE_BYTES_MAX, LaneId, Namespace, WaitpointId};
-use leasehold_core::partition::Partition;
+use leasehold_core::ids::{BulkId, FlowId, LANE_BYTES_MAX, LaneId, Namespace};
 use leasehold_core::state::PublicState;
 
 const PAGE_MAX: u32 = 1000;
@@ -126,20 +124,6 @@ impl Checked {
         match self.caller.confinement() {
             Some(own) => self.engine().list_recent_flows_of(own, cursor, limit).await,
             None => self.engine().list_recent_flows(cursor, limit).await,
-        }
-    }
-
-    pub(super) async fn read_waitpoint_token(
-        &self,
-        partition: Partition,
-        id: WaitpointId,
-    ) -> EngineResult<Option<WaitpointTokenRead>> {
-        let read = self.engine().read_waitpoint_token(partition, id).await?;
-        match &read {
-            Some(read) if self.caller.is_restricted() && self.sees(read.execution_id, false).await? != Some(true) => {
-                Ok(None)
-            }
-            _ => Ok(read),
         }
     }
 

@@ -34,6 +34,7 @@ mod lists;
 mod payloads;
 mod subject;
 mod votes;
+mod waitpoints;
 mod waits;
 mod workers;
 mod written;

@@ -9,7 +9,7 @@ use crate::denial::Denial;
 use leasehold_backend::Entropy;
 use leasehold_contract::{EngineError, EngineResult, FenceTriple, Handle};
 use leasehold_core::error::Entity;
-use leasehold_core::handle::BackendTag;
+use leasehold_core::handle::{BackendTag, HandlePayload};
 use leasehold_core::ids::{BudgetId, ExecutionId, FlowId, LaneId, LeaseId, Namespace, QuotaPolicyId};
 use leasehold_operations::Scope;
 use std::fmt::Display;
@@ -57,6 +57,7 @@ pub(super) fn target(caller: &Caller, names: &[Name<'_>]) -> Option<String> {
     let word = |name: &Name<'_>| match name {
         Name::Execution(id) | Name::Task(id) => Some(id.plain()),
         Name::Flow(id) => Some(id.to_string()),
+        Name::ExistingFlow(id) => Some(id.to_string()),
         Name::Lane(lane) => Some(lane.to_string()),
         Name::Namespace(given) => given.as_ref().or(caller.namespace()).map(|name| format!("in {name}")),
         Name::Budget(id) => Some(id.to_string()),
@@ -108,7 +109,7 @@ impl Checked {
             }
             Name::Lease(id, lease_id) => self.check_lease(id, lease_id, traces).await?,
             Name::Handle(handle, is_proven) => {
-                let held = handle.decode(BackendTag::parse(self.backend_label()).unwrap_or(handle.backend))?;
+                let held = self.open(handle)?;
                 self.check_lease(held.execution_id, is_proven.then_some(held.lease_id), traces).await?;
             }
             Name::Lane(lane) => self.check_private(&lane)?,
@@ -133,6 +134,11 @@ impl Checked {
         {
             *error = other;
         }
+    }
+
+    /// Reads a handle as the engine will.
+    pub(super) fn open(&self, handle: &Handle) -> EngineResult<HandlePayload> {
+        handle.decode(BackendTag::parse(self.backend_label()).unwrap_or(handle.backend))
     }
 
     /// Returns whether an execution is the caller's; none if it is unknown.

@@ -52,7 +52,7 @@ fn end_of(direction: &mut EdgeDirection) -> &mut ExecutionId {
 macro_rules! edge {
     ($args:ident) => {
         vec![
-            Flow(&mut $args.flow_id),
+            ExistingFlow($args.flow_id),
             Execution(&mut $args.upstream_execution_id),
             Execution(&mut $args.downstream_execution_id),
         ]
@@ -137,7 +137,7 @@ guard! { c::Flows {
     stage_dependency_edge(args: c::StageDependencyEdge) -> c::Staged = edge!(args);
     apply_dependency_to_child(args: c::ApplyDependencyToChild) -> c::ApplyOutcome = edge!(args);
     set_edge_group_policy(args: c::SetEdgeGroupPolicy) -> c::SetPolicyOutcome
-        = member(&mut args.flow_id, &mut args.downstream_execution_id);
+        = vec![ExistingFlow(args.flow_id), Execution(&mut args.downstream_execution_id)];
     resolve_dependency(args: c::ResolveDependency) -> Resolution = edge!(args);
     cascade_completion(id: ExecutionId, flow: Option<FlowId>) -> c::CascadeOutcome
         = [Execution(&mut id)].into_iter().chain(flow.as_mut().map(Flow)).collect();

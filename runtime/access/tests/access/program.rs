@@ -1,0 +1,167 @@
+//! Draws the calls of a tenant, and shows their answers.
+
+use crate::world::{drain, lane, namespace, partitions, unless_stuck};
+use leasehold_contract::*;
+use leasehold_core::ids::{ExecutionId, LaneId, Namespace, RequestId};
+use leasehold_core::record::ResumeTrigger;
+use leasehold_core::time::TimestampMs;
+use leasehold_programs::{Batches, Call, Chooser, Dice, Model, Profile, Reply};
+use std::time::Duration;
+use uuid::Uuid;
+
+/// The program of one tenant.
+pub struct Program {
+    pub dice: Dice,
+    pub model: Model,
+    own: Namespace,
+    other: Namespace,
+}
+
+impl Program {
+    pub fn new(seed: u64, own: &str, other: &str) -> Self {
+        Self { dice: Dice::new(seed), model: Model::default(), own: namespace(own), other: namespace(other) }
+    }
+
+    /// Returns the calls of one step. They mostly name its own namespace and lanes, and at times the other's.
+    pub fn draw(&mut self, now: TimestampMs) -> Vec<Call> {
+        let profile = Profile {
+            partitions: partitions(),
+            waits: 18,
+            flows: 18,
+            large_flows: 0,
+            reads: 14,
+            population: 60,
+            batches: Batches::Never,
+            overrules: true,
+        };
+        let mut chooser = Chooser { dice: &self.dice, model: &mut self.model, profile, now };
+        let mut calls = chooser.choose();
+        if self.dice.one_in(5) && calls.iter().all(|call| !matches!(call, Call::CreateExecution(_))) {
+            let id = chooser.model.held.last().map(|held| held.lease.execution_id);
+            calls.extend(id.map(|id| further(&self.dice, id)));
+        }
+        calls.iter_mut().for_each(|call| self.settle_in(call));
+        calls
+    }
+
+    fn namespace(&self) -> Namespace {
+        if self.dice.one_in(25) { self.other.clone() } else { self.own.clone() }
+    }
+
+    fn maybe_namespace(&self, given: &mut Option<Namespace>) {
+        *given = self.dice.one_in(2).then(|| self.namespace());
+    }
+
+    fn lane(&self, given: &mut LaneId) {
+        *given = lane(&format!("{}:{}", self.namespace(), if given.as_str() == "beta" { "beta" } else { "alpha" }));
+    }
+
+    fn create(&self, args: &mut CreateExecution) {
+        args.namespace = self.namespace();
+        self.lane(&mut args.lane_id);
+    }
+
+    fn schedule(&self, args: &mut PutSchedule) {
+        let members = args.flow.iter_mut().flat_map(|flow| &mut flow.members).map(|member| &mut member.lane_id);
+        members.chain(args.execution.iter_mut().map(|one| &mut one.lane_id)).flatten().for_each(|one| self.lane(one));
+    }
+
+    /// Both tenants draw from the same few ids.
+    fn request(&self, given: &mut Option<RequestId>) {
+        *given = given.map(|_| Uuid::from_u128(self.dice.below(3).into()).into());
+    }
+
+    fn settle_in(&self, call: &mut Call) {
+        match call {
+            Call::CreateExecution(args) | Call::CompareExecution(_, args) => self.create(args),
+            Call::CreateExecutions(all) => all.iter_mut().for_each(|args| self.create(args)),
+            Call::CreateFlow(_, _, given) => *given = self.namespace(),
+            Call::SubmitFlow(declared) => {
+                declared.0.namespace = self.namespace();
+                declared.0.nodes.iter_mut().for_each(|node| self.create(&mut node.execution));
+            }
+            Call::PollTasks(args) | Call::PollAssignments(args) => {
+                args.lanes.truncate(1);
+                args.lanes.iter_mut().for_each(|one| self.lane(one));
+                args.max_wait = Duration::ZERO;
+                self.request(&mut args.request_id);
+            }
+            Call::Claim(given, _, policy) => {
+                self.lane(given);
+                policy.max_wait_ms = None;
+                self.request(&mut policy.request_id);
+            }
+            Call::IssueGrantAndClaim(IssueGrantAndClaim { lane_id, .. })
+            | Call::DeliverApprovalSignal(DeliverApprovalSignal { lane_id, .. })
+            | Call::DescribeLane(DescribeLane { lane_id, .. })
+            | Call::SetLaneState(SetLaneState { lane_id, .. })
+            | Call::ReadLaneDemand(ReadLaneDemand { lane_id }) => self.lane(lane_id),
+            Call::RegisterWorker(args) => {
+                self.maybe_namespace(&mut args.namespace);
+                args.lanes.iter_mut().for_each(|one| self.lane(one));
+            }
+            Call::HeartbeatWorker(HeartbeatWorker { namespace, .. })
+            | Call::MarkWorkerDead(MarkWorkerDead { namespace, .. })
+            | Call::ListWorkers(ListWorkers { namespace, .. })
+            | Call::FindExecution(FindExecution { namespace, .. })
+            | Call::ListApprovals(ListApprovals { namespace, .. }) => self.maybe_namespace(namespace),
+            Call::SearchExecutions(filter) | Call::StartBulk(StartBulk { filter, .. }) => {
+                self.maybe_namespace(&mut filter.namespace);
+                filter.lane.iter_mut().for_each(|one| self.lane(one));
+            }
+            Call::PutSchedule(args) => self.schedule(args),
+            Call::DeclareSchedules(args) => args.schedules.iter_mut().for_each(|one| self.schedule(one)),
+            _ => {}
+        }
+    }
+}
+
+/// Returns a call that the common programs lack, or seldom draw.
+fn further(dice: &Dice, execution_id: ExecutionId) -> Call {
+    match dice.below(7) {
+        0 => FindExecutions::default().into(),
+        1 => Subscribe::after(EventCursor::START).into(),
+        2 => ListWorkers::default().into(),
+        3 => Call::ListRecentFlows(None, 100),
+        4 => ExplainExecution::new(execution_id).into(),
+        5 => ResumeExecution { execution_id, trigger: ResumeTrigger::Operator, resume_delay_ms: 0 }.into(),
+        _ => Call::ListLanes(None, 100),
+    }
+}
+
+/// Makes a call, and returns its answer with a text that lacks cursors and counts of reads. None if it waits.
+pub async fn answer(engine: &dyn Engine, call: &Call) -> Option<(EngineResult<Reply>, String)> {
+    let mut answer = unless_stuck(call.clone().run(engine)).await?;
+    let text = match &mut answer {
+        Ok(Reply::SearchExecutions(page) | Reply::FindExecutions(page)) => format!("{:?}", page.items),
+        Ok(Reply::ListLanes(page)) => format!("{:?}", page.lanes),
+        Ok(Reply::ListSchedules(page)) => format!("{:?}", page.items),
+        Ok(Reply::ListWorkers(page)) => format!("{:?}", page.items),
+        Ok(Reply::ListExecutionEvents(page)) => format!("{:?}", page.items.iter().map(event).collect::<Vec<_>>()),
+        Ok(Reply::FollowExecution(feed)) => format!("{:?}", drain(feed).await),
+        Ok(
+            Reply::Subscribe(feed)
+            | Reply::SubscribeLeaseHistory(feed)
+            | Reply::SubscribeCompletion(feed)
+            | Reply::SubscribeSignalDelivery(feed)
+            | Reply::SubscribeInstanceTags(feed),
+        ) => {
+            let shown = |item| match item {
+                Ok(EventItem::Event(one)) => Some(event(&one)),
+                Ok(EventItem::Checkpoint { .. }) => None,
+                Err(error) => Some(format!("{error:?}")),
+            };
+            // Only the events of one execution have an order.
+            let mut events: Vec<_> = drain(feed).await.into_iter().filter_map(shown).collect();
+            events.sort();
+            events.join("\n")
+        }
+        other => format!("{other:?}"),
+    };
+    Some((answer, text))
+}
+
+/// The id of an event is a cursor.
+fn event(event: &EventView) -> String {
+    format!("{:?}", (event.occurred_at, event.execution_id, &event.notice, &event.labels))
+}
