@@ -14,6 +14,7 @@ pub(super) const ROUTES: &[Route] = &[
 ];
 
 const ROWS: usize = 25;
+const HEADINGS: [&str; 7] = ["Job", "~Filter", "Progress", "~>Changed", "~>Refused", "~>Started", "~_Actions"];
 
 /// Returns the name of a job's change, and the word for an execution that it has changed.
 const fn words(job: &BulkReport) -> (&'static str, &'static str) {
@@ -41,8 +42,12 @@ fn progress(job: &BulkReport) -> Markup {
     let whole = if job.state == BulkState::Completed { Some(done) } else { job.filter.limit.map(u64::from) };
     html! {
         @match whole {
-            Some(whole) => { (gauge(done, whole, job_look(job).1)) (grouped(done)) span.faint { " of " (grouped(whole)) } },
-            None => { (grouped(done)) span.faint { @if job.state.is_open() { " so far" } @else { " before its end" } } },
+            Some(whole) => {
+                (gauge(done, whole, job_look(job).1)) (grouped(done)) span.faint { " of " (grouped(whole)) }
+            },
+            None => {
+                (grouped(done)) span.faint { @if job.state.is_open() { " so far" } @else { " before its end" } }
+            },
         }
     }
 }
@@ -89,12 +94,18 @@ async fn list(cx: &Cx) -> Answer {
         }
     };
     let body = html! {
-        (title("Bulk jobs", html! {}, html! { "A job cancels, replays or reprioritises all matches of a filter. The last 100 are kept." }))
+        (title("Bulk jobs", html! {}, html! {
+            "A job cancels, replays or reprioritises all matches of a filter. The last 100 are kept."
+        }))
         @if jobs.is_empty() {
-            section.card { (empty("No bulk job yet.", html! { a.link href=(cx.links.executions()) { "Filter the executions to start one" } })) }
+            section.card {
+                (empty("No bulk job yet.", html! {
+                    a.link href=(cx.links.executions()) { "Filter the executions to start one" }
+                }))
+            }
         } @else {
             (card("Jobs", html! { small { "newest first" } }, html! {
-                (table("Bulk jobs", &["Job", "~Filter", "Progress", "~>Changed", "~>Refused", "~>Started", "~_Actions"], rows))
+                (table("Bulk jobs", &HEADINGS, rows))
                 (foot)
             }))
         }
@@ -134,7 +145,11 @@ async fn one(cx: &Cx) -> Answer {
         (figures(&cells))
         div.split {
             div.stack {
-                (card("Refusals", html! { @if job.refused > job.examples.len() as u64 { small { "with the first " (job.examples.len()) " as examples" } } }, refusals(cx, &job)))
+                (card("Refusals", html! {
+                    @if job.refused > job.examples.len() as u64 {
+                        small { "with the first " (job.examples.len()) " as examples" }
+                    }
+                }, refusals(cx, &job)))
                 @if job.incomplete_flows > 0 { (incomplete(cx, &job)) }
             }
             section.card.panel {
@@ -167,7 +182,9 @@ fn refusals(cx: &Cx, job: &BulkReport) -> Markup {
     let rows = html! {
         @for refusal in &job.examples {
             tr {
-                th scope="row" { a.link href=(cx.links.execution(refusal.execution_id)) { code { (short_id(refusal.execution_id)) } } }
+                th scope="row" {
+                    a.link href=(cx.links.execution(refusal.execution_id)) { code { (short_id(refusal.execution_id)) } }
+                }
                 td.wrap.soft {
                     @match parent(refusal) {
                         Some(id) => { "It is a child. " a.link href=(cx.links.execution(id)) { "Open its parent" } },
@@ -179,7 +196,9 @@ fn refusals(cx: &Cx, job: &BulkReport) -> Markup {
     };
     html! {
         @if job.examples.iter().any(|refusal| parent(refusal).is_some()) {
-            (notice(Tone::Late, html! { "A child runs again only with its parent. Replay the parents, which keep their finished steps." }))
+            (notice(Tone::Late, html! {
+                "A child runs again only with its parent. Replay the parents, which keep their finished steps."
+            }))
         }
         ul.list { @for (code, number) in &job.refusals { li { code { (code) } b { (grouped(*number)) } } } }
         (table("Refused executions", &["Execution", "Cause"], rows))
@@ -191,8 +210,12 @@ fn incomplete(cx: &Cx, job: &BulkReport) -> Markup {
         "Incomplete flows",
         html! { small { (grouped(job.incomplete_flows)) } },
         html! {
-            (notice(Tone::Late, html! { "Other members of these flows stay failed or skipped. Replay each flow to complete it." }))
-            ul.list { @for id in &job.incomplete_examples { li { a.link href=(cx.links.flow(*id)) { code { (id) } } } } }
+            (notice(Tone::Late, html! {
+                "Other members of these flows stay failed or skipped. Replay each flow to complete it."
+            }))
+            ul.list {
+                @for id in &job.incomplete_examples { li { a.link href=(cx.links.flow(*id)) { code { (id) } } } }
+            }
         },
     )
 }

@@ -55,7 +55,8 @@ async fn show(cx: &Cx) -> Answer {
             @if retried > 0 { (plural(retried, "further failure")) " led to a retry. " }
         }
         @if let Some(lane) = cx.query.get("lane") {
-            " Only the lane " b { (lane) } " counts. " a.link href=(cx.here.clone().without("lane")) { "Show all lanes" }
+            " Only the lane " b { (lane) }
+            " counts. " a.link href=(cx.here.clone().without("lane")) { "Show all lanes" }
         }
     };
     let wanted = cx.query.get("group");
@@ -95,7 +96,9 @@ async fn show(cx: &Cx) -> Answer {
 fn gaps(cx: &Cx, page: &ErrorPage) -> Markup {
     html! {
         @if !page.missing_nodes.is_empty() {
-            (notice(Tone::Late, html! { "No answer from " (page.missing_nodes.join(", ")) ", so these counts are too low." }))
+            (notice(Tone::Late, html! {
+                "No answer from " (page.missing_nodes.join(", ")) ", so these counts are too low."
+            }))
         }
         @if page.known_since_at.0 > page.start_at.0 {
             (notice(Tone::Idle, html! {
@@ -104,10 +107,15 @@ fn gaps(cx: &Cx, page: &ErrorPage) -> Markup {
             }))
         }
         @if page.ungrouped > 0 {
-            (notice(Tone::Late, html! { "A node keeps 200 groups. Those of " (plural(page.ungrouped, "failure")) " were dropped." }))
+            (notice(Tone::Late, html! {
+                "A node keeps 200 groups. Those of " (plural(page.ungrouped, "failure")) " were dropped."
+            }))
         }
         @if page.next.is_some() {
-            (notice(Tone::Late, html! { "Only the largest " (grouped(GROUPS_READ.into())) " of " (grouped(page.total.into())) " groups are shown." }))
+            (notice(Tone::Late, html! {
+                "Only the largest " (grouped(GROUPS_READ.into())) " of " (grouped(page.total.into()))
+                " groups are shown."
+            }))
         }
     }
 }
@@ -155,7 +163,13 @@ fn row(cx: &Cx, group: &ErrorGroup, is_chosen: bool) -> Markup {
                 }
             }
             td.extra { (bars(&summed(&group.trend, group.trend.len().div_ceil(13)), tone(group))) }
-            td.num { @if group.failed > 0 { a.toned.bad href=(members(cx, group)) { (grouped(group.failed)) } } @else { (count(0)) } }
+            td.num {
+                @if group.failed > 0 {
+                    a.toned.bad href=(members(cx, group)) { (grouped(group.failed)) }
+                } @else {
+                    (count(0))
+                }
+            }
             td.num.extra { (count(group.retried)) }
             td.extra.two { (cx.ago(group.last_at.0)) small { "first " (cx.minute(group.first_at.0)) } }
             td.num { (replay(cx, group)) }
@@ -170,7 +184,10 @@ fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
             dl.facts {
                 dt { "Failed" } dd { (count(group.failed)) span.faint { " for good" } }
                 dt { "Retried" }
-                dd { (count(group.retried)) @if group.step_tries > 0 { span.faint { " · " (grouped(group.step_tries)) " within steps" } } }
+                dd {
+                    (count(group.retried))
+                    @if group.step_tries > 0 { span.faint { " · " (grouped(group.step_tries)) " within steps" } }
+                }
                 dt { "First" } dd { (cx.exact(group.first_at.0)) }
                 dt { "Last" } dd { (cx.exact(group.last_at.0)) span.faint { " · " (cx.ago(group.last_at.0)) } }
                 dt { "Namespace" } dd { (group.namespace) }
@@ -187,19 +204,29 @@ fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
                     }
                     @if group.lanes.len() > 10 { small { "and " (group.lanes.len() - 10) " more" } }
                 }
-                @if group.pattern != headline(group) && !group.pattern.is_empty() { dt { "Pattern" } dd { code { (group.pattern) } } }
+                @if group.pattern != headline(group) && !group.pattern.is_empty() {
+                    dt { "Pattern" } dd { code { (group.pattern) } }
+                }
                 dt { "Latest" }
-                dd.row { @for id in &group.execution_ids { a.tag href=(cx.links.execution(*id)) { code { (short_id(*id)) } } } }
+                dd.row {
+                    @for id in &group.execution_ids {
+                        a.tag href=(cx.links.execution(*id)) { code { (short_id(*id)) } }
+                    }
+                }
             }
             @if !group.sample.is_empty() { pre.sample.(tone(group)) tabindex="0" { (group.sample) } }
             @if group.is_misuse() {
-                (notice(Tone::Late, html! { "The handler misuses a step. Its executions go on once corrected code runs." }))
+                (notice(Tone::Late, html! {
+                    "The handler misuses a step. Its executions go on once corrected code runs."
+                }))
             } @else if group.failed == 0 {
                 (notice(Tone::Idle, html! { "Each of these led to a retry, so there is nothing to replay." }))
             } @else if group.is_undo {
                 (notice(Tone::Bad, html! { "These are undos, so their steps are not reversed." }))
             } @else if cx.may(Scope::Operate) {
-                (notice(Tone::Idle, html! { "A replay first counts those that are still failed. The counts here stay." }))
+                (notice(Tone::Idle, html! {
+                    "A replay first counts those that are still failed. The counts here stay."
+                }))
             }
         }
     }
@@ -220,7 +247,12 @@ fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup
     let unknown = page.known_since_at.0.since(page.start_at.0) / step_ms;
     let bar = |index: usize, number: u64, class: &str| {
         let height = (number * HEIGHT / top).max(2);
-        html! { @if number > 0 { rect class=(class) x=(share(index as f64 + 0.12)) y=(HEIGHT - height) width=(share(0.76)) height=(height) rx="2" {} } }
+        html! {
+            @if number > 0 {
+                rect class=(class) x=(share(index as f64 + 0.12)) y=(HEIGHT - height) width=(share(0.76))
+                height=(height) rx="2" {}
+            }
+        }
     };
     let every = all.len().div_ceil(7).max(1);
     let beside = html! {
@@ -229,11 +261,15 @@ fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup
     };
     let picture = html! {
         div.plot {
-            svg.minutes.low.(tone(chosen)) role="img" aria-label={ "Failures over time: " (grouped(all.iter().sum())) " in all." } {
+            svg.minutes.low.(tone(chosen)) role="img"
+            aria-label={ "Failures over time: " (grouped(all.iter().sum())) " in all." } {
                 @for half in 0..=2 {
                     @let y = HEIGHT - half * HEIGHT / 2;
                     line.rule x2="100%" y1={ (y) ".5" } y2={ (y) ".5" } {}
-                    text x="-8" y=(y + 4) text-anchor="end" { @if top < 20_000 { (grouped(half * top / 2)) } @else { (half * top / 2000) "k" } }
+                    text x="-8" y=(y + 4)
+                    text-anchor="end" {
+                        @if top < 20_000 { (grouped(half * top / 2)) } @else { (half * top / 2000) "k" }
+                    }
                 }
                 @if unknown > 0 {
                     pattern #hatch width="7" height="7" patternUnits="userSpaceOnUse" patternTransform="rotate(45)" {
@@ -244,12 +280,16 @@ fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup
                 @for (index, number) in all.iter().enumerate() {
                     @if *number > 0 {
                         g {
-                            title { (time(index)) ": " (plural(*number, "failure")) ", " (grouped(own[index])) " of the chosen group" }
+                            title {
+                                (time(index)) ": " (plural(*number, "failure")) ", " (grouped(own[index]))
+                                " of the chosen group"
+                            }
                             (bar(index, *number, "others")) (bar(index, own[index], "fill"))
                         }
                     }
                     @if index % every == every / 2 {
-                        text.extra[index / every % 2 == 1] x=(share(index as f64 + 0.5)) y=(HEIGHT + 18) text-anchor="middle" { (time(index)) }
+                        text.extra[index / every % 2 == 1] x=(share(index as f64 + 0.5)) y=(HEIGHT + 18)
+                        text-anchor="middle" { (time(index)) }
                     }
                 }
             }

@@ -23,7 +23,10 @@ async fn show(cx: &Cx) -> Answer {
     let body = html! {
         (title("System", html! {}, html! { "The nodes and the store behind all namespaces." }))
         @if !stats.missing_nodes.is_empty() {
-            (notice(Tone::Bad, html! { b { "No answer from " (stats.missing_nodes.join(", ")) "." } " The others take over its partitions once its lease has lapsed." }))
+            (notice(Tone::Bad, html! {
+                b { "No answer from " (stats.missing_nodes.join(", ")) "." }
+                " The others take over its partitions once its lease has lapsed."
+            }))
         }
         @match &cluster {
             Ok(cluster) => { (summary(cluster, &stats)) (nodes(cx, cluster)) },
@@ -48,7 +51,13 @@ fn summary(cluster: &ClusterDescription, stats: &EngineStats) -> Markup {
         other => other,
     };
     let answering = html! {
-        @if away > 0 { span.toned.bad { (grouped(away)) " missing" } } @else if cluster.is_cluster { "all answer" } @else { "it runs alone" }
+        @if away > 0 {
+            span.toned.bad { (grouped(away)) " missing" }
+        } @else if cluster.is_cluster {
+            "all answer"
+        } @else {
+            "it runs alone"
+        }
     };
     let owned = html! {
         @if cluster.free_partitions > 0 { span.toned.bad { (cluster.free_partitions) " without an owner" } }
@@ -86,14 +95,19 @@ fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
             tr id={ "node-" (node.node_id) } {
                 th.two.wrap scope="row" {
                     (mark(name, tone, ""))
-                    @if node.label.is_empty() { "This node" } @else { (node.label) @if node.is_self { " " (pill(Tone::Idle, "Answers you")) } }
+                    @if node.label.is_empty() {
+                        "This node"
+                    } @else {
+                        (node.label) @if node.is_self { " " (pill(Tone::Idle, "Answers you")) }
+                    }
                     small {
                         (word) @if let Some(at) = node.lost_at { " " (cx.ago(at.0)) }
                         @if let Some(trouble) = &node.trouble { ": " (trouble) }
                     }
                 }
                 td {
-                    (gauge(node.partitions.into(), cluster.partitions.into(), Tone::Run)) (count(node.partitions.into()))
+                    (gauge(node.partitions.into(), cluster.partitions.into(), Tone::Run))
+                    (count(node.partitions.into()))
                     @if node.share != node.partitions { span.faint { " · its share is " (node.share) } }
                 }
                 @if cluster.is_cluster { td.extra { code { (text(&node.address)) } } td.extra { (text(&node.zone)) } }
@@ -113,7 +127,9 @@ fn nodes(cx: &Cx, cluster: &ClusterDescription) -> Markup {
         html! {
             @if let Some(hold) = &cluster.hold { (notice(Tone::Late, html! { "Balancing is on hold: " (hold) })) }
             @if cluster.free_partitions > 0 {
-                (notice(Tone::Bad, html! { "Work in a partition without an owner waits. " code { "leasehold cluster why" } " names the cause." }))
+                (notice(Tone::Bad, html! {
+                    "Work in a partition without an owner waits. " code { "leasehold cluster why" } " names the cause."
+                }))
             }
             @if cluster.items.is_empty() { (empty("The answering node has no lease, and knows no others.", html! {})) }
             @else { (table("Nodes", headings, rows)) }
@@ -134,12 +150,17 @@ fn stuck(stats: &EngineStats) -> Markup {
         @if !stats.stuck.is_empty() {
             (table("Stuck work", &["Reason", ">Executions"], html! {
                 @for (reason, number) in &stats.stuck {
-                    tr { th.two.wrap scope="row" { code { (reason) } small { (meaning(reason)) } } td.num.toned.bad { (grouped(*number)) } }
+                    tr {
+                        th.two.wrap scope="row" { code { (reason) } small { (meaning(reason)) } }
+                        td.num.toned.bad { (grouped(*number)) }
+                    }
                 }
             }))
             (shell("leasehold doctor --deep"))
         } @else if stats.exact {
-            (empty("Nothing is stuck.", html! { "Work that waits for a worker, a signal or a limit does not count as stuck." }))
+            (empty("Nothing is stuck.", html! {
+                "Work that waits for a worker, a signal or a limit does not count as stuck."
+            }))
         } @else {
             (empty("Still counting.", html! { "Nothing is stuck in the partitions that are counted." }))
         }

@@ -48,19 +48,30 @@ async fn list(cx: &Cx) -> Answer {
     ];
     let lead = html! {
         "The processes that run handlers, as of the last ten seconds. "
-        @if let Some(lane) = &lane { "These serve the lane " b { (lane) } ". " a.link href=(cx.links.workers()) { "Show all" } }
+        @if let Some(lane) = &lane {
+            "These serve the lane " b { (lane) } ". " a.link href=(cx.links.workers()) { "Show all" }
+        }
     };
     let body = html! {
         (title("Workers", html! {}, lead))
         @if page.next.is_some() {
-            (notice(Tone::Late, html! { "Only the first " (grouped(page.items.len() as u64)) " workers are read. Choose a namespace to see others." }))
+            (notice(Tone::Late, html! {
+                "Only the first " (grouped(page.items.len() as u64))
+                " workers are read. Choose a namespace to see others."
+            }))
         }
-        @if page.is_partial { (notice(Tone::Late, html! { "Not every lease was counted, so workers may be busier than shown." })) }
+        @if page.is_partial {
+            (notice(Tone::Late, html! { "Not every lease was counted, so workers may be busier than shown." }))
+        }
         @if all.is_empty() {
-            section.card { (empty("No worker is listed.", html! { "A worker appears here some seconds after its start." })) }
+            section.card {
+                (empty("No worker is listed.", html! { "A worker appears here some seconds after its start." }))
+            }
         } @else {
             (figures(&cells))
-            (card("Live workers", html! { small { "by namespace and instance" } }, html! { (rows(cx, &all[shown])) (foot) }))
+            (card("Live workers", html! {
+                small { "by namespace and instance" }
+            }, html! { (rows(cx, &all[shown])) (foot) }))
         }
     };
     Page::new(Section::Workers, "Workers", body).every(5000).reply()
@@ -88,11 +99,19 @@ pub(super) fn rows(cx: &Cx, workers: &[&WorkerEntry]) -> Markup {
                 th.two scope="row" {
                     a.name href=(to) { (worker.worker_id) }
                     @if worker.resting { " " (pill(Tone::Late, "Resting")) }
-                    small.name { (worker.namespace) @if let Some(version) = &worker.version { " · version " (version) } }
+                    small.name {
+                        (worker.namespace) @if let Some(version) = &worker.version { " · version " (version) }
+                    }
                 }
                 td { (load(worker)) }
                 td.extra { (tags(&lanes, 2)) }
-                td.extra.clip.soft { @if worker.kinds.is_empty() { span.faint { "unknown" } } @else { (worker.kinds[..worker.kinds.len().min(20)].join(", ")) } }
+                td.extra.clip.soft {
+                    @if worker.kinds.is_empty() {
+                        span.faint { "unknown" }
+                    } @else {
+                        (worker.kinds[..worker.kinds.len().min(20)].join(", "))
+                    }
+                }
                 td.extra.num { (heard(cx, worker)) }
             }
         }
@@ -106,7 +125,11 @@ async fn one(cx: &Cx) -> Answer {
     let Some(worker) = page.items.iter().find(|worker| worker.worker_instance_id.as_str() == instance) else {
         let body = html! {
             (title("Worker", html! {}, html! {}))
-            section.card { (empty("This worker is not listed any more.", html! { a.link href=(cx.links.workers()) { "Show the live workers" } })) }
+            section.card {
+                (empty("This worker is not listed any more.", html! {
+                    a.link href=(cx.links.workers()) { "Show the live workers" }
+                }))
+            }
         };
         return Page::new(Section::Workers, "Worker", body).status(StatusCode::NOT_FOUND).reply();
     };
@@ -127,12 +150,15 @@ async fn one(cx: &Cx) -> Answer {
                     tr id={ "run-" (id.plain()) } {
                         th scope="row" {
                             (state_mark(status.info.public_state)) " "
-                            a.name href=(cx.links.execution(*id)) { (status.info.execution_kind) } " " code.faint.extra { (short_id(*id)) }
+                            a.name href=(cx.links.execution(*id)) { (status.info.execution_kind) }
+                            " " code.faint.extra { (short_id(*id)) }
                         }
                         td.extra { (status.info.lane_id) }
                         td.extra.clip.soft {
                             @if let Some(progress) = &status.progress {
-                                @if let Some(share) = progress.percent { (gauge(share.into(), 100, Tone::Run)) (share) " % " }
+                                @if let Some(share) = progress.percent {
+                                    (gauge(share.into(), 100, Tone::Run)) (share) " % "
+                                }
                                 @if let Some(message) = &progress.message { (message) }
                             } @else { (dash()) }
                         }
@@ -142,8 +168,15 @@ async fn one(cx: &Cx) -> Answer {
             },
         ),
     };
-    let beside = html! { @if worker.busy as usize > ids.len() { small { "the oldest " (ids.len()) " of " (grouped(worker.busy.into())) } } };
-    let lead = html! { @if worker.resting { "It finishes its work, and takes no new. " } code { (instance) } " " (copy("Copy the instance", instance)) };
+    let beside = html! {
+        @if worker.busy as usize > ids.len() {
+            small { "the oldest " (ids.len()) " of " (grouped(worker.busy.into())) }
+        }
+    };
+    let lead = html! {
+        @if worker.resting { "It finishes its work, and takes no new. " } code { (instance) }
+        " " (copy("Copy the instance", instance))
+    };
     let body = html! {
         (title(worker.worker_id.as_str(), html! {}, lead))
         div.split {
@@ -158,10 +191,15 @@ async fn one(cx: &Cx) -> Answer {
                     dt { "Heartbeat" } dd { (heard(cx, worker)) }
                     dt { "Lanes" }
                     dd.row { @for lane in &worker.lanes {
-                        @if cx.caller.owns_lane(lane) { a.link href=(cx.links.lane(lane.as_str())) { (lane) } } @else { (lane) }
+                        @if cx.caller.owns_lane(lane) {
+                            a.link href=(cx.links.lane(lane.as_str())) { (lane) }
+                        } @else {
+                            (lane)
+                        }
                         " "
                     } }
-                    dt { "Kinds" } dd { @if worker.kinds.is_empty() { span.faint { "unknown" } } @else { (tags(&worker.kinds, 100)) } }
+                    dt { "Kinds" }
+                    dd { @if worker.kinds.is_empty() { span.faint { "unknown" } } @else { (tags(&worker.kinds, 100)) } }
                     dt { "Capabilities" } dd { (tags(&worker.capabilities, 100)) }
                 }
             }

@@ -30,7 +30,9 @@ pub(crate) fn by_number(cx: &Cx, length: usize, size: usize) -> EngineResult<(Ra
     let foot = html! {
         @if last > 1 {
             div.foot.pages {
-                small { (grouped(shown.start as u64 + 1)) " to " (grouped(shown.end as u64)) " of " (grouped(length as u64)) }
+                small {
+                    (grouped(shown.start as u64 + 1)) " to " (grouped(shown.end as u64)) " of " (grouped(length as u64))
+                }
                 @if page > 1 { a.button.small href=(cx.here.clone().with("page", page - 1)) { "Previous page" } }
                 @if page < last { a.button.small href=(cx.here.clone().with("page", page + 1)) { "Next page" } }
             }

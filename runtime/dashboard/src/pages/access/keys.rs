@@ -31,10 +31,13 @@ pub(super) async fn ask_create(cx: &Cx) -> Answer {
         (field("Name", "name", "", "The audit and votes show it."))
         label.field {
             span { "Role" }
-            select name="role" { @for role in Role::ALL { option value=(role.name()) { (role.name()) ": " (role.scopes()) } } }
+            select name="role" {
+                @for role in Role::ALL { option value=(role.name()) { (role.name()) ": " (role.scopes()) } }
+            }
         }
         div.fields {
-            (field("Namespace", "confined", cx.namespace.as_ref().map_or("", |name| name.as_str()), "Empty means all of them."))
+            @let chosen = cx.namespace.as_ref().map_or("", |name| name.as_str());
+            (field("Namespace", "confined", chosen, "Empty means all of them."))
             (field("Expires after", "expires", "90d", "Empty means never."))
         }
         details.further {
@@ -67,7 +70,8 @@ fn facts(cx: &Cx, key: &ApiKeyView) -> Markup {
             dt { "Role" } dd { (role(key)) span.faint { " · " (key.scopes) } }
             dt { "Reach" } dd { (reach(cx, key)) }
             dt { "Last used" } dd { (last_use(cx, key)) }
-            dt { "Expires" } dd { @match key.expires_at { Some(at) => (cx.minute(at.0)), None => span.faint { "never" }, } }
+            dt { "Expires" }
+            dd { @match key.expires_at { Some(at) => (cx.minute(at.0)), None => span.faint { "never" }, } }
         }
     }
 }
@@ -76,17 +80,26 @@ fn issued(cx: &Cx, issued: &ApiKeyIssued) -> Answer {
     let (key, secret) = (&issued.key, issued.secret.reveal());
     let lanes: Vec<_> = issued.private_lanes.iter().map(ToString::to_string).collect();
     let body = html! {
-        (title(&format!("The secret of {}", key.name), html! {}, html! { "Copy it now. It is not stored, and nobody can show it again." }))
+        (title(&format!("The secret of {}", key.name), html! {}, html! {
+            "Copy it now. It is not stored, and nobody can show it again."
+        }))
         section.card.issued {
             div.secret {
                 code #secret { (secret) }
                 button.button.main.scripted type="button" data-copy=(secret) { (icon("copy")) "Copy the secret" }
             }
             (facts(cx, key))
-            @if let Some(at) = key.old_secret_expires_at { (notice(Tone::Idle, html! { "The old secret works until " (cx.minute(at.0)) "." })) }
-            @if !lanes.is_empty() { (notice(Tone::Idle, html! { "It reaches all work in these lanes: " (tags(&lanes, 100)) })) }
+            @if let Some(at) = key.old_secret_expires_at {
+                (notice(Tone::Idle, html! { "The old secret works until " (cx.minute(at.0)) "." }))
+            }
+            @if !lanes.is_empty() {
+                (notice(Tone::Idle, html! { "It reaches all work in these lanes: " (tags(&lanes, 100)) }))
+            }
             @for warning in &issued.warnings { (notice(Tone::Late, html! { (warning) })) }
-            div.foot { small { "Programs read it from " code { "LEASEHOLD_TOKEN" } ". People log in with it." } a.button.end href=(cx.links.access()) { "Done" } }
+            div.foot {
+                small { "Programs read it from " code { "LEASEHOLD_TOKEN" } ". People log in with it." }
+                a.button.end href=(cx.links.access()) { "Done" }
+            }
         }
     };
     Page::new(Section::Access, &key.name, body).reply()
@@ -101,7 +114,9 @@ pub(super) async fn ask_rotate(cx: &Cx) -> Answer {
     let body = html! {
         p.soft { "It gets a new secret, and keeps its name and its rights." }
         (facts(cx, &key))
-        @if key.old_secret_expires_at.is_some() { (notice(Tone::Late, html! { "The secret from before its last rotation ends at once." })) }
+        @if key.old_secret_expires_at.is_some() {
+            (notice(Tone::Late, html! { "The secret from before its last rotation ends at once." }))
+        }
         @if is_own(cx, &key) { (notice(Tone::Late, html! { "Your own login ends with the present secret." })) }
         div.fields {
             label.field {
@@ -128,7 +143,10 @@ pub(super) async fn rotate(cx: &Cx) -> Answer {
 pub(super) async fn ask_revoke(cx: &Cx) -> Answer {
     let key = read(cx).await?;
     let body = html! {
-        p { "Every node refuses it within five seconds. This cannot be taken back. " span.soft { "Its work and its schedules go on." } }
+        p {
+            "Every node refuses it within five seconds. This cannot be taken back. "
+            span.soft { "Its work and its schedules go on." }
+        }
         (facts(cx, &key))
         @if is_own(cx, &key) { (notice(Tone::Late, html! { "You are logged in with this key." })) }
     };

@@ -52,7 +52,10 @@ fn framed(cx: &Cx, is_audit: bool, content: EngineResult<Markup>) -> Answer {
     let body = html! {
         (title("Access", buttons, html! { (lead) }))
         @if cx.caller.kind() == CallerKind::Anybody {
-            (notice(Tone::Late, html! { b { "This server asks for no key." } " Whoever reaches it may do everything. Keys count once " code { "http.token" } " is set." }))
+            (notice(Tone::Late, html! {
+                b { "This server asks for no key." }
+                " Whoever reaches it may do everything. Keys count once " code { "http.token" } " is set."
+            }))
         }
         (content)
     };
@@ -65,7 +68,7 @@ async fn list(cx: &Cx) -> Answer {
     let content = cx.engine.list_api_keys(args).await.map(|page| {
         let rows = html! { @for key in &page.items { (key_row(cx, key)) } };
         html! {
-            section.card.keys {
+            section.card {
                 @if !page.items.is_empty() {
                     header { h2 { "Keys" } small { "by name" } }
                     (table("Keys", &["Key", "~Role", "~Reach", "~Last used", "~Expires", "_Actions"], rows))
@@ -112,12 +115,17 @@ fn key_row(cx: &Cx, key: &ApiKeyView) -> Markup {
     html! {
         tr id={ "key-" (key.key_id) } {
             th.two scope="row" {
-                a.name href=(cx.links.access().at("audit").with("caller", &key.name)) title="Show its calls" { (key.name) }
+                a.name href=(cx.links.access().at("audit").with("caller", &key.name))
+                title="Show its calls" { (key.name) }
                 @if key.is_expired { " " (pill(Tone::Bad, "Expired")) }
                 @if keys::is_own(cx, key) { " " (pill(Tone::Idle, "Yours")) }
                 small.extra { code { "lh_" (key.key_id) "_…" } }
-                small.narrow { (role(key)) " · " (key.namespace.as_ref().map_or("all namespaces", |name| name.as_str())) }
-                @if let Some(at) = key.old_secret_expires_at { small.wrap { "The old secret works until " (cx.minute(at.0)) } }
+                small.narrow {
+                    (role(key)) " · " (key.namespace.as_ref().map_or("all namespaces", |name| name.as_str()))
+                }
+                @if let Some(at) = key.old_secret_expires_at {
+                    small.wrap { "The old secret works until " (cx.minute(at.0)) }
+                }
             }
             td.two.extra.wrap { (role(key)) small { (key.scopes) } }
             td.extra.wrap { (reach(cx, key)) }
@@ -128,7 +136,11 @@ fn key_row(cx: &Cx, key: &ApiKeyView) -> Markup {
                     None => span.faint { "never" },
                 }
             }
-            td.num { @if cx.may(Scope::Admin) { div.buttons { (ask("Rotate", &to("rotate"))) (ask("Revoke", &to("revoke"))) } } }
+            td.num {
+                @if cx.may(Scope::Admin) {
+                    div.buttons { (ask("Rotate", &to("rotate"))) (ask("Revoke", &to("revoke"))) }
+                }
+            }
         }
     }
 }
@@ -176,15 +188,18 @@ fn audit_row(cx: &Cx, all: &Link, entry: &AuditView) -> Markup {
     html! {
         tr {
             th scope="row" {
-                (mark(name, tone, word)) " " a href=(all.clone().with("operation", &call.operation)) { (call.operation) }
+                (mark(name, tone, word)) " "
+                a href=(all.clone().with("operation", &call.operation)) { (call.operation) }
                 small.narrow.under { (cx.exact(entry.began_at.0)) }
             }
             td { a.name href=(all.clone().with("caller", &call.caller)) { (call.caller) } }
             td.extra.clip {
                 @match &call.target {
                     Some(target) => {
-                        @let to = target.parse::<ExecutionId>().ok().filter(|_| call.operation.contains("execution") || call.operation.contains("approval"));
-                        a href=(to.map_or_else(|| all.clone().with("target", target), |id| cx.links.execution(id))) title=(target) { code { (target) } }
+                        @let is_execution = ["execution", "approval"].iter().any(|word| call.operation.contains(word));
+                        @let to = target.parse::<ExecutionId>().ok().filter(|_| is_execution);
+                        a href=(to.map_or_else(|| all.clone().with("target", target), |id| cx.links.execution(id)))
+                        title=(target) { code { (target) } }
                     },
                     None => (dash()),
                 }

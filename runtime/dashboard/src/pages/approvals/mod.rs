@@ -85,7 +85,9 @@ async fn inbox(cx: &Cx) -> Answer {
             (notice(Tone::Late, html! { "More than 100,000 executions are suspended, and only that many were read." }))
         }
         @if page.next.is_some() {
-            (notice(Tone::Idle, html! { "Only the " (page.items.len()) " most urgent are listed. Choose an approver to see others." }))
+            (notice(Tone::Idle, html! {
+                "Only the " (page.items.len()) " most urgent are listed. Choose an approver to see others."
+            }))
         }
         @if items.is_empty() {
             section.card {
@@ -94,7 +96,9 @@ async fn inbox(cx: &Cx) -> Answer {
                 }))
             }
         } @else {
-            div.inbox data-rows="Approvals" { @for (item, matter) in items.iter().zip(&matters) { (entry(cx, item, matter)) } }
+            div.inbox data-rows="Approvals" {
+                @for (item, matter) in items.iter().zip(&matters) { (entry(cx, item, matter)) }
+            }
             (foot)
         }
     };
@@ -132,7 +136,10 @@ fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<Matter>>) ->
                 (mark("suspended", Tone::Ask, ""))
                 h2 { a href=(to) { (item.kind) } }
                 (pill(tone, &left))
-                small.end { code { (short_id(item.execution_id)) } " · " (item.namespace) " · asked " (cx.ago(item.suspended_at.0)) }
+                small.end {
+                    code { (short_id(item.execution_id)) }
+                    " · " (item.namespace) " · asked " (cx.ago(item.suspended_at.0))
+                }
             }
             div.matter {
                 @match matter {
@@ -145,7 +152,10 @@ fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<Matter>>) ->
             }
             div.ballot {
                 @if item.needs_review {
-                    p { b { "Waits for an operator's review" } span.soft { "An operator resumes or cancels it on its page." } }
+                    p {
+                        b { "Waits for an operator's review" }
+                        span.soft { "An operator resumes or cancels it on its page." }
+                    }
                 } @else {
                     p { b { (vote::wanted(item)) } span.soft { (terms(cx, item)) } }
                 }

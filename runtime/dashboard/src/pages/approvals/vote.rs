@@ -73,12 +73,17 @@ pub(crate) fn votes(cx: &Cx, item: &PendingApproval) -> Markup {
                         _ => mark("skipped", Tone::Idle, "Not counted"),
                     })
                     b { (vote.waitpoint_key) }
-                    small.end { (vote.vote) @if !vote.by.is_empty() { " by " (vote.by) } " at " (cx.minute(vote.voted_at.0)) }
+                    small.end {
+                        (vote.vote) @if !vote.by.is_empty() { " by " (vote.by) } " at " (cx.minute(vote.voted_at.0))
+                    }
                 }
             }
             @for key in &item.waiting_for {
                 @let is_known = item.votes.iter().any(|vote| vote.waitpoint_key == *key);
-                li { (mark("waiting", Tone::Idle, "")) b { (key) } small.end { @if is_known { "still open" } @else { "no vote yet" } } }
+                li {
+                    (mark("waiting", Tone::Idle, "")) b { (key) }
+                    small.end { @if is_known { "still open" } @else { "no vote yet" } }
+                }
             }
         }
     }

@@ -126,7 +126,12 @@ fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
                 a.name href=(cx.links.lane(lane.id.as_str())) { (lane.id) }
                 @for (tone, text) in state.into_iter().chain(trouble) { " " (pill(tone, text)) }
             }
-            td.num { @match stats.oldest_runnable_ms { Some(ms) => span.toned[is_late].late[is_late] { (rough(ms)) }, None => (dash()), } }
+            td.num {
+                @match stats.oldest_runnable_ms {
+                    Some(ms) => span.toned[is_late].late[is_late] { (rough(ms)) },
+                    None => (dash()),
+                }
+            }
             td.num { a href=(list("waiting,resumable")) { (count(stats.runnable)) } }
             td.extra {
                 (gauge(busy, lane.slots.map_or(busy, |slots| slots.all), Tone::Run))
@@ -138,7 +143,12 @@ fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
             }
             td.num.extra { a href=(list("delayed")) { (count(in_states(stats, &[Delayed]))) } }
             td.num.extra { a href=(list("suspended")) { (count(in_states(stats, &[Suspended]))) } }
-            td.extra { @match &trend { Some(trend) => (spark(trend, trouble.map_or(Tone::Idle, |it| it.0))), None => (dash()), } }
+            td.extra {
+                @match &trend {
+                    Some(trend) => (spark(trend, trouble.map_or(Tone::Idle, |it| it.0))),
+                    None => (dash()),
+                }
+            }
             td.num.extra { a href=(list("completed").with("since", "1h")) { (count(stats.last_hour.completed)) } }
             td.num.extra { a href=(list("failed,expired").with("since", "1h")) { (count(stats.last_hour.failed)) } }
             td.num.extra { @if let Some(state) = lane.state { (switch(cx, &lane.id, state)) } }

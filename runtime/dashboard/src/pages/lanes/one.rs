@@ -34,7 +34,9 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             note,
         )
     };
-    let oldest = html! { @match total.oldest_runnable_ms { Some(ms) => { "oldest for " (rough(ms)) }, None => "none for a worker", } };
+    let oldest = html! {
+        @match total.oldest_runnable_ms { Some(ms) => { "oldest for " (rough(ms)) }, None => "none for a worker", }
+    };
     let cells = [
         cell("Waiting", total.runnable, "waiting,resumable", oldest),
         cell("Running", in_states(total, &[Active]), "active", html! { "right now" }),
@@ -53,7 +55,11 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         ),
     ];
     let further = |text, state: LaneState| {
-        html! { @if about.state != state { (ask(text, &cx.links.lane_state(lane.as_str(), state.as_str()).back_to(&cx.here))) } }
+        html! {
+            @if about.state != state {
+                (ask(text, &cx.links.lane_state(lane.as_str(), state.as_str()).back_to(&cx.here)))
+            }
+        }
     };
     let actions = html! {
         (button("Errors", &cx.links.errors().with("lane", &lane)))
@@ -80,7 +86,9 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let body = html! {
         div.title {
             h1 { (lane) }
-            @if let Some((tone, word)) = unusual(about.state) { span.pill.(tone) { (mark("suspended", tone, "")) (word) } }
+            @if let Some((tone, word)) = unusual(about.state) {
+                span.pill.(tone) { (mark("suspended", tone, "")) (word) }
+            }
             div.row.end { (actions) }
             p { (super::state::meaning(about.state)) }
         }
@@ -106,17 +114,26 @@ fn details(cx: &Cx, lane: &LaneId, about: &LaneDescription) -> Markup {
             }
             dl.facts {
                 dt { "State" }
-                dd { (unusual(about.state).map_or("Active", |it| it.1)) @if about.is_changing { span.faint { " · not yet in every partition" } } }
+                dd {
+                    (unusual(about.state).map_or("Active", |it| it.1))
+                    @if about.is_changing { span.faint { " · not yet in every partition" } }
+                }
                 @if let Some(at) = about.state_set_at { dt { "Since" } dd { (cx.exact(at.0)) } }
                 @if let Some(reason) = &about.reason { dt { "Reason" } dd { (reason) } }
-                dt { "Open" } dd { @match about.open { Some(open) => (plural(open, "execution")), None => "Still counting", } }
+                dt { "Open" }
+                dd { @match about.open { Some(open) => (plural(open, "execution")), None => "Still counting", } }
                 @if about.groups.iter().any(|group| !group.requires.is_empty()) {
                     dt { "Required" }
                     dd {
                         @for group in about.groups.iter().take(10) {
-                            div { (grouped(group.ready.into())) " need " @if group.requires.is_empty() { "nothing" } @else { (tags(&group.requires, 6)) } }
+                            div {
+                                (grouped(group.ready.into())) " need "
+                                @if group.requires.is_empty() { "nothing" } @else { (tags(&group.requires, 6)) }
+                            }
                         }
-                        @if about.has_more || about.groups.len() > 10 { small { "This counts only a part of those that wait." } }
+                        @if about.has_more || about.groups.len() > 10 {
+                            small { "This counts only a part of those that wait." }
+                        }
                     }
                 }
             }

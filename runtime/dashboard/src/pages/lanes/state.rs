@@ -40,17 +40,28 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         format!("{}{}", if stats.exact { "" } else { "at least " }, plural(total.runnable, "waiting execution"));
     let body = html! {
         p {
-            @if state.hands_out() { "Workers may then take " b { (waiting) } ". " } @else { "This strands " b { (waiting) } " until a resume. " }
+            @if state.hands_out() {
+                "Workers may then take " b { (waiting) } ". "
+            } @else {
+                "This strands " b { (waiting) } " until a resume. "
+            }
             span.soft { (meaning(state)) }
         }
         @if !state.hands_out() {
             dl.facts {
                 dt { "Running" } dd { (count(in_states(total, &[Active]))) span.faint { " · they finish" } }
-                dt { "Delayed" } dd { (count(in_states(total, &[Delayed]))) span.faint { " · they wait too, once they are due" } }
-                dt { "New" } dd { (count(total.last_hour.created)) span.faint { " came in the last " (rough(stats.window_ms.max(1000))) } }
+                dt { "Delayed" }
+                dd { (count(in_states(total, &[Delayed]))) span.faint { " · they wait too, once they are due" } }
+                dt { "New" }
+                dd {
+                    (count(total.last_hour.created))
+                    span.faint { " came in the last " (rough(stats.window_ms.max(1000))) }
+                }
             }
         }
-        @if state != LaneState::Active { (field("Reason", "reason", "", "Optional. Everybody who looks at the lane sees it.")) }
+        @if state != LaneState::Active {
+            (field("Reason", "reason", "", "Optional. Everybody who looks at the lane sees it."))
+        }
     };
     let question = Confirm::new(format!("{verb} the lane {lane_id}?"), verb, cx.links.lane(lane_id.as_str()), body);
     let destroys = matches!(state, LaneState::Draining | LaneState::Disabled);

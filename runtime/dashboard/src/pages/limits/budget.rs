@@ -64,16 +64,22 @@ pub(super) fn rows(cx: &Cx, budgets: &[BudgetStatus]) -> Markup {
                 th.two.first scope="row" {
                     a.name href=(cx.links.budget(budget.budget_id)) { (name(budget)) }
                     @if let Some((_, tone, word)) = label(budget) { " " (pill(tone, word)) }
-                    small.name { @if !budget.scope_type.is_empty() { (budget.scope_type) " · " } (short(&budget.budget_id)) }
+                    small.name {
+                        @if !budget.scope_type.is_empty() { (budget.scope_type) " · " } (short(&budget.budget_id))
+                    }
                 }
                 td.two.wrap {
-                    @for dimension in all.iter().take(DIMENSIONS_SHOWN) { div { (usage(budget, dimension)) " " span.soft { (dimension) } } }
+                    @for dimension in all.iter().take(DIMENSIONS_SHOWN) {
+                        div { (usage(budget, dimension)) " " span.soft { (dimension) } }
+                    }
                     @if all.len() > DIMENSIONS_SHOWN { small { "and " (all.len() - DIMENSIONS_SHOWN) " more" } }
                     @if all.is_empty() { (dash()) }
                 }
                 td.extra { @match budget.next_reset_at { Some(at) => (cx.ago(at.0)), None => span.faint { "never" }, } }
                 td.num.extra { (waiting(cx, budget)) }
-                td.num.extra.last { div.buttons { (asks(cx, budget, "Reset", "reset")) (asks(cx, budget, "Change limits", "update")) } }
+                td.num.extra.last {
+                    div.buttons { (asks(cx, budget, "Reset", "reset")) (asks(cx, budget, "Change limits", "update")) }
+                }
             }
         }
     };
@@ -108,13 +114,19 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             h1 { "Budget " (name) }
             @if let Some((symbol, tone, word)) = label(&budget) { span.pill.(tone) { (mark(symbol, tone, "")) (word) } }
             div.row.end {
-                @if budget.stopped { (asks(cx, &budget, "Resume", "resume")) } @else { (asks(cx, &budget, "Stop", "stop")) }
+                @if budget.stopped {
+                    (asks(cx, &budget, "Resume", "resume"))
+                } @else {
+                    (asks(cx, &budget, "Stop", "stop"))
+                }
                 (asks(cx, &budget, "Reset", "reset")) (asks(cx, &budget, "Change limits", "update"))
             }
             p { code { (id) } " " (copy("Copy the id", &id)) }
         }
         @if let Some(dimension) = &budget.spent_dimension {
-            (notice(Tone::Bad, html! { b { "It has no room in " (dimension) "." } " Attached work waits for a higher limit or a reset." }))
+            (notice(Tone::Bad, html! {
+                b { "It has no room in " (dimension) "." } " Attached work waits for a higher limit or a reset."
+            }))
         }
         div.split {
             (card("Usage", html! { small { "since the last reset" } }, amounts))
@@ -125,11 +137,16 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                     @if !budget.scope_type.is_empty() { dt { "Scope" } dd { (budget.scope_type) } }
                     dt { "Resets" }
                     dd { @match (&budget.reset_cron, budget.reset_interval_ms) {
-                        (Some(text), _) => { (words::cron(text).as_ref().unwrap_or(text)) span.faint { " · " (budget.reset_time_zone.as_deref().unwrap_or("UTC")) } },
+                        (Some(text), _) => {
+                            (words::cron(text).as_ref().unwrap_or(text))
+                            span.faint { " · " (budget.reset_time_zone.as_deref().unwrap_or("UTC")) }
+                        },
                         (None, 0) => "Only by hand",
                         (None, ms) => (words::every(ms)),
                     } }
-                    @if let Some(at) = budget.next_reset_at { dt { "Next reset" } dd { (cx.minute(at.0)) span.faint { " · " (cx.ago(at.0)) } } }
+                    @if let Some(at) = budget.next_reset_at {
+                        dt { "Next reset" } dd { (cx.minute(at.0)) span.faint { " · " (cx.ago(at.0)) } }
+                    }
                     dt { "At a breach" }
                     dd { @match budget.stop_work {
                         StopWork::None => "The handler decides",
@@ -137,7 +154,10 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                         StopWork::Fail => "The execution fails",
                     } }
                     dt { "Breaches" }
-                    dd { (count(budget.breach_count)) @if let Some(at) = budget.last_breach_at { span.faint { " · the last " (cx.ago(at.0)) } } }
+                    dd {
+                        (count(budget.breach_count))
+                        @if let Some(at) = budget.last_breach_at { span.faint { " · the last " (cx.ago(at.0)) } }
+                    }
                     dt { "Created" } dd { (cx.exact(budget.created_at.0)) }
                 }
                 (shell(&command(&["budget", "show", &id])))
@@ -159,7 +179,8 @@ pub(super) async fn question(cx: &Cx) -> Answer {
                 @for dimension in dimensions(&budget) {
                     div.fields {
                         @let used = format!("{} used", grouped(of(&budget.usage, dimension)));
-                        (amount(&format!("Limit of {dimension}"), &format!("hard {dimension}"), of(&budget.hard_limits, dimension), &used))
+                        @let hard = of(&budget.hard_limits, dimension);
+                        (amount(&format!("Limit of {dimension}"), &format!("hard {dimension}"), hard, &used))
                         (amount("Warn above", &format!("soft {dimension}"), of(&budget.soft_limits, dimension), ""))
                     }
                 }
@@ -168,9 +189,14 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         }
         "reset" => {
             let body = html! {
-                p { "Its usage goes back to zero, and " b { (plural(budget.waiting, "waiting execution")) } " may start. " span.soft { "This cannot be taken back." } }
+                p {
+                    "Its usage goes back to zero, and " b { (plural(budget.waiting, "waiting execution")) }
+                    " may start. " span.soft { "This cannot be taken back." }
+                }
                 @if !budget.usage.is_empty() {
-                    dl.facts { @for dimension in budget.usage.keys() { dt { (dimension) } dd { (usage(&budget, dimension)) } } }
+                    dl.facts {
+                        @for dimension in budget.usage.keys() { dt { (dimension) } dd { (usage(&budget, dimension)) } }
+                    }
                 }
             };
             Confirm::new(format!("Reset {name}?"), "Reset", back, body).destroys().command(line)

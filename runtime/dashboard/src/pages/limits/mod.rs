@@ -91,7 +91,12 @@ fn amount(label: &str, name: &str, value: u64, hint: &str) -> Markup {
 /// Asks before a budget or a quota policy is stopped or resumed.
 fn ask_switch(name: &str, action: &str, waiting: u64, back: Link) -> Confirm {
     if action == "stop" {
-        let body = html! { p { "No execution that is attached to it starts until a resume. " span.soft { (grouped(waiting)) " wait for it already." } } };
+        let body = html! {
+            p {
+                "No execution that is attached to it starts until a resume. "
+                span.soft { (grouped(waiting)) " wait for it already." }
+            }
+        };
         Confirm::new(format!("Stop {name}?"), "Stop", back, body).destroys()
     } else {
         let body =
@@ -127,7 +132,9 @@ async fn list(cx: &Cx) -> Answer {
     let budgets = match &budgets {
         Err(error) => failed(error),
         Ok(page) => html! {
-            @if page.items.is_empty() { (none("budget", "budgets", page.next.is_some(), "It caps tokens, cents or any other amount.")) }
+            @if page.items.is_empty() {
+                (none("budget", "budgets", page.next.is_some(), "It caps tokens, cents or any other amount."))
+            }
             @else { (budget::rows(cx, &page.items)) }
             (by_cursor(cx, "budgets", page.next.as_ref().map(|next| next as &dyn Display)))
         },
@@ -135,7 +142,9 @@ async fn list(cx: &Cx) -> Answer {
     let quotas = match &quotas {
         Err(error) => failed(error),
         Ok(page) => html! {
-            @if page.items.is_empty() { (none("quota", "quotas", page.next.is_some(), "It caps how much runs at once, or how often.")) }
+            @if page.items.is_empty() {
+                (none("quota", "quotas", page.next.is_some(), "It caps how much runs at once, or how often."))
+            }
             @else { (quota::rows(cx, &page.items)) }
             (by_cursor(cx, "quotas", page.next.as_ref().map(|next| next as &dyn Display)))
         },

@@ -21,7 +21,13 @@ fn window(seconds: u64) -> String {
 
 /// Shows the starts within a window. They are counted only under a rate limit.
 fn rate(started: u64, most: u64, seconds: u64) -> Markup {
-    html! { @if most == 0 { span.faint { "no limit" } } @else { (share(started, most, false)) span.faint { " in " (window(seconds)) } } }
+    html! {
+        @if most == 0 {
+            span.faint { "no limit" }
+        } @else {
+            (share(started, most, false)) span.faint { " in " (window(seconds)) }
+        }
+    }
 }
 
 fn link(cx: &Cx, id: QuotaPolicyId, action: &str) -> Link {
@@ -38,7 +44,9 @@ pub(super) fn rows(cx: &Cx, quotas: &[QuotaStatus]) -> Markup {
         @for quota in quotas {
             @let id = quota.quota_policy_id;
             tr id={ "quota-" (id) } {
-                th.first scope="row" { a href=(cx.links.quota(id)) { (short(&id)) } @if quota.stopped { " " (pill(Tone::Late, "Stopped")) } }
+                th.first scope="row" {
+                    a href=(cx.links.quota(id)) { (short(&id)) } @if quota.stopped { " " (pill(Tone::Late, "Stopped")) }
+                }
                 td { (share(quota.active, quota.max_concurrent, false)) }
                 td.extra { (rate(quota.in_window, quota.max_requests_per_window, quota.window_seconds)) }
                 td.num.extra { (waiting(cx, quota)) }
@@ -91,7 +99,11 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             @if quota.stopped { span.pill.late { (mark("suspended", Tone::Late, "")) "Stopped" } }
             @if may_change(cx) {
                 div.row.end {
-                    @if quota.stopped { (ask("Resume", &link(cx, id, "resume"))) } @else { (ask("Stop", &link(cx, id, "stop"))) }
+                    @if quota.stopped {
+                        (ask("Resume", &link(cx, id, "resume")))
+                    } @else {
+                        (ask("Stop", &link(cx, id, "stop")))
+                    }
                     (ask("Set a key", &link(cx, id, "set-key"))) (ask("Change limits", &link(cx, id, "update")))
                 }
             }
@@ -99,7 +111,9 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         }
         (figures(&cells))
         @if let Some(listed) = &listed {
-            (card("Keys", html! { small { "each has these limits for itself" } }, listed.as_deref().map_or_else(failed, |page| keys(cx, page))))
+            (card("Keys", html! {
+                small { "each has these limits for itself" }
+            }, listed.as_deref().map_or_else(failed, |page| keys(cx, page))))
         }
     };
     Page::new(Section::Limits, name, body).live().reply()
@@ -110,12 +124,15 @@ fn keys(cx: &Cx, page: &QuotaKeyPage) -> Markup {
         @for key in &page.items {
             @let to = |action| link(cx, key.quota_policy_id, action).with("key", &key.key);
             tr id={ "key-" (key.key) } {
-                th.wrap scope="row" { span.name title=(key.key) { (key.key) } @if !key.own.is_empty() { " " (pill(Tone::Idle, "Own limits")) } }
+                th.wrap scope="row" {
+                    span.name title=(key.key) { (key.key) }
+                    @if !key.own.is_empty() { " " (pill(Tone::Idle, "Own limits")) }
+                }
                 td { (share(key.active, key.max_concurrent, false)) }
                 td.extra { (rate(key.in_window, key.max_requests_per_window, key.window_seconds)) }
                 td.num.extra { span.toned[key.waiting > 0].late { (count(key.waiting)) } }
-                td.num.extra { @if may_change(cx) { div.buttons {
-                    @if !key.own.is_empty() { (ask("Follow the quota", &to("unset-key"))) }
+                td.num { @if may_change(cx) { div.buttons {
+                    @if !key.own.is_empty() { (ask("Unset", &to("unset-key"))) }
                     (ask("Change", &to("set-key")))
                 } } }
             }
@@ -123,11 +140,13 @@ fn keys(cx: &Cx, page: &QuotaKeyPage) -> Markup {
     };
     html! {
         @if !page.items.is_empty() {
-            (table("Keys", &["Key", "Running", "~Started", "~>Waiting", "~_Actions"], rows))
+            (table("Keys", &["Key", "Running", "~Started", "~>Waiting", "_Actions"], rows))
         } @else if page.next.is_some() || cx.query.get("cursor").is_some() {
             (empty("No key on this page.", html! {}))
         } @else {
-            (empty("No key is in use.", html! { "An execution names one with " code { "quota_key" } ", such as its customer." }))
+            (empty("No key is in use.", html! {
+                "An execution names one with " code { "quota_key" } ", such as its customer."
+            }))
         }
         (by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display)))
     }
@@ -159,7 +178,9 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             Confirm::new(format!("Change the limits of {name}"), "Save", back, body)
         }
         ("set-key", None) => {
-            let body = html! { p.soft { "A limit that you leave as it is follows the quota." } (field("Key", "key", "", "")) (own) };
+            let body = html! {
+                p.soft { "A limit that you leave as it is follows the quota." } (field("Key", "key", "", "")) (own)
+            };
             Confirm::new(format!("Set a key of {name}"), "Save", back, body)
         }
         ("set-key", Some(key)) => {

@@ -61,7 +61,8 @@ pub(super) async fn ask_pause(cx: &Cx) -> Answer {
     let (schedule, _) = read(cx).await?;
     let body = html! {
         p {
-            "Its times are dropped until a resume" @if let Some(at) = schedule.next_at { ", the first " b { (cx.ago(at.0)) } } ". "
+            "Its times are dropped until a resume"
+            @if let Some(at) = schedule.next_at { ", the first " b { (cx.ago(at.0)) } } ". "
             span.soft { "Open runs go on. A backfill can make up for dropped times." }
         }
     };
@@ -88,7 +89,11 @@ pub(super) async fn resume(cx: &Cx) -> Answer {
 pub(super) async fn ask_trigger(cx: &Cx) -> Answer {
     let (schedule, _) = read(cx).await?;
     let body = html! {
-        p { "This creates " b { "one run" } ". " span.soft { "It starts even while the schedule is paused or another run is open. The next time stays." } }
+        p {
+            "This creates " b { "one run" }
+            ". "
+            span.soft { "It starts even while the schedule is paused or another run is open. The next time stays." }
+        }
         input type="hidden" name="key" value=(SignalId::new());
     };
     let question = Confirm::new(format!("Run {} now?", schedule.name), "Run now", page(cx, &schedule), body);
@@ -109,9 +114,11 @@ pub(super) async fn trigger(cx: &Cx) -> Answer {
 pub(super) async fn ask_backfill(cx: &Cx) -> Answer {
     let (schedule, _) = read(cx).await?;
     let body = html! {
-        p.soft { "Each past time of the range that has no run gets one. You see their number before anything is created." }
+        p.soft {
+            "Each past time of the range that has no run gets one. You see their number before anything is created."
+        }
         div.fields {
-            (field("From", "from", "24h", &format!("Such as 24h, 13:20 or 2027-01-05, in {}.", cx.format(cx.now, "%Z"))))
+            (field("From", "from", "24h", &cx.format(cx.now, "Such as 24h, 13:20 or 2027-01-05, in %Z.")))
             (field("Until", "until", "", "Not included. Empty means now."))
         }
     };
@@ -135,7 +142,13 @@ pub(super) async fn backfill(cx: &Cx) -> Answer {
     }
     if cx.form.get("counted").is_none() {
         let body = html! {
-            p.soft { @if times == 0 { "The schedule has no time in this range." } @else { "All start at once. A time that has a run is left alone." } }
+            p.soft {
+                @if times == 0 {
+                    "The schedule has no time in this range."
+                } @else {
+                    "All start at once. A time that has a run is left alone."
+                }
+            }
             dl.facts { dt { "From" } dd { (cx.exact(from)) } dt { "Until" } dd { (cx.exact(until)) } }
             input type="hidden" name="from" value=(range[1]);
             input type="hidden" name="until" value=(range[3]);

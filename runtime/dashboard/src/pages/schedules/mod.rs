@@ -36,6 +36,7 @@ pub(super) const ROUTES: &[Route] = &[
 ];
 
 const ROWS: u32 = 50;
+const HEADINGS: [&str; 7] = ["Schedule", "~Timing", "Next", "~Last run", "~>Skipped", "~>Missed", "~_Actions"];
 
 /// The symbol, the tone and the word of a run's state. `None` once retention has removed the run.
 type Outcome = Option<(&'static str, Tone, &'static str)>;
@@ -108,8 +109,13 @@ async fn list(cx: &Cx) -> Answer {
         (title("Schedules", html! {}, html! { "Each creates an execution or a flow at set times." }))
         section.card {
             @if !page.rows.is_empty() {
-                header { h2 { "All schedules" } small { @if cursor.is_some() || page.next.is_some() { "sorted within this page" } @else { "by name" } } }
-                (table("Schedules", &["Schedule", "~Timing", "Next", "~Last run", "~>Skipped", "~>Missed", "~_Actions"], rows))
+                header {
+                    h2 { "All schedules" }
+                    small {
+                        @if cursor.is_some() || page.next.is_some() { "sorted within this page" } @else { "by name" }
+                    }
+                }
+                (table("Schedules", &HEADINGS, rows))
             } @else if cursor.is_some() || page.next.is_some() {
                 (empty("No schedule on this page.", html! {}))
             } @else {
@@ -128,7 +134,9 @@ fn row(cx: &Cx, schedule: &ScheduleView, outcome: Outcome) -> Markup {
             th.two scope="row" {
                 a.name href=(cx.links.schedule(&schedule.namespace, &schedule.name)) { (schedule.name) }
                 @if let Some((_, tone, word)) = label(schedule) { " " (pill(tone, word)) }
-                small.name.extra { (schedule.namespace) @if let Some(owner) = &schedule.owner { " · declared by " (owner) } }
+                small.name.extra {
+                    (schedule.namespace) @if let Some(owner) = &schedule.owner { " · declared by " (owner) }
+                }
                 small.narrow.wrap { (timing(schedule)) }
             }
             td.two.clip.extra { (timing(schedule)) @if let Some(zone) = zone(schedule) { small { (zone) } } }

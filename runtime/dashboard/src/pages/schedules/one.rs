@@ -29,14 +29,22 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             h1 { (schedule.name) }
             @if let Some((name, tone, word)) = label(schedule) { span.pill.(tone) { (mark(name, tone, "")) (word) } }
             @if cx.may(Scope::Submit) {
-                div.row.end { (ask("Backfill", &actions::link(cx, schedule, "backfill"))) (actions::buttons(cx, schedule)) }
+                div.row.end {
+                    (ask("Backfill", &actions::link(cx, schedule, "backfill"))) (actions::buttons(cx, schedule))
+                }
             }
             p { (timing(schedule)) @if let Some(zone) = zone(schedule) { ", by the clock of " (zone) } "." }
         }
-        @if let Some(cause) = &schedule.refusal { (notice(Tone::Bad, html! { b { "Its last run was refused." } " " (cause) })) }
-        @if schedule.is_queued { (notice(Tone::Late, html! { "A time is due, and waits for the end of the last run." })) }
+        @if let Some(cause) = &schedule.refusal {
+            (notice(Tone::Bad, html! { b { "Its last run was refused." } " " (cause) }))
+        }
+        @if schedule.is_queued {
+            (notice(Tone::Late, html! { "A time is due, and waits for the end of the last run." }))
+        }
         @if let Some(at) = schedule.ahead_at {
-            (notice(Tone::Late, html! { "The clock has stepped back. The schedule rests until " (cx.minute(at.0)) "." }))
+            (notice(Tone::Late, html! {
+                "The clock has stepped back. The schedule rests until " (cx.minute(at.0)) "."
+            }))
         }
         (figures(&cells))
         div.split {
@@ -68,13 +76,21 @@ fn upcoming(cx: &Cx, schedule: &ScheduleView, times: &[Rfc3339]) -> Markup {
         } @else {
             ol.times {
                 @for at in times {
-                    li { small { (write(at, "%a %-d %b")) } " " b { (write(at, if has_seconds { "%H:%M:%S" } else { "%H:%M" })) } " " small { (cx.ago(at.0)) } }
+                    li {
+                        small { (write(at, "%a %-d %b")) }
+                        " " b { (write(at, if has_seconds { "%H:%M:%S" } else { "%H:%M" })) }
+                        " " small { (cx.ago(at.0)) }
+                    }
                 }
             }
         }
     };
     let beside = html! {
-        @if !times.is_empty() { small { "in " (place) @if schedule.jitter_ms > 0 { ", each up to " (duration(schedule.jitter_ms)) " later" } } }
+        @if !times.is_empty() {
+            small {
+                "in " (place) @if schedule.jitter_ms > 0 { ", each up to " (duration(schedule.jitter_ms)) " later" }
+            }
+        }
     };
     card("Next times", beside, body)
 }
@@ -88,7 +104,13 @@ fn runs(cx: &Cx, schedule: &ScheduleView, outcomes: &[Outcome]) -> Markup {
             tr {
                 th scope="row" { (shown(cx, run, *outcome)) }
                 td { (cx.exact(run.scheduled_at.0)) }
-                td.soft.extra { @match run.cause { RunCause::Trigger => "By hand", RunCause::Backfill => "A backfill", _ => "Its time", } }
+                td.soft.extra {
+                    @match run.cause {
+                        RunCause::Trigger => "By hand",
+                        RunCause::Backfill => "A backfill",
+                        _ => "Its time",
+                    }
+                }
                 td.num.extra { (cx.ago(run.created_at.0)) }
             }
         }

@@ -58,6 +58,8 @@ async fn a_key_is_created_rotated_and_revoked_and_each_secret_is_shown_once() {
 async fn keys_and_the_audit_are_paged_and_only_for_an_admin_of_the_whole_server() {
     let site = Site::new().await;
     for number in 0..50 {
+        // A node looks up only twenty new keys in a second.
+        site.advance(Duration::from_millis(100));
         site.login(&site.key(&format!("key-{number:02}"), "viewer", None).await).await;
     }
     let admin = site.role("admin").await;

@@ -3,7 +3,8 @@
 use super::{MARKUP, click};
 use crate::site::{Seen, Site, Visitor, eventually};
 use axum::http::StatusCode;
-use leasehold_contract::{Bulk, BulkAction, SearchExecutions, StartBulk};
+use futures::future::join_all;
+use leasehold_contract::{Bulk, BulkAction, DescribeBulk, SearchExecutions, StartBulk};
 use leasehold_core::state::PublicState;
 use leasehold_sdk::{Child, HandlerError, Steps};
 use std::time::Duration;
@@ -35,7 +36,8 @@ async fn the_failures_of_last_night_are_replayed_in_four_clicks_from_the_overvie
     assert_eq!(rows.len(), 2);
     assert_eq!(
         rows[0],
-        "SmtpError: connection refused on port 2 mail.send · default · 9 h ago 3 0 9 h ago first 14 Nov 22:13 Replay all…"
+        "SmtpError: connection refused on port 2 mail.send · default · 9 h ago 3 0 \
+         9 h ago first 14 Nov 22:13 Replay all…"
     );
     day.says("Pattern SmtpError: connection refused on port …").says("Counted since 14 Nov 22:13");
     let question = click(&operator, &day, "Replay all").await;
@@ -92,15 +94,18 @@ async fn a_replay_of_children_is_refused_with_the_way_to_their_parents() {
     assert!(job.link("Open its parent").ends_with(&order.plain()));
 }
 
+/// The job and the requests share one thread, and a turn of 256 takes many more steps than a request.
 #[tokio::test]
-async fn a_job_is_stopped_after_a_question() {
+async fn a_stopped_job_leaves_the_other_matches_alone() {
     let site = Site::new().await;
     let root = site.root().await;
-    site.submit(site.client.submit("drop", "")).await;
+    join_all((0..1000).map(|_| site.submit(site.client.submit("drop", "")))).await;
     let filter = SearchExecutions { kind: Some("drop".to_owned()), ..SearchExecutions::default() };
     let id = site.engine.start_bulk(StartBulk::new(BulkAction::Cancel, filter)).await.unwrap().bulk_id;
-    ended(&root, &root.get(&format!("/bulk/{id}")).await).await;
-    let question = root.get(&format!("/bulk/{id}/stop")).await;
-    question.says("It has cancelled 1 execution");
-    assert_eq!(root.confirm(&question, &[]).await.said(), "The job had ended already.");
+    let question = click(&root, &root.get(&format!("/bulk/{id}")).await, "Stop").await;
+    let job = root.confirm(question.says("Stop the job that began to cancel at 22:13?"), &[]).await;
+    assert_eq!(job.said(), "The job stops. What it has changed stays.");
+    eventually("it has stopped", async || root.get(&job.address).await.text(".title .pill") == "Stopped").await;
+    assert!(site.engine.describe_bulk(DescribeBulk::new(id)).await.unwrap().changed < 1000);
+    assert!(root.get(&job.address).await.all("#page [data-dialog]").is_empty());
 }

@@ -74,7 +74,7 @@ async fn a_quota_and_its_keys_get_other_limits() {
     let question = click(&root, page.says(&format!("{MARKUP} Own limits 0 of 5")), "Change…").await;
     root.confirm(&question, &[("max_concurrent", "7")]).await;
     assert_eq!(of_key().await.max_concurrent, 7);
-    root.confirm(&click(&root, &page, "Follow the quota").await, &[]).await;
+    root.confirm(&click(&root, &page, "Unset").await, &[]).await;
     assert_eq!(of_key().await.max_concurrent, 20);
 
     let page = root.confirm(&click(&root, &page, "Stop").await, &[]).await;
