@@ -4,8 +4,8 @@ use crate::bound::Bound;
 use crate::cors::Cors;
 use crate::error::Refusal;
 use crate::options::{BodyLimits, Extras, HealthCheck, HttpOptions};
-use crate::secret::Secret;
 use crate::throttle::Throttle;
+use leasehold_access::{Access, Caller};
 use leasehold_backend::Entropy;
 use leasehold_contract::Engine;
 use leasehold_core::error::EngineError;
@@ -17,13 +17,22 @@ use std::ops::Deref;
 use std::sync::Arc;
 use tokio::sync::{Mutex, MutexGuard};
 
-/// Shared by all requests; clones are cheap.
+/// The state of the handler of an admitted request; clones are cheap.
 #[derive(Clone)]
-pub(crate) struct Api(Arc<Shared>);
-
-/// The engine and what the HTTP face adds to it.
-pub(crate) struct Shared {
+pub(crate) struct Api {
+    /// Checks each call against the caller.
     pub engine: Arc<dyn Engine>,
+    pub caller: Caller,
+    server: Server,
+}
+
+/// The state of the router, shared by all requests; clones are cheap.
+#[derive(Clone)]
+pub(crate) struct Server(Arc<Shared>, Arc<dyn Engine>);
+
+/// What the HTTP face adds to the engine.
+pub(crate) struct Shared {
+    pub access: Access,
     pub limits: BodyLimits,
     pub bound: Arc<Bound>,
     pub partitions: PartitionConfig,
@@ -34,7 +43,6 @@ pub(crate) struct Shared {
     pub new_executions: Runs,
     pub health: HealthCheck,
     pub hmac_grace_ms: u64,
-    pub token: Option<Secret>,
     pub cors: Cors,
     pub extras: Extras,
     pub endpoints: Vec<Endpoint>,
@@ -45,14 +53,18 @@ pub(crate) struct Shared {
     keys: Mutex<()>,
 }
 
-impl Api {
+impl Server {
     pub fn new(engine: Arc<dyn Engine>, options: &HttpOptions, extras: Extras, endpoints: Vec<Endpoint>) -> Self {
         let runs = || match &extras.homes {
             Some(homes) => Runs::near(options.partitions, homes.clone()),
             None => Runs::new(options.partitions),
         };
-        Self(Arc::new(Shared {
-            engine,
+        let mut access = extras.access.clone();
+        if let Some(token) = &options.token {
+            access.token = Some(token.reveal().to_owned());
+        }
+        let shared = Shared {
+            access: Access::new(engine.clone(), access),
             limits: options.limits,
             bound: Arc::new(Bound::new(extras.in_flight_bytes, &options.limits)),
             partitions: options.partitions,
@@ -61,16 +73,28 @@ impl Api {
             new_executions: runs(),
             health: options.health.clone(),
             hmac_grace_ms: options.hmac_grace_ms,
-            token: options.token.clone(),
             cors: options.cors.clone(),
             extras,
             endpoints,
             failures: Throttle::default(),
             backups: Arc::default(),
             keys: Mutex::new(()),
-        }))
+        };
+        Self(Arc::new(shared), engine)
     }
 
+    /// Returns the engine without any check, for the server's own reads. A handler's [`Api`] does not lead to it.
+    pub fn unguarded(&self) -> &dyn Engine {
+        &*self.1
+    }
+
+    /// Returns the state of a handler that serves this caller.
+    pub fn api(self, caller: Caller) -> Api {
+        Api { engine: Arc::new(self.access.guard(caller.clone()).behind_route()), caller, server: self }
+    }
+}
+
+impl Shared {
     /// Adds the store's current trouble to a refusal that it may have caused.
     pub fn with_cause(&self, refusal: Refusal) -> Refusal {
         refusal.caused_by(|| self.extras.store_trouble.as_ref().and_then(|trouble| trouble()))
@@ -81,7 +105,9 @@ impl Api {
         let busy = |_| EngineError::ResourceExhausted { pool: "key changes", max: 1, retry_after_ms: Some(1000) };
         Ok(self.keys.try_lock().map_err(busy)?)
     }
+}
 
+impl Api {
     /// The store behind the engine, which is part of every handle.
     pub fn tag(&self) -> BackendTag {
         // A label that names no store can only make handles be refused.
@@ -90,6 +116,14 @@ impl Api {
 }
 
 impl Deref for Api {
+    type Target = Shared;
+
+    fn deref(&self) -> &Shared {
+        &self.server
+    }
+}
+
+impl Deref for Server {
     type Target = Shared;
 
     fn deref(&self) -> &Shared {

@@ -1,19 +1,32 @@
-//! Authenticates callers by their bearer token.
+//! Resolves the caller of a request from its credentials.
 
+use crate::api::Server;
 use crate::error::Refusal;
-use crate::secret::Secret;
-use axum::extract::Request;
+use crate::guard;
+use crate::read_token::take_from_query;
+use axum::extract::{ConnectInfo, Request};
 use axum::http::header::AUTHORIZATION;
+use leasehold_access::Caller;
+use std::net::SocketAddr;
 
 const SCHEME: &[u8] = b"Bearer ";
 
-/// Refuses a request without the token.
-pub(crate) fn check(request: &Request, token: &Secret) -> Result<(), Refusal> {
-    let presented = request.headers().get(AUTHORIZATION).map(axum::http::HeaderValue::as_bytes);
-    match presented.and_then(bearer) {
-        Some(presented) if token.matches(presented) => Ok(()),
-        _ => Err(Refusal::unauthorized()),
+/// Returns the caller. A cookie or a proxy's header counts for nothing here, because a browser sends them unasked.
+pub(crate) async fn caller(server: &Server, request: &mut Request, takes_query: bool) -> Result<Caller, Refusal> {
+    if !server.access.has_token() {
+        guard::check(request, &server.extras.hosts, &server.cors)?;
     }
+    let peer = request.extensions().get::<ConnectInfo<SocketAddr>>().map(|peer| peer.ip().to_canonical());
+    if takes_query && let Some(token) = take_from_query(request)? {
+        return Ok(Box::pin(server.access.resolve_read_token(&token, peer)).await?);
+    }
+    let presented = presented(request);
+    Ok(server.access.resolve(presented, peer).await?)
+}
+
+/// Returns the bearer token of a request.
+pub(crate) fn presented(request: &Request) -> Option<&[u8]> {
+    bearer(request.headers().get(AUTHORIZATION)?.as_bytes())
 }
 
 /// Returns the token after the scheme, which is matched case-insensitively.
@@ -25,6 +38,7 @@ fn bearer(header: &[u8]) -> Option<&[u8]> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Secret;
     use crate::testing::{Harness, json};
     use axum::http::{Method, StatusCode};
 

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use thiserror::Error;
 
 /// The time for which a browser may cache a preflight response, in seconds.
-const PREFLIGHT_SECONDS: &str = "600";
+pub(crate) const PREFLIGHT_SECONDS: &str = "600";
 
 /// Which pages of other origins may call.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -100,6 +100,9 @@ pub(crate) struct Policy {
 
 /// Answers preflights and names the origin on every other answer.
 pub(crate) async fn apply(State(policy): State<Policy>, request: Request, next: Next) -> Response {
+    if crate::read_token::concerns(&request) {
+        return next.run(request).await;
+    }
     let Some(origin) = request.headers().get(ORIGIN).cloned() else { return vary(&policy, next.run(request).await) };
     let asks = request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
     let allowed = policy.cors.allows(&origin);

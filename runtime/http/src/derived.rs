@@ -30,7 +30,7 @@ macro_rules! route {
             seat.serve::<contract::$args, _>(api.engine.$name(args).await)
         };
         let endpoint = Endpoint::of($row).typed::<contract::$args, <contract::$outcome as TryStream>::Ok>();
-        $routes.mount(endpoint.streamed(), handler);
+        $routes.mount($row, endpoint.streamed(), handler);
     };
     ($kind:ident $name:ident($args:ident) -> $outcome:ident, $row:ident, $routes:ident) => {
         let handler = move |State(api): State<Api>, request: Request| async move {
@@ -43,7 +43,7 @@ macro_rules! route {
                 Either::Right((refusal, _)) => Err(refusal),
             }
         };
-        $routes.mount(Endpoint::of($row).typed::<contract::$args, contract::$outcome>(), handler);
+        $routes.mount($row, Endpoint::of($row).typed::<contract::$args, contract::$outcome>(), handler);
     };
 }
 

@@ -7,19 +7,21 @@
 //!
 //! | Error | Status | `error` |
 //! |---|---|---|
+//! | A denial of access | 401, 403, 409 | `code: detail` |
 //! | `NotFound` | 404 | its code |
 //! | `Validation` | 400 | `code: detail` |
 //! | `Conflict` | 409 | its code |
 //! | `Contention` | 409; 429 for a reached limit, 500 for exhausted retries | its code |
 //! | `State` | 409 | [`state_name`] |
 //! | `ResourceExhausted` | 429 | the message |
-//! | `Unavailable`, `OutcomeUnknown`, `PartitionUnavailable` | 503 | the message |
+//! | `Unavailable`, `OutcomeUnknown`, `PartitionUnavailable`, keys that cannot be read | 503 | the message |
 //! | anything else | 500 | the message |
 
 use axum::Json;
 use axum::http::header::{CACHE_CONTROL, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
+use leasehold_access::Denial;
 use leasehold_contract::EdgeSnapshot;
 use leasehold_core::error::{ConflictKind, ContentionKind, EngineError, StateKind, ValidationKind};
 use leasehold_wire::{Details, Envelope, Facts, ItemError, Named};
@@ -152,6 +154,24 @@ impl Refusal {
             .with_hint("send `Bearer` and the server's token in it")
     }
 
+    /// A denial of access. Every wrong key gets the same answer, so that it tells nothing about other keys.
+    fn denied(denial: Denial, error: &EngineError) -> Self {
+        if denial == Denial::Unauthorized {
+            return Self::unauthorized();
+        }
+        let status = StatusCode::from_u16(denial.status()).unwrap_or(StatusCode::FORBIDDEN);
+        let mut refusal = Self::coded(status, denial.code(), Denial::detail(error).unwrap_or_default());
+        refusal.0.envelope.facts = Facts::of(error);
+        refusal
+    }
+
+    /// Credentials that cannot be checked now. It is no 401, because workers exit on that.
+    fn undecided(error: &EngineError) -> Self {
+        let mut refusal = Self::worded(StatusCode::SERVICE_UNAVAILABLE, error.to_string(), error.code(), cause(error));
+        (refusal.0.envelope.facts, refusal.0.envelope.retry_after_ms) = (Facts::of(error), Some(1000));
+        refusal.retryable(kind(error.root()))
+    }
+
     /// The node is not well.
     pub fn unhealthy(reason: &str) -> Self {
         Self::coded(StatusCode::SERVICE_UNAVAILABLE, "unhealthy", reason).retryable("unhealthy")
@@ -192,7 +212,13 @@ impl From<Refusal> for ItemError {
 
 impl From<EngineError> for Refusal {
     fn from(error: EngineError) -> Self {
+        if let Some(denial) = Denial::of(&error) {
+            return Self::denied(denial, &error);
+        }
         let root = error.root();
+        if let EngineError::Transport { backend: "keys", .. } = root {
+            return Self::undecided(&error);
+        }
         let status = status(root);
         let comes_back = matches!(root, EngineError::Contention { .. })
             || status == StatusCode::TOO_MANY_REQUESTS

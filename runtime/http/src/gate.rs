@@ -2,43 +2,66 @@
 //!
 //! They form one layer, because each layer costs every request several allocations.
 
-use crate::api::Api;
+use crate::api::{Api, Server};
 use crate::bound::Share;
 use crate::error::Refusal;
-use crate::{auth, guard, query};
+use crate::{auth, query, read_token};
 use axum::body::HttpBody;
 use axum::extract::{MatchedPath, Request, State};
+use axum::http::Method;
+use axum::http::header::ACCEPT;
 use axum::middleware::Next;
-use axum::response::{IntoResponse, Response};
+use axum::response::{IntoResponse, Redirect, Response};
+use leasehold_access::Caller;
+use leasehold_operations::Operation;
 
-fn admit(api: &Api, request: &Request) -> Result<(), Refusal> {
-    match &api.token {
-        Some(token) => auth::check(request, token)?,
-        None => guard::check(request, &api.extras.hosts, &api.cors)?,
-    }
-    query::refuse_unread(request, &api.endpoints)
+/// The caller that this layer has found. An application cannot name the type, so it cannot supply one.
+#[derive(Clone)]
+struct Resolved(Caller);
+
+/// Returns the state of a handler, if the caller may use one of its route's rows. No body has been read yet.
+pub(crate) fn admit(server: Server, rows: &[&Operation], request: &mut Request) -> Result<Api, Refusal> {
+    let Resolved(caller) = request.extensions_mut().remove().ok_or_else(Refusal::unauthorized)?;
+    server.access.admit(&caller, rows)?;
+    query::refuse_unread(request, &server.endpoints)?;
+    Ok(server.api(caller))
 }
 
-pub(crate) async fn apply(State(api): State<Api>, request: Request, next: Next) -> Response {
-    let begun = api
-        .extras
-        .metrics
-        .as_ref()
-        .map(|_| (request.extensions().get::<MatchedPath>().cloned(), tokio::time::Instant::now()));
-    let response = respond(&api, request, next).await;
-    if let Some((metrics, (route, at))) = api.extras.metrics.as_ref().zip(begun) {
+pub(crate) async fn apply(State(server): State<Server>, request: Request, next: Next) -> Response {
+    let metrics = server.extras.metrics.as_ref();
+    let begun = metrics.map(|_| (request.extensions().get::<MatchedPath>().cloned(), tokio::time::Instant::now()));
+    let response = if read_token::concerns(&request) {
+        let preflight = read_token::preflight(&request);
+        read_token::for_any_origin(match preflight {
+            Some(preflight) => preflight,
+            None => respond(&server, request, true, next).await,
+        })
+    } else if let Some(home) = home_of_browser(&server, &request) {
+        Redirect::to(home).into_response()
+    } else {
+        respond(&server, request, false, next).await
+    };
+    if let Some((metrics, (route, at))) = metrics.zip(begun) {
         metrics.observe(route.as_ref().map_or("other", MatchedPath::as_str), response.status().as_u16(), at.elapsed());
     }
     response
 }
 
-async fn respond(api: &Api, mut request: Request, next: Next) -> Response {
-    if let Err(refusal) = admit(api, &request) {
-        return refusal.into_response();
-    }
+/// Returns the first page, if a browser asks for `/`.
+fn home_of_browser<'a>(server: &'a Server, request: &Request) -> Option<&'a str> {
+    let pages =
+        server.extras.pages.as_ref().filter(|_| request.uri().path() == "/" && request.method() == Method::GET)?;
+    request.headers().get(ACCEPT)?.to_str().ok()?.contains("text/html").then_some(pages.home())
+}
+
+async fn respond(server: &Server, mut request: Request, takes_query: bool, next: Next) -> Response {
+    match auth::caller(server, &mut request, takes_query).await {
+        Ok(caller) => request.extensions_mut().insert(Resolved(caller)),
+        Err(refusal) => return report(server, refusal),
+    };
     let uri = request.uri().clone();
     // The handler keeps the body's content until it answers, so the share must outlive the request.
-    let share = (!request.body().is_end_stream()).then(|| Share::new(&api.bound));
+    let share = (!request.body().is_end_stream()).then(|| Share::new(&server.bound));
     if let Some(share) = &share {
         request.extensions_mut().insert(share.clone());
     }
@@ -46,17 +69,24 @@ async fn respond(api: &Api, mut request: Request, next: Next) -> Response {
     drop(share);
     let Some(refusal) = response.extensions_mut().remove::<Refusal>() else { return response };
     if refusal.may_be_removed() {
-        return Box::pin(crate::horizon::explain(api, uri.path(), refusal)).await.into_response();
+        return Box::pin(crate::horizon::explain(server, uri.path(), refusal)).await.into_response();
     }
-    let refusal = api.with_cause(refusal);
+    report(server, server.with_cause(refusal))
+}
+
+/// Answers with a refusal, and logs it if the server is at fault.
+fn report(server: &Server, refusal: Refusal) -> Response {
     let status = refusal.status();
     if status.is_server_error()
-        && let Some(repeats) = api.failures.admit(refusal.code())
+        && let Some(repeats) = server.failures.admit(refusal.code())
     {
         tracing::warn!(%status, code = %refusal.code(), error = ?refusal.message(), repeats, "a request failed");
     }
     refusal.into_response()
 }
+
+#[cfg(test)]
+mod key_tests;
 
 #[cfg(test)]
 mod tests {

@@ -1,6 +1,6 @@
 //! `GET /healthz`: whether the node can do its work. Asks nobody for a token.
 
-use crate::api::Api;
+use crate::api::Server;
 use crate::error::Refusal;
 use axum::Json;
 use axum::extract::State;
@@ -11,26 +11,26 @@ use std::time::Duration;
 /// Time that the store and the node have to answer.
 const PING_MAX: Duration = Duration::from_secs(5);
 
-pub(crate) async fn handle(State(api): State<Api>) -> Result<Json<HealthAnswer>, Refusal> {
+pub(crate) async fn handle(State(server): State<Server>) -> Result<Json<HealthAnswer>, Refusal> {
     // The node's reason comes first: it names the cause, a failed ping only the symptom.
-    let node = tokio::time::timeout(PING_MAX, (api.health)()).await;
+    let node = tokio::time::timeout(PING_MAX, (server.health)()).await;
     node.unwrap_or_else(|_| Err("the node does not answer".to_owned()))
         .map_err(|reason| Refusal::unhealthy(&reason))?;
-    ping(&api).await?;
-    let details = match &api.extras.health_details {
+    ping(&server).await?;
+    let details = match &server.extras.health_details {
         Some(details) => details().await,
         None => Map::new(),
     };
     Ok(Json(HealthAnswer { status: "ok".to_owned(), details: details.into_iter().collect() }))
 }
 
-async fn ping(api: &Api) -> Result<(), Refusal> {
-    let answered = tokio::time::timeout(PING_MAX, api.engine.ping()).await;
+async fn ping(server: &Server) -> Result<(), Refusal> {
+    let answered = tokio::time::timeout(PING_MAX, server.unguarded().ping()).await;
     let Err(error) = answered.map_err(|_| Refusal::unhealthy("the store does not answer"))? else { return Ok(()) };
-    if let Some(repeats) = api.failures.admit("unhealthy") {
+    if let Some(repeats) = server.failures.admit("unhealthy") {
         tracing::warn!(%error, repeats, "the store does not answer the health check");
     }
-    let cause = api.extras.store_trouble.as_ref().and_then(|trouble| trouble());
+    let cause = server.extras.store_trouble.as_ref().and_then(|trouble| trouble());
     Err(Refusal::unhealthy(cause.as_deref().unwrap_or("the store")))
 }
 

@@ -1,19 +1,19 @@
 //! Adds the reach of retention to the refusal of an unknown execution or flow.
 
-use crate::api::Api;
+use crate::api::Server;
 use crate::error::Refusal;
 use leasehold_contract::ReadRemovalHorizon;
 
 /// Names the horizon of the partition that the path leads to, if that has removed anything.
-pub(crate) async fn explain(api: &Api, path: &str, refusal: Refusal) -> Refusal {
+pub(crate) async fn explain(server: &Server, path: &str, refusal: Refusal) -> Refusal {
     let after = |word: &str| {
         let segment = path.split('/').skip_while(|segment| *segment != word).nth(1)?;
         form_urlencoded::parse(segment.as_bytes()).next().map(|(decoded, _)| decoded.into_owned())
     };
     let execution_id = after("executions").and_then(|text| text.parse().ok());
     let flow_id = after("flows").and_then(|text| text.parse().ok()).filter(|_| execution_id.is_none());
-    match api
-        .engine
+    match server
+        .unguarded()
         .read_removal_horizon(ReadRemovalHorizon { execution_id, flow_id })
         .await
         .map(|read| read.removed_up_to)

@@ -8,7 +8,7 @@ use leasehold_core::partition::PartitionFamily;
 use std::fmt;
 use std::str::FromStr;
 
-/// Reads a namespace or a lane; an absent one is `default`.
+/// Reads a lane; an absent one is `default`.
 pub(crate) fn or_default<T>(field: &str, text: Option<&str>) -> Result<T, Refusal>
 where
     T: FromStr,
@@ -76,6 +76,11 @@ pub(crate) struct Placement<'a> {
 }
 
 impl Api {
+    /// Reads a namespace. An absent one is that of a confined caller, or else `default`.
+    pub fn namespace(&self, text: Option<&str>) -> Result<Namespace, Refusal> {
+        or_default("namespace", text.or(self.caller.namespace().map(Namespace::as_str)))
+    }
+
     /// The id a create names, or a new one: beside its idempotency key, so
     /// that a repeat meets the first one, else spread by its own bytes.
     pub async fn place(&self, placement: Placement<'_>) -> Result<ExecutionId, Refusal> {

@@ -8,6 +8,9 @@
 //! The routes derive from the table of operations: a row names the module `concern::operation`,
 //! which has its handler and its tests. Requests and answers are the types of [`leasehold_wire`].
 //!
+//! The gate resolves the caller, and the route's rows admit it before the body is read.
+//! A handler then gets an engine that checks each call against that caller.
+//!
 //! # Conventions
 //!
 //! * Bytes are base64 strings in the standard alphabet, with padding. Payloads
@@ -45,6 +48,7 @@ mod options;
 mod path;
 mod probes;
 mod query;
+mod read_token;
 mod reads;
 mod router;
 mod routes;
@@ -57,6 +61,7 @@ mod test_clock;
 mod throttle;
 mod trace;
 mod verbatim;
+mod whoami;
 mod work;
 
 #[cfg(test)]
@@ -66,11 +71,13 @@ mod testing;
 
 pub use cors::{Cors, CorsError};
 pub use guard::{Hosts, HostsError};
+pub use leasehold_access::AccessOptions;
 pub use listener::{InsecureListener, check_listener};
 pub use metrics::Metrics;
 pub use options::{
-    AdvanceRequest, BackupSource, BodyLimits, Extras, HealthCheck, HealthDetails, HttpOptions, StoreTrouble, TestClock,
+    AdvanceRequest, BackupSource, BodyLimits, Extras, HealthCheck, HealthDetails, HttpOptions, Pages, StoreTrouble,
+    TestClock,
 };
 pub use router::{router, router_with};
 pub use secret::{Secret, SecretError};
-pub use serve::{ConnectionLimits, serve, serve_lingering, serve_with};
+pub use serve::{ConnectionLimits, Tls, TlsError, serve, serve_lingering, serve_on, serve_with};

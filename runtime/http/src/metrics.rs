@@ -1,13 +1,18 @@
-//! `GET /metrics`: the metrics of the node, behind the same token as `/v1`.
+//! `GET /metrics`: the metrics of the node, for a key that may read the whole server.
 
+use crate::api::Api;
+use crate::routes::Routes;
+use axum::extract::State;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use axum::routing::{MethodRouter, get};
 use futures::future::BoxFuture;
+use leasehold_operations::{Operation, row};
 use leasehold_wire::openapi::{Content, Endpoint};
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) const PATH: &str = "/metrics";
+static ROW: Operation = row!(stats metrics: GET "/metrics" [needs(Read, Server)]);
+
+const DENIALS: &str = "leasehold_access_denials_total";
 
 /// Supplies `/metrics`, and counts the requests of the router.
 pub trait Metrics: Send + Sync {
@@ -18,13 +23,16 @@ pub trait Metrics: Send + Sync {
     fn observe(&self, route: &str, status: u16, took: Duration);
 }
 
-pub(crate) fn route<S: Clone + Send + Sync + 'static>(metrics: Arc<dyn Metrics>) -> MethodRouter<S> {
-    get(move || async move {
-        let text = metrics.scrape().await;
+pub(crate) fn mount(routes: &mut Routes, metrics: Arc<dyn Metrics>) {
+    routes.mount(&ROW, endpoint(), move |State(api): State<Api>| async move {
+        let head = format!("# HELP {DENIALS} Calls that access refused, by code\n# TYPE {DENIALS} counter\n");
+        let counts =
+            api.access.denials().into_iter().map(|(code, count)| format!("{DENIALS}{{code=\"{code}\"}} {count}\n"));
+        let text: String = [metrics.scrape().await, head].into_iter().chain(counts).collect();
         ([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8"), (CACHE_CONTROL, "no-store")], text)
-    })
+    });
 }
 
 pub(crate) fn endpoint() -> Endpoint {
-    Endpoint { answers: vec![(200, Content::Media("text/plain"))], ..Endpoint::new("stats", "metrics", "GET", PATH) }
+    Endpoint { answers: vec![(200, Content::Media("text/plain"))], ..Endpoint::of(&ROW) }
 }

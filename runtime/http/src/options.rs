@@ -4,7 +4,9 @@ use crate::cors::Cors;
 use crate::guard::Hosts;
 use crate::metrics::Metrics;
 use crate::secret::Secret;
+use axum::Router;
 use futures::future::BoxFuture;
+use leasehold_access::{Access, AccessOptions};
 use leasehold_backend::Entropy;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, Homes, LaneId, LeaseId};
@@ -53,7 +55,7 @@ impl Default for BodyLimits {
 /// The settings and dependencies of a router, other than its engine.
 #[derive(Clone)]
 pub struct HttpOptions {
-    /// The token that every caller must present; `None` turns authentication off.
+    /// The root key. With it every caller must present a key; `None` turns authentication off.
     pub token: Option<Secret>,
     /// Which pages of other origins may call.
     pub cors: Cors,
@@ -139,6 +141,31 @@ impl Default for AdvanceRequest {
 /// Skips time, and returns the answer of `POST /v1/test/advance`.
 pub type TestClock = Arc<dyn Fn(AdvanceRequest) -> BoxFuture<'static, Result<Value, EngineError>> + Send + Sync>;
 
+/// Pages for people beside the API. They share its [`Access`], and check their callers themselves.
+#[derive(Clone)]
+pub struct Pages {
+    pub(crate) home: String,
+    pub(crate) routes: Arc<dyn Fn(Access) -> Router + Send + Sync>,
+}
+
+impl Pages {
+    /// Takes the path to which `/` leads a browser, and the pages' routes. Those have no fallback.
+    pub fn new(home: impl Into<String>, routes: impl Fn(Access) -> Router + Send + Sync + 'static) -> Self {
+        Self { home: home.into(), routes: Arc::new(routes) }
+    }
+
+    /// Returns the path of the first page.
+    pub fn home(&self) -> &str {
+        &self.home
+    }
+}
+
+impl fmt::Debug for Pages {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Pages").field("home", &self.home).finish_non_exhaustive()
+    }
+}
+
 /// Optional settings and hooks of [`router_with`](crate::router_with).
 #[derive(Clone)]
 #[non_exhaustive]
@@ -164,6 +191,10 @@ pub struct Extras {
     pub homes: Option<Arc<Homes>>,
     /// Supplies `POST /v1/test/advance`. Without it the router has no such route.
     pub test_clock: Option<TestClock>,
+    /// The source of keys, their clock, and the rules for callers. [`HttpOptions::token`] replaces its token.
+    pub access: AccessOptions,
+    /// Supplies the dashboard.
+    pub pages: Option<Pages>,
 }
 
 impl Default for Extras {
@@ -179,6 +210,8 @@ impl Default for Extras {
             readiness: None,
             homes: None,
             test_clock: None,
+            access: AccessOptions::default(),
+            pages: None,
         }
     }
 }

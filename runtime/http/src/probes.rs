@@ -1,6 +1,6 @@
 //! `GET /livez` and `GET /readyz`: the probes of an orchestrator. They need no token.
 
-use crate::api::Api;
+use crate::api::Server;
 use crate::error::Refusal;
 use axum::Json;
 use axum::extract::State;
@@ -11,12 +11,12 @@ fn ok() -> Json<HealthAnswer> {
 }
 
 /// Consults neither store nor peers, or one outage would restart all nodes.
-pub(crate) async fn live(State(_): State<Api>) -> Result<Json<HealthAnswer>, Refusal> {
+pub(crate) async fn live(State(_): State<Server>) -> Result<Json<HealthAnswer>, Refusal> {
     Ok(ok())
 }
 
-pub(crate) async fn ready(State(api): State<Api>) -> Result<Json<HealthAnswer>, Refusal> {
-    if let Some(check) = &api.extras.readiness {
+pub(crate) async fn ready(State(server): State<Server>) -> Result<Json<HealthAnswer>, Refusal> {
+    if let Some(check) = &server.extras.readiness {
         check().await.map_err(|reason| Refusal::unhealthy(&reason))?;
     }
     Ok(ok())

@@ -1,20 +1,28 @@
 //! Builds the router and its OpenAPI document from the table of operations.
 
-use crate::api::Api;
+use crate::api::Server;
 use crate::cors::{Cors, Policy};
 use crate::error::Refusal;
+use crate::maintenance::backup;
 use crate::options::{Extras, HttpOptions};
 use crate::routes::Routes;
 use crate::signature::Signature as _;
-use crate::{batch, cors, fallback, gate, health, maintenance, metrics, probes, suspension, test_clock, work};
+use crate::{batch, cors, fallback, gate, health, metrics, probes, read_token, suspension, test_clock, whoami, work};
 use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use axum::{Router, middleware};
 use leasehold_contract::Engine;
+use leasehold_operations::{Operation, row};
 use leasehold_wire::openapi::{Content, Endpoint};
 use std::sync::{Arc, LazyLock};
+
+static BATCH: Operation = row!(work batch: POST "/v1/batch" [needs(Work, Nothing)]);
+static CLAIM: Operation = row!(work claim_or_poll: POST "/v1/workers/{worker_id}/claim" [needs(Work, Nothing)]);
+static WAITPOINT_TOKEN: Operation = row!(suspension read_waitpoint_token_of_execution:
+    GET "/v1/executions/{execution_id}/waitpoints/{waitpoint_id}/token" [needs(Operate, Execution)]);
+static OPENAPI: Operation = row!(maintenance openapi: GET "/v1/openapi.json" [needs(Any, Nothing)]);
 
 /// The engine behind `/v1`, and `/healthz`.
 pub fn router(engine: Arc<dyn Engine>, options: HttpOptions) -> Router {
@@ -23,62 +31,61 @@ pub fn router(engine: Arc<dyn Engine>, options: HttpOptions) -> Router {
 
 /// Builds the routes of [`router`] with further settings and hooks.
 pub fn router_with(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extras) -> Router {
-    let Routes { mut router, endpoints } = routes();
-    if let Some(source) = extras.metrics.clone() {
-        router = router.route(metrics::PATH, metrics::route(source));
-    }
-    if let Some(clock) = extras.test_clock.clone() {
-        router = router.route(test_clock::PATH, test_clock::route(clock));
-    }
-    let api = Api::new(engine, &options, extras, endpoints);
+    let Routes { router, endpoints } = routes_with(&extras);
+    let server = Server::new(engine, &options, extras, endpoints);
     let routes = router
         .fallback(fallback::no_route)
         .method_not_allowed_fallback(fallback::no_method)
-        .layer(middleware::from_fn_with_state(api.clone(), gate::apply));
-    let policy = Policy { cors: options.cors, token: options.token.is_some() };
+        .layer(middleware::from_fn_with_state(server.clone(), gate::apply));
+    let policy = Policy { cors: options.cors, token: server.access.has_token() };
     let mut open = Router::new().route("/healthz", get(health::handle));
-    if api.extras.readiness.is_some() {
+    if server.extras.readiness.is_some() {
         open = open.route("/livez", get(probes::live)).route("/readyz", get(probes::ready));
     }
-    let router = routes.merge(open.method_not_allowed_fallback(fallback::no_method)).with_state(api);
-    if policy.cors == Cors::Off {
-        return router;
+    let pages = server.extras.pages.as_ref().map(|pages| (pages.routes)(server.access.clone()));
+    let mut router = routes.merge(open.method_not_allowed_fallback(fallback::no_method)).with_state(server);
+    if policy.cors != Cors::Off {
+        // Outside of the gate: a preflight carries no token.
+        router = router.layer(middleware::from_fn_with_state(policy, cors::apply));
     }
-    // Outside of everything else: a preflight carries no token.
-    router.layer(middleware::from_fn_with_state(policy, cors::apply))
+    // No other origin may read a page.
+    pages.into_iter().fold(router, Router::merge)
 }
 
-/// Returns the routes under `/v1`.
+/// Returns all routes behind the gate.
+fn routes_with(extras: &Extras) -> Routes {
+    let mut routes = routes();
+    if let Some(source) = extras.metrics.clone() {
+        metrics::mount(&mut routes, source);
+    }
+    if let Some(clock) = extras.test_clock.clone() {
+        test_clock::mount(&mut routes, clock);
+    }
+    routes
+}
+
+/// Returns the routes under `/v1` that every server has.
 fn routes() -> Routes {
     let mut routes = Routes::default();
     macro_rules! add_rows {
         ($($concern:ident { $($name:ident: $method:ident $path:literal $attributes:tt;)* })*) => {$($(
-            let row = const { leasehold_operations::named(stringify!($name)) };
-            routes.add(Endpoint::of(row), crate::$concern::$name::handle);
+            routes.add(const { leasehold_operations::named(stringify!($name)) }, crate::$concern::$name::handle);
         )*)*};
     }
     leasehold_operations::operations!(add_rows);
     crate::derived::mount(&mut routes);
 
-    // Second routes of operations.
-    routes.add(Endpoint::new("work", "batch", "POST", leasehold_wire::BATCH_PATH), batch::handle);
-    routes.add(
-        Endpoint::new("work", "claim_or_poll", "POST", "/v1/workers/{worker_id}/claim"),
-        work::claim_or_poll::handle,
-    );
-    let token = "/v1/executions/{execution_id}/waitpoints/{waitpoint_id}/token";
-    routes.add(
-        Endpoint::new("suspension", "read_waitpoint_token_of_execution", "GET", token),
-        suspension::read_waitpoint_token::of_execution,
-    );
+    // Second routes of operations. The engine of their handlers checks the subject.
+    routes.add(&BATCH, batch::handle);
+    routes.add(&CLAIM, work::claim_or_poll::handle);
+    routes.add(&WAITPOINT_TOKEN, suspension::read_waitpoint_token::of_execution);
 
     // Routes of the server itself.
-    let file = |name, method, path, media| Endpoint {
-        answers: vec![(200, Content::Media(media))],
-        ..Endpoint::new("maintenance", name, method, path)
-    };
-    routes.mount(file("backup", "POST", "/v1/admin/backup", maintenance::backup::MEDIA), maintenance::backup::handle);
-    routes.mount(file("openapi", "GET", "/v1/openapi.json", "application/json"), openapi);
+    routes.add(&whoami::ROW, whoami::handle);
+    routes.add(&read_token::ROW, read_token::issue);
+    let file = |row, media| Endpoint { answers: vec![(200, Content::Media(media))], ..Endpoint::of(row) };
+    routes.mount(&backup::ROW, file(&backup::ROW, backup::MEDIA), backup::handle);
+    routes.mount(&OPENAPI, file(&OPENAPI, "application/json"), openapi);
     routes
 }
 
@@ -112,3 +119,5 @@ pub(crate) mod tests;
 mod document_tests;
 #[cfg(test)]
 mod name_tests;
+#[cfg(test)]
+mod scope_tests;

@@ -1,14 +1,16 @@
-//! Collects routes together with their descriptions.
+//! Collects routes together with their descriptions. A route cannot be added without a row, which has its scope.
 
-use crate::api::Api;
+use crate::api::{Api, Server};
+use crate::gate;
 use crate::signature::Signature;
 use axum::Router;
 use axum::extract::{Request, State};
 use axum::handler::Handler;
 use axum::http::Method;
-use axum::response::Response;
+use axum::response::{IntoResponse, Response};
 use axum::routing::{MethodFilter, on};
 use futures::future::BoxFuture;
+use leasehold_operations::Operation;
 use leasehold_wire::openapi::Endpoint;
 use std::sync::Arc;
 
@@ -17,28 +19,34 @@ type Boxed = Arc<dyn Fn(Request, Api) -> BoxFuture<'static, Response> + Send + S
 
 #[derive(Default)]
 pub(crate) struct Routes {
-    pub router: Router<Api>,
+    pub router: Router<Server>,
     pub endpoints: Vec<Endpoint>,
 }
 
 impl Routes {
-    /// Adds a route with the types of its handler's signature.
-    pub fn add<T: 'static, A>(&mut self, endpoint: Endpoint, handler: impl Handler<T, Api> + Signature<A>) {
-        self.mount(handler.described(endpoint), handler);
+    /// Adds the route of a row, with the types of its handler's signature.
+    pub fn add<T: 'static, A>(&mut self, row: &'static Operation, handler: impl Handler<T, Api> + Signature<A>) {
+        self.mount(row, handler.described(Endpoint::of(row)), handler);
     }
 
     /// Adds a route whose endpoint already has its types.
-    pub fn mount<T: 'static>(&mut self, endpoint: Endpoint, handler: impl Handler<T, Api>) {
-        self.insert(Arc::new(move |request, api| Box::pin(handler.clone().call(request, api))), endpoint);
+    pub fn mount<T: 'static>(&mut self, row: &'static Operation, endpoint: Endpoint, handler: impl Handler<T, Api>) {
+        self.insert(row, Arc::new(move |request, api| Box::pin(handler.clone().call(request, api))), endpoint);
     }
 
     /// Rows that share a route also share its handler. The first one names the route.
-    fn insert(&mut self, handler: Boxed, endpoint: Endpoint) {
-        if self.endpoints.iter().all(|known| (known.method, known.path) != (endpoint.method, endpoint.path)) {
-            let handler = on(filter(endpoint.method), move |State(api), request: Request| handler(request, api));
-            self.router = std::mem::take(&mut self.router).route(endpoint.path, handler);
-            self.endpoints.push(endpoint);
+    fn insert(&mut self, row: &'static Operation, handler: Boxed, endpoint: Endpoint) {
+        if self.endpoints.iter().any(|known| (known.method, known.path) == (row.method, row.path)) {
+            return;
         }
+        let is_sibling = |other: &&Operation| (other.method, other.path) == (row.method, row.path) && *other != row;
+        let rows: Arc<[_]> = leasehold_operations::all().filter(is_sibling).chain([row]).collect();
+        let admitted = move |State(server), mut request: Request| match gate::admit(server, &rows, &mut request) {
+            Ok(api) => handler(request, api),
+            Err(refusal) => Box::pin(std::future::ready(refusal.into_response())),
+        };
+        self.router = std::mem::take(&mut self.router).route(row.path, on(filter(row.method), admitted));
+        self.endpoints.push(endpoint);
     }
 }
 

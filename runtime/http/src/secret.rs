@@ -36,6 +36,10 @@ impl Secret {
         Ok(Self(token))
     }
 
+    pub(crate) fn reveal(&self) -> &str {
+        &self.0
+    }
+
     /// Returns true if `presented` equals this token. The timing reveals at most the token's length.
     pub fn matches(&self, presented: &[u8]) -> bool {
         self.0.as_bytes().ct_eq(presented).into()

@@ -6,11 +6,15 @@
 mod connection;
 pub(crate) mod feed;
 mod socket;
+mod tls;
 mod unread;
+
+pub use tls::{Tls, TlsError};
 
 use crate::guard::Listening;
 use crate::throttle::Throttle;
 use axum::{Extension, Router};
+use futures::future::OptionFuture;
 use rustix::process::{Resource, getrlimit};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
@@ -90,6 +94,7 @@ pub(crate) fn blocks(uri: &axum::http::Uri) -> bool {
 struct Shared {
     router: Router,
     listening: Listening,
+    tls: Option<Tls>,
     closing: Closing,
     /// Turns true with `closing`, or earlier on a lingering server.
     leaving: watch::Receiver<bool>,
@@ -128,7 +133,7 @@ pub async fn serve_with(
     limits: ConnectionLimits,
     shutdown: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
-    run(listener, router, limits, shutdown, None::<std::future::Ready<()>>).await
+    serve_on(listener, None, router, limits, shutdown, None::<std::future::Ready<()>>).await
 }
 
 /// Serves like [`serve_with`], but goes on accepting after `shutdown` until `linger` has ended too.
@@ -146,11 +151,17 @@ pub async fn serve_lingering(
     shutdown: impl Future<Output = ()>,
     linger: impl Future<Output = ()>,
 ) -> io::Result<()> {
-    run(listener, router, limits, shutdown, Some(linger)).await
+    serve_on(listener, None, router, limits, shutdown, Some(linger)).await
 }
 
-async fn run(
+/// Serves like [`serve_lingering`], or without `linger` like [`serve_with`]. With `tls` the port speaks only HTTPS.
+///
+/// # Errors
+///
+/// The listener has no address.
+pub async fn serve_on(
     listener: TcpListener,
+    tls: Option<Tls>,
     router: Router,
     limits: ConnectionLimits,
     shutdown: impl Future<Output = ()>,
@@ -164,6 +175,7 @@ async fn run(
         // Builds the routes' services once instead of for each request.
         router: router.with_state(()),
         listening: Listening(listener.local_addr()?.ip()),
+        tls,
         closing: Closing(closing, Some(feeds)),
         leaving,
         last_call: linger.is_some().then_some(LAST_CALL),
@@ -188,6 +200,7 @@ async fn run(
     tokio::select! {
         () = accept(&listener, &shared) => {}
         () = stopped => {}
+        Some(()) = OptionFuture::from(shared.tls.as_ref().map(Tls::follow)) => {}
     }
     close_listener(listener, shared);
     leave.send_replace(true);

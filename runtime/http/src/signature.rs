@@ -1,7 +1,7 @@
 //! Describes an endpoint by the signature of its handler, so that the document cannot depart from the code.
 
 use crate::answer::{Created, Maybe, Octets, Unstored};
-use crate::api::Api;
+use crate::api::{Api, Server};
 use crate::body::{Body, NoBody, Requested};
 use crate::error::Refusal;
 use crate::path::{EdgeTarget, FlowTarget, Segments, Target};
@@ -20,6 +20,7 @@ pub(crate) trait Part {
 }
 
 impl Part for State<Api> {}
+impl Part for State<Server> {}
 impl Part for Option<Extension<Closing>> {}
 impl Part for NoBody {}
 impl Part for Target {}

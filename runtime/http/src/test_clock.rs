@@ -1,15 +1,16 @@
 //! `POST /v1/test/advance`: skips time on a server for tests. Other servers lack the route.
 
-use crate::api::Api;
 use crate::body::{Body, Requested};
 use crate::error::Refusal;
 use crate::ids;
 use crate::options::{AdvanceRequest, TestClock};
+use crate::routes::Routes;
 use axum::Json;
-use axum::routing::{MethodRouter, post};
+use leasehold_operations::{Operation, row};
+use leasehold_wire::openapi::Endpoint;
 use serde_json::Value;
 
-pub(crate) const PATH: &str = "/v1/test/advance";
+static ROW: Operation = row!(maintenance advance: POST "/v1/test/advance" [needs(Admin, Server)]);
 
 /// Stays below the time after which clients give a call up.
 const WAIT_MAX_MS: u64 = 25_000;
@@ -20,8 +21,8 @@ impl Requested for AdvanceRequest {
     }
 }
 
-pub(crate) fn route(clock: TestClock) -> MethodRouter<Api> {
-    post(move |Body(request): Body<AdvanceRequest>| advance(clock, request))
+pub(crate) fn mount(routes: &mut Routes, clock: TestClock) {
+    routes.mount(&ROW, Endpoint::of(&ROW), move |Body(request): Body<AdvanceRequest>| advance(clock, request));
 }
 
 async fn advance(clock: TestClock, request: AdvanceRequest) -> Result<Json<Value>, Refusal> {

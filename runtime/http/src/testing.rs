@@ -4,6 +4,7 @@
 //! step is driven by a request.
 
 mod documented;
+mod keys;
 
 use crate::options::{Extras, HttpOptions};
 use crate::router::router_with;
@@ -23,7 +24,6 @@ use serde_json::Value;
 pub(crate) use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
-use tower::ServiceExt;
 
 /// Partitions of the engine under test.
 pub(crate) const PARTITIONS: u16 = 4;
@@ -89,8 +89,13 @@ impl Waiting {
 }
 
 /// A router over an engine of its own, and the clock of both.
+#[derive(Clone)]
 pub(crate) struct Harness {
     pub router: Router,
+    /// The same without the comparison with the document.
+    unchecked: Router,
+    /// The bearer token of its requests.
+    bearer: Option<String>,
     clock: Arc<ManualClock>,
     faults: FaultPlan,
 }
@@ -137,9 +142,12 @@ impl Harness {
         let engine = EngineHandle::start(env).await.unwrap();
         let mut options = HttpOptions::new(partitions, entropy);
         let mut extras = Extras::default();
+        extras.access.keystore = Some(Arc::new(engine.clone()));
+        extras.access.clock = Some(clock.clone());
         change(&mut options, &mut extras);
-        let router = router_with(Arc::new(engine), options, extras).layer(axum::middleware::from_fn(documented::check));
-        Self { router, clock, faults }
+        let unchecked = router_with(Arc::new(engine), options, extras);
+        let router = unchecked.clone().layer(axum::middleware::from_fn(documented::check));
+        Self { router, unchecked, bearer: None, clock, faults }
     }
 
     /// Store time, in ms.
@@ -157,7 +165,7 @@ impl Harness {
     }
 
     pub async fn raw(&self, request: Request<Body>) -> Answer {
-        Answer::read(self.router.clone().oneshot(request).await.unwrap()).await
+        Answer::read(self.open(request).await).await
     }
 
     pub async fn send(&self, method: Method, path: &str, body: Option<Value>) -> Answer {

@@ -62,10 +62,11 @@ pub(crate) async fn complete(mut options: ClusterOptions, store_url: Option<Stri
         }
         options.address = address;
     }
-    if let Some(http) = options.http_address.strip_prefix("http://").and_then(anywhere)
+    if let Some((scheme, http)) = options.http_address.split_once("://")
+        && let Some(http) = anywhere(http)
         && let Some((host, _)) = options.address.rsplit_once(':')
     {
-        options.http_address = format!("http://{host}:{}", http.port());
+        options.http_address = format!("{scheme}://{host}:{}", http.port());
     }
     Ok(options)
 }

@@ -4,10 +4,12 @@
 //! the repository says the same with a comment for each, and a test compares
 //! them. What is wrong is named by file and line, or by variable.
 
+mod access;
 mod address;
 mod cluster;
 mod variables;
 
+pub use access::{Access, Dashboard};
 pub use address::server_address;
 pub use cluster::Cluster;
 
@@ -38,6 +40,8 @@ pub struct Config {
     pub partitions: Partitions,
     pub waitpoints: Waitpoints,
     pub http: Http,
+    pub access: Access,
+    pub dashboard: Dashboard,
     pub node: Engine,
     pub cluster: Cluster,
     pub metrics: Metrics,
@@ -125,6 +129,9 @@ pub struct Http {
     pub listen: SocketAddr,
     pub token: Token,
     pub allow_insecure: bool,
+    pub read_only: bool,
+    pub tls_cert: String,
+    pub tls_key: String,
     pub cors_origins: Vec<String>,
     pub hosts: Vec<String>,
     pub max_connections: u32,
@@ -283,6 +290,9 @@ impl Default for Http {
             listen: SocketAddr::from(([127, 0, 0, 1], 7420)),
             token: Token::default(),
             allow_insecure: false,
+            read_only: false,
+            tls_cert: String::new(),
+            tls_key: String::new(),
             cors_origins: Vec::new(),
             hosts: Vec::new(),
             max_connections: 0,

@@ -1,6 +1,7 @@
-//! Connects a node to the HTTP router: its health and its backups.
+//! Connects a node to the HTTP router: its health, its keys and its backups.
 
 use crate::Node;
+use leasehold_access::AccessOptions;
 use leasehold_actors::EngineHandle;
 use leasehold_actors::fleet::FleetHealth;
 use leasehold_http::{Extras, HealthCheck};
@@ -32,6 +33,7 @@ pub fn readiness_check(engine: EngineHandle) -> HealthCheck {
 /// Returns the hooks of a node for [`leasehold_http::router_with`].
 pub fn http_extras(node: &Node) -> Extras {
     let mut extras = Extras::default();
+    extras.access = with_keys(node.engine(), extras.access);
     extras.homes = node.engine().homes();
     let engine = node.engine().clone();
     extras.store_trouble = Some(Arc::new(move || engine.store_trouble()));
@@ -51,6 +53,13 @@ pub fn http_extras(node: &Node) -> Extras {
         }));
     }
     extras
+}
+
+/// Adds the node's keys and its clock, unless the options have their own.
+pub(crate) fn with_keys(engine: &EngineHandle, mut access: AccessOptions) -> AccessOptions {
+    access.keystore.get_or_insert_with(|| Arc::new(engine.clone()));
+    access.clock.get_or_insert_with(|| engine.env().clock.clone());
+    access
 }
 
 async fn check(engine: &EngineHandle) -> Result<(), String> {

@@ -27,6 +27,8 @@
 //! that several nodes fit in one process.
 
 pub mod cluster;
+#[cfg(feature = "dashboard")]
+pub mod dashboard;
 pub mod embed;
 #[cfg(feature = "http")]
 mod health;

@@ -5,6 +5,7 @@
 
 mod cluster_command;
 mod config;
+mod dashboard_command;
 mod demo;
 mod dev;
 mod doctor;
@@ -39,6 +40,9 @@ async fn dispatch(program: Program) -> ExitCode {
         Program::Common(command) => command,
         Program::Cluster(args) => return cluster_command::run(args).await,
         Program::Dev(args) => return dev::run(args).await,
+        Program::Dashboard(args) => return dashboard_command::run(args).await,
+        Program::OpenDemo(args) => return demo::open(args).await,
+        Program::Local(command) => return command.run(),
         _ => unreachable!("the binary and its command line have one version"),
     };
     match command {

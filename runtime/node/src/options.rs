@@ -1,11 +1,15 @@
 //! Turns the configuration into the options of the stores, the engine and HTTP.
 
+mod edge;
+
+pub use edge::{Edge, edge};
+
 use crate::config::{Cluster, Config, Durability, Http, StoreKind, Synchronous, Waitpoints};
 use leasehold::cluster::Tls;
 use leasehold::{EngineOptions, Node, NodeBuilder, PostgresOptions, RedisOptions, SqliteOptions, WaitpointKey};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::token::SecretHex;
-use leasehold_http::{BodyLimits, ConnectionLimits, Cors, Hosts, Secret};
+use leasehold_http::{BodyLimits, ConnectionLimits};
 use std::num::NonZeroU32;
 use std::time::Duration;
 use thiserror::Error;
@@ -16,25 +20,6 @@ use thiserror::Error;
 pub struct NoAddress {
     store: &'static str,
     example: &'static str,
-}
-
-/// The settings that decide who may call the server.
-pub struct Guards {
-    pub token: Option<Secret>,
-    pub cors: Cors,
-    pub hosts: Hosts,
-}
-
-/// Reads the guards. An error names its key.
-pub fn guards(http: &Http) -> Result<Guards, String> {
-    let token = (!http.token.0.is_empty()).then(|| Secret::try_new(http.token.0.clone()));
-    let cors = Cors::parse(http.cors_origins.iter().map(String::as_str));
-    let hosts = Hosts::parse(http.hosts.iter().map(String::as_str));
-    Ok(Guards {
-        token: token.transpose().map_err(|error| format!("http.token: {error}"))?,
-        cors: cors.map_err(|error| format!("http.cors_origins: {error}"))?,
-        hosts: hosts.map_err(|error| format!("http.hosts: {error}"))?,
-    })
 }
 
 /// Reads the files for TLS between nodes.

@@ -5,13 +5,13 @@ mod cluster;
 pub(crate) mod process;
 
 use crate::config::{Config, ConfigError, StoreKind};
-use crate::options::{self, Guards, NoAddress, ms};
+use crate::options::{self, NoAddress, ms};
 use leasehold::{Node, NodeBuilder, health_check, http_extras, readiness_check};
 use leasehold_backend::{Clock, SystemClock, SystemEntropy};
 use leasehold_cli::{ServeArgs, output};
 use leasehold_contract::{EngineError, Maintenance};
 use leasehold_core::error::BackendErrorKind;
-use leasehold_http::{HttpOptions, InsecureListener, check_listener, router_with, serve_lingering, serve_with};
+use leasehold_http::{HttpOptions, InsecureListener, check_listener, router_with, serve_on};
 use process::Stop;
 use std::io;
 use std::net::SocketAddr;
@@ -65,6 +65,14 @@ pub(crate) fn words(error: &EngineError) -> String {
     }
 }
 
+/// Returns the cause of a refused setting, without the code of the error.
+pub(crate) fn detail(error: &EngineError) -> String {
+    match error {
+        EngineError::Validation { detail, .. } => detail.clone(),
+        other => words(other),
+    }
+}
+
 /// Serves until told to stop.
 pub async fn run(args: ServeArgs) -> ExitCode {
     match serve(&args).await {
@@ -80,16 +88,16 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     let config = Config::load(args.config.as_deref(), std::env::vars_os())?;
     crate::log::init(&config.log).map_err(ServeError::Setting)?;
     // Everything that can be refused is, before the store is touched.
-    let Guards { token, cors, hosts } = options::guards(&config.http).map_err(ServeError::Setting)?;
-    check_listener(config.http.listen, token.as_ref(), config.http.allow_insecure)?;
+    let edge = options::edge(&config).map_err(ServeError::Setting)?;
+    check_listener(config.http.listen, edge.token.as_ref(), config.http.allow_insecure)?;
     let file_handles = process::raise_handle_limit();
     // A signal that comes while the store is opened is not lost.
     let mut stop = Stop::new().map_err(ServeError::Signals)?;
     let Some((listener, node)) = open(&config, &mut stop).await? else { return Ok(()) };
     let address = listener.local_addr().map_err(|error| ServeError::Listen(config.http.listen, error))?;
     let http = HttpOptions {
-        token,
-        cors,
+        token: edge.token.clone(),
+        cors: edge.cors.clone(),
         limits: options::limits(&config.http),
         hmac_grace_ms: config.http.hmac_grace_ms,
         health: health_check(node.engine().clone()),
@@ -99,12 +107,13 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     node.engine().label_namespaces(config.metrics.namespaces.clone());
     extras.metrics = Some(leasehold::http_metrics(node.engine().clone()));
     extras.readiness = Some(readiness_check(node.engine().clone()));
-    extras.hosts = hosts;
+    edge.complete(&mut extras);
     extras.body_timeout = ms(config.http.body_timeout_ms);
     extras.in_flight_bytes = options::in_flight_bytes(&config.http);
     let router = router_with(Arc::new(node.engine().clone()), http, extras);
     log_start(&config, address, node.cluster_address(), file_handles);
-    tell(args, address, node.cluster_address());
+    let url = config.http.url(address);
+    tell(args, &url, edge.dashboard(&url), node.cluster_address());
     let (running, stopped) = oneshot::channel::<()>();
     let signals = async {
         let signal = stop.next().await;
@@ -115,12 +124,9 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     let work = async {
         let stopped = async move { drop(stopped.await) };
         let mut limits = options::connection_limits(&config.http);
-        let served = if node.cluster_address().is_some() {
-            limits.max_age = Some(cluster::CONNECTION_AGE);
-            serve_lingering(listener, router, limits, stopped, cluster::leave(&node, &config.cluster)).await
-        } else {
-            serve_with(listener, router, limits, stopped).await
-        };
+        limits.max_age = node.cluster_address().map(|_| cluster::CONNECTION_AGE);
+        let linger = node.cluster_address().map(|_| cluster::leave(&node, &config.cluster));
+        let served = serve_on(listener, edge.tls, router, limits, stopped, linger).await;
         end(&node, ms(config.node.shutdown_ms)).await;
         served
     };
@@ -140,7 +146,7 @@ async fn open(config: &Config, stop: &mut Stop) -> Result<Option<(TcpListener, N
     let cannot_listen = |error| ServeError::Listen(listen, error);
     let socket = reserve(listen).map_err(cannot_listen)?;
     let http = socket.local_addr().map_err(cannot_listen)?;
-    let cluster = cluster::listen(&config.cluster, http).await.map_err(ServeError::Setting)?;
+    let cluster = cluster::listen(&config.cluster, config.http.url(http)).await.map_err(ServeError::Setting)?;
     loop {
         let builder = cluster.clone().into_iter().fold(options::builder(config)?, NodeBuilder::cluster);
         let mut opening = Box::pin(builder.open());
@@ -214,16 +220,22 @@ fn log_start(config: &Config, listen: SocketAddr, cluster: Option<&str>, file_ha
 
 /// Says where the server listens, which a program that started it with port 0
 /// cannot know.
-fn tell(args: &ServeArgs, address: SocketAddr, cluster: Option<&str>) {
-    let url = format!("http://{address}");
+fn tell(args: &ServeArgs, url: &str, dashboard: Option<String>, cluster: Option<&str>) {
     if args.json {
         let mut told = serde_json::json!({ "url": url });
         if let Some(cluster) = cluster {
             told["cluster"] = cluster.into();
         }
+        if let Some(dashboard) = dashboard {
+            told["dashboard"] = dashboard.into();
+        }
         output::json(&told);
     } else {
         output::data(&format!("listening on {url}"));
+        if let Some(dashboard) = dashboard {
+            // Programs read the address from the last line of the output.
+            output::note(&format!("dashboard at {dashboard}"));
+        }
     }
 }
 

@@ -21,7 +21,7 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use leasehold_contract::{CreateExecution, CreateOutcome, DIFFERS_UNKNOWN};
-use leasehold_core::ids::{LaneId, Namespace};
+use leasehold_core::ids::LaneId;
 use leasehold_wire::{CreateExecutionAnswer, CreateExecutionRequest};
 use serde_json::value::RawValue;
 
@@ -67,7 +67,7 @@ pub(crate) async fn command(
     request: CreateExecutionRequest,
     api: &Api,
 ) -> Result<(CreateExecution, Repeatable), Refusal> {
-    let namespace: Namespace = ids::or_default("namespace", request.namespace.as_deref())?;
+    let namespace = api.namespace(request.namespace.as_deref())?;
     let lane_id: LaneId = ids::or_default("lane_id", request.lane_id.as_deref())?;
     let payload =
         request.payload.or_base64(request.input_payload, request.payload_encoding, ["payload", "input_payload"])?;

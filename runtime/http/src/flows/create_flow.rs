@@ -34,7 +34,7 @@ pub(crate) async fn handle(
         Some(id) => id,
         None => api.new_flows.place(api.entropy.ordered_uuid(api.engine.server_time_ms().await?.0)).into(),
     };
-    let namespace = ids::or_default("namespace", request.namespace.as_deref())?;
+    let namespace = api.namespace(request.namespace.as_deref())?;
     if request.members.is_some() || request.edges.is_some() {
         let (members, edges) = (request.members.unwrap_or_default(), request.edges.unwrap_or_default());
         let done = submit_flow::submit(&api, &trace, flow_id, request.flow_kind, namespace, members, edges).await?;

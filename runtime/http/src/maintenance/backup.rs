@@ -9,10 +9,13 @@ use axum::http::StatusCode;
 use axum::http::header::{CACHE_CONTROL, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use leasehold_core::error::EngineError;
+use leasehold_operations::{Operation, row};
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, Read, Seek};
 use tokio::sync::OwnedMutexGuard;
+
+pub(crate) static ROW: Operation = row!(maintenance backup: POST "/v1/admin/backup" [needs(Admin, Server), reads]);
 
 pub(crate) const MEDIA: &str = "application/vnd.sqlite3";
 const CHUNK_BYTES: u64 = 256 << 10;
@@ -45,7 +48,8 @@ pub(crate) async fn handle(State(api): State<Api>, _: NoBody) -> Result<Response
     let busy = |_| EngineError::ResourceExhausted { pool: "backups", max: 1, retry_after_ms: Some(1000) };
     let alone = api.backups.clone().try_lock_owned().map_err(busy)?;
     // A task of its own finishes and cleans up even if the caller hangs up.
-    let copying = source();
+    let (copying, access, caller) = (source(), api.access.clone(), api.caller.clone());
+    let copying = async move { access.audited(&caller, ROW.name, String::new(), copying).await };
     let (file, alone) = tokio::spawn(async { (copying.await, alone) }).await.map_err(failed)?;
     let mut file = file?;
     let length = file.rewind().and_then(|()| file.metadata()).map_err(failed)?.len();

@@ -5,24 +5,34 @@ use super::unread::Exchange;
 use super::{Closing, Shared};
 use crate::error::Refusal;
 use axum::Extension;
+use axum::extract::ConnectInfo;
 use axum::http::header::{CONNECTION, EXPECT};
 use axum::http::{HeaderValue, Request};
 use axum::response::{IntoResponse, Response};
+use futures::future::{Either, select};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep_until};
 use tower::ServiceExt;
 
 /// Time a spare connection may wait for its client while no other spare is free.
 const SPARE_PATIENCE: Duration = Duration::from_millis(250);
+
+/// A socket with or without TLS. Without its type, hyper's connection is compiled once.
+trait Duplex: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 pub(super) async fn answer(stream: TcpStream, shared: &Shared, is_spare: bool) {
     let exchange = Arc::new(Exchange::default());
@@ -48,33 +58,51 @@ async fn converse(stream: TcpStream, shared: &Shared, exchange: &Arc<Exchange>, 
     if let Err(error) = stream.set_nodelay(true) {
         tracing::debug!(%error, "a connection keeps delaying small writes");
     }
+    // A connection without a peer has already been reset.
+    let Ok(peer) = stream.peer_addr() else { return };
     let mut socket = Socket::new(stream, shared.idle_timeout);
     let spread = |age| varied(age, shared.opened.fetch_add(1, Ordering::Relaxed));
     let retires_at = shared.max_age.and_then(|age| Instant::now().checked_add(spread(age)));
-    let closed = async {
+    let mut closed = pin!(async {
         Closing::closed(Some(Extension(shared.closing.clone()))).await;
         if let Some(last_call) = shared.last_call {
             sleep_until(Instant::now() + last_call).await;
         }
-    };
-    let ended = {
-        let service = service_fn(|request| respond(request, shared, exchange, is_spare, retires_at));
+    });
+    let is_unread = 'talk: {
+        let mut secured;
+        let stream: &mut dyn Duplex = match &shared.tls {
+            None => &mut socket,
+            Some(tls) => {
+                secured = match select(Box::pin(tls.accept(&mut socket)), closed.as_mut()).await {
+                    Either::Left((Ok(secured), _)) => Box::new(secured),
+                    Either::Left((Err(error), _)) => {
+                        tracing::debug!(%error, %peer, "a handshake failed");
+                        break 'talk error.kind() == ErrorKind::InvalidInput;
+                    }
+                    Either::Right(_) => return,
+                };
+                &mut *secured
+            }
+        };
+        let service = service_fn(|request| respond(request, peer, shared, exchange, is_spare, retires_at));
         let mut builder = http1::Builder::new();
         builder.timer(TokioTimer::new()).header_read_timeout(shared.idle_timeout);
-        let mut connection = pin!(builder.serve_connection(TokioIo::new(&mut socket), service));
-        tokio::select! {
+        let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
+        let ended = tokio::select! {
             biased;
             ended = connection.as_mut() => ended,
             () = closed => {
                 connection.as_mut().graceful_shutdown();
                 connection.await
             }
+        };
+        if let Err(error) = &ended {
+            tracing::debug!(%error, "a connection ended");
         }
+        ended.is_err_and(|error| error.is_parse())
     };
-    if let Err(error) = &ended {
-        tracing::debug!(%error, "a connection ended");
-    }
-    if exchange.is_cut_short() || ended.is_err_and(|error| error.is_parse()) {
+    if is_unread || exchange.is_cut_short() {
         socket.linger().await;
     }
 }
@@ -91,6 +119,7 @@ fn may_wait(path: &str) -> bool {
 
 async fn respond(
     request: Request<Incoming>,
+    peer: SocketAddr,
     shared: &Shared,
     exchange: &Arc<Exchange>,
     is_spare: bool,
@@ -102,6 +131,11 @@ async fn respond(
     let interruption = if *shared.leaving.borrow() { &shared.closing.0 } else { &shared.leaving };
     request.extensions_mut().insert(Closing(interruption.clone(), shared.closing.1.clone().filter(|_| !is_spare)));
     request.extensions_mut().insert(shared.listening);
+    request.extensions_mut().insert(ConnectInfo(peer));
+    if shared.tls.is_some() {
+        // A request in HTTP/1 has no scheme. The pages know TLS by the header of a proxy that ends it.
+        request.headers_mut().insert("x-forwarded-proto", HeaderValue::from_static("https"));
+    }
     let mut response = if is_spare && (may_wait(request.uri().path()) || super::blocks(request.uri())) {
         drop(request);
         Refusal::overloaded(&shared.limit_reached()).into_response()

@@ -23,6 +23,12 @@ impl Socket {
         Self { stream, patience, blocked: None }
     }
 
+    /// Returns the client's first byte without taking it, or nothing if the client has closed.
+    pub async fn peek(&self) -> io::Result<Option<u8>> {
+        let mut first = [0];
+        Ok((self.stream.peek(&mut first).await? > 0).then_some(first[0]))
+    }
+
     /// Drops what the client still sends, then closes.
     ///
     /// A close with unread bytes resets the connection. A client that sends its

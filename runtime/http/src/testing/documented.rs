@@ -52,7 +52,7 @@ fn check_request(uri: &Uri, operation: &Value, body: &[u8]) {
             given.map_or(parameter["required"] == false, |text| fits(json!(text)) || text.parse().is_ok_and(fits));
         assert!(is_valid, "{uri} departs from {parameter}");
     }
-    assert!(query.keys().all(|name| name == "now"), "{uri}: the document lacks {query:?}");
+    assert!(query.keys().all(|name| name == "now" || name == "token"), "{uri}: the document lacks {query:?}");
     assert!(!body.is_empty() || operation["requestBody"]["required"] != true, "{uri} needs no body");
     check_body(uri, &operation["requestBody"], body);
 }
@@ -81,7 +81,7 @@ pub(super) async fn check(request: Request, next: Next) -> Response {
     } else {
         &DOCUMENT["components"]["responses"]["Refusal"]
     };
-    let media = head.headers.get(CONTENT_TYPE).map(|media| media.to_str().unwrap());
+    let media = head.headers.get(CONTENT_TYPE).map(|media| media.to_str().unwrap().split(';').next().unwrap());
     assert!(
         media.map_or(described, |media| &described["content"][media]).is_object(),
         "{uri}: the document lacks {head:?}"

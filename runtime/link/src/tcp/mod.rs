@@ -3,7 +3,7 @@
 mod files;
 mod tls;
 
-pub use tls::Tls;
+pub use tls::{Tls, public_server};
 
 use crate::{Duplex, Incoming, Network};
 use async_trait::async_trait;

@@ -4,7 +4,7 @@ use super::files;
 use crate::Duplex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{CryptoProvider, WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::version::TLS13;
@@ -36,14 +36,7 @@ impl Tls {
     pub fn from_files(cert: impl AsRef<Path>, key: impl AsRef<Path>, ca: impl AsRef<Path>) -> Result<Self, String> {
         let (cert, key, ca) = (cert.as_ref(), key.as_ref(), ca.as_ref());
         let (chain, private, roots) = (files::chain(cert)?, files::key(key)?, Arc::new(files::authorities(ca)?));
-        let (cert, key) = (cert.display(), key.display());
-        let unusable = |error| match error {
-            Error::InconsistentKeys(_) => format!("the key file {key} does not belong to the certificate file {cert}"),
-            error => format!("the key file {key} cannot be used ({error}); use an ECDSA, Ed25519 or RSA key"),
-        };
-        // The provider is named, because the process-wide default belongs to the application.
-        #[allow(deprecated, reason = "newer rustls deprecates ring, which lacks post-quantum exchange but builds fast")]
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let (unusable, provider) = (|error| unusable(cert, key, error), provider());
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
             .build()
             .map_err(|error| format!("the CA file {} cannot be used: {error}", ca.display()))?;
@@ -77,6 +70,32 @@ impl Tls {
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tls").finish_non_exhaustive()
+    }
+}
+
+/// Reads the pair of a server that asks its clients for no certificate. It speaks TLS 1.2 and 1.3.
+///
+/// The files and the errors are those of [`Tls::from_files`].
+#[doc(hidden)]
+pub fn public_server(cert: &Path, key: &Path) -> Result<ServerConfig, String> {
+    let (chain, private) = (files::chain(cert)?, files::key(key)?);
+    ServerConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .and_then(|it| it.with_no_client_auth().with_single_cert(chain, private))
+        .map_err(|error| unusable(cert, key, error))
+}
+
+/// Names the provider, because the process-wide default belongs to the application.
+fn provider() -> Arc<CryptoProvider> {
+    #[allow(deprecated, reason = "newer rustls deprecates ring, which lacks post-quantum exchange but builds fast")]
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
+fn unusable(cert: &Path, key: &Path, error: Error) -> String {
+    let (cert, key) = (cert.display(), key.display());
+    match error {
+        Error::InconsistentKeys(_) => format!("the key file {key} does not belong to the certificate file {cert}"),
+        error => format!("the key file {key} cannot be used ({error}); use an ECDSA, Ed25519 or RSA key"),
     }
 }
 

@@ -46,7 +46,12 @@ impl Http {
             ip => ip,
         };
         let token = Some(self.token.0.clone()).filter(|token| !token.is_empty());
-        (format!("http://{}", SocketAddr::new(ip, self.listen.port())), token)
+        (self.url(SocketAddr::new(ip, self.listen.port())), token)
+    }
+
+    /// Returns the URL of an address on which this server listens.
+    pub fn url(&self, address: SocketAddr) -> String {
+        format!("{}://{address}", if self.tls_cert.is_empty() { "http" } else { "https" })
     }
 }
 

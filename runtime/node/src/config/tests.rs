@@ -14,9 +14,10 @@ fn from_variables(variables: &[(&str, &str)]) -> Result<Config, ConfigError> {
     Config::parse("cluster.toml", "", variables)
 }
 
-/// Returns the file with the two keys that it leaves to the defaults of a cluster.
+/// Returns the file with the keys that it has only as comments.
 fn file_with_every_key() -> String {
-    FILE.replace("\n# lease_ms = ", "\nlease_ms = ").replace("\n# heartbeat_ms = ", "\nheartbeat_ms = ")
+    let keys = ["lease_ms", "heartbeat_ms", "grant"];
+    keys.iter().fold(FILE.to_owned(), |file, key| file.replace(&format!("\n# {key} = "), &format!("\n{key} = ")))
 }
 
 #[test]
@@ -47,6 +48,18 @@ fn every_key_of_the_file_follows_a_comment() {
             _ => commented = false,
         }
     }
+}
+
+#[test]
+fn the_settings_of_the_page_on_access_are_accepted_and_grants_may_be_a_variable() {
+    let blocks = include_str!("../../../../docs/access.md").split("```toml").skip(1);
+    let file: String = blocks.map(|block| block.split("```").next().unwrap()).collect();
+    let mut config = from_file(&file).unwrap();
+    assert_eq!(config.http.address().0, "https://127.0.0.1:7420");
+    let variable = [("LEASEHOLD_ACCESS__GRANT", r#"[{group = "platform", role = "operator"}]"#)];
+    assert_eq!(from_variables(&variable).unwrap().access.grant, config.access.grant[..1]);
+    config.http = Http { token: Token("t".to_owned()), ..Http::default() };
+    assert_eq!(crate::options::edge(&config).err(), None);
 }
 
 #[test]

@@ -109,7 +109,8 @@ fn key_of<'a>(name: &str, settings: &'a Settings) -> Result<Option<&'a str>, Str
         return Ok(None);
     }
     // Names such as LEASEHOLD_TLS_CERT may belong to a proxy beside a single node.
-    let keys = || keys().filter(|key| name.contains(SEPARATOR) || !key.starts_with("cluster."));
+    let may_be_foreign = |key: &str| ["cluster.", "http.tls_", "access."].iter().any(|start| key.starts_with(start));
+    let keys = || keys().filter(|key| name.contains(SEPARATOR) || !may_be_foreign(key));
     let synonym = SYNONYMS.iter().find(|(synonym, _)| *synonym == flat).map(|(_, key)| *key);
     match synonym.or_else(|| keys().find(|key| is_shortened(&flat, key))).or_else(|| mistyped(name, keys())) {
         Some(key) => Err(format!("unknown key; did you mean {PREFIX}{}?", spelled(key, SEPARATOR))),

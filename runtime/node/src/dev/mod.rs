@@ -4,7 +4,8 @@ mod group;
 mod test;
 mod watch;
 
-use crate::config::Log;
+use crate::config::{Config, Log};
+use crate::options::{Edge, edge};
 use crate::serve::process::{Stop, raise_handle_limit};
 use crate::serve::words;
 use group::Group;
@@ -14,12 +15,13 @@ use leasehold_backend::SystemEntropy;
 use leasehold_cli::{DevArgs, output};
 use leasehold_contract::{EngineError, Leases};
 use leasehold_core::command::RevokeLease;
-use leasehold_http::{Extras, HttpOptions, router_with};
+use leasehold_http::{ConnectionLimits, Extras, HttpOptions, router_with, serve_on};
 use rustix::process::Signal;
+use std::future::{Pending, pending};
 use std::io::ErrorKind;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::process::ExitStatusExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{ExitCode, ExitStatus};
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,6 +43,9 @@ const STOP_GRACE: Duration = Duration::from_secs(30);
 /// The longest wait for a moment at which no partition is at work, and the pause between two looks.
 const IDLE_WAIT: (Duration, Duration) = (Duration::from_secs(2), Duration::from_millis(5));
 
+/// The longest wait for the partitions to load, before that wait begins.
+const LOAD_WAIT: Duration = Duration::from_secs(30);
+
 pub async fn run(args: DevArgs) -> ExitCode {
     Box::pin(start(&args)).await.unwrap_or_else(|error| {
         output::note(&format!("error: {error}"));
@@ -53,13 +58,22 @@ async fn start(args: &DevArgs) -> Result<ExitCode, String> {
     raise_handle_limit();
     let mut stop = Stop::new().map_err(|error| format!("signals cannot be received: {error}"))?;
     let watch = Watch::begin(args.watch.clone()).await?;
-    let (listener, url) = listen(args.port.unwrap_or(if args.test { 0 } else { PORT })).await?;
+    let config = config(args);
+    let edge = edge(&config)?;
+    let (listener, address) = listen(args.port.unwrap_or(if args.test { 0 } else { PORT })).await?;
+    let url = config.http.url(address);
     let (builder, store) = store(args)?;
     if args.test {
-        return test::serve(args, builder, listener, &url, stop).await.map(|()| ExitCode::SUCCESS);
+        return test::serve(args, builder, (listener, edge), &url, stop).await.map(|()| ExitCode::SUCCESS);
     }
     let node = builder.open().await.map_err(|error| words(&error))?;
     output::note(&format!("leasehold: listening on {url}, with the store in {store}"));
+    if let Some(dashboard) = edge.dashboard(&url) {
+        output::note(&format!("leasehold: dashboard at {dashboard}"));
+        if args.open {
+            leasehold_cli::open_browser(&dashboard);
+        }
+    }
     let work = async {
         if args.command.is_empty() {
             stop.next().await;
@@ -67,10 +81,20 @@ async fn start(args: &DevArgs) -> Result<ExitCode, String> {
         }
         supervise(args, &node, &url, watch, &mut stop).await
     };
-    serve_during(&node, http_extras(&node), listener, work).await?
+    serve_during(&node, http_extras(&node), (listener, edge), work).await?
 }
 
-async fn listen(port: u16) -> Result<(TcpListener, String), String> {
+/// Returns the defaults of a server, with the token and the certificate of a test.
+fn config(args: &DevArgs) -> Config {
+    let text = |path: &Option<PathBuf>| path.iter().map(|path| path.to_string_lossy()).collect();
+    let mut config = Config::default();
+    config.http.token.0 = args.token.clone().unwrap_or_default();
+    (config.http.tls_cert, config.http.tls_key) = (text(&args.tls_cert), text(&args.tls_key));
+    config
+}
+
+/// Listens on loopback.
+pub(crate) async fn listen(port: u16) -> Result<(TcpListener, SocketAddr), String> {
     let refused = |error: std::io::Error| match error.kind() {
         ErrorKind::AddrInUse => {
             format!("port {port} is in use; stop the server that has it, or choose another by --port")
@@ -78,8 +102,8 @@ async fn listen(port: u16) -> Result<(TcpListener, String), String> {
         _ => format!("port {port} cannot be used: {error}; choose another by --port"),
     };
     let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(refused)?;
-    let url = format!("http://{}", listener.local_addr().map_err(refused)?);
-    Ok((listener, url))
+    let address = listener.local_addr().map_err(refused)?;
+    Ok((listener, address))
 }
 
 /// Returns a builder on the chosen store, and the store's name.
@@ -106,23 +130,27 @@ fn store(args: &DevArgs) -> Result<(NodeBuilder, String), String> {
 }
 
 /// Answers requests until `work` has ended, then ends the node.
-async fn serve_during<T>(
+pub(crate) async fn serve_during<T>(
     node: &Node,
     mut extras: Extras,
-    listener: TcpListener,
+    (listener, edge): (TcpListener, Edge),
     work: impl Future<Output = T>,
 ) -> Result<T, String> {
     let engine = node.engine();
     let options = HttpOptions {
+        token: edge.token.clone(),
         health: health_check(engine.clone()),
         ..HttpOptions::new(engine.env().options.partitions, Arc::new(SystemEntropy::default()))
     };
     extras.metrics = Some(leasehold::http_metrics(engine.clone()));
     extras.readiness = Some(readiness_check(engine.clone()));
+    edge.complete(&mut extras);
+    let tls = edge.tls.map(|tls| tls.clock(engine.env().clock.clone()));
+    let (limits, no_linger) = (ConnectionLimits::default(), None::<Pending<()>>);
     let router = router_with(Arc::new(engine.clone()), options, extras);
     // The workers have ended by then, so open requests are not waited for.
     let ended = tokio::select! {
-        Err(error) = leasehold_http::serve(listener, router, std::future::pending()) => {
+        Err(error) = serve_on(listener, tls, router, limits, pending(), no_linger) => {
             Err(format!("the server has ended: {error}"))
         }
         ended = work => Ok(ended),
@@ -197,6 +225,10 @@ fn exit_code(status: ExitStatus) -> ExitCode {
 
 /// Revokes all leases, so that the next run need not wait for them. A lease does not name its process.
 async fn revoke_leases(node: &Node) {
+    let loaded_by = Instant::now() + LOAD_WAIT;
+    while node.engine().loading_partitions() > 0 && Instant::now() < loaded_by {
+        tokio::time::sleep_until(Instant::now() + IDLE_WAIT.1).await;
+    }
     let idle = async {
         loop {
             if let Some(leases) = held_leases(node.engine()).await {

@@ -1,6 +1,7 @@
 //! `leasehold dev --test`: the server of one test, whose clock skips time on request.
 
 use super::serve_during;
+use crate::options::Edge;
 use crate::serve::process::Stop;
 use crate::serve::words;
 use leasehold::testing::TestNode;
@@ -20,7 +21,7 @@ use tokio::sync::oneshot;
 pub(super) async fn serve(
     args: &DevArgs,
     builder: NodeBuilder,
-    listener: TcpListener,
+    (listener, edge): (TcpListener, Edge),
     url: &str,
     mut stop: Stop,
 ) -> Result<(), String> {
@@ -28,14 +29,15 @@ pub(super) async fn serve(
     let node = Arc::new(TestNode::open(builder, time, !args.still).await.map_err(|error| words(&error))?);
     let (mut extras, shared) = (http_extras(&node), node.clone());
     extras.test_clock = Some(Arc::new(move |request| Box::pin(advance(shared.clone(), request))));
-    output::json(&json!({"url": url, "now_ms": node.now().0, "version": env!("CARGO_PKG_VERSION")}));
+    let (dashboard, version) = (edge.dashboard(url), env!("CARGO_PKG_VERSION"));
+    output::json(&json!({"url": url, "dashboard": dashboard, "now_ms": node.now().0, "version": version}));
     let ended = async {
         tokio::select! {
             _ = stop.next() => {}
             _ = end_of_input() => {}
         }
     };
-    serve_during(&node, extras, listener, ended).await
+    serve_during(&node, extras, (listener, edge), ended).await
 }
 
 /// Reads on a thread of its own, because a runtime would wait for the read at its end.

@@ -7,7 +7,6 @@ use leasehold::cluster::{ClusterOptions, Tcp};
 use leasehold_actors::cluster::Card;
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_cli::output::printable;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +17,7 @@ pub const HANDOVER: Duration = Duration::from_secs(10);
 pub const CONNECTION_AGE: Duration = Duration::from_secs(600);
 
 /// Listens for other nodes. Returns `None` without a cluster.
-pub async fn listen(config: &Cluster, http: SocketAddr) -> Result<Option<ClusterOptions>, String> {
+pub async fn listen(config: &Cluster, http_url: String) -> Result<Option<ClusterOptions>, String> {
     let Some(listen) = config.listen else { return Ok(None) };
     let cannot_listen = |error| format!("cluster.listen: {listen}: {error}");
     let tcp = Tcp::bind(listen, cluster_tls(config)?).await.map_err(cannot_listen)?;
@@ -28,7 +27,7 @@ pub async fn listen(config: &Cluster, http: SocketAddr) -> Result<Option<Cluster
     if let Some(label) = Some(config.label.clone()).filter(|label| !label.is_empty()).or_else(host_name) {
         options.label = label;
     }
-    options.http_address = format!("http://{http}");
+    options.http_address = http_url;
     options.zone.clone_from(&config.zone);
     options.weight = config.weight;
     options.settle = Duration::from_millis(config.settle_ms.into());

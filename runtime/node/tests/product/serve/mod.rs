@@ -1,9 +1,12 @@
 //! `leasehold serve` as a process: what it refuses, what it says, how it ends.
 
+mod access;
 mod dev;
 mod file;
 mod metrics;
 mod process;
+mod revocation;
+mod tls;
 
 use crate::embed::older_sqlite;
 use leasehold::ids::ExecutionId;

@@ -1,0 +1,125 @@
+//! Ends TLS on the server's port, with a certificate that may change while the server runs.
+
+use super::socket::Socket;
+use leasehold_backend::{Clock, SystemClock};
+use std::fmt;
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use thiserror::Error;
+use tokio::io::AsyncWriteExt;
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+
+/// The pause between two looks at the files.
+const LOOK_EVERY: Duration = Duration::from_secs(5);
+
+/// The time that a client has for its handshake.
+const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+
+/// The first byte of every handshake.
+const HANDSHAKE_RECORD: u8 = 0x16;
+
+const NOT_TLS: &str = "HTTP/1.1 400 Bad Request\r\ncontent-type: application/json\r\nconnection: close\r\n\r\n\
+    {\"error\":\"tls_required\",\"code\":\"tls_required\",\"message\":\"this port speaks TLS; use https://\"}";
+
+/// A certificate or a key that cannot be used. The text names the file and the cause.
+#[derive(Clone, Debug, PartialEq, Eq, Error)]
+#[error("{0}")]
+pub struct TlsError(String);
+
+/// The certificate of a server. While it serves, changed files are loaded within ten seconds.
+#[derive(Clone)]
+pub struct Tls(Arc<Pair>, Arc<dyn Clock>);
+
+struct Pair {
+    /// The certificate chain and the key.
+    paths: [PathBuf; 2],
+    loaded: Mutex<Loaded>,
+}
+
+struct Loaded {
+    acceptor: TlsAcceptor,
+    /// The content of the files at the last look, usable or not. Times and sizes would miss a swapped link.
+    seen: [Option<Vec<u8>>; 2],
+}
+
+impl Tls {
+    /// Reads a certificate with its intermediates, and its private key. Each file is PEM or DER.
+    ///
+    /// # Errors
+    ///
+    /// A file cannot be read, or the two do not belong together.
+    pub fn from_files(certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Result<Self, TlsError> {
+        let paths = [certificate.into(), key.into()];
+        let loaded = Loaded { seen: contents(&paths), acceptor: acceptor(&paths)? };
+        Ok(Self(Arc::new(Pair { paths, loaded: Mutex::new(loaded) }), Arc::new(SystemClock::default())))
+    }
+
+    /// Sets the clock that paces the looks at the files; the default is the machine's.
+    #[must_use]
+    pub fn clock(self, clock: Arc<dyn Clock>) -> Self {
+        Self(self.0, clock)
+    }
+
+    fn loaded(&self) -> MutexGuard<'_, Loaded> {
+        self.0.loaded.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Loads the files whenever they have changed. It never ends.
+    pub(super) async fn follow(&self) {
+        loop {
+            self.1.sleep(LOOK_EVERY).await;
+            let tls = self.clone();
+            if let Err(error) = tokio::task::spawn_blocking(move || tls.reload()).await {
+                tracing::warn!(%error, "the certificate's files were not looked at");
+            }
+        }
+    }
+
+    fn reload(&self) {
+        let seen = contents(&self.0.paths);
+        if std::mem::replace(&mut self.loaded().seen, seen.clone()) == seen {
+            return;
+        }
+        match acceptor(&self.0.paths) {
+            Ok(acceptor) => {
+                self.loaded().acceptor = acceptor;
+                tracing::info!(file = %self.0.paths[0].display(), "loaded a new certificate");
+            }
+            Err(error) => tracing::warn!(%error, "the certificate's files have changed; the old certificate stays"),
+        }
+    }
+
+    /// Shakes hands. A client that speaks plain HTTP is told its mistake.
+    pub(super) async fn accept<'a>(&self, socket: &'a mut Socket) -> io::Result<TlsStream<&'a mut Socket>> {
+        let handshake = async {
+            if socket.peek().await?.is_some_and(|first| first != HANDSHAKE_RECORD) {
+                socket.write_all(NOT_TLS.as_bytes()).await?;
+                socket.shutdown().await?;
+                return Err(io::Error::new(ErrorKind::InvalidInput, "the client does not speak TLS"));
+            }
+            let acceptor = self.loaded().acceptor.clone();
+            acceptor.accept(socket).await
+        };
+        tokio::time::timeout(HANDSHAKE_MAX, handshake).await?
+    }
+}
+
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Tls").field(&self.0.paths).finish()
+    }
+}
+
+/// A file that cannot be read has no content. Loading it then names the cause.
+fn contents(paths: &[PathBuf; 2]) -> [Option<Vec<u8>>; 2] {
+    paths.each_ref().map(|path| std::fs::read(path).ok())
+}
+
+fn acceptor([certificate, key]: &[PathBuf; 2]) -> Result<TlsAcceptor, TlsError> {
+    let mut config = leasehold_link::public_server(certificate, key).map_err(TlsError)?;
+    config.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
+    Ok(Arc::new(config).into())
+}

@@ -1,0 +1,48 @@
+//! The dashboard in a program's own axum application, under any prefix.
+//!
+//! ```no_run
+//! use leasehold::Node;
+//! use leasehold::dashboard::{self, AccessOptions};
+//!
+//! # async fn example(token: String) -> Result<(), Box<dyn std::error::Error>> {
+//! let node = Node::builder().sqlite("work.db").open().await?;
+//! let mut access = AccessOptions::default();
+//! access.token = Some(token);
+//! let app = axum::Router::new().nest_service("/admin/jobs", dashboard::router(node.engine().clone(), access));
+//! axum::serve(tokio::net::TcpListener::bind("127.0.0.1:3000").await?, app).await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! With a token, people log in with it or with an API key. **Without one, whoever reaches the pages may do everything.**
+//! An application with a login of its own puts a [`Caller`] into the extensions of each request instead.
+
+pub use leasehold_access::{AccessOptions, Caller, Grant, Proxy};
+pub use leasehold_dashboard::Options;
+
+use crate::health::with_keys;
+use axum::Router;
+use leasehold_access::Access;
+use leasehold_actors::EngineHandle;
+use leasehold_http::Pages;
+use std::sync::Arc;
+
+/// Returns the pages of a node. They are served at `/`, so nest them with `nest_service`.
+pub fn router(engine: EngineHandle, access: AccessOptions) -> Router {
+    router_with(engine, access, Options::default())
+}
+
+/// Returns the pages of [`router`] with further settings.
+pub fn router_with(engine: EngineHandle, access: AccessOptions, options: Options) -> Router {
+    let access = with_keys(&engine, access);
+    leasehold_dashboard::router_with(Access::new(Arc::new(engine), access), options)
+}
+
+/// Returns the value for [`leasehold_http::Extras::pages`], which serves the pages beside the API.
+///
+/// Without a prefix they lie under `/ui`.
+pub fn pages(mut options: Options) -> Pages {
+    let words: Vec<_> = options.prefix.split('/').filter(|word| !word.is_empty()).collect();
+    options.prefix = if words.is_empty() { "/ui".to_owned() } else { format!("/{}", words.join("/")) };
+    Pages::new(options.prefix.clone(), move |access| leasehold_dashboard::router_with(access, options.clone()))
+}

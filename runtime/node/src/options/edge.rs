@@ -1,0 +1,113 @@
+//! Reads the settings that decide who may call the server, and how.
+
+use crate::config::{Access, Config, Dashboard, Http};
+use crate::serve::detail;
+use leasehold_access::{AccessOptions, Grant, Proxy};
+use leasehold_http::{Cors, Extras, Hosts, Pages, Secret, Tls};
+
+/// The first words of the server's own paths.
+const TAKEN: [&str; 5] = ["v1", "metrics", "healthz", "livez", "readyz"];
+
+/// The checked settings of the server's port.
+pub struct Edge {
+    pub token: Option<Secret>,
+    pub cors: Cors,
+    pub tls: Option<Tls>,
+    hosts: Hosts,
+    access: AccessOptions,
+    pages: Option<Pages>,
+}
+
+impl Edge {
+    /// Adds these settings to the hooks of a node.
+    pub fn complete(&self, extras: &mut Extras) {
+        let mut access = self.access.clone();
+        (access.keystore, access.clock) = (extras.access.keystore.take(), extras.access.clock.take());
+        (extras.access, extras.hosts, extras.pages) = (access, self.hosts.clone(), self.pages.clone());
+    }
+
+    /// Returns the address of the dashboard of the server at `url`.
+    pub fn dashboard(&self, url: &str) -> Option<String> {
+        self.pages.as_ref().map(|pages| format!("{url}{}", pages.home()))
+    }
+}
+
+/// Reads the settings. An error names its key.
+pub fn edge(config: &Config) -> Result<Edge, String> {
+    let http = &config.http;
+    let token = (!http.token.0.is_empty()).then(|| Secret::try_new(http.token.0.clone()));
+    let cors = Cors::parse(http.cors_origins.iter().map(String::as_str));
+    let hosts = Hosts::parse(http.hosts.iter().map(String::as_str));
+    Ok(Edge {
+        token: token.transpose().map_err(|error| format!("http.token: {error}"))?,
+        cors: cors.map_err(|error| format!("http.cors_origins: {error}"))?,
+        hosts: hosts.map_err(|error| format!("http.hosts: {error}"))?,
+        tls: tls(http)?,
+        access: access(&config.access, http)?,
+        pages: if config.dashboard.enabled { pages(&config.dashboard, http)? } else { None },
+    })
+}
+
+fn tls(http: &Http) -> Result<Option<Tls>, String> {
+    let lacks = |key| Err(format!("http.{key}: empty; HTTPS needs both tls_cert and tls_key"));
+    match (http.tls_cert.as_str(), http.tls_key.as_str()) {
+        ("", "") => Ok(None),
+        ("", _) => lacks("tls_cert"),
+        (_, "") => lacks("tls_key"),
+        (certificate, key) => {
+            Tls::from_files(certificate, key).map(Some).map_err(|error| format!("http.tls_*: {error}"))
+        }
+    }
+}
+
+fn access(Access { proxy, grant }: &Access, http: &Http) -> Result<AccessOptions, String> {
+    let mut options = AccessOptions::default();
+    options.read_only = http.read_only;
+    for (grant, number) in grant.iter().zip(1..) {
+        let grant = Grant::new(&grant.group, &grant.role, grant.namespace.as_deref());
+        options.grants.push(grant.map_err(|error| format!("access.grant, number {number}: {}", detail(&error)))?);
+    }
+    let mistake = match (proxy.from.is_empty(), grant.is_empty()) {
+        (true, true) => return Ok(options),
+        (true, false) => "access.proxy.from: empty, so no grant could apply; list the addresses of the proxy",
+        (false, true) => "access.grant: none, so the proxy's people could do nothing; add a section [[access.grant]]",
+        (false, false) if http.token.0.is_empty() => {
+            "http.token: empty, so anybody could do everything without the proxy; set a token beside access.proxy"
+        }
+        (false, false) => {
+            let proxy = Proxy::new(&proxy.from, &proxy.user_header, &proxy.groups_header);
+            options.proxy = Some(proxy.map_err(|error| format!("access.proxy: {}", detail(&error)))?);
+            return Ok(options);
+        }
+    };
+    Err(mistake.to_owned())
+}
+
+fn pages(dashboard: &Dashboard, http: &Http) -> Result<Option<Pages>, String> {
+    let first = dashboard.prefix.split('/').find(|word| !word.is_empty());
+    if first.is_none_or(|word| TAKEN.contains(&word)) {
+        return Err(format!(
+            "dashboard.prefix: {:?} would cover paths of the API; choose another, as /ui",
+            dashboard.prefix
+        ));
+    }
+    built_in(dashboard, http)
+}
+
+#[cfg(feature = "dashboard")]
+fn built_in(dashboard: &Dashboard, http: &Http) -> Result<Option<Pages>, String> {
+    let mut options = leasehold::dashboard::Options::default();
+    options.prefix.clone_from(&dashboard.prefix);
+    options.frame_ancestors.clone_from(&dashboard.frame_ancestors);
+    // The pages check names as the API does: on loopback, or once a name is listed.
+    let checks_names = http.listen.ip().to_canonical().is_loopback() || !http.hosts.is_empty();
+    options.hosts = if checks_names { http.hosts.clone() } else { vec!["*".to_owned()] };
+    options.check().map_err(|error| format!("dashboard: {}", detail(&error)))?;
+    Ok(Some(leasehold::dashboard::pages(options)))
+}
+
+#[cfg(not(feature = "dashboard"))]
+#[expect(clippy::unnecessary_wraps, reason = "it has the signature of the function for the other build")]
+fn built_in(_: &Dashboard, _: &Http) -> Result<Option<Pages>, String> {
+    Ok(None)
+}

@@ -1,0 +1,75 @@
+//! Requests and answers about the caller and its read tokens.
+
+use leasehold_core::time::Rfc3339;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+use utoipa::ToSchema;
+
+/// The path of `whoami`.
+pub const WHOAMI_PATH: &str = "/v1/whoami";
+
+/// The path at which a read token is issued.
+pub const READ_TOKEN_PATH: &str = "/v1/executions/{execution_id}/read-token";
+
+/// The caller of a request, as the server sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct WhoamiAnswer {
+    /// `root` for the server's token, `key`, or `anonymous` on a server without a token.
+    pub kind: String,
+    /// The name of the key. For the other kinds it repeats the kind.
+    pub name: String,
+    /// The id of the key.
+    pub key_id: Option<String>,
+    /// The scopes that the caller has.
+    pub scopes: Vec<String>,
+    /// The namespace to which the caller is confined; null for all.
+    pub namespace: Option<String>,
+    /// The shared lanes to which a confined caller may submit.
+    pub lanes: Vec<String>,
+    /// The ids of the budgets and quota policies that a confined caller's work gets.
+    pub limits: Vec<String>,
+    /// The time at which the key stops working.
+    pub expires_at: Option<Rfc3339>,
+    /// True if the server refuses all changes.
+    pub read_only: bool,
+}
+
+/// The request for a read token.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ReadTokenRequest {
+    /// The life of the token; 900,000 by default, from 1,000 to 86,400,000.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ttl_ms: Option<u64>,
+}
+
+impl ReadTokenRequest {
+    /// Returns the request for a token with this life, or with the default.
+    pub const fn new(ttl_ms: Option<u64>) -> Self {
+        Self { ttl_ms }
+    }
+}
+
+/// A token that opens the output, the state and the result of one execution.
+#[derive(Clone, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ReadTokenAnswer {
+    /// Send it as a bearer token, or as the parameter `token`. It needs no escaping in a URL.
+    pub token: String,
+    /// The time from which it is refused with `token_expired`.
+    pub expires_at: Rfc3339,
+}
+
+impl ReadTokenAnswer {
+    /// Returns the answer with these values.
+    pub const fn new(token: String, expires_at: Rfc3339) -> Self {
+        Self { token, expires_at }
+    }
+}
+
+impl fmt::Debug for ReadTokenAnswer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ReadTokenAnswer").field("expires_at", &self.expires_at).finish_non_exhaustive()
+    }
+}
