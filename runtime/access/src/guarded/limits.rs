@@ -1,15 +1,20 @@
-//! Attaches a confined caller's limits to its new work, and lists only those limits.
+//! Attaches a confined caller's limits to its new work, keeps its spending apart, and lists only those limits.
 
 use super::Checked;
 use crate::denial::Denial;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use leasehold_contract as c;
 use leasehold_contract::{
     BudgetPage, EngineError, EngineResult, GetBudgetStatus, ListBudgets, ListQuotaPolicies, QuotaPolicyPage,
     ReadQuotaPolicyLimits,
 };
+use leasehold_core::command::KIND_BYTES_MAX;
 use leasehold_core::error::ValidationKind;
 use leasehold_core::ids::{BudgetId, QuotaPolicyId};
 use leasehold_core::policy::ExecutionPolicy;
 use serde_json::{Map, Value};
+use sha2::{Digest, Sha256};
 
 const BUDGETS: &str = "budget_ids";
 const QUOTA: &str = "quota_policy_id";
@@ -18,7 +23,45 @@ fn malformed(detail: String) -> EngineError {
     EngineError::validation(ValidationKind::InvalidPolicyJson, detail)
 }
 
+/// Declares an operation that spends under a key, and its form with warnings.
+macro_rules! spending {
+    ($($name:ident($args:ident) $warning:ident($wrapped:ident) |$given:ident| $key:expr;)*) => {$(
+        pub(super) async fn $name(&self, mut $given: c::$args) -> EngineResult<c::UsageOutcome> {
+            self.own_key($key);
+            self.engine().$name($given).await
+        }
+
+        pub(super) async fn $warning(&self, args: c::$wrapped) -> EngineResult<c::UsageAnswer> {
+            let mut $given = c::$args::from(args);
+            self.own_key($key);
+            self.engine().$warning($given.into()).await
+        }
+    )*};
+}
+
 impl Checked {
+    /// Replaces the key of a report or a reservation by one that no other namespace can send.
+    ///
+    /// A budget has one space of keys. Otherwise a tenant could settle what another worker has reserved there.
+    fn own_key(&self, key: Option<&mut String>) {
+        // An empty key is none, and the engine refuses the other malformed ones.
+        let is_key = |key: &&mut String| (1..=KIND_BYTES_MAX).contains(&key.len()) && !key.contains('\0');
+        if let (Some(own), Some(key)) = (self.caller.confinement(), key.filter(is_key)) {
+            *key = format!("{own}:{}", URL_SAFE_NO_PAD.encode(Sha256::digest(key.as_bytes())));
+        }
+    }
+
+    spending! {
+        report_usage(ReportUsage) report_usage_with_warnings(ReportUsageWithWarnings) |args| args.dedup_key.as_mut();
+        report_usage_admin(ReportUsageAdmin) report_usage_admin_with_warnings(ReportUsageAdminWithWarnings)
+            |args| args.dedup_key.as_mut();
+        record_spend(RecordSpend) record_spend_with_warnings(RecordSpendWithWarnings)
+            |args| args.idempotency_key.as_mut();
+        reserve_budget(ReserveBudget) reserve_budget_with_warnings(ReserveBudgetWithWarnings)
+            |args| Some(&mut args.key);
+        settle_budget(SettleBudget) settle_budget_with_warnings(SettleBudgetWithWarnings) |args| Some(&mut args.key);
+    }
+
     /// Checks the limits of a policy. Returns it with the caller's own, or none if it stays as it is.
     ///
     /// `inherited` holds the budgets that the work would get if its policy named none.

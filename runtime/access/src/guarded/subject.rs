@@ -68,7 +68,7 @@ pub(super) fn target(caller: &Caller, names: &[Name<'_>]) -> Option<String> {
     Some(names.iter().filter_map(word).collect::<Vec<_>>().join(" ")).filter(|words| !words.is_empty())
 }
 
-/// What the checks of a call have left for its error.
+/// The facts that the checks of a call leave for its error.
 #[derive(Default)]
 pub(super) struct Traces {
     /// Each stand-in with the id that it replaces.

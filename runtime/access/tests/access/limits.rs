@@ -98,3 +98,19 @@ async fn a_key_reads_and_spends_only_its_limits_and_never_changes_their_terms() 
         assert_eq!(code(a.record_spend(spend).await), expected);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_key_settles_and_repeats_only_what_its_namespace_has_sent() {
+    let (world, a) = limited().await;
+    let tokens = |amount| BTreeMap::from([("tokens".to_owned(), amount)]);
+    let report =
+        |amount| ReportUsageAdmin { dedup_key: Some("call".to_owned()), ..ReportUsageAdmin::new(OWN, tokens(amount)) };
+    world.engine.reserve_budget(ReserveBudget::new(OWN, "turn".to_owned(), tokens(100))).await.unwrap();
+    a.reserve_budget(ReserveBudget::new(OWN, "turn".to_owned(), tokens(5))).await.unwrap();
+    a.settle_budget_with_warnings(SettleBudget::new(OWN, "turn".to_owned(), tokens(1)).into()).await.unwrap();
+    a.report_usage_admin(report(2)).await.unwrap();
+    a.report_usage_admin_with_warnings(report(2).into()).await.unwrap();
+    world.engine.report_usage_admin(report(40)).await.unwrap();
+    let status = a.get_budget_status(GetBudgetStatus { budget_id: OWN }).await.unwrap();
+    assert_eq!((status.reserved, status.usage), (tokens(100), tokens(43)));
+}
