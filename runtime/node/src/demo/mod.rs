@@ -7,6 +7,7 @@
 //! them is that of an order with steps. At the end the store is read from end to
 //! end, and what it says of each execution is compared with what should have
 //! become of it. With `--via`, submissions and fleets use HTTP too.
+//! With `--open`, the node then goes on as the store of a busy shop.
 
 mod audit;
 mod check;
@@ -14,9 +15,11 @@ mod child;
 mod door;
 mod fleets;
 mod live;
+mod open;
 mod order;
 mod remote;
 mod report;
+mod shop;
 mod stage;
 mod workload;
 
@@ -41,21 +44,21 @@ const INTERRUPTED: u8 = 130;
 
 /// Runs the demo: success when every execution is accounted for.
 pub async fn run(args: DemoArgs) -> ExitCode {
-    match perform(&args).await {
-        Ok(code) => code,
-        Err(error) => {
-            output::note(&format!("error: {error}"));
-            ExitCode::FAILURE
-        }
-    }
+    Box::pin(perform(&args)).await.unwrap_or_else(|error| failure(&*error))
+}
+
+/// Runs the demo, and then serves its store with the dashboard until it is told to stop.
+pub async fn open(args: DemoArgs) -> ExitCode {
+    Box::pin(open::perform(&args)).await.unwrap_or_else(|error| failure(&*error))
+}
+
+fn failure(error: &dyn Error) -> ExitCode {
+    output::note(&format!("error: {error}"));
+    ExitCode::FAILURE
 }
 
 async fn perform(args: &DemoArgs) -> Result<ExitCode, Box<dyn Error>> {
-    let entropy = SystemEntropy::default();
-    let file = args.path.clone().unwrap_or_else(|| fresh_file(&entropy));
-    if file.exists() {
-        return Err(format!("{} is there already; the demo needs a fresh file", file.display()).into());
-    }
+    let file = fresh_file(args)?;
     fleets::hush_expected_panics();
     let node = Node::builder().sqlite_with(SqliteOptions::new(&file)).open().await?;
     output::note(&format!("The store is {}", file.display()));
@@ -89,10 +92,14 @@ async fn perform(args: &DemoArgs) -> Result<ExitCode, Box<dyn Error>> {
     Ok(if played.audit.problems.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// A file in the system's directory for temporary files. It is left there, to
-/// be looked at.
-fn fresh_file(entropy: &dyn Entropy) -> PathBuf {
-    std::env::temp_dir().join(format!("leasehold-demo-{:08x}.db", entropy.next_u64() >> 32))
+/// Returns the given file, or one in the system's directory for temporary files. It is left there, to be looked at.
+fn fresh_file(args: &DemoArgs) -> Result<PathBuf, String> {
+    let name = || format!("leasehold-demo-{:08x}.db", SystemEntropy::default().next_u64() >> 32);
+    let file = args.path.clone().unwrap_or_else(|| std::env::temp_dir().join(name()));
+    if file.exists() {
+        return Err(format!("{} is there already; the demo needs a fresh file", file.display()));
+    }
+    Ok(file)
 }
 
 /// Returns the commands that show what the demo has left in its store. They work from any folder.

@@ -1,10 +1,10 @@
 //! `leasehold demo`, as a program would call it.
 
 use crate::cli::front;
-use leasehold_contract::{ReadStats, Stats};
+use leasehold_contract::{EventFamily, EventStream, Events, ReadStats, ReadThroughput, Stats, Subscribe};
 use serde_json::Value;
 use std::process::{Command, Stdio};
-use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 
 fn sum(report: &Value, field: &str) -> u64 {
     report["rows"].as_array().unwrap().iter().map(|row| row[field].as_u64().unwrap()).sum()
@@ -111,4 +111,64 @@ async fn the_whole_workload_runs_over_http_with_tls_in_front() {
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(report["every_execution_accounted_for"], true);
     assert_eq!((sum(&report, "submitted"), sum(&report, "open")), (600, 0));
+}
+
+#[test]
+fn an_open_demo_is_refused_beyond_loopback_before_it_makes_a_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut demo = Command::new(env!("CARGO_BIN_EXE_leasehold"));
+    let output =
+        demo.args(["demo", "--open", "--listen", "0.0.0.0:0", "--path", "demo.db"]).current_dir(&dir).output().unwrap();
+    assert!(String::from_utf8_lossy(&output.stderr).contains("give a loopback address"), "{output:?}");
+    assert_eq!((output.status.code(), dir.path().read_dir().unwrap().count()), (Some(1), 0));
+}
+
+#[tokio::test]
+async fn an_open_demo_serves_a_shop_with_a_past_and_new_work_until_it_is_interrupted() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut demo = tokio::process::Command::new(env!("CARGO_BIN_EXE_leasehold"));
+    demo.args(["demo", "--open", "--json", "--executions", "100", "--path", "demo.db"]).current_dir(&dir);
+    let mut demo = demo.stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+    let mut lines = BufReader::new(demo.stdout.take().unwrap()).lines();
+    let told: Value = loop {
+        let line = lines.next_line().await.unwrap().expect("it prints its address");
+        if line.starts_with(r#"{"dashboard":"#) {
+            break serde_json::from_str(&line).unwrap();
+        }
+    };
+    let url = told["url"].as_str().unwrap();
+    let get = async |path: &str| {
+        let mut stream = tokio::net::TcpStream::connect(url.strip_prefix("http://").unwrap()).await.unwrap();
+        stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: localhost\r\n\r\n").as_bytes()).await.unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).await.unwrap();
+        answer
+    };
+    let of = |name: &str, read: &str| format!("/v1/executions/{}/{read}", told[name].as_str().unwrap());
+    for (path, parts) in [
+        ("/ui".to_owned(), &["media", "SmtpError: connection refused"][..]),
+        (of("refund", "steps"), &["GatewayTimeout", "check-fraud", "void-label/parcel-3", "cool-off"]),
+        (of("refund", "explain"), &["approval_missing", r#""missing":1"#]),
+        (of("failed_refund", "steps"), &["CarrierError", r#""undoes""#]),
+        (of("unserved", "explain"), &["no_worker"]),
+        (format!("/v1/search?flow_id={}&limit=99", told["flow"].as_str().unwrap()), &["DecodeError", "skipped"]),
+        ("/v1/schedules?namespace=shop".to_owned(), &["stock-sync", "nightly-report"]),
+        ("/v1/budgets".to_owned(), &["3100000"]),
+        ("/v1/quotas".to_owned(), &["quota_policy_id"]),
+        ("/v1/bulk".to_owned(), &[r#""matched":40"#]),
+        ("/v1/workers".to_owned(), &["pay-2"]),
+    ] {
+        let answer = get(&path).await;
+        assert!(parts.iter().all(|part| answer.contains(part)), "{path}: {answer}");
+    }
+    let client = leasehold_client::HttpEngine::new(leasehold_client::Client::new(url, None).unwrap());
+    let series = client.read_throughput(ReadThroughput::default()).await.unwrap();
+    assert!(series.total[..58].iter().all(|minute| minute.completed > 0), "{series:?}");
+    let new = Subscribe { family: Some(EventFamily::Completion), ..Subscribe::default() };
+    let mut ends = EventStream::new(client.subscribe_events(new).await.unwrap()).await.unwrap();
+    ends.next().await.unwrap().unwrap();
+
+    let pid = rustix::process::Pid::from_raw(demo.id().unwrap() as i32).unwrap();
+    rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
+    assert_eq!(demo.wait().await.unwrap().code(), Some(0));
 }
