@@ -7,7 +7,7 @@ use crate::connection::Connection;
 use crate::invocation::{Invocation, mut_leaves};
 use crate::modes::{self, ModalCommand};
 use crate::profile::choice;
-use crate::{Command, Program, help};
+use crate::{ClientCommand, Command, Program, help};
 use clap::{Arg, ArgAction, CommandFactory, FromArgMatches};
 
 const OPEN: &str = "open";
@@ -66,6 +66,9 @@ pub(crate) fn apply(invocation: Invocation, command: Command) -> Command {
     match command {
         Command::Client(mut command) => {
             aim(&invocation, command.connection());
+            if let ClientCommand::Submit(args) = &mut command {
+                args.names_namespace = invocation.is_typed("namespace");
+            }
             Command::Client(ModalCommand::around(command, invocation))
         }
         Command::Doctor(mut args) => {

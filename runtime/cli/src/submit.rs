@@ -15,6 +15,8 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
+const DEFAULT_NAMESPACE: &str = "default";
+
 /// Submit an execution.
 #[derive(Args, Debug)]
 pub struct SubmitArgs {
@@ -29,9 +31,12 @@ pub struct SubmitArgs {
     /// The lane it waits in.
     #[arg(long, default_value = "default")]
     pub lane: String,
-    /// The namespace of the execution.
-    #[arg(long, default_value = "default")]
+    /// The namespace of the execution; without it that of a confined key, or `default`.
+    #[arg(long, default_value = DEFAULT_NAMESPACE, hide_default_value = true)]
     pub namespace: String,
+    /// True if `namespace` was typed.
+    #[arg(skip)]
+    pub(crate) names_namespace: bool,
     /// The priority within the lane: 0 to 9000.
     #[arg(long, default_value_t = 0, allow_hyphen_values = true)]
     pub priority: i32,
@@ -126,7 +131,7 @@ impl SubmitArgs {
         let mut policy = policy(self.policy.as_deref(), &self.budget, self.quota)?;
         let key = self.keys.attach(&mut policy, &self.kind)?;
         Ok(CreateExecutionRequest {
-            namespace: Some(self.namespace.clone()),
+            namespace: Some(self.namespace.clone()).filter(|name| self.names_namespace || name != DEFAULT_NAMESPACE),
             lane_id: Some(self.lane.clone()),
             execution_kind: self.kind.clone(),
             input_payload: Some(payload.into()),

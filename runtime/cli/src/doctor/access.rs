@@ -49,7 +49,7 @@ fn judge(keys: Vec<(String, Option<TimestampMs>)>, now: TimestampMs) -> Option<F
     let mut ending: Vec<_> = keys.into_iter().filter_map(|(name, end)| Some((end?.0 - now.0, name))).collect();
     ending.retain(|(left, _)| *left <= SOON_MS);
     if ending.is_empty() {
-        return (seen > 0).then(|| Finding::ok(KEYS, format!("none of the {seen} that this key sees ends in 14 days")));
+        return (seen > 0).then(|| Finding::ok(KEYS, format!("{seen} checked; none ends within 14 days")));
     }
     // Those that still work come first.
     ending.sort_by_key(|(left, _)| (*left <= 0, left.abs()));

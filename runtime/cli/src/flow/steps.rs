@@ -49,9 +49,9 @@ pub struct OfExecution {
 pub struct Create {
     /// The kind of flow, a label chosen by its creator.
     pub kind: String,
-    /// The namespace of the flow.
-    #[arg(long, default_value = "default")]
-    pub namespace: String,
+    /// The namespace of the flow; without it that of a confined key, or `default`.
+    #[arg(long)]
+    pub namespace: Option<String>,
     /// Its id.
     #[arg(long)]
     pub flow_id: Option<String>,
@@ -250,7 +250,7 @@ impl Step {
                 let request = wire::CreateFlowRequest {
                     flow_id: args.flow_id.clone(),
                     flow_kind: args.kind.clone(),
-                    namespace: Some(args.namespace.clone()),
+                    namespace: args.namespace.clone(),
                     ..wire::CreateFlowRequest::default()
                 };
                 Box::pin(routes.create_flow(&request).map_ok(|answer| json!(answer)))

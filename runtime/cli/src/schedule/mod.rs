@@ -97,7 +97,7 @@ struct Named {
 
 #[derive(Args, Debug)]
 struct Scope {
-    /// The namespace; without it `default`, and for a list all.
+    /// The namespace; without it that of a confined key, or `default`, and for a list all.
     #[arg(long, value_parser = |text: &str| Namespace::try_new(text))]
     namespace: Option<Namespace>,
     #[command(flatten)]
@@ -119,11 +119,10 @@ impl Named {
         if outcome != ScheduleOutcome::NotFound {
             return Ok(());
         }
-        let (name, namespace) =
-            (quoted(&self.name), self.scope.namespace.as_ref().map_or("default", Namespace::as_str));
-        Err(CliError::Failed(format!(
-            "not_found: the namespace {namespace} has no schedule {name}; `leasehold schedule list` shows all"
-        )))
+        let (name, namespace) = (quoted(&self.name), self.scope.namespace.as_ref());
+        let place =
+            namespace.map_or_else(|| "your default namespace".to_owned(), |name| format!("the namespace {name}"));
+        Err(CliError::Failed(format!("not_found: {place} has no schedule {name}; `leasehold schedule list` shows all")))
     }
 }
 

@@ -126,6 +126,8 @@ impl Draft {
 pub(super) struct FlowDraft {
     pub kind: String,
     pub namespace: Namespace,
+    /// False if a server may use the namespace of a confined key.
+    pub names_namespace: bool,
     pub given_id: Option<FlowId>,
     pub nodes: Vec<Declared>,
     /// The first refused argument.

@@ -45,7 +45,17 @@ pub struct Flow {
 impl Flow {
     pub(super) fn new(target: Arc<dyn Target>, kind: String) -> Self {
         let namespace = Namespace::new(DEFAULT_NAMESPACE);
-        Self { target, draft: FlowDraft { kind, namespace, given_id: None, nodes: Vec::new(), refused: None } }
+        Self {
+            target,
+            draft: FlowDraft {
+                kind,
+                namespace,
+                names_namespace: false,
+                given_id: None,
+                nodes: Vec::new(),
+                refused: None,
+            },
+        }
     }
 
     fn refuse(mut self, error: EngineError) -> Self {
@@ -59,6 +69,7 @@ impl Flow {
         match Namespace::try_new(namespace) {
             Ok(namespace) => {
                 self.draft.namespace = namespace;
+                self.draft.names_namespace = true;
                 self
             }
             Err(error) => self.refuse(error.into()),

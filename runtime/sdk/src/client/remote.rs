@@ -114,13 +114,15 @@ impl Remote {
 
 /// Returns the request of a submission, and the bytes of its payload and policy.
 fn request(submission: Draft, now: TimestampMs) -> EngineResult<(CreateExecutionRequest, usize)> {
-    let has_id = submission.has_id();
+    let (has_id, names_namespace) = (submission.has_id(), submission.names_namespace);
     let args = submission.finish(now)?;
     // The server would refuse a whole batch for one payload beyond its limit on bodies.
     args.check()?;
     let bytes = args.input_payload.len() + args.policy_json.as_ref().map_or(0, bytes::Bytes::len);
     let mut request = CreateExecutionRequest::try_from(args)?;
     request.execution_id.take_if(|_| !has_id);
+    // The server then uses the namespace of a confined key.
+    request.namespace.take_if(|_| !names_namespace);
     Ok((request, bytes))
 }
 
@@ -170,7 +172,9 @@ impl Target for Remote {
         // With an id of its own the request can be repeated.
         let flow_id = flow.given_id.unwrap_or_else(|| self.entropy.ordered_uuid(now.0).into());
         let has_ids: Vec<_> = flow.submissions().map(Draft::has_id).collect();
+        let names_namespace = flow.names_namespace;
         let mut request = CreateFlowRequest::try_from(flow.finish(flow_id, 0, now)?)?;
+        request.namespace.take_if(|_| !names_namespace);
         for (member, has_id) in request.members.iter_mut().flatten().zip(has_ids) {
             member.execution_id.take_if(|_| !has_id);
         }
