@@ -4,6 +4,7 @@
   const one = (selector, within = document) => within.querySelector(selector);
   const all = (selector, within = document) => [...within.querySelectorAll(selector)];
   const make = (tag, properties) => Object.assign(document.createElement(tag), properties);
+  const isTouch = () => matchMedia("(hover: none)").matches;
   const root = document.documentElement;
 
   function remember(name, value) {
@@ -38,7 +39,7 @@
   /** Keeps the order of a list that somebody points at, by changing the new page. Its rows still change in place. */
   function hold(list, page) {
     const next = all("[data-rows]", page).find((other) => other.dataset.rows === list.dataset.rows);
-    const isUsed = (list.closest(".card") ?? list).matches(":hover, :has(:focus-visible)") || matchMedia("(hover: none)").matches;
+    const isUsed = (list.closest(".card") ?? list).matches(":hover, :has(:focus-visible)") || isTouch();
     const rows = [...list.children];
     if (!next || !isUsed || !rows.length || [...rows, ...next.children].some((row) => !row.id)) return;
     const fresh = new Map([...next.children].map((row) => [row.id, row]));
@@ -108,6 +109,8 @@
     heading.replaceWith(make("h2", { textContent: heading.textContent }));
     dialog.ariaLabel = heading.textContent;
     dialog.replaceChildren(content);
+    // A focused field would bring up a phone's keyboard, over the question.
+    if (isTouch() && !one("[autofocus]", content)) Object.assign(one("h2", content), { tabIndex: -1, autofocus: true });
     if (!dialog.open) dialog.showModal();
     return true;
   }
@@ -203,7 +206,8 @@
   setTimeout(dismiss, 12000);
 
   const sections = one("#sections");
-  sections.scrollLeft = (one("[aria-current]", sections)?.offsetLeft ?? 0) - 100;
+  const present = one("[aria-current]", sections)?.getBoundingClientRect();
+  if (present?.right > innerWidth) sections.scrollLeft = present.left - (innerWidth - present.width) / 2;
 
   // Keys
 

@@ -31,7 +31,7 @@ static FILES: [(&str, &str, &[u8]); 6] = [
 /// One hash covers all files, so the style sheet names the font without knowing it.
 static FOLDER: LazyLock<String> = LazyLock::new(|| {
     let hash = FILES.iter().fold(Sha256::new(), |hash, (_, _, content)| hash.chain_update(content)).finalize();
-    format!("/assets/{:016x}/", hash.iter().take(8).fold(0, |all, byte| all << 8 | u64::from(*byte)))
+    format!("/assets/{:016x}/", hash.iter().take(8).fold(0, |all, byte| (all << 8) | u64::from(*byte)))
 });
 
 /// Returns the path of a file below the prefix.

@@ -13,7 +13,7 @@ use leasehold_access::{CallerKind, Scope};
 use leasehold_contract::{ClusterDescription, ListErrors, NodeState};
 use maud::{DOCTYPE, Markup, Render, html};
 
-/// What is known of a request before its caller.
+/// The facts of a request that need no caller.
 pub(crate) struct Visit {
     pub links: Links,
     pub jar: Jar,
@@ -146,7 +146,9 @@ fn switch(cx: &Cx, section: Option<Section>) -> Markup {
     let name = cx.namespace.as_ref().map(ToString::to_string);
     html! {
         @if cx.is_confined() {
-            p.switch.fixed title="This key sees one namespace" { small { "Namespace" } b { (name.unwrap_or_default()) } }
+            p.switch.fixed title="This key sees one namespace" {
+                small { "Namespace" } b { (name.unwrap_or_default()) }
+            }
         } @else {
             details.menu.switch.chosen[name.is_some()] {
                 summary.button { span { (name.as_deref().unwrap_or("All namespaces")) } (icon("down")) }
@@ -198,7 +200,9 @@ async fn side(cx: &Cx, present: Option<Section>) -> Markup {
                     a href=(cx.links.to(path)) aria-current=[(present == Some(section)).then_some("page")] {
                         (icon(path.strip_prefix('/').unwrap_or("overview")))
                         (name)
-                        @if section == Section::Approvals && approvals > 0 { " " span.pill.ask.end { (grouped(approvals)) } }
+                        @if section == Section::Approvals && approvals > 0 {
+                            " " span.pill.ask.end { (grouped(approvals)) }
+                        }
                         @if section == Section::Errors && errors > 0 { " " span.pill.bad.end { (grouped(errors)) } }
                     }
                 }
@@ -236,13 +240,16 @@ fn top(visit: &Visit, cx: &Cx, page: &Page) -> Markup {
     html! {
         div.top {
             nav #crumbs aria-label="Breadcrumb" {
-                @if let Some((_, name, path, _)) = section { a href=(cx.links.to(path)) { (name) } span.faint { " / " } }
+                @if let Some((_, name, path, _)) = section {
+                    a href=(cx.links.to(path)) { (name) } span.faint { " / " }
+                }
                 @for (text, to) in &page.crumbs { a href=(to) { (text) } span.faint { " / " } }
                 (page.title)
             }
             form.find role="search" aria-label="Everything" action=(cx.links.bare("/find")) {
                 (icon("find"))
-                input #find name="q" aria-label="Find" placeholder="Find an id, a tag or an error" autocomplete="off" required;
+                input #find name="q" aria-label="Find" placeholder="Find an id, a tag or an error"
+                    autocomplete="off" required;
                 @for (name, value) in cx.links.overview().query() { input type="hidden" name=(name) value=(value); }
                 kbd.scripted { "/" }
             }
@@ -250,7 +257,9 @@ fn top(visit: &Visit, cx: &Cx, page: &Page) -> Markup {
                 @if page.poll_ms.is_some() { span.live.scripted { "Live" } }
                 a href=(prefer("clock", clock)) title=(other) { (cx.format(cx.now, "%H:%M %Z")) }
             }
-            a.plain href=(prefer("theme", theme)) data-theme-switch aria-label="Theme" title="Light or dark" { (icon("theme")) }
+            a.plain href=(prefer("theme", theme)) data-theme-switch aria-label="Theme" title="Light or dark" {
+                (icon("theme"))
+            }
             (account(cx))
         }
     }
@@ -267,7 +276,9 @@ fn account(cx: &Cx) -> Markup {
                 div {
                     p { b { (caller.name()) } small { (scopes) } }
                     @if matches!(caller.kind(), CallerKind::Root | CallerKind::Key) {
-                        form method="post" action=(cx.links.bare("/logout")) { button.button { (icon("logout")) "Log out" } }
+                        form method="post" action=(cx.links.bare("/logout")) {
+                            button.button { (icon("logout")) "Log out" }
+                        }
                     }
                 }
             }

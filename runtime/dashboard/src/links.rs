@@ -211,10 +211,6 @@ impl Links {
         self.to("/workers")
     }
 
-    pub fn limits(&self) -> Link {
-        self.to("/limits")
-    }
-
     pub fn budget(&self, id: impl Display) -> Link {
         self.to("/budgets").at(id)
     }

@@ -29,7 +29,9 @@ pub(crate) fn menu(text: &str, items: Markup) -> Markup {
 pub(crate) fn tabs(label: &str, tabs: &[(&str, Link, bool)]) -> Markup {
     html! {
         nav.tabs aria-label=(label) {
-            @for (text, to, is_present) in tabs { a href=(to) aria-current=[is_present.then_some("true")] data-soft { (text) } }
+            @for (text, to, is_present) in tabs {
+                a href=(to) aria-current=[is_present.then_some("true")] data-soft { (text) }
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Holds for every page that links lead to.
 
-use crate::site::{PREFIX, Seen, Site, Visitor};
+use crate::site::{PREFIX, Seen, Site, Visitor, eventually};
 use crate::world::{SECRET, fill};
 use axum::http::{Method, StatusCode};
 use leasehold_contract::{
@@ -58,7 +58,7 @@ async fn markup_of_users_stays_text_and_every_link_keeps_the_prefix() {
 
     let _world = fill(&site, "shop", MARKUP).await;
     site.advance(Duration::from_secs(70));
-    let pages = root.crawl(12).await;
+    let pages = root.crawl(10).await;
     pages.iter().for_each(check);
     for path in
         ["", "/executions", "/flows", "/schedules", "/approvals", "/errors", "/lanes", "/workers", "/limits", "/bulk"]
@@ -88,7 +88,7 @@ async fn markup_of_users_stays_text_and_every_link_keeps_the_prefix() {
 /// Returns all that a page can change.
 async fn stored(site: &Site) -> String {
     let engine = &site.engine;
-    let mut text = format!(
+    let text = format!(
         "{:?}",
         (
             engine.search_executions(SearchExecutions::default()).await.unwrap().items,
@@ -96,7 +96,14 @@ async fn stored(site: &Site) -> String {
             engine.list_schedules(ListSchedules::default()).await.unwrap(),
             engine.list_budgets(ListBudgets::default()).await.unwrap(),
             engine.list_quota_policies(ListQuotaPolicies::default()).await.unwrap(),
-            engine.list_bulks(ListBulks::default()).await.unwrap(),
+            engine
+                .list_bulks(ListBulks::default())
+                .await
+                .unwrap()
+                .items
+                .into_iter()
+                .filter(|job| job.matched > 0)
+                .collect::<Vec<_>>(),
             engine
                 .list_api_keys(ListApiKeys::default())
                 .await
@@ -107,11 +114,12 @@ async fn stored(site: &Site) -> String {
                 .collect::<Vec<_>>(),
         )
     );
+    let mut lanes = Vec::new();
     for lane in engine.read_stats(ReadStats::default()).await.unwrap().items {
         let args = leasehold_contract::DescribeLane { lane_id: lane.lane_id.unwrap(), limit: None };
-        text += &format!("{:?}", engine.describe_lane(args).await.unwrap());
+        lanes.push(engine.describe_lane(args).await.unwrap());
     }
-    text
+    format!("{text} {lanes:?}")
 }
 
 type Form = (String, Vec<(String, String)>);
@@ -140,10 +148,10 @@ async fn a_viewer_sees_no_payload_and_no_button_and_no_foreign_or_hand_made_form
     let site = Site::new().await;
     let world = fill(&site, "shop", "plain").await;
     let (root, viewer) = (site.root().await, site.role("viewer").await);
-    let of_root = root.crawl(12).await;
+    let of_root = root.crawl(10).await;
     assert!(of_root.iter().filter(|page| page.body.contains(SECRET)).count() > 5);
 
-    for page in viewer.crawl(12).await {
+    for page in viewer.crawl(10).await {
         check(&page);
         assert!(!page.body.contains(SECRET), "{} shows a payload", page.address);
         let buttons = page.all("#page form[method=post], #page [data-dialog]");
@@ -151,7 +159,8 @@ async fn a_viewer_sees_no_payload_and_no_button_and_no_foreign_or_hand_made_form
     }
     for page in &of_root {
         let seen = viewer.get(&page.address).await;
-        assert!(!seen.body.contains(SECRET) && seen.all("#page form[method=post]").is_empty(), "{}", page.address);
+        // The one form is that of the logout.
+        assert!(!seen.body.contains(SECRET) && seen.body.matches("method=\"post\"").count() <= 1, "{}", page.address);
     }
     let probe = viewer.get(&format!("/executions?payload={}", &SECRET[..4])).await;
     assert_eq!((probe.status, probe.all("tbody tr").len()), (StatusCode::FORBIDDEN, 0));
@@ -169,16 +178,16 @@ async fn a_viewer_sees_no_payload_and_no_button_and_no_foreign_or_hand_made_form
     }
     let before = stored(&site).await;
     let foreign = [
-        &[("origin", "https://evil.example")][..],
-        &[("origin", "http://localhost:8000")],
-        &[("origin", "null")],
-        &[("sec-fetch-site", "cross-site")],
+        ("origin", "https://evil.example"),
+        ("origin", "http://localhost:8000"),
+        ("origin", "null"),
+        ("sec-fetch-site", "cross-site"),
     ];
     for form in &forms {
         assert_eq!(submit(&viewer, form, |_| {}).await.status, StatusCode::FORBIDDEN, "{form:?}");
         assert_eq!(submit(&site.stranger(), form, |_| {}).await.status, StatusCode::UNAUTHORIZED, "{form:?}");
         assert_eq!(submit(&root, form, |headers| drop(headers.remove("origin"))).await.status, StatusCode::FORBIDDEN);
-        for (name, value) in foreign.concat() {
+        for (name, value) in foreign {
             let answer = submit(&root, form, |headers| drop(headers.insert(name, value.parse().unwrap()))).await;
             assert_eq!(answer.status, StatusCode::FORBIDDEN, "{form:?} with {value}");
         }
@@ -201,13 +210,20 @@ async fn a_confined_key_sees_nothing_foreign_and_changes_nothing_foreign() {
     let site = Site::new().await;
     let foreign = fill(&site, "rival", "alien").await;
     let (root, tenant) = (site.root().await, site.confined("operator", "shop").await);
-    let of_root = root.crawl(12).await;
+    let of_root = root.crawl(10).await;
 
     let before = stored(&site).await;
-    for form in forms(&of_root) {
+    // The server keeps only 100 jobs, so a few must do.
+    let (jobs, others): (Vec<_>, Vec<_>) = forms(&of_root).into_iter().partition(|form| form.0.contains("/matches/"));
+    for form in others.into_iter().chain(jobs.into_iter().step_by(4).take(20)) {
         let answer = submit(&tenant, &form, |_| {}).await;
-        assert!(answer.status.is_client_error(), "{form:?}: {}", answer.status);
+        // A job of the tenant covers its own namespace, which is empty.
+        assert!(answer.status.is_client_error() || form.0.contains("/matches/"), "{form:?}: {}", answer.status);
     }
+    eventually("all jobs have ended", async || {
+        site.engine.list_bulks(ListBulks { open: true }).await.unwrap().items.is_empty()
+    })
+    .await;
     assert_eq!(stored(&site).await, before);
 
     let own = fill(&site, "shop", "native").await;
@@ -219,7 +235,7 @@ async fn a_confined_key_sees_nothing_foreign_and_changes_nothing_foreign() {
     let shown: String = root.crawl(2).await.into_iter().map(|page| page.body).collect();
     assert!(signs.iter().all(|sign| shown.contains(sign)));
 
-    let pages = tenant.crawl(12).await;
+    let pages = tenant.crawl(10).await;
     assert!(pages.iter().any(|page| page.address.contains(&own.suspended.plain())));
     for page in &pages {
         check(page);

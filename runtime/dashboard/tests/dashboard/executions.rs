@@ -45,7 +45,7 @@ async fn typed_terms_become_chips_and_the_words_of_a_search() {
     let page = find(&root, "\u{feff}Lane: mail  since:2h no ROUTE").await;
     assert_eq!(page.address, format!("{PREFIX}/executions?lane=mail&since=2h&error=%28%3Fi%29no+ROUTE"));
     assert_eq!((kinds(&page), page.all(".chip").len()), (vec!["mail.send".to_owned()], 3));
-    assert_eq!(kinds(&root.get(&page.link("Drop since:2h")).await), ["mail.send", "old"]);
+    assert_eq!(kinds(&root.get(&page.link("Drop since: 2h")).await), ["mail.send", "old"]);
 
     let short = &id.plain()[id.plain().len() - 8..];
     for (text, found) in [
@@ -141,8 +141,8 @@ async fn a_job_changes_what_its_preview_has_named_and_no_more() {
     let question = root.get(&list.link("Cancel all")).await;
     question
         .says("Cancel 60 executions?")
-        .says("leasehold bulk cancel --state=")
-        .says("--kind=many --since=2023-11-14T21:13:20.000Z");
+        .says("leasehold bulk cancel --state open")
+        .says("--kind many --since 2023-11-14T21:13:20.000Z");
     site.advance(Duration::from_hours(2));
     let newer = site.submit(site.client.submit("many", "")).await;
     let job = root.confirm(&question, &[("reason", "a test")]).await;

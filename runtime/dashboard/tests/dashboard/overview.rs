@@ -9,6 +9,13 @@ use leasehold_sdk::{Child, HandlerError, Steps, Wait};
 use std::sync::Arc;
 use std::time::Duration;
 
+#[expect(dead_code, reason = "the first steps in Rust must compile")]
+mod first_steps {
+    use leasehold_sdk as leasehold;
+
+    include!("../../assets/first/first.rs.txt");
+}
+
 #[tokio::test]
 async fn a_new_store_shows_the_first_steps_until_work_arrives() {
     let site = Site::new().await;

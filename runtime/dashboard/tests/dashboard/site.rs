@@ -18,6 +18,7 @@ use leasehold_dashboard::Options;
 use leasehold_memory::{MemoryBackend, MemoryStore};
 use leasehold_sdk::{Client, Submission, WorkerBuilder, WorkerRuntime};
 use scraper::{ElementRef, Html, Selector};
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -247,7 +248,8 @@ impl Visitor {
         let is_stream = parts.headers.get("content-type").is_some_and(|kind| kind == "text/event-stream");
         let bytes = to_bytes(if is_stream { Body::empty() } else { body }, usize::MAX).await.unwrap();
         let body = String::from_utf8_lossy(&bytes).into_owned();
-        Seen { address, status: parts.status, headers: parts.headers, html: Html::parse_document(&body), body }
+        let parse: Box<dyn FnOnce() -> Html> = Box::new(move || Html::parse_document(&String::from_utf8_lossy(&bytes)));
+        Seen { address, status: parts.status, headers: parts.headers, html: LazyCell::new(parse), body }
     }
 
     async fn follow(&self, request: Request<Body>) -> Seen {
@@ -276,8 +278,7 @@ impl Visitor {
                 let pairs: Vec<_> = query.split('&').filter(|pair| !pair.starts_with("back=")).collect();
                 let words = path.split('/').filter(|segment| segment.len() < 30);
                 let names = pairs
-                    .iter()
-                    .take(2)
+                    .first()
                     .map(|pair| if pair.starts_with("tab=") { pair } else { pair.split('=').next().unwrap() });
                 let taken = shapes
                     .entry(words.chain(names).collect::<Vec<_>>().join("/") + &path.matches('/').count().to_string())
@@ -299,7 +300,8 @@ pub struct Seen {
     pub status: StatusCode,
     pub headers: HeaderMap,
     pub body: String,
-    pub html: Html,
+    /// Is parsed at its first use.
+    pub html: LazyCell<Html, Box<dyn FnOnce() -> Html>>,
 }
 
 /// Returns the text of an element, with one space between its pieces.

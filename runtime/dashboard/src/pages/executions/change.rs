@@ -4,7 +4,7 @@
 //! preview and no more than it has named, and a second click starts no second job.
 
 use super::filter::{Filter, OF_JOBS};
-use super::search::TIME_MAX;
+use super::search::has_time;
 use crate::fields::refused;
 use crate::prelude::*;
 use leasehold_contract::{BulkAction, SearchExecutions, StartBulk};
@@ -34,7 +34,7 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
     let began = Instant::now();
     let mut report = cx.engine.start_bulk(order.clone()).await?;
     let (mut matched, mut incomplete) = (report.matched, report.incomplete_flows);
-    while report.next.is_some() && began.elapsed() < TIME_MAX {
+    while report.next.is_some() && has_time(began).await {
         order.filter.cursor = report.next;
         report = cx.engine.start_bulk(order.clone()).await?;
         (matched, incomplete) = (matched + report.matched, incomplete + report.incomplete_flows);
@@ -42,7 +42,7 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
     let (verb, effect) = match order.action {
         BulkAction::Cancel => (
             "Cancel",
-            "They end at once, and running handlers are told to stop. Their open children are cancelled, and their undos run.",
+            "They end at once, and their handlers are told to stop. Open children are cancelled, and undos run.",
         ),
         BulkAction::Replay => (
             "Replay",
@@ -62,9 +62,19 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
     let body = html! {
         @if !is_none { p.soft { (effect) } }
         (conditions(cx, filter))
-        @if has_list { (notice(Tone::Late, html! { "A bulk job takes one lane and one kind. It reads a comma as part of the name." })) }
-        @if !is_counted { (notice(Tone::Late, html! { "Counting stopped after two seconds. The job also changes all older matches." })) }
-        @if incomplete > 0 { (notice(Tone::Late, html! { "In " (plural(incomplete, "flow")) " other members stay failed or skipped." })) }
+        @if has_list {
+            (notice(Tone::Late, html! {
+                "A bulk job takes one lane and one kind. It reads a comma as part of the name."
+            }))
+        }
+        @if !is_counted {
+            (notice(Tone::Late, html! {
+                "Counting stopped after two seconds. The job also changes all older matches."
+            }))
+        }
+        @if incomplete > 0 {
+            (notice(Tone::Late, html! { "In " (plural(incomplete, "flow")) " other members stay failed or skipped." }))
+        }
         @if !is_none {
             @if order.action == BulkAction::Priority {
                 label.field { span { "Priority" } input type="number" name="priority" min="0" required autofocus; }
@@ -77,10 +87,12 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
             @if is_counted { input type="hidden" name="most" value=(matched); }
         }
     };
-    let (question, button) = match is_counted {
-        true if is_none => (format!("Nothing to {}", verb.to_lowercase()), None),
-        true => (format!("{verb} {}?", plural(matched, "execution")), Some(format!("{verb} {}", grouped(matched)))),
-        false => (format!("{verb} at least {}?", plural(matched, "execution")), Some(format!("{verb} all"))),
+    let (question, button) = if is_none {
+        (format!("Nothing to {}", verb.to_lowercase()), None)
+    } else if is_counted {
+        (format!("{verb} {}?", plural(matched, "execution")), Some(format!("{verb} {}", grouped(matched))))
+    } else {
+        (format!("{verb} at least {}?", plural(matched, "execution")), Some(format!("{verb} all")))
     };
     let (destroys, command) =
         (order.action == BulkAction::Cancel, Some(command_line(order.action, filter)).filter(|_| !is_none));
@@ -90,8 +102,12 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
 
 /// Returns the conditions by their flags in the command line.
 fn flags(filter: &SearchExecutions) -> Vec<(&'static str, String)> {
+    let states = |list: &str| leasehold_core::search::Filter::parse_states(list).ok();
+    let short = |list: &String| {
+        ["open", "ended"].into_iter().find(|word| states(word) == states(list)).unwrap_or(list).to_owned()
+    };
     let all = [
-        ("state", filter.state.clone()),
+        ("state", filter.state.as_ref().map(short)),
         ("lane", filter.lane.as_ref().map(ToString::to_string)),
         ("kind", filter.kind.clone()),
         ("namespace", filter.namespace.as_ref().map(ToString::to_string)),
@@ -123,7 +139,11 @@ pub(in crate::pages) fn conditions(cx: &Cx, filter: &SearchExecutions) -> Markup
 }
 
 fn command_line(action: BulkAction, filter: &SearchExecutions) -> String {
-    let flags: Vec<_> = flags(filter).into_iter().map(|(name, value)| format!("--{name}={value}")).collect();
+    let words = |(name, value): (&str, String)| {
+        // A value with a leading dash would be read as a flag.
+        if value.starts_with('-') { vec![format!("--{name}={value}")] } else { vec![format!("--{name}"), value] }
+    };
+    let flags: Vec<_> = flags(filter).into_iter().flat_map(words).collect();
     let priority = (action == BulkAction::Priority).then_some("PRIORITY");
     command(
         &["bulk", action.as_str()]

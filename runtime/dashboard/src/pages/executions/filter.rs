@@ -86,7 +86,7 @@ pub(in crate::pages) fn instant(cx: &Cx, name: &str, text: &str) -> EngineResult
     read.ok_or_else(|| refused(name, &format!("`{}` is not a time; {remedy}", leasehold_input::shown(text))))
 }
 
-/// What was typed: terms by their words in the query, and the remaining text.
+/// A typed filter: its terms by their words in the query, and the remaining text.
 pub(super) struct Typed {
     pub terms: Vec<(&'static str, String)>,
     pub rest: String,

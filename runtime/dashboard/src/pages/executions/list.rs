@@ -96,7 +96,8 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
                 }
             }
             (hidden(first))
-            input #filter name="q" aria-label="Filter" list="suggested" autocomplete="off" autocapitalize="none" spellcheck="false" hx-morph-skip
+            input #filter name="q" aria-label="Filter" list="suggested" autocomplete="off" autocapitalize="none"
+                spellcheck="false" hx-morph-skip
                 placeholder=(if terms(cx).is_empty() { "Filter, such as lane:mail since:2h refused" } else { "Add a term" });
             ul #choices role="listbox" aria-label="Suggestions" hidden hx-morph-skip {}
             datalist #suggested {
@@ -127,16 +128,24 @@ fn matches(cx: &Cx, first: &Link, filter: &Filter, found: &Found, is_live: bool)
                 small { "newest first" }
                 div.row.end { (changes(cx, first, filter, found)) }
             }
-            div.executions { (table("Executions", &["Execution", "~Error or tags", "~Lane", "~>Attempts", ">Age"], rows)) }
+            div.executions {
+                (table("Executions", &["Execution", "~Error or tags", "~Lane", "~>Attempts", ">Age"], rows))
+            }
         }
         @if !is_all || !is_live {
             div.foot {
                 p.soft {
-                    @if filter.payload.is_some() { "Read " (plural(found.payloads_read as u64, "payload")) ". Tags find work faster. " }
+                    @if filter.payload.is_some() {
+                        "Read " (plural(found.payloads_read as u64, "payload")) ". Tags find work faster. "
+                    }
                     @if let Some(Place(at, _)) = reached { "Searched back to " (cx.minute(at)) "." }
                 }
                 div.row.end {
-                    @if filter.search.cursor.is_some() { (button("Newest", first)) } @else if !is_live { (button("Search again", first)) }
+                    @if filter.search.cursor.is_some() {
+                        (button("Newest", first))
+                    } @else if !is_live {
+                        (button("Search again", first))
+                    }
                     @if let Some(next) = &found.next {
                         (button(if found.is_full() { "Older" } else { "Search further" }, &first.clone().with("cursor", next)))
                     }
@@ -166,7 +175,7 @@ fn nothing(cx: &Cx, first: &Link, filter: &Filter, is_all: bool) -> Markup {
     empty(&text, html! { a.link href=(to) { (step) } })
 }
 
-/// Offers the changes that apply to a row in sight, if a bulk job can take the filter.
+/// Offers the changes that may apply to a match, if a bulk job can take the filter.
 fn changes(cx: &Cx, first: &Link, filter: &Filter, found: &Found) -> Markup {
     use PublicState::{Delayed, Expired, Failed, RateLimited, Resumable, Waiting};
     if !cx.may(Scope::Operate) {
@@ -175,12 +184,19 @@ fn changes(cx: &Cx, first: &Link, filter: &Filter, found: &Found) -> Markup {
     if let Some((name, ..)) = terms(cx).iter().find(|(_, word, _)| !OF_JOBS.contains(word)) {
         return html! { small { "No bulk job takes the term " (name) } };
     }
-    let any = |fits: &dyn Fn(PublicState) -> bool| found.rows.iter().any(|row| fits(row.state));
+    let states = match filter.search.search().filter() {
+        _ if found.next.is_none() && filter.search.cursor.is_none() => found.rows.iter().map(|row| row.state).collect(),
+        Ok(filter) if !filter.states.is_empty() => filter.states,
+        _ => PublicState::ALL.to_vec(),
+    };
+    let any = |fits: &dyn Fn(PublicState) -> bool| states.iter().copied().any(fits);
     let to = |action| cx.links.change_all(action, first).back_to(first);
     let replays =
         any(&|state| if filter.search.state.is_some() { is_end(state) } else { matches!(state, Failed | Expired) });
     html! {
-        @if any(&|state| matches!(state, Waiting | Delayed | Resumable | RateLimited)) { (ask("Set priority", &to("priority"))) }
+        @if any(&|state| matches!(state, Waiting | Delayed | Resumable | RateLimited)) {
+            (ask("Set priority", &to("priority")))
+        }
         @if replays { (ask(if filter.search.state.is_some() { "Replay all" } else { "Replay failed" }, &to("replay"))) }
         @if any(&|state| !is_end(state)) { (ask("Cancel all", &to("cancel"))) }
     }

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 const ROWS_MAX: usize = 50;
 
 /// No further page is asked for after this time.
-pub(super) const TIME_MAX: Duration = Duration::from_secs(2);
+const TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The most payloads that one request reads, and the most that it reads at once.
 const PAYLOADS_MAX: usize = 500;
@@ -58,11 +58,16 @@ pub(super) async fn run(cx: &Cx, filter: &Filter) -> EngineResult<Found> {
                 return Ok(Found { next: Some(place.to_string()), ..found });
             }
         }
-        if found.next.is_none() || found.is_full() || found.payloads_read >= PAYLOADS_MAX || began.elapsed() >= TIME_MAX
-        {
+        if found.next.is_none() || found.is_full() || found.payloads_read >= PAYLOADS_MAX || !has_time(began).await {
             return Ok(found);
         }
     }
+}
+
+/// Returns true if a search may read another page. Other requests run first, because a store in memory never waits.
+pub(super) async fn has_time(began: Instant) -> bool {
+    tokio::task::yield_now().await;
+    began.elapsed() < TIME_MAX
 }
 
 async fn has_payload(cx: &Cx, id: ExecutionId, part: Option<&str>) -> EngineResult<bool> {

@@ -1,8 +1,9 @@
-//! Draws the counts, the lanes, the errors, the approvals and the next schedule of the overview.
+//! Draws the counts, the lanes, the errors, the approvals and the next runs of the overview.
 
 use super::facts::{Facts, LANES_SHOWN, Lane, Trouble, in_states};
 use crate::prelude::*;
 use leasehold_contract::{ERROR_STEP_MS, PendingApproval};
+use leasehold_core::state::LaneState;
 use leasehold_core::state::PublicState::{
     Active, Completed, Delayed, Failed, RateLimited, Resumable, Suspended, Waiting, WaitingChildren,
 };
@@ -77,26 +78,31 @@ pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
 }
 
 pub(super) fn lanes(cx: &Cx, facts: &Facts) -> Markup {
+    let shown: Vec<_> =
+        facts.lanes.iter().take(LANES_SHOWN).filter(|lane| !lane.is_idle() || lane.is_stopped()).collect();
     let beside = html! {
-        small { "worst first" @if facts.lanes.len() > LANES_SHOWN { ", " (LANES_SHOWN) " of " (grouped(facts.lanes.len() as u64)) } }
+        small {
+            "worst first" @if facts.lanes.len() > shown.len() {
+                ", " (shown.len()) " of " (grouped(facts.lanes.len() as u64))
+            }
+        }
         (more("All lanes", &cx.links.lanes()))
     };
     let headings = ["Lane", ">Oldest", ">Waiting", "~Busy slots", "~Last hour", "~>Completed", "~>Failed"];
-    let body = if facts.lanes.is_empty() {
-        empty("No lane has work.", html! { a.link href=(cx.links.executions()) { "Look at the executions" } })
-    } else {
-        table(
-            "Lanes",
-            &headings,
-            html! { @for lane in facts.lanes.iter().take(LANES_SHOWN) { (lane_row(cx, facts, lane)) } },
+    let body = if shown.is_empty() {
+        empty(
+            "No lane has had work lately.",
+            html! { a.link href=(cx.links.executions()) { "Look at the executions" } },
         )
+    } else {
+        table("Lanes", &headings, html! { @for lane in shown { (lane_row(cx, facts, lane)) } })
     };
     html! { section.card.lanes { header { h2 { "Lanes" } (beside) } (body) } }
 }
 
 fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
     let stats = &lane.stats;
-    let label = match (lane.trouble, lane.state.map(|state| state.as_str())) {
+    let label = match (lane.trouble, lane.state.map(LaneState::as_str)) {
         (_, Some("paused")) => Some((Tone::Idle, "Paused")),
         (_, Some("disabled")) => Some((Tone::Idle, "Disabled")),
         (Some(Trouble::NoWorker), _) => Some((Tone::Late, "No worker")),
@@ -128,7 +134,9 @@ fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
             }
             td.num {
                 @match stats.oldest_runnable_ms {
-                    Some(ms) => span.toned[is_late].late[is_late] { @if ms < 10_000 { (duration(ms)) } @else { (rough(ms)) } },
+                    Some(ms) => span.toned[is_late].late[is_late] {
+                        @if ms < 10_000 { (duration(ms)) } @else { (rough(ms)) }
+                    },
                     None => (dash()),
                 }
             }
@@ -181,7 +189,8 @@ pub(super) fn errors(cx: &Cx, facts: &Facts) -> Markup {
                             small { (grouped(group.retried)) " retried" }
                         }
                         small { (group.kind) " · " (cx.ago(group.last_at.0)) }
-                        (bars(&group.trend[group.trend.len().saturating_sub(steps)..], if group.failed > 0 { Tone::Bad } else { Tone::Late }))
+                        @let tone = if group.failed > 0 { Tone::Bad } else { Tone::Late };
+                        (bars(&group.trend[group.trend.len().saturating_sub(steps)..], tone))
                     }
                 }
             }
@@ -215,7 +224,9 @@ fn approval(cx: &Cx, item: &PendingApproval) -> Markup {
         li {
             a href=(cx.links.execution(item.execution_id)) { (item.kind) }
             (pill(tone, &left))
-            small { "Waits for " @if item.waiting_for.is_empty() { "an operator" } @else { (item.waiting_for.join(joint)) } }
+            small {
+                "Waits for " @if item.waiting_for.is_empty() { "an operator" } @else { (item.waiting_for.join(joint)) }
+            }
             small { @if item.missing > 0 { (given) " of " (given + u64::from(item.missing)) } }
         }
     }
@@ -225,22 +236,26 @@ pub(super) fn schedule(cx: &Cx, facts: &Facts) -> Markup {
     let body = match &facts.schedules {
         Err(error) => failed(error),
         Ok(page) => {
-            let next = page
-                .items
-                .iter()
-                .filter_map(|schedule| Some((schedule.next_at?.0, schedule)))
-                .min_by_key(|next| next.0);
-            let Some((at, schedule)) = next else { return html! {} };
+            let mut next: Vec<_> =
+                page.items.iter().filter_map(|schedule| Some((schedule.next_at?.0, schedule))).collect();
+            if next.is_empty() {
+                return html! {};
+            }
+            next.sort_by_key(|next| next.0);
             html! {
-                ul.list { li {
-                    a href=(cx.links.schedule(&schedule.namespace, &schedule.name)) { (schedule.name) }
-                    span.soft { (cx.ago(at)) }
-                } }
+                ul.list {
+                    @for (at, schedule) in next.into_iter().take(ROWS_MAX) {
+                        li {
+                            a href=(cx.links.schedule(&schedule.namespace, &schedule.name)) { (schedule.name) }
+                            span.soft { (cx.ago(at)) }
+                        }
+                    }
+                }
             }
         }
     };
     let is_partial = facts.schedules.as_ref().is_ok_and(|page| page.next.is_some());
     let beside =
         html! { @if is_partial { small { "of the first 200" } } (more("All schedules", &cx.links.schedules())) };
-    card("Next schedule", beside, body)
+    card("Next runs", beside, body)
 }

@@ -7,6 +7,7 @@ use leasehold_contract::{
     ReadThroughput, SchedulePage, Throughput, ThroughputSeries, WorkerPage,
 };
 use leasehold_core::ids::LaneId;
+use leasehold_core::search::is_end;
 use leasehold_core::state::{LaneState, PublicState};
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -20,7 +21,7 @@ pub(crate) const LANES_READ: u32 = 1000;
 const LONG_WAIT_MS: u64 = 60_000;
 const RECENT_MS: u64 = 600_000;
 
-/// What is wrong with a lane, worst first.
+/// The troubles of a lane, worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Trouble {
     NoWorker,
@@ -48,6 +49,12 @@ pub(crate) struct Slots {
 impl Lane {
     pub fn is_stopped(&self) -> bool {
         matches!(self.state, Some(LaneState::Paused | LaneState::Disabled))
+    }
+
+    /// Returns true if it has no open work, and has had none in the last hour.
+    pub fn is_idle(&self) -> bool {
+        let is_open = self.stats.states.iter().any(|(state, count)| *count > 0 && !is_end(*state));
+        !is_open && self.stats.last_hour == Throughput::default()
     }
 
     pub fn waits_long(&self) -> bool {
@@ -219,6 +226,6 @@ fn sort(lanes: &mut [Lane]) {
     lanes.sort_by_key(|lane| {
         let waits = lane.stats.oldest_runnable_ms.is_some_and(|ms| ms >= SHARED_MS);
         let traffic = lane.stats.last_hour.created.checked_ilog2();
-        (lane.trouble.is_none(), lane.trouble, lane.is_stopped(), !waits, Reverse(traffic))
+        (lane.trouble.is_none(), lane.trouble, lane.is_idle(), lane.is_stopped(), !waits, Reverse(traffic))
     });
 }

@@ -131,7 +131,9 @@ fn of_group(cx: &Cx, facts: &Facts, group: &ErrorGroup) -> Option<Finding> {
         @if !cx.may(Scope::Operate) {
             (button("Show the error", &page))
         } @else {
-            @if is_running { (ask("Pause lane", &cx.links.lane_state(surge.lane.as_str(), "paused").back_to(&cx.here))) }
+            @if is_running {
+                (ask("Pause lane", &cx.links.lane_state(surge.lane.as_str(), "paused").back_to(&cx.here)))
+            }
             @if group.failed > 0 {
                 @let list = cx.links.search(&group.search.clone().into());
                 (ask(&format!("Replay {}", grouped(group.failed)), &cx.links.change_all("replay", &list).back_to(&cx.here)))
@@ -178,7 +180,8 @@ pub(super) fn verdict(cx: &Cx, facts: &Facts, found: &[Finding]) -> (String, Str
         all => counted(all, "thing", "needs attention", "need attention"),
     };
     let mut sentences = Vec::new();
-    if let well @ 1.. = facts.lanes.len() - troubled - stopped {
+    let is_well = |lane: &&Lane| lane.trouble.is_none() && !lane.is_stopped() && !lane.is_idle();
+    if let well @ 1.. = facts.lanes.iter().filter(is_well).count() {
         sentences.push(counted(well, "lane", "keeps up.", "keep up."));
     }
     if stopped > 0 {

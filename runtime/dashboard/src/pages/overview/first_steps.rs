@@ -75,7 +75,9 @@ pub(super) fn show(cx: &Cx, facts: &Facts) -> Markup {
     };
     html! {
         div.narrow {
-            (title("No work yet", buttons, html! { "Submit a first execution and run a worker. This page changes when one arrives." }))
+            (title("No work yet", buttons, html! {
+                "Submit a first execution and run a worker. This page changes when one arrives."
+            }))
             (card("First steps", html! { div.end { (tabs("Language", &choices)) } }, steps))
         }
     }

@@ -67,7 +67,9 @@ fn chart(cx: &Cx, series: &ThroughputSeries) -> Markup {
                 @for index in 1..minutes.len() {
                     @let time = cx.format(start(index), "%H:%M");
                     @if time.ends_with('0') {
-                        text.extra[index / 10 % 2 == 1] x=(share(index as f64 + 0.5)) y=(HEIGHT + 18.0) text-anchor="middle" { (time) }
+                        text.extra[index / 10 % 2 == 1] x=(share(index as f64 + 0.5)) y=(HEIGHT + 18.0) text-anchor="middle" {
+                            (time)
+                        }
                     }
                 }
                 svg height=(HEIGHT) viewBox={ "0 0 " (minutes.len() * STEP) " " (HEIGHT) } preserveAspectRatio="none" {
@@ -80,9 +82,15 @@ fn chart(cx: &Cx, series: &ThroughputSeries) -> Markup {
                                 (words(minute.created, minute.completed, minute.failed))
                             }
                             rect.slot x=(x) width=(STEP) height=(HEIGHT) {}
-                            @if done > 0.0 { rect.done x={ (x + 1) ".5" } y=(pixels(HEIGHT - done)) width="9" height=(pixels(done)) rx="1.5" {} }
+                            @if done > 0.0 {
+                                rect.done x={ (x + 1) ".5" } y=(pixels(HEIGHT - done)) width="9" height=(pixels(done)) rx="1.5" {
+
+                                }
+                            }
                             @if lost > 0.0 {
-                                rect.fill.bad x={ (x + 1) ".5" } y=(pixels(HEIGHT - done - lost - 1.0)) width="9" height=(pixels(lost)) rx="1" {}
+                                rect.fill.bad x={ (x + 1) ".5" } y=(pixels(HEIGHT - done - lost - 1.0)) width="9" height=(pixels(lost)) rx="1" {
+
+                                }
                             }
                         }
                     }
