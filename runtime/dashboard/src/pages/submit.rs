@@ -52,7 +52,9 @@ async fn original(cx: &Cx) -> EngineResult<Option<Original>> {
         false => None,
     };
     let mut policy = tidied(&terms.policy);
-    policy.as_object_mut().map(|members| members.remove("delay_until"));
+    if let Some(members) = policy.as_object_mut() {
+        members.retain(|name, _| name != "delay_until" && name != "priority");
+    }
     // A copy is no run of a schedule.
     let tags = snapshot.tags.iter().filter(|(key, _)| !key.starts_with("schedule."));
     let is_json = payload.as_ref().is_none_or(|bytes| bytes.is_empty() || json::describe(bytes).starts_with("JSON"));

@@ -1,6 +1,6 @@
 //! Reads the list of flows and the graph of one.
 
-use crate::execution::{MARKUP, size};
+use crate::execution::MARKUP;
 use crate::site::{Seen, Site};
 use axum::http::StatusCode;
 use leasehold_core::flow::OnSatisfied;
@@ -19,7 +19,7 @@ fn path(id: FlowId) -> String {
 }
 
 fn boxes(page: &Seen) -> Vec<String> {
-    page.attrs(".graph .box", "aria-label")
+    page.all(".box > title")
 }
 
 #[tokio::test]
@@ -98,7 +98,7 @@ async fn markup_in_the_names_of_a_flow_stays_text() {
 
 #[tokio::test]
 async fn ten_thousand_members_open_with_at_most_three_hundred_boxes() {
-    let (site, members) = (Site::new().await, size(1000, 10_000));
+    let (site, members) = (Site::new().await, 10_000);
     // A tree whose members have kinds of their own, so that none is stacked; and beside it one wide fan.
     let mut flow = site.client.flow("wide").node("m0", member(&site, "first"));
     for n in 1..members / 2 {
@@ -118,11 +118,11 @@ async fn ten_thousand_members_open_with_at_most_three_hundred_boxes() {
     assert!(
         shown.contains(&"last: Failed · doomed".to_owned()) && shown.iter().any(|name| name.starts_with("resize ×"))
     );
-    assert_eq!((page.all(".members tbody th").len(), page.all(".members tbody th")[0].as_str()), (50, "last"));
+    assert_eq!((page.all(".members tbody th").len(), page.all(".members tbody th")[0].as_str()), (20, "last"));
 
     let leaf = format!("m{}", members / 2 - 1);
     assert!(!shown.iter().any(|name| name.starts_with(&format!("{leaf}:"))));
     let around = root.get(&format!("{}?member={}", path(flow.flow_id), flow.members[&leaf].plain())).await;
     assert_eq!(boxes(&around).len(), 300);
-    assert!(around.attrs(".box.chosen", "aria-label")[0].starts_with(&leaf));
+    assert!(around.all(".box.chosen > title")[0].starts_with(&leaf));
 }

@@ -66,11 +66,13 @@ impl Ruler {
         }
     }
 
+    /// Draws the first bar, and the waits beside it that are wide enough for their dashes.
     pub fn track(&self, bars: &[Bar]) -> Markup {
+        let is_wide = |bar: &Bar| self.scale.position(bar.end) - self.scale.position(bar.start) > 2.0;
         html! {
             svg.track aria-hidden="true" {
                 (self.ground())
-                @for bar in bars.iter().filter(|bar| bar.form != Form::Wait || bar.start < bar.end) {
+                @for (_, bar) in bars.iter().enumerate().filter(|(at, bar)| *at == 0 || is_wide(bar)) {
                     @let left = self.scale.position(bar.start).min(100.0 - WIDTH_MIN);
                     @let width = (self.scale.position(bar.end) - left).max(WIDTH_MIN);
                     @let (class, y, height) = match bar.form {

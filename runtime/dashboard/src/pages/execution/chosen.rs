@@ -67,7 +67,10 @@ async fn step(cx: &Cx, subject: &Subject, history: &History, branch: &Branch, st
         @if let Some(id) = step.child_id {
             dt { "Execution" } dd { a.link href=(cx.links.execution(id)) { code { (short_id(id)) } } }
         }
-        @if step.is_forgotten { dt { "Forgotten" } dd { "Its outcome no longer counts." } }
+        @if let Some(category) = entry.iter().flatten().find_map(|entry| entry.category.as_ref()) {
+            dt { "Category" } dd.wrap { (category) }
+        }
+        @if step.is_forgotten { dt { "Forgotten" } dd { "The next run does not use this outcome." } }
     };
     let download = cx.links.execution(branch.id).at("download").at("step").with("seq", step.last_seq);
     let below = html! {
@@ -92,6 +95,7 @@ fn attempt(cx: &Cx, subject: &Subject, attempt: &AttemptView) -> Markup {
     };
     let facts = html! {
         dt { "Worker" } dd.wrap { (attempt.worker_id.as_str()) }
+        @if let Some(category) = &attempt.failure_category { dt { "Category" } dd.wrap { (category) } }
         dt { "Process" } dd.wrap { code { (attempt.worker_instance_id.as_str()) } }
         @for (name, at) in [
             ("Started", Some(attempt.started_at)),

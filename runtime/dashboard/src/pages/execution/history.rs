@@ -108,6 +108,10 @@ async fn journal(cx: &Cx, id: ExecutionId, from: Option<u64>) -> EngineResult<(A
     let key = format!("{id} {} {floor} {from}", first.at);
     let slot = cx.cached(&key, KEPT_MS, async { Ok(Mutex::new(Arc::new(Journal::default()))) }).await?;
     let mut journal = slot.lock().await;
+    // A restored backup may have fewer entries.
+    if journal.read_to > length {
+        *journal = Arc::default();
+    }
     for _ in 0..PAGES_MAX {
         let after = journal.read_to.max(from - 1);
         if after >= end {

@@ -5,7 +5,7 @@ use leasehold_core::command::fitted;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 /// The bytes of a reason that a row keeps. The side panel reads the whole entry.
 const REASON_BYTES: usize = 240;
@@ -55,6 +55,8 @@ pub(super) struct Step {
     /// The kind of its undo.
     pub undo: Option<String>,
     pub is_forgotten: bool,
+    /// True if its undo has started, which also forgets it.
+    pub is_undone: bool,
 }
 
 impl Step {
@@ -91,9 +93,18 @@ impl Journal {
     }
 
     /// Returns the last step of each name that a replay from `seq` forgets, oldest first.
-    pub fn forgotten_from(&self, seq: u64) -> Vec<&Step> {
+    fn forgotten_from(&self, seq: u64) -> Vec<&Step> {
         let last = self.kept.values().filter_map(|places| places.last()).map(|place| &self.steps[*place]);
         let mut steps: Vec<_> = last.filter(|step| step.seq >= seq).collect();
+        steps.sort_by_key(|step| step.first_seq);
+        steps
+    }
+
+    /// Returns the last step of each name since the last restart, oldest first.
+    pub fn latest(&self) -> Vec<&Step> {
+        let mut names = HashSet::new();
+        let since = self.steps.iter().rev().take_while(|step| step.kind != Kind::Restart);
+        let mut steps: Vec<_> = since.filter(|step| step.is_replayable() && names.insert(&step.name)).collect();
         steps.sort_by_key(|step| step.first_seq);
         steps
     }
@@ -113,8 +124,10 @@ impl Journal {
             EntryKind::Error => self.begin(entry, if entry.name.is_some() { Kind::Try } else { Kind::Misuse }),
             EntryKind::Sleep => self.begin(entry, Kind::Sleep),
             EntryKind::Spawn if entry.undoes.is_some() => {
-                if let Some(undone) = entry.undoes.and_then(|seq| self.step(seq)).filter(|step| !step.is_forgotten) {
-                    self.forget(&undone.name.clone(), entry.at);
+                let undone = entry.undoes.and_then(|seq| self.place(seq));
+                if let Some(place) = undone.filter(|place| !self.steps[*place].is_forgotten) {
+                    self.steps[place].is_undone = true;
+                    self.forget(&self.steps[place].name.clone(), entry.at);
                 }
                 self.begin(entry, Kind::Undo);
             }
@@ -169,6 +182,7 @@ impl Journal {
             child_id: entry.child_id,
             undo: entry.undo.as_ref().map(|undo| undo.execution_kind.clone()),
             is_forgotten: false,
+            is_undone: false,
         };
         if step.is_replayable() {
             let places = self.kept.entry(step.name.clone()).or_default();
@@ -214,10 +228,12 @@ pub(super) fn error(entry: &StepEntry, bytes: usize) -> Option<String> {
     failure(entry.category.as_deref(), entry.reason.as_deref()).map(|text| fitted(&text, bytes))
 }
 
-/// Joins a category and a reason, unless the reason names the category itself.
+/// Joins a category and a reason, unless the reason has a prefix of its own or the category is the SDKs' default.
 pub(super) fn failure(category: Option<&str>, reason: Option<&str>) -> Option<String> {
     match (category.filter(|text| !text.is_empty()), reason.filter(|text| !text.is_empty())) {
-        (Some(category), Some(reason)) if !reason.starts_with(category) => Some(format!("{category}: {reason}")),
+        (Some(category), Some(reason)) if !reason.contains(": ") && category != "handler_error" => {
+            Some(format!("{category}: {reason}"))
+        }
         (category, reason) => reason.or(category).map(str::to_owned),
     }
 }

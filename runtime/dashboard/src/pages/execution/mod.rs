@@ -152,10 +152,17 @@ async fn show(cx: &Cx) -> Answer {
 
 fn buttons(cx: &Cx, subject: &Subject) -> Markup {
     let offered = |action: &Action| action.is_offered(cx, subject);
+    // The reason of any other end has the replay beside it.
+    let is_main = |action: &Action| {
+        *action == Action::Cancel
+            || subject.state() == PublicState::Completed
+            || subject.status.info.flow_id.is_some()
+            || subject.explanation.is_err()
+    };
     let others: Vec<_> = Action::ALL[2..].iter().copied().filter(offered).collect();
     html! {
         @if cx.may(Scope::Submit) { (button("Submit a copy", &cx.links.submit().with("copy", subject.id.plain()))) }
-        @for action in Action::ALL[..2].iter().copied().filter(offered) { (action.button(cx, subject)) }
+        @for action in Action::ALL[..2].iter().copied().filter(offered).filter(is_main) { (action.button(cx, subject)) }
         @if !others.is_empty() { (menu("More", html! { @for action in others { (action.button(cx, subject)) } })) }
     }
 }

@@ -17,8 +17,10 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
         None => None,
     };
     let is_completed = subject.state() == PublicState::Completed;
-    let again = journal.forgotten_from(from.map_or(if is_completed { 0 } else { u64::MAX }, |step| step.seq));
-    let kept = journal.forgotten_from(0).len() - again.len();
+    let first = from.map_or(if is_completed { 0 } else { u64::MAX }, |step| step.seq);
+    let (again, kept): (Vec<_>, Vec<_>) =
+        journal.latest().into_iter().partition(|it| it.is_forgotten || it.seq >= first);
+    let kept = kept.len();
     let at_least = if history.is_partial { "At least " } else { "" };
     let body = html! {
         @if again.is_empty() {
@@ -28,8 +30,8 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
             }
         } @else {
             p {
-                (at_least) (plural(again.len() as u64, "step")) " will run again, with new idempotency keys."
-                @if kept > 0 { " " (at_least) (plural(kept as u64, "earlier step")) " will not." }
+                (at_least) (plural(again.len() as u64, "step")) " will run again."
+                @if kept > 0 { " " (at_least) (plural(kept as u64, "stored step")) " will not." }
             }
             ul.again {
                 @for step in again.iter().take(NAMED_MAX) {
@@ -39,8 +41,8 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
                 @if again.len() > NAMED_MAX { li.faint { "and " (grouped((again.len() - NAMED_MAX) as u64)) " more" } }
             }
         }
-        @if journal.steps.iter().any(|step| step.is_forgotten) {
-            p.soft { "Steps that have failed or were undone also run again." }
+        @if again.iter().any(|step| !step.has_failed()) {
+            p.soft { "A step that had a result gets a new idempotency key, so its effect happens again." }
         }
         (reason_field())
     };

@@ -53,8 +53,9 @@ pub(super) enum Item<'a> {
     /// The reason for which an attempt has ended.
     AttemptError(&'a AttemptView),
     Wait(&'a SuspensionView),
-    Step(&'a Branch, &'a Step),
-    StepError(&'a Step),
+    /// A step, and whether it stands in a group.
+    Step(&'a Branch, &'a Step, bool),
+    StepError(&'a Branch, &'a Step),
     Group(Group<'a>),
     /// A child that is opened and has no step.
     NoSteps,
@@ -155,7 +156,7 @@ impl<'a> Rows<'a, '_> {
             match stem(step).and_then(|stem| Some((stem.0, groups.get_mut(&stem)?))) {
                 Some((_, own)) if own.is_empty() => {}
                 Some((name, own)) => self.group(branch, name, std::mem::take(own), depth),
-                None => self.step(branch, step, depth),
+                None => self.step(branch, step, depth, false),
             }
         }
     }
@@ -191,12 +192,12 @@ impl<'a> Rows<'a, '_> {
         };
         self.push(depth, Item::Group(Group { key, name, steps, count: ranks.len(), failed, open, is_unfolded }));
         for step in shown {
-            self.step(branch, step, depth + 1);
+            self.step(branch, step, depth + 1, true);
         }
     }
 
-    fn step(&mut self, branch: &'a Branch, step: &'a Step, depth: usize) {
-        self.push(depth, Item::Step(branch, step));
+    fn step(&mut self, branch: &'a Branch, step: &'a Step, depth: usize, is_grouped: bool) {
+        self.push(depth, Item::Step(branch, step, is_grouped));
         if let Some(child) = step.child_id.and_then(|_| self.history.children.get(&branch.key(step))) {
             if child.journal.steps.is_empty() {
                 self.push(depth + 1, Item::NoSteps);
@@ -204,7 +205,7 @@ impl<'a> Rows<'a, '_> {
             self.steps(child, &child.journal.steps.iter().collect::<Vec<_>>(), depth + 1);
         }
         if step.error.is_some() {
-            self.push(depth, Item::StepError(step));
+            self.push(depth, Item::StepError(branch, step));
         }
     }
 }
@@ -213,7 +214,7 @@ impl<'a> Rows<'a, '_> {
 pub(super) fn pages<'r, 'a>(mut rows: &'r [Row<'a>]) -> Vec<&'r [Row<'a>]> {
     let mut pages = Vec::new();
     while rows.len() > ROWS_MAX {
-        let is_error = |at: &usize| matches!(rows[*at].item, Item::StepError(_) | Item::AttemptError(_));
+        let is_error = |at: &usize| matches!(rows[*at].item, Item::StepError(..) | Item::AttemptError(_));
         let (page, rest) = rows.split_at((1..=ROWS_MAX).rfind(|at| !is_error(at)).unwrap_or(ROWS_MAX));
         pages.push(page);
         rows = rest;

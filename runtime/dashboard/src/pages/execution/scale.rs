@@ -8,7 +8,7 @@ const FOLD_WIDTH: f64 = 9.0;
 const FOLDS_MAX: usize = 5;
 
 /// Shorter gaps are never folded.
-const FOLD_MS_MIN: u64 = 1000;
+const FOLD_MS_MIN: u64 = 2000;
 
 /// The distances between ticks, in ms. Longer ones are multiples of the last.
 const TICKS_MS: [u64; 23] = [

@@ -26,6 +26,8 @@ struct Line {
     key: Option<String>,
     look: Look,
     name: String,
+    /// The bytes at the start of its name that its group shows.
+    stem: usize,
     notes: Vec<String>,
     bars: Vec<Bar>,
     took_ms: Option<u64>,
@@ -41,6 +43,7 @@ impl Line {
             key: None,
             look,
             name: name.into(),
+            stem: 0,
             notes: Vec::new(),
             bars: vec![Bar { form, tone: look.1, start, end: end.max(start) }],
             took_ms: Some(end.since(start)),
@@ -83,7 +86,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, (history, notices): &(Histo
     let ruler = Ruler::new(bars, (!subject.has_ended()).then_some(cx.now));
     let created = subject.status.created_at_ms;
     let to = |number: usize| cx.here.clone().with("page", number);
-    let has_failure = |page: &&[Row]| page.iter().any(|row| matches!(row.item, Item::StepError(_)));
+    let has_failure = |page: &&[Row]| page.iter().any(|row| matches!(row.item, Item::StepError(..)));
     let before: usize = pages[..number - 1].iter().map(|page| page.len()).sum();
     let beside = html! {
         small { (duration(end.since(created))) @if ruler.is_folded() { " · long waits are folded" } }
@@ -126,7 +129,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject, (history, notices): &(Histo
 
 /// Reads the first children of a page. A row stands without that, so a child that cannot be read is left out.
 async fn children(cx: &Cx, page: &[Row<'_>]) -> HashMap<ExecutionId, ExecutionInfo> {
-    let ids = page.iter().filter_map(|row| if let Item::Step(_, step) = row.item { step.child_id } else { None });
+    let ids = page.iter().filter_map(|row| if let Item::Step(_, step, _) = row.item { step.child_id } else { None });
     let reads: Vec<_> = ids.take(LOOKUPS_MAX).map(|id| cx.engine.read_execution_info(id)).collect();
     join_all(reads).await.into_iter().flatten().flatten().map(|info| (info.execution_id, info)).collect()
 }
@@ -196,11 +199,11 @@ impl Timeline<'_> {
             }
             Item::Attempt(place, steps) => self.attempt(*place, *steps),
             Item::Wait(wait) => self.wait(wait),
-            Item::Step(branch, step) => self.step(branch, step),
+            Item::Step(branch, step, is_grouped) => self.step(branch, step, *is_grouped),
             Item::Group(group) => self.group(group),
             Item::NoSteps => return Drawn::Remark(Tone::Idle, html! { "This child has no steps." }),
-            Item::StepError(step) => {
-                let tone = if step.is_forgotten { Tone::Idle } else { step_look(step, None).1 };
+            Item::StepError(branch, step) => {
+                let tone = if self.is_dimmed(branch, step) { Tone::Idle } else { step_look(step, None).1 };
                 return Drawn::Remark(tone, html! { code { (step.error.as_deref().unwrap_or_default()) } });
             }
             Item::AttemptError(attempt) if has_lost_its_lease(attempt) => {
@@ -213,7 +216,8 @@ impl Timeline<'_> {
             }
             Item::AttemptError(attempt) => {
                 let text = failure(attempt.failure_category.as_deref(), attempt.failure_reason.as_deref());
-                return Drawn::Remark(attempt_look(attempt, subject).1, html! { code { (text.unwrap_or_default()) } });
+                let text = html! { "The attempt ended: " code { (text.unwrap_or_default()) } };
+                return Drawn::Remark(attempt_look(attempt, subject).1, text);
             }
         })
     }
@@ -252,7 +256,13 @@ impl Timeline<'_> {
         step.end.unwrap_or(if step.kind == Kind::Sleep { self.end } else { self.cx.now })
     }
 
-    fn step(&self, branch: &Branch, step: &Step) -> Line {
+    /// A handler forgets the failed step that ends it. That step must not look outdated before it is.
+    fn is_dimmed(&self, branch: &Branch, step: &Step) -> bool {
+        let is_last = !branch.path.is_empty() || self.history.attempt_of(step) + 1 >= self.history.attempts.len();
+        step.is_forgotten && !(step.is_final_failure() && is_last)
+    }
+
+    fn step(&self, branch: &Branch, step: &Step, is_grouped: bool) -> Line {
         let child = step.child_id.and_then(|id| self.children.get(&id));
         let form = match step.kind {
             Kind::Sleep => Form::Wait,
@@ -264,9 +274,11 @@ impl Timeline<'_> {
         let is_open = self.history.children.contains_key(&key);
         let may_open = is_open || self.history.children.len() < CHILDREN_MAX;
         line.hinge = step.child_id.filter(|_| may_open).map(|_| (key.clone(), is_open));
-        (line.key, line.child_id, line.is_dimmed) = (Some(key), step.child_id, step.is_forgotten);
+        (line.key, line.child_id, line.is_dimmed) = (Some(key), step.child_id, self.is_dimmed(branch, step));
+        let has_stem = is_grouped && step.is_replayable();
+        line.stem = step.name.find('/').filter(|at| has_stem && at + 1 < step.name.len()).map_or(0, |at| at + 1);
         line.took_ms = line.took_ms.filter(|_| step.is_timed);
-        line.note(noun(step.kind) != "step", noun(step.kind));
+        line.note(noun(step.kind) != "step" && !(is_grouped && child.is_some()), noun(step.kind));
         line.notes.extend(child.map(|child| child.execution_kind.clone()));
         line.note(
             step.try_number > 1 || (step.kind == Kind::Try && step.has_failed()),
@@ -288,7 +300,8 @@ impl Timeline<'_> {
             }
             _ => {}
         }
-        line.note(step.is_forgotten, "forgotten");
+        line.note(step.is_undone, "undone");
+        line.note(line.is_dimmed && !step.is_undone && step.error.is_none(), "forgotten");
         line
     }
 
@@ -303,7 +316,7 @@ impl Timeline<'_> {
         let end = steps().map(|step| self.end_of(step)).max().unwrap_or(start);
         let mut line = Line::new(look, group.name, Form::Group, start, end);
         line.hinge = Some((group.key.clone(), group.is_unfolded));
-        line.is_dimmed = steps().all(|step| step.is_forgotten);
+        line.is_dimmed = group.failed == 0 && steps().all(|step| step.is_forgotten);
         let kind = group.steps[0].kind;
         line.notes.push(match kind {
             _ if steps().any(|step| step.kind != kind) => plural(group.count as u64, "step"),
@@ -341,14 +354,15 @@ impl Timeline<'_> {
                     span.label title={ (line.name) " " (notes) } {
                         @match (&line.key, &line.hinge) {
                             (Some(key), _) => a href={ (cx.here.clone().with("row", key)) "#panel" }
-                                data-soft data-choose aria-current=[is_chosen.then_some("true")] { (line.name) },
+                                data-soft data-choose aria-current=[is_chosen.then_some("true")]
+                                aria-label=[(line.stem > 0).then_some(&line.name)] { (line.name[line.stem..]) },
                             (None, Some((key, _))) => a href=(self.turning(key)) data-soft { (line.name) },
                             (None, None) => (line.name),
                         }
                         @if !notes.is_empty() { small { (notes) } }
                     }
                     @if let Some(id) = line.child_id {
-                        a.tool href=(cx.links.execution(id)) aria-label={ "Page of " (line.name) }
+                        a.tool.extra href=(cx.links.execution(id)) aria-label={ "Page of " (line.name) }
                             title="Its own page" {
                             (icon("external"))
                         }

@@ -111,6 +111,12 @@ impl<'a> Reason<'a> {
         let deadline = subject.explanation.as_ref().ok().and_then(|explanation| explanation.deadline_at);
         // The causes of an ended execution share one remedy, and it is shown once.
         let is_new = |blocker: &Blocker| first.is_some_and(|first| first.command != blocker.command);
+        // A waitpoint's key tells people more than its id.
+        let key = self.approval.filter(|it| !it.needs_review).and_then(|approval| approval.waiting_for.first());
+        let vote = key
+            .filter(|key| !key.starts_with('-'))
+            .map(|key| command(&["approve", &subject.id.plain(), key, "--by", "NAME"]));
+        let line = vote.or_else(|| first?.command.clone());
         let error = status.failure_reason.as_ref().or(status.cancellation_reason.as_ref());
         let error =
             error.filter(|text| !text.is_empty() && first.is_some_and(|it| it.cause == subject.state().as_str()));
@@ -142,7 +148,7 @@ impl<'a> Reason<'a> {
                 }
                 @if let Err(error) = &subject.explanation { (failed(error)) }
                 @if let Some(approval) = self.approval { (approvals::votes(cx, approval)) }
-                @if let Some(line) = first.and_then(|first| first.command.as_ref()) { (shell(line)) }
+                @if let Some(line) = line { (shell(&line)) }
                 @if self.blockers.len() > 1 {
                     ul.also { @for blocker in &self.blockers[1..] {
                         @let tone = heading(blocker, subject.state()).1.max(Tone::Late);

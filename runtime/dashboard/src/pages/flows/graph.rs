@@ -1,7 +1,7 @@
 //! Turns the members of a flow into boxes and arrows, and chooses the boxes that a page shows.
 
-use leasehold_contract::MemberStatus;
-use leasehold_core::flow::{SlotState, StateCounts};
+use leasehold_contract::{FlowMember, MemberStatus};
+use leasehold_core::flow::{GroupState, SlotState, StateCounts};
 use leasehold_core::state::PublicState;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
@@ -29,6 +29,8 @@ impl Node {
 /// The state of the dependencies between two boxes. The greatest stands for all.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Arrow {
+    /// The join has fired without it.
+    Spare,
     Met,
     Open,
     /// An upstream did not succeed.
@@ -82,8 +84,8 @@ impl Graph {
                     node_of[at] = nodes.len();
                     counts.moved(None, Some(members[at].member.public_state));
                     for (upstream, state) in inbound(at) {
-                        let arrow = arrows.entry((node_of[upstream], nodes.len())).or_insert(Arrow::Met);
-                        *arrow = (*arrow).max(Arrow::of(state));
+                        let arrow = arrows.entry((node_of[upstream], nodes.len())).or_insert(Arrow::Spare);
+                        *arrow = (*arrow).max(Arrow::of(state, has_fired(&members[at].member)));
                     }
                     for &next in &downstreams[at] {
                         lacks[next] -= 1;
@@ -98,6 +100,12 @@ impl Graph {
         Self { members, nodes, node_of, arrows }
     }
 
+    /// Returns the failed node that matters most: one that stops others, if there is any.
+    pub fn culprit(&self) -> Option<usize> {
+        let stopping = self.arrows.iter().filter(|(_, state)| **state == Arrow::Broken).map(|((from, _), _)| *from);
+        stopping.chain(0..self.nodes.len()).find(|at| self.nodes[*at].has_failed())
+    }
+
     /// Returns at most [`BOXES_MAX`] nodes, ascending: those nearest to the chosen one, a failure or the open work.
     pub fn shown(&self, chosen: Option<usize>) -> Vec<usize> {
         let all = 0..self.nodes.len();
@@ -109,7 +117,7 @@ impl Graph {
             neighbours[upstream].push(downstream);
             neighbours[downstream].push(upstream);
         }
-        let failed = all.clone().filter(|at| self.nodes[*at].has_failed()).take(BOXES_MAX / 10);
+        let failed = all.clone().filter(|at| self.nodes[*at].has_failed()).take(BOXES_MAX / 10).chain(self.culprit());
         let mut queue: VecDeque<_> = chosen.map_or_else(|| failed.collect(), |chosen| [chosen].into());
         // Rounding keeps the picture still while the work advances.
         let open = self.nodes.iter().position(|node| node.counts.ended() < node.counts.total()).unwrap_or(0);
@@ -126,10 +134,15 @@ impl Graph {
     }
 }
 
+fn has_fired(member: &FlowMember) -> bool {
+    member.edge_group.as_ref().is_some_and(|join| join.group_state == GroupState::Satisfied)
+}
+
 impl Arrow {
-    fn of(state: SlotState) -> Self {
+    fn of(state: SlotState, has_fired: bool) -> Self {
         match state {
             SlotState::Satisfied => Self::Met,
+            _ if has_fired => Self::Spare,
             SlotState::Staged | SlotState::Unsatisfied => Self::Open,
             SlotState::Impossible => Self::Broken,
         }

@@ -1,11 +1,12 @@
 //! Lists the members of a flow, and shows the chosen one.
 
-use super::PAGE;
 use super::read::Flow;
 use crate::prelude::*;
 use leasehold_contract::{FlowMember, MemberStatus};
 use leasehold_core::flow::EdgeGroupPolicy;
 use leasehold_core::state::PublicState;
+
+const PAGE: usize = 20;
 
 /// Returns the member's name, or its kind if the flow was built step by step.
 pub(super) fn name(member: &FlowMember) -> &str {
@@ -30,6 +31,7 @@ pub(super) fn join(member: &FlowMember) -> Option<String> {
     let total = grouped(join.total_deps.into());
     Some(match join.policy {
         EdgeGroupPolicy::AllOf if join.total_deps < 2 => return None,
+        EdgeGroupPolicy::AllOf if join.total_deps == 2 => "needs both".to_owned(),
         EdgeGroupPolicy::AllOf => format!("needs all {total}"),
         EdgeGroupPolicy::AnyOf { .. } => format!("needs any of {total}"),
         EdgeGroupPolicy::Quorum { k, .. } => format!("needs {k} of {total}"),
@@ -45,7 +47,7 @@ pub(super) fn list(cx: &Cx, flow: &Flow) -> Markup {
         None => graph.members.iter().collect(),
     };
     // A short list keeps its order, so that its rows stay in place while the flow runs.
-    let is_long = listed.len() > 20;
+    let is_long = listed.len() > PAGE;
     if is_long {
         listed.sort_by_key(|status| rank(status));
     }
@@ -64,8 +66,8 @@ pub(super) fn list(cx: &Cx, flow: &Flow) -> Markup {
                     (status.reason.as_deref().unwrap_or(look(member.public_state).2))
                 }
                 td {
-                    a.link href={ (cx.here.clone().with("member", member.execution_id.plain())) "#panel" }
-                        data-soft data-choose aria-label={ "Choose " (name(member)) } { "Choose" }
+                    a.plain href={ (cx.here.clone().with("member", member.execution_id.plain())) "#panel" }
+                        data-soft data-choose aria-label={ "Choose " (name(member)) } title="Choose" { (icon("right")) }
                 }
             }
         }

@@ -44,7 +44,8 @@ pub(super) async fn show(cx: &Cx) -> Answer {
 fn verdict(cx: &Cx, flow: &Flow) -> Markup {
     let (header, counts, id) = (&flow.header, &flow.header.counts, flow.header.flow_id.to_string());
     let failures = u64::from(counts.of(PublicState::Failed) + counts.of(PublicState::Expired));
-    let first = flow.graph.members.iter().find(|status| members::rank(status) == 0);
+    let culprits = flow.graph.culprit().into_iter().flat_map(|at| &flow.graph.nodes[at].members);
+    let first = culprits.map(|at| &flow.graph.members[*at]).find(|status| members::rank(status) == 0);
     let is_replayable =
         header.cancelled.is_none() && header.public_flow_state != PublicFlowState::Completed && flow.lost() > 0;
     let (_, tone, word) = flow_look(header.public_flow_state);
@@ -97,7 +98,7 @@ fn details(cx: &Cx, header: &FlowSnapshot) -> Markup {
         dd {
             a.link href=(cx.links.executions().with("flow_id", header.flow_id)) { (grouped(header.node_count.into())) }
         }
-        dt { "Dependencies" } dd { (count(header.edge_count.into())) }
+        dt { "Edges" } dd { (count(header.edge_count.into())) }
         @if !header.tags.is_empty() {
             dt { "Tags" }
             dd.row { @for (key, value) in &header.tags { span.tagged { code.tag { (key) "=" (value) } } } }

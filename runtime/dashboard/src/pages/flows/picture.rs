@@ -33,7 +33,7 @@ pub(super) async fn show(cx: &Cx, flow: &Flow) -> Markup {
         Ok(layout) => layout,
         Err(error) => return card("Graph", html! {}, failed(&error)),
     };
-    let failure = shown.iter().copied().find(|at| graph.nodes[*at].has_failed());
+    let failure = graph.culprit();
     let mut order: Vec<_> = (0..arrows.len()).collect();
     order.sort_by_key(|at| states[*at]);
     let body = html! {
@@ -54,7 +54,9 @@ pub(super) async fn show(cx: &Cx, flow: &Flow) -> Markup {
             svg width=(layout.width.ceil()) height=(layout.height.ceil()) {
                 @for at in order {
                     @let class = match states[at] {
-                        Arrow::Met => "met", Arrow::Open => "open", Arrow::Broken => "broken"
+                        Arrow::Met => "met",
+                        Arrow::Open | Arrow::Spare => "open",
+                        Arrow::Broken => "broken",
                     };
                     path.arrow.(class) d=(route(&layout, arrows[at], &layout.passes[at])) {}
                 }
@@ -119,7 +121,7 @@ fn node(cx: &Cx, flow: &Flow, node: &Node, (x, y): (f64, f64), is_chosen: bool, 
         ((left - width).min(WIDTH - 15.0), width.max(3.0), tone)
     });
     html! {
-        a.box.(tone).chosen[is_chosen].skipped[state == PublicState::Skipped] href=(link) aria-label=(label) data-soft
+        a.box.(tone).chosen[is_chosen].skipped[state == PublicState::Skipped] href=(link) data-soft
             data-choose data-centre[is_centre] transform=(format!("translate({x:.0} {y:.0})")) {
             title { (label) }
             @if is_stack { rect.sheet x="6" y="5" width=(WIDTH - 12.0) height=(HEIGHT) rx="8" {} }

@@ -134,11 +134,27 @@ async fn an_unknown_id_names_the_retention_and_a_foreign_one_looks_the_same() {
     assert_eq!(root.get("/executions/nonsense").await.says("not the id of an execution").status, StatusCode::NOT_FOUND);
     root.get(&format!("/executions/{}", id.plain().to_uppercase())).await.says("secret.kind");
 
+    let without = |page: &Seen, id: ExecutionId| page.page().replace(&id.uuid().to_string(), "");
     let tenant = site.confined("operator", "shop").await;
     for rest in ["", "/cancel", "/download/payload", "/download/output?attempt=0", "/follow"] {
         let (foreign, absent) = (tenant.get(&(path(id) + rest)).await, tenant.get(&(path(unknown) + rest)).await);
         assert_eq!(foreign.status, absent.status, "{rest}");
-        assert_eq!(foreign.page().replace(&id.plain(), ""), absent.page().replace(&unknown.plain(), ""), "{rest}");
+        assert_eq!(without(&foreign, id), without(&absent, unknown), "{rest}");
         assert!(foreign.status.is_client_error(), "{rest}");
     }
+}
+
+#[tokio::test]
+async fn a_vote_from_the_page_shows_there_and_an_operator_may_resume() {
+    let site = Site::new().await;
+    let world = crate::world::fill(&site, "shop", "x").await;
+    let (root, id) = (site.root().await, world.suspended);
+    let page = root.get(&path(id)).await;
+    assert_eq!(page.text("#why h2"), "Waits for 2 approvals");
+    let ann = site.person("ann", &["ann x"], "approver");
+    let page = ann.post(&ann.get(&path(id)).await.attrs("#why form", "action")[0], &[]).await;
+    assert_eq!(page.says("Approval 1 of 2").text("#why h2"), "Waits for one more approval");
+    assert_eq!(press(&root, id, "Resume", &[]).await.said(), "Resumed the execution.");
+    site.until(id, PublicState::Completed).await;
+    assert!(root.get(&(path(id) + "?row=w")).await.text("#chosen").contains("resumed"));
 }

@@ -15,7 +15,7 @@ use serde_json::Value;
 pub const MARKUP: &str = "<x-y z=\"'\">&amp;";
 
 /// Returns `full` under `LEASEHOLD_TEST_FULL_SIZE`, and otherwise `small`.
-pub fn size(small: usize, full: usize) -> usize {
+fn size(small: usize, full: usize) -> usize {
     if std::env::var_os("LEASEHOLD_TEST_FULL_SIZE").is_some() { full } else { small }
 }
 

@@ -38,7 +38,7 @@ async fn tries_stand_below_their_attempt_and_a_long_sleep_is_folded() {
         "load 84 ms",
         "pay try 1 · 50 ms backoff 300 ms",
         "Gate: busy",
-        "transient: the disk is full",
+        "The attempt ended: transient: the disk is full",
         "Attempt 2 on pay-1 3 d",
         "pay try 2 –",
         "cool-off sleep · 1 d left 3 d",
@@ -69,6 +69,7 @@ async fn a_failed_step_in_a_child_is_found_from_its_parent() {
                 json!([{"kind": "error", "name": "call-carrier", "reason": "no such parcel", "category": "Gone"}]),
             )
             .await;
+            run.write(json!([{"kind": "forget", "names": ["call-carrier"]}])).await;
             run.fail("a step failed", FailureClass::Permanent).await;
         } else {
             run.complete("1").await;
@@ -78,16 +79,16 @@ async fn a_failed_step_in_a_child_is_found_from_its_parent() {
     let root = site.root().await;
     let page = root.get(&path(id)).await;
     assert_eq!(page.text(".title .pill"), "Waits for 3 children");
-    let closed =
-        ["void 7 children · 1 failed · 3 open 0 ms", "void/6 child · label.void 0 ms", "permanent: a step failed"];
+    let closed = ["void 7 children · 1 failed · 3 open 0 ms", "6 label.void 0 ms", "permanent: a step failed"];
     assert_eq!(rows(&page)[1..], closed);
 
     let open =
         |page: &crate::site::Seen, name: &str| page.attrs(&format!("[aria-label='Open {name}']"), "href").remove(0);
     let group = root.get(&open(&page, "void")).await;
-    assert_eq!(group.all(".in2 .label a"), ["void/6", "void/1", "void/2", "void/3", "void/4", "void/5", "void/7"]);
+    assert_eq!(group.all(".in2 .label a"), ["6", "1", "2", "3", "4", "5", "7"]);
     let child = root.get(&open(&group, "void/6")).await;
     assert_eq!(rows(&child)[3..5], ["call-carrier try 1 –", "Gone: no such parcel"]);
+    assert!(child.select(".forgotten").is_empty(), "the step that has ended a run is not dimmed");
     let chosen = root.get(child.link("call-carrier").trim_end_matches("#panel")).await;
     assert_eq!(chosen.text("#chosen pre"), "Gone: no such parcel");
 
@@ -110,8 +111,8 @@ async fn a_replay_from_a_step_waits_for_the_undos_and_lists_what_runs_again() {
     let undo = site.claim("undo").await;
     let page = root.get(&chosen).await;
     assert!(!page.says("a replay must wait").page().contains("Replay…") && !page.page().contains("from here"));
-    assert_eq!(page.all(".forgotten"), ["charge forgotten 0 ms"]);
-    assert_eq!(rows(&page)[6..], ["Undos 1 undo · 1 open 0 ms", "charge undo · refund 0 ms"]);
+    assert_eq!(page.all(".forgotten"), ["charge undone 0 ms"]);
+    assert_eq!(rows(&page)[6..], ["Undos 1 undo · 1 open 0 ms", "charge refund 0 ms"]);
 
     leasehold_contract::Leases::complete(&site.engine, &undo, None).await.unwrap();
     crate::site::eventually("it has unwound", async || {
@@ -120,8 +121,10 @@ async fn a_replay_from_a_step_waits_for_the_undos_and_lists_what_runs_again() {
     })
     .await;
     let question = root.get(&root.get(&chosen).await.link("Replay from here")).await;
-    assert_eq!(question.all(".again li"), ["pack", "ship"]);
-    question.says("2 steps will run again").says(&format!("leasehold replay {} --from=pack", id.plain()));
+    assert_eq!(question.all(".again li"), ["charge", "pack", "ship"]);
+    question
+        .says("3 steps will run again. 1 stored step will not.")
+        .says(&format!("leasehold replay {} --from=pack", id.plain()));
     let after = root.confirm(&question, &[]).await;
     assert_eq!(after.all(".forgotten .label a"), ["charge", "pack", "ship"]);
     assert!(!matches!(site.state(id).await, PublicState::Failed));
@@ -150,7 +153,7 @@ async fn ten_thousand_steps_open_with_at_most_two_hundred_rows() {
     last.says("steps · 1 failed").says("Bad: torn");
     let opened = root.get(&last.attrs("[aria-label='Open page']", "href")[0]).await;
     assert_eq!(rows(&opened).len(), 200);
-    assert_eq!(opened.all(".in2 .label a")[0], format!("page/{}", steps - 9));
+    assert_eq!(opened.all(".in2 .label a")[0], (steps - 9).to_string());
     if steps > 30_000 {
         root.get(&first.link("Earlier entries"))
             .await
@@ -159,6 +162,5 @@ async fn ten_thousand_steps_open_with_at_most_two_hundred_rows() {
     }
 
     run.write(json!([{"kind": "error", "name": "page/late", "reason": "later", "category": "Bad"}])).await;
-    let again = root.get(&path(run.id)).await;
-    root.get(&again.link("Next failure")).await.says("steps · 2 failed");
+    root.get(&(path(run.id) + "?page=999")).await.says("steps · 2 failed");
 }
