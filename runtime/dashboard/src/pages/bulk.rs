@@ -80,14 +80,16 @@ async fn list(cx: &Cx) -> Answer {
             @let (name, tone, word) = job_look(job);
             @let terms = terms(cx, job);
             tr id={ "job-" (job.bulk_id) } {
-                th.two scope="row" {
+                th.two.wrap scope="row" {
                     (mark(name, tone, "")) a href=(cx.links.bulk(job.bulk_id)) { (words(job).0) }
                     small { (word) span.narrow { " · " (cx.ago(job.created_at.0)) } }
                 }
-                td.clip.extra { @if terms.is_empty() { span.soft { "all in its states" } } @else { (tags(&terms, 4)) } }
+                td.clip.part.extra {
+                    @if terms.is_empty() { span.soft { "all in its states" } } @else { (tags(&terms, 4)) }
+                }
                 td { (progress(job)) }
                 td.num.extra { (count(job.changed)) }
-                td.num.extra { span.toned[job.refused > 0].late { (count(job.refused)) } }
+                td.num.extra { span.late.toned[job.refused > 0] { (count(job.refused)) } }
                 td.num.extra { (cx.ago(job.created_at.0)) }
                 td.num.extra { (stopper(cx, job)) }
             }
@@ -129,7 +131,7 @@ async fn one(cx: &Cx) -> Answer {
         ("Matched", count(job.matched), html! { @if job.state.is_open() { "so far" } @else { "by its filter" } }),
         (past, count(job.changed), html! { (percent(job.changed, job.matched)) " of the matches" }),
         ("Skipped", count(job.skipped), html! { "needed no change at their turn" }),
-        ("Refused", html! { span.toned[job.refused > 0].late { (count(job.refused)) } }, html! { "stay as they were" }),
+        ("Refused", html! { span.late.toned[job.refused > 0] { (count(job.refused)) } }, html! { "stay as they were" }),
     ];
     let mut now = job.filter.clone();
     if job.action != BulkAction::Priority {

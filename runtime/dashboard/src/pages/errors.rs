@@ -120,7 +120,7 @@ fn gaps(cx: &Cx, page: &ErrorPage) -> Markup {
     }
 }
 
-fn headline(group: &ErrorGroup) -> &str {
+pub(super) fn headline(group: &ErrorGroup) -> &str {
     group.sample.lines().find(|line| !line.trim().is_empty()).unwrap_or("No reason given")
 }
 
@@ -159,6 +159,7 @@ fn row(cx: &Cx, group: &ErrorGroup, is_chosen: bool) -> Markup {
                 small {
                     (group.kind) @if cx.namespace.is_none() { " · " (group.namespace) }
                     @if group.is_undo { " · undo" }
+                    @if group.retried > 0 { span.narrow { " · " (grouped(group.retried)) " retried" } }
                     span.narrow { " · " (cx.ago(group.last_at.0)) }
                 }
             }
@@ -225,7 +226,7 @@ fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
                 (notice(Tone::Bad, html! { "These are undos, so their steps are not reversed." }))
             } @else if cx.may(Scope::Operate) {
                 (notice(Tone::Idle, html! {
-                    "A replay first counts those that are still failed. The counts here stay."
+                    "A replay takes those that are still failed. It does not lower these counts."
                 }))
             }
         }
@@ -235,26 +236,35 @@ fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
 /// Draws all failures over time, with the share of the chosen group.
 fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup {
     const HEIGHT: u64 = 96;
-    let own = summed(&chosen.trend, steps);
+    let step_ms = ERROR_STEP_MS * steps as u64;
+    // Bars begin at round times, so the first one may cover fewer steps.
+    let early_ms = page.start_at.0.0.unsigned_abs() % step_ms;
+    let start = page.start_at.0.minus(early_ms);
+    let columns =
+        |group: &ErrorGroup| summed(&[&vec![0; (early_ms / ERROR_STEP_MS) as usize][..], &group.trend].concat(), steps);
+    let own = columns(chosen);
     let mut all = vec![0; own.len()];
     for group in &page.items {
-        all.iter_mut().zip(summed(&group.trend, steps)).for_each(|(sum, part)| *sum += part);
+        all.iter_mut().zip(columns(group)).for_each(|(sum, part)| *sum += part);
     }
-    let top = all.iter().copied().max().unwrap_or(0).max(1).next_multiple_of(2);
-    let step_ms = ERROR_STEP_MS * steps as u64;
-    let time = |index: usize| cx.format(page.start_at.0.plus(index as u64 * step_ms), "%H:%M");
+    let top = all.iter().copied().max().unwrap_or(0).max(1);
+    let top = top.next_multiple_of(2 * 10_u64.pow((top / 4).max(1).ilog10()));
+    let time = |index: usize| cx.format(start.plus(index as u64 * step_ms), "%H:%M");
     let share = |index: f64| format!("{:.2}%", index * 100.0 / all.len().max(1) as f64);
-    let unknown = page.known_since_at.0.since(page.start_at.0) / step_ms;
+    let unknown = page.known_since_at.0.since(start) / step_ms;
+    let width = if all.len() < 20 { 0.44 } else { 0.72 };
     let bar = |index: usize, number: u64, class: &str| {
         let height = (number * HEIGHT / top).max(2);
         html! {
             @if number > 0 {
-                rect class=(class) x=(share(index as f64 + 0.12)) y=(HEIGHT - height) width=(share(0.76))
+                rect class=(class) x=(share(index as f64 + (1.0 - width) / 2.0)) y=(HEIGHT - height)
+                width=(share(width))
                 height=(height) rx="2" {}
             }
         }
     };
-    let every = all.len().div_ceil(7).max(1);
+    let every = (all.len() / 6).max(1);
+    let phase = (start.0.unsigned_abs() / step_ms) as usize;
     let beside = html! {
         small { "each " (rough(step_ms)) }
         small.end { span.key.(tone(chosen)) { "Chosen group" } " " span.key.others { "Others" } }
@@ -287,7 +297,7 @@ fn chart(cx: &Cx, page: &ErrorPage, chosen: &ErrorGroup, steps: usize) -> Markup
                             (bar(index, *number, "others")) (bar(index, own[index], "fill"))
                         }
                     }
-                    @if index % every == every / 2 {
+                    @if (phase + index).is_multiple_of(every) {
                         text.extra[index / every % 2 == 1] x=(share(index as f64 + 0.5)) y=(HEIGHT + 18)
                         text-anchor="middle" { (time(index)) }
                     }

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use futures::future::try_join_all;
 use leasehold_contract::{ExecutionStatus, WorkerEntry};
 use leasehold_core::ids::{ExecutionId, LaneId};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const ROUTES: &[Route] =
     &[Route::get("/workers", |cx| Box::pin(list(cx))), Route::get("/worker", |cx| Box::pin(one(cx)))];
@@ -91,13 +91,19 @@ fn heard(cx: &Cx, worker: &WorkerEntry) -> Markup {
 
 /// Draws a table of workers.
 pub(super) fn rows(cx: &Cx, workers: &[&WorkerEntry]) -> Markup {
+    // Replicas share a name, and only their instances tell them apart.
+    let mut names = BTreeMap::<&str, usize>::new();
+    for worker in workers {
+        *names.entry(worker.worker_id.as_str()).or_default() += 1;
+    }
     let body = html! {
         @for worker in workers {
             @let to = cx.links.to("/worker").with("instance", &worker.worker_instance_id).with("in", &worker.namespace);
             @let lanes: Vec<_> = worker.lanes.iter().map(ToString::to_string).collect();
             tr id={ "worker-" (worker.namespace) "-" (worker.worker_instance_id) } {
                 th.two scope="row" {
-                    a.name href=(to) { (worker.worker_id) }
+                    a.name href=(to) title=(worker.worker_instance_id) { (worker.worker_id) }
+                    @if names[worker.worker_id.as_str()] > 1 { " " code.name.faint { (worker.worker_instance_id) } }
                     @if worker.resting { " " (pill(Tone::Late, "Resting")) }
                     small.name {
                         (worker.namespace) @if let Some(version) = &worker.version { " · version " (version) }
@@ -105,7 +111,7 @@ pub(super) fn rows(cx: &Cx, workers: &[&WorkerEntry]) -> Markup {
                 }
                 td { (load(worker)) }
                 td.extra { (tags(&lanes, 2)) }
-                td.extra.clip.soft {
+                td.extra.clip.part.soft {
                     @if worker.kinds.is_empty() {
                         span.faint { "unknown" }
                     } @else {
@@ -154,7 +160,7 @@ async fn one(cx: &Cx) -> Answer {
                             " " code.faint.extra { (short_id(*id)) }
                         }
                         td.extra { (status.info.lane_id) }
-                        td.extra.clip.soft {
+                        td.extra.clip.part.soft {
                             @if let Some(progress) = &status.progress {
                                 @if let Some(share) = progress.percent {
                                     (gauge(share.into(), 100, Tone::Run)) (share) " % "

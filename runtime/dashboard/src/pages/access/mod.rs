@@ -47,7 +47,7 @@ fn framed(cx: &Cx, is_audit: bool, content: EngineResult<Markup>) -> Answer {
     let lead = if is_audit {
         "Logins, cancels, votes and all changes by operators and admins. An entry never holds a payload."
     } else {
-        "A key lets a program or a person in, with a role and maybe within one namespace."
+        "A key lets a program or a person in. It has a role, and may be confined to one namespace."
     };
     let body = html! {
         (title("Access", buttons, html! { (lead) }))
@@ -132,7 +132,7 @@ fn key_row(cx: &Cx, key: &ApiKeyView) -> Markup {
             td.extra { (last_use(cx, key)) }
             td.extra {
                 @match key.expires_at {
-                    Some(at) => span.toned[at.0.since(cx.now) < SOON_MS].late { (cx.ago(at.0)) },
+                    Some(at) => span.late.toned[at.0.since(cx.now) < SOON_MS] { (cx.ago(at.0)) },
                     None => span.faint { "never" },
                 }
             }

@@ -30,7 +30,7 @@ const PAYLOAD_BYTES_MAX: usize = 4096;
 /// A deadline nearer than this is urgent.
 const SOON_MS: u64 = 3_600_000;
 
-/// What an approver judges by.
+/// The tags and the payload by which an approver judges.
 struct Matter {
     tags: Vec<String>,
     payload: Markup,

@@ -7,7 +7,7 @@ use super::overview::facts::{self, Facts, LANES_READ, Lane, Trouble, in_states};
 use crate::parts::paging::by_number;
 use crate::prelude::*;
 use futures::future::join_all;
-use leasehold_contract::LaneStats;
+use leasehold_contract::{EngineStats, LaneStats};
 use leasehold_core::access::lane_owner;
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
@@ -60,9 +60,7 @@ async fn list(cx: &Cx) -> Answer {
     ];
     let body = html! {
         (title("Lanes", html! {}, lead))
-        @if !facts.stats.exact {
-            (notice(Tone::Late, html! { "Still counting. The numbers may be too low, and the states are unknown." }))
-        }
+        (doubts(&facts.stats))
         @if let Err(error) = &facts.workers { (failed(error)) }
         section.card.lanes {
             @if lanes.is_empty() {
@@ -81,6 +79,19 @@ async fn list(cx: &Cx) -> Answer {
         }
     };
     Page::new(Section::Lanes, "Lanes", body).live().reply()
+}
+
+/// Says why the counts may be too low.
+fn doubts(stats: &EngineStats) -> Markup {
+    html! {
+        @if !stats.missing_nodes.is_empty() {
+            (notice(Tone::Late, html! {
+                "No answer from " (stats.missing_nodes.join(", ")) ", so these numbers are too low."
+            }))
+        } @else if !stats.exact {
+            (notice(Tone::Late, html! { "Still counting. The numbers may be too low." }))
+        }
+    }
 }
 
 /// Returns the tone and the word of a state other than `active`.

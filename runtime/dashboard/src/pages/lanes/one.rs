@@ -1,12 +1,12 @@
 //! Shows one lane: its work, its throughput, its workers and its state.
 
-use super::{switch, unusual};
+use super::{doubts, switch, unusual};
 use crate::pages::overview::facts::in_states;
 use crate::pages::overview::throughput;
-use crate::pages::workers;
+use crate::pages::{errors, workers};
 use crate::parts::figures::{figures, tags};
 use crate::prelude::*;
-use leasehold_contract::{DescribeLane, LaneDescription, ReadStats, ReadThroughput};
+use leasehold_contract::{DescribeLane, LaneDescription, ListErrors, ReadStats, ReadThroughput};
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
 use leasehold_core::state::PublicState::{Active, Delayed, RateLimited, Suspended, WaitingChildren};
@@ -26,6 +26,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         Box::pin(cx.cached(lane.as_str(), SHARED_MS, async { cx.engine.describe_lane(args).await })),
         Box::pin(cx.workers_of(None)),
     );
+    let failures = failures(cx, &lane).await;
     let (about, total) = (about?, &stats.total);
     let cell = |label, number, state, note: Markup| {
         (
@@ -62,7 +63,6 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         }
     };
     let actions = html! {
-        (button("Errors", &cx.links.errors().with("lane", &lane)))
         (switch(cx, &lane, about.state))
         @if cx.may(Scope::Operate) {
             (menu("More", html! { (further("Drain", LaneState::Draining)) (further("Disable", LaneState::Disabled)) }))
@@ -92,22 +92,49 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             div.row.end { (actions) }
             p { (super::state::meaning(about.state)) }
         }
-        @if !stats.exact { (notice(Tone::Late, html! { "Still counting. The numbers may be too low." })) }
+        (doubts(&stats))
         (figures(&cells))
         div.split {
             div.stack {
                 (throughput::show(cx, &series))
                 (card("Workers", more("All of them", &cx.links.workers().with("lane", &lane)), serving))
             }
-            (details(cx, &lane, &about))
+            div.stack { (details(cx, &lane, &about)) (failures) }
         }
     };
     Page::new(Section::Lanes, lane.as_str(), body).live().reply()
 }
 
+/// Draws the largest groups of errors of the last hour.
+async fn failures(cx: &Cx, lane: &LaneId) -> Markup {
+    let mut args = ListErrors::default();
+    (args.namespace, args.lane_id, args.limit) = (cx.namespace.clone(), Some(lane.clone()), Some(3));
+    let all = cx.links.errors().with("lane", lane);
+    let body = match cx.engine.list_errors(args).await {
+        Err(error) => failed(&error),
+        Ok(page) if page.items.is_empty() => empty("No failures in the last hour.", html! {}),
+        Ok(page) => html! {
+            ul.list {
+                @for group in &page.items {
+                    li {
+                        a href=(all.clone().with("group", &group.id)) { (errors::headline(group)) }
+                        @if group.failed > 0 {
+                            b.toned.bad { (grouped(group.failed)) }
+                        } @else {
+                            small { (grouped(group.retried)) " retried" }
+                        }
+                        small { (group.kind) " · " (cx.ago(group.last_at.0)) }
+                    }
+                }
+            }
+        },
+    };
+    card("Errors", html! { small { "last hour" } (more("All errors", &all)) }, body)
+}
+
 fn details(cx: &Cx, lane: &LaneId, about: &LaneDescription) -> Markup {
     html! {
-        section.card.panel {
+        section.card {
             header {
                 h2 { "Details" }
                 @if about.ready > 0 { (more("Explain the oldest", &cx.links.to("/oldest").with("lane", lane))) }

@@ -45,7 +45,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             } @else {
                 "This strands " b { (waiting) } " until a resume. "
             }
-            span.soft { (meaning(state)) }
+            span.soft { (meaning(state).replacen("It", "The lane then", 1)) }
         }
         @if !state.hands_out() {
             dl.facts {

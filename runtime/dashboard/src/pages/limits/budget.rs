@@ -53,7 +53,7 @@ fn asks(cx: &Cx, budget: &BudgetStatus, text: &str, action: &str) -> Markup {
 
 fn waiting(cx: &Cx, budget: &BudgetStatus) -> Markup {
     let to = cx.links.executions().with("state", "open").with("budget", budget.budget_id);
-    html! { a.toned[budget.waiting > 0].late href=(to) { (count(budget.waiting)) } }
+    html! { a.late.toned[budget.waiting > 0] href=(to) { (count(budget.waiting)) } }
 }
 
 pub(super) fn rows(cx: &Cx, budgets: &[BudgetStatus]) -> Markup {

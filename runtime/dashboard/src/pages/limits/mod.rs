@@ -156,7 +156,7 @@ async fn list(cx: &Cx) -> Answer {
     let body = html! {
         (title("Limits", html! {}, lead))
         (card("Budgets", html! { small { "how much work may spend" } }, budgets))
-        (card("Quotas", html! { small { "how much runs at once, and how often" } }, quotas))
+        (card("Quotas", html! { small { "how much runs at once, and how often; each key counts apart" } }, quotas))
     };
     Page::new(Section::Limits, "Limits", body).every(5000).reply()
 }

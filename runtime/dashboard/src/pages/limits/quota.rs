@@ -36,7 +36,7 @@ fn link(cx: &Cx, id: QuotaPolicyId, action: &str) -> Link {
 
 fn waiting(cx: &Cx, quota: &QuotaStatus) -> Markup {
     let to = cx.links.executions().with("state", "open").with("quota", quota.quota_policy_id);
-    html! { a.toned[quota.waiting > 0].late href=(to) { (count(quota.waiting)) } }
+    html! { a.late.toned[quota.waiting > 0] href=(to) { (count(quota.waiting)) } }
 }
 
 pub(super) fn rows(cx: &Cx, quotas: &[QuotaStatus]) -> Markup {
@@ -81,16 +81,16 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let has_rate = quota.max_requests_per_window > 0;
     let cells = [
         (
-            "Running",
+            "Running without a key",
             html! { a href=(cx.links.executions().with("slot_of", id)) { (count(quota.active)) } },
             bound(quota.max_concurrent),
         ),
         (
-            "Started",
+            "Started without a key",
             if has_rate { count(quota.in_window) } else { dash() },
             html! { (bound(quota.max_requests_per_window)) @if has_rate { " in " (window(quota.window_seconds)) } },
         ),
-        ("Waiting", waiting(cx, &quota), html! { "without a key" }),
+        ("Waiting without a key", waiting(cx, &quota), html! { "for a slot or for the window" }),
     ];
     let name = format!("Quota {}", short(&id));
     let body = html! {
@@ -130,7 +130,7 @@ fn keys(cx: &Cx, page: &QuotaKeyPage) -> Markup {
                 }
                 td { (share(key.active, key.max_concurrent, false)) }
                 td.extra { (rate(key.in_window, key.max_requests_per_window, key.window_seconds)) }
-                td.num.extra { span.toned[key.waiting > 0].late { (count(key.waiting)) } }
+                td.num.extra { span.late.toned[key.waiting > 0] { (count(key.waiting)) } }
                 td.num { @if may_change(cx) { div.buttons {
                     @if !key.own.is_empty() { (ask("Unset", &to("unset-key"))) }
                     (ask("Change", &to("set-key")))

@@ -137,16 +137,16 @@ fn row(cx: &Cx, schedule: &ScheduleView, outcome: Outcome) -> Markup {
                 small.name.extra {
                     (schedule.namespace) @if let Some(owner) = &schedule.owner { " · declared by " (owner) }
                 }
-                small.narrow.wrap { (timing(schedule)) }
+                small.narrow.wrap { (timing(schedule)) @if let Some(zone) = zone(schedule) { ", " (zone) } }
             }
-            td.two.clip.extra { (timing(schedule)) @if let Some(zone) = zone(schedule) { small { (zone) } } }
+            td.two.clip.part.extra { (timing(schedule)) @if let Some(zone) = zone(schedule) { small { (zone) } } }
             td.two {
                 @match schedule.next_at {
                     Some(at) => { (cx.ago(at.0.max(cx.now))) small { (cx.minute(at.0)) } },
                     None => (dash()),
                 }
             }
-            td.two.extra.apart {
+            td.two.extra {
                 @match schedule.runs.first() {
                     Some(run) => { (shown(cx, run, outcome)) small { (cx.ago(run.created_at.0)) } },
                     None => span.faint { "None yet" },

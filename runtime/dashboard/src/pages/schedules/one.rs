@@ -108,7 +108,7 @@ fn runs(cx: &Cx, schedule: &ScheduleView, outcomes: &[Outcome]) -> Markup {
                     @match run.cause {
                         RunCause::Trigger => "By hand",
                         RunCause::Backfill => "A backfill",
-                        _ => "Its time",
+                        _ => "On schedule",
                     }
                 }
                 td.num.extra { (cx.ago(run.created_at.0)) }

@@ -27,6 +27,7 @@ pub(crate) fn every(ms: u64) -> String {
     match ms {
         60_000 => "Every minute".to_owned(),
         3_600_000 => "Every hour".to_owned(),
+        86_400_000 => "Every 24 hours".to_owned(),
         _ => format!("Every {}", duration(ms)),
     }
 }

@@ -31,6 +31,7 @@ async fn the_failures_of_last_night_are_replayed_in_four_clicks_from_the_overvie
     let hour = click(&operator, &operator.get("").await, "All errors").await;
     hour.says("Show 1 earlier group").says(&format!("Bad address {MARKUP} second line"));
     assert!(!hour.page().contains("SmtpError"));
+    operator.get("/lane?name=mail").await.says(&format!("Bad address {MARKUP} 1 mail.send"));
     let day = click(&operator, &hour, "Last 24 hours").await;
     let rows = day.all(".groups tbody tr");
     assert_eq!(rows.len(), 2);
@@ -91,6 +92,7 @@ async fn a_replay_of_children_is_refused_with_the_way_to_their_parents() {
     let question = root.get("/matches/replay?kind=pack").await;
     let job = ended(&root, &root.confirm(&question, &[]).await).await;
     job.says("Done, with refusals").says("Replay the parents").says("invalid_input 1");
+    assert_eq!(job.text(".figures .late.toned"), "1");
     assert!(job.link("Open its parent").ends_with(&order.plain()));
 }
 
