@@ -129,7 +129,7 @@ pub type Body = for<'a> fn(&'a mut Case) -> Pin<Box<dyn Future<Output = ()> + 'a
 /// its record.
 pub fn run(target: Target, listed: &Listed) {
     let mut options = if listed.path.contains("::automatic::") { Options::automatic() } else { Options::default() };
-    let pure = listed.mark == "pure";
+    let pure = listed.mark == "pure" && target == Target::Admin;
     options.auditor = pure.then_some(purity::audit);
     purity::begin();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");

@@ -8,6 +8,7 @@
 //! The concern `automatic` holds the cases in which timers fire by
 //! themselves; in all others the case drives every step by name.
 
+mod api_keys;
 mod automatic;
 mod case;
 mod damage;
@@ -37,7 +38,7 @@ macro_rules! modules {
     ($($(#[$about:meta])* $concern:ident: $trait:ident {
         $($(#[$doc:meta])* $kind:ident $name:ident $args:tt -> $outcome:ident: $method:ident $path:literal $more:tt;)*
     })*) => {
-        $(mod $concern { $(mod $name;)* })*
+        $(mod $concern { $(pub mod $name;)* })*
     };
 }
 

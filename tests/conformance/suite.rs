@@ -34,10 +34,11 @@ macro_rules! cases {
 /// Generates the tests of a case with the given mark.
 macro_rules! targets {
     (pure) => {
-        crate::suite::targets!(memory = Memory);
+        crate::suite::targets!(memory = Admin, root = Root);
     };
     (in_process) => {
-        crate::suite::targets!(memory = Memory, sqlite = Sqlite, postgres = Postgres);
+        crate::suite::targets!(pure);
+        crate::suite::targets!(sqlite = Sqlite, postgres = Postgres);
         crate::suite::targets!(redis = Redis, valkey = Valkey, valkey_cluster = ValkeyCluster);
     };
     (one_node) => {

@@ -9,9 +9,10 @@ use leasehold_memory::{CallFault, CommitFault, HeartbeatFault, Rates};
 use std::io::Write;
 use std::sync::{Arc, Mutex};
 use tracing::subscriber::DefaultGuard;
+use tracing_subscriber::fmt::format::FmtSpan;
 
 #[derive(Clone, Default)]
-struct Log(Arc<Mutex<Vec<u8>>>);
+pub struct Log(Arc<Mutex<Vec<u8>>>);
 
 impl Write for Log {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
@@ -25,13 +26,19 @@ impl Write for Log {
 
 impl Log {
     fn capture() -> (Self, DefaultGuard) {
+        Self::capture_from(tracing::Level::INFO)
+    }
+
+    pub fn capture_from(level: tracing::Level) -> (Self, DefaultGuard) {
         let log = Self::default();
         let writer = log.clone();
-        let subscriber = tracing_subscriber::fmt().with_ansi(false).with_writer(move || writer.clone()).finish();
+        let format = tracing_subscriber::fmt().with_ansi(false).with_max_level(level);
+        let spans = if level == tracing::Level::TRACE { FmtSpan::NEW } else { FmtSpan::NONE };
+        let subscriber = format.with_span_events(spans).with_writer(move || writer.clone()).finish();
         (log, tracing::subscriber::set_default(subscriber))
     }
 
-    fn take(&self) -> Vec<String> {
+    pub fn take(&self) -> Vec<String> {
         let bytes = std::mem::take(&mut *self.0.lock().unwrap());
         String::from_utf8(bytes).unwrap().lines().map(str::to_owned).collect()
     }

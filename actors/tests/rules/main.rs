@@ -1,5 +1,6 @@
 //! The rules of the actors, each provoked over the memory store.
 
+mod access;
 mod backlog;
 mod budgets;
 mod bulk;
@@ -11,6 +12,7 @@ mod commits;
 mod cursors;
 mod deferred;
 mod delivery;
+mod errors;
 mod fixture;
 mod flows;
 mod inbox;

@@ -5,7 +5,7 @@ use leasehold_tests::harness::Target;
 
 pub async fn it_names_the_store(case: &mut Case) {
     let label = match case.target() {
-        Target::Memory | Target::Http | Target::Forwarded => "memory",
+        Target::Memory | Target::Root | Target::Admin | Target::Http | Target::Forwarded => "memory",
         Target::Sqlite => "sqlite",
         Target::Postgres => "postgres",
         Target::Redis | Target::Valkey | Target::ValkeyCluster => "valkey",

@@ -223,7 +223,8 @@ pub async fn of_two_at_once_one_acts(case: &mut Case) {
     case.advance(MINUTE_MS);
     let both = tokio::join!(case.engine.expire_suspension(waiting.id), case.engine.expire_suspension(waiting.id));
     let acted = ExpireSuspensionOutcome::Expired { behavior: TimeoutBehavior::AutoResumeWithTimeoutSignal };
-    assert_eq!(both, (Ok(acted), Ok(ExpireSuspensionOutcome::NotSuspendedCleaned)));
+    let both = [both.0.unwrap(), both.1.unwrap()];
+    assert!(both.contains(&acted) && both.contains(&ExpireSuspensionOutcome::NotSuspendedCleaned), "{both:?}");
 }
 
 pub async fn a_pending_waitpoint_goes_with_the_execution_and_stays_with_the_living(case: &mut Case) {

@@ -43,11 +43,9 @@ pub async fn undelivered(
         while let Some(last) = page.last().map(|logged| logged.id) {
             for logged in &page {
                 let count = logged.event.all_notices().count();
-                let wanted = logged
-                    .event
-                    .all_notices()
-                    .enumerate()
-                    .filter(|(_, notice)| family.is_none_or(|family| family == notice.family()));
+                let wanted = logged.event.all_notices().enumerate().filter(|(_, notice)| {
+                    family.map_or(notice.family() != EventFamily::Audit, |one| one == notice.family())
+                });
                 for (index, _) in wanted {
                     let (key, got) = (EventKey::new(partition, logged.id, index, count), received.next());
                     if got != Some(key) {

@@ -9,6 +9,7 @@
 //! Some rules leave no trace in a store and are not checked here. They concern refused commands, earlier
 //! versions of a record beyond those in the log, idempotency keys of creates, and events that never happen.
 
+mod access;
 mod bulk;
 pub(crate) mod contents;
 pub mod counts;
@@ -119,6 +120,7 @@ pub async fn check_store(backend: &dyn Backend, partitions: u16) -> Report {
 /// As [`check_store`], taking less for granted.
 pub async fn check_store_assuming(backend: &dyn Backend, partitions: u16, assumptions: Assumptions) -> Report {
     let mut report = Report::default();
+    access::check(backend, &mut report).await;
     bulk::check(backend, &mut report).await;
     let global = contents::read_global(backend, &mut report).await;
     for lane in &global.lanes {

@@ -36,6 +36,7 @@ rules! {
     AttemptEnded: "An attempt that another one followed has ended.",
     RetryCap: "Retries stay within the stored policy.",
     Remains: "Nothing derived from a removed execution stays behind.",
+    Access: "Each name of an API key has its key. The audit has no gap, and one timer while it has entries.",
     Bulk: "Each bulk job is listed, and counts each of its matches once.",
     // Indexes.
     StoredIndex: "What the store keeps of an execution's index entries is derived from its record.",

@@ -1,6 +1,6 @@
 //! Formats the result of a call as text that does not name the store.
 
-use leasehold_contract::{EngineError, EngineResult, Prepared, SuspendOutcome, TaskSteps};
+use leasehold_contract::{ApiKeyView, EngineError, EngineResult, Prepared, SuspendOutcome, TaskSteps};
 use leasehold_core::error::ValidationKind;
 use leasehold_core::handle::BackendTag;
 use leasehold_programs::{Held, Reply};
@@ -25,6 +25,14 @@ pub fn describe(result: &EngineResult<Reply>, tag: BackendTag) -> String {
         Ok(Reply::BackendLabel(label)) => (*label == tag.as_str()).to_string(),
         // Its count and its cursor depend on the layout of the store.
         Ok(Reply::ReconcileIndex(checked)) => format!("flaws {:?}", checked.flaws),
+        Ok(Reply::DescribeCluster(all)) => format!("{} {} {}", all.store == tag.as_str(), all.format, all.partitions),
+        Ok(Reply::CreateApiKey(new) | Reply::RotateApiKey(new)) => {
+            format!("{} {:?} {:?}", api_key(&new.key), new.private_lanes, new.warnings)
+        }
+        Ok(Reply::GetApiKey(key) | Reply::RevokeApiKey(key)) => api_key(key),
+        Ok(Reply::ListApiKeys(page)) => {
+            format!("{:?} {:?}", page.items.iter().map(api_key).collect::<Vec<_>>(), page.next)
+        }
         Ok(Reply::PollTasks(tasks)) => format!("{tasks:?}"),
         // The entries that come with these two depend on the engine's cache.
         Ok(Reply::PollAssignments(tasks)) => {
@@ -37,6 +45,11 @@ pub fn describe(result: &EngineResult<Reply>, tag: BackendTag) -> String {
             leases => format!("{leases:?}"),
         },
     }
+}
+
+/// Returns a key without its random id.
+fn api_key(key: &ApiKeyView) -> String {
+    format!("{key:?}").replace(&key.key_id.to_string(), "")
 }
 
 /// An error: what it is, what to do about it, and its details. Where it names

@@ -1,12 +1,14 @@
 //! Puts a server on a real socket, and its client, between a test and the engine.
 
+use super::ROOT_KEY;
 use axum::extract::{Request, State};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::Response;
+use leasehold_access::AccessOptions;
 use leasehold_backend::Clock;
 use leasehold_client::{Client, HttpEngine};
 use leasehold_contract::Engine;
-use leasehold_http::{BodyLimits, HttpOptions};
+use leasehold_http::{BodyLimits, Extras, HttpOptions, Secret};
 use std::sync::{Arc, Weak};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
@@ -22,15 +24,22 @@ pub(super) struct Http {
 }
 
 impl Http {
-    pub async fn start(engine: Arc<dyn Engine>, options: HttpOptions, clock: Arc<dyn Clock>) -> Self {
+    pub async fn start(
+        engine: Arc<dyn Engine>,
+        options: HttpOptions,
+        access: AccessOptions,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
         let limits = BodyLimits { create: BODY, bulk: BODY, complete: BODY, signal: BODY, flow: BODY, other: BODY };
         let handlers = Arc::new(());
-        let router = leasehold_http::router(engine, HttpOptions { limits, ..options })
+        let (token, mut extras) = (Some(Secret::try_new(ROOT_KEY).expect("the key is valid")), Extras::default());
+        extras.access = access;
+        let router = leasehold_http::router_with(engine, HttpOptions { token, limits, ..options }, extras)
             .layer(from_fn_with_state(Arc::downgrade(&handlers), count));
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("the listener has an address"));
         let server = tokio::spawn(leasehold_http::serve(listener, router, std::future::pending()));
-        let client = HttpEngine::new(Client::new(&url, None).expect("the address is valid"));
+        let client = HttpEngine::new(Client::new(&url, Some(ROOT_KEY)).expect("the address is valid"));
         // The cases check the engine's refusals, which further rounds would delay or hide.
         let client = client.patience(std::time::Duration::ZERO).timed_by(move || clock.monotonic());
         client.connect().await.expect("the server answers");

@@ -40,14 +40,18 @@ use crate::checker::{Assumptions, check_store_assuming};
 use door::Door;
 use entropy::Reseeded;
 use http::Http;
+use leasehold_access::{Access, AccessOptions};
 use leasehold_actors::{EngineHandle, Env};
 use leasehold_backend::{Backend, Clock, ManualClock};
-use leasehold_contract::Engine;
+use leasehold_contract::{ApiKeySecret, CreateApiKey, Engine, Role};
 use leasehold_http::HttpOptions;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
 use target::Store;
 use watched::{Calls, LeftOpen, Watched};
+
+/// The root key of the targets that have a gate.
+const ROOT_KEY: &str = "the-root-key-of-the-harness";
 
 /// A running engine, its store and its clock.
 pub struct Harness {
@@ -71,6 +75,8 @@ pub struct Harness {
     http: Option<Http>,
     /// The node that forwards to `handle`.
     door: Option<EngineHandle>,
+    /// The key of [`Target::Admin`], which outlives engines.
+    admin_key: Option<ApiKeySecret>,
 }
 
 impl std::fmt::Debug for Harness {
@@ -105,6 +111,7 @@ pub async fn start(target: Target, options: Options) -> Harness {
         calls,
         http: None,
         door,
+        admin_key: None,
     };
     harness.connect().await;
     harness
@@ -183,13 +190,33 @@ impl Harness {
         self.connect().await;
     }
 
-    /// Points `engine` at the running engine, through a server if the target asks for one.
+    /// Points `engine` at the running engine, through a gate or a server if the target asks for one.
     async fn connect(&mut self) {
         self.engine = Arc::new(self.door.as_ref().unwrap_or(&self.handle).clone());
-        if self.target == Target::Http {
-            let options = HttpOptions::new(self.options.engine.partitions, self.entropy.clone());
-            let http = self.http.insert(Http::start(self.engine.clone(), options, self.clock.clone()).await);
-            self.engine = Arc::new(http.client.clone());
+        let mut access = AccessOptions::default();
+        access.keystore = Some(Arc::new(self.handle.clone()));
+        access.clock = Some(self.clock.clone());
+        match self.target {
+            Target::Http => {
+                let options = HttpOptions::new(self.options.engine.partitions, self.entropy.clone());
+                let http =
+                    self.http.insert(Http::start(self.engine.clone(), options, access, self.clock.clone()).await);
+                self.engine = Arc::new(http.client.clone());
+            }
+            Target::Root | Target::Admin => {
+                if self.target == Target::Admin && self.admin_key.is_none() {
+                    let new = self.engine.create_api_key(CreateApiKey::new("harness", Role::Admin)).await;
+                    self.admin_key = Some(new.expect("the key is created").secret);
+                }
+                access.token = Some(ROOT_KEY.to_owned());
+                let access = Access::new(self.engine.clone(), access);
+                let key = self.admin_key.as_ref().map_or(ROOT_KEY, ApiKeySecret::reveal);
+                let caller = access.resolve(Some(key.as_bytes()), None).await.expect("the key is accepted");
+                self.engine = Arc::new(access.guard(caller));
+                // The use of a key is stored in the background.
+                self.settle().await;
+            }
+            _ => {}
         }
     }
 

@@ -24,21 +24,28 @@ pub enum Target {
     Valkey,
     /// Keys of its own on a Valkey Cluster.
     ValkeyCluster,
-    /// The memory store behind a server, reached through the client.
+    /// The memory store behind `Guarded`, with the root key.
+    Root,
+    /// The memory store behind `Guarded`, with a stored key of the role `admin`.
+    ///
+    /// The conformance suite runs the memory store in this way, and under its name.
+    Admin,
+    /// The memory store behind a server, reached through the client with the root key.
     Http,
     /// The memory store behind a cluster, reached through a node that owns nothing.
     Forwarded,
 }
 
 impl Target {
-    /// The targets that differ by their store; all but [`Target::Http`] and [`Target::Forwarded`].
+    /// The targets that differ by their store, and have nothing in front of the engine.
     pub const ALL: &'static [Self] =
         &[Self::Memory, Self::Sqlite, Self::Postgres, Self::Redis, Self::Valkey, Self::ValkeyCluster];
 
     /// The name it has in the names of tests.
     pub const fn as_str(self) -> &'static str {
         match self {
-            Self::Memory => "memory",
+            Self::Memory | Self::Admin => "memory",
+            Self::Root => "root",
             Self::Sqlite => "sqlite",
             Self::Postgres => "postgres",
             Self::Redis => "redis",
@@ -62,7 +69,7 @@ impl Store {
     /// An empty store.
     pub(super) async fn new(target: Target, options: &Options) -> Self {
         match target {
-            Target::Memory | Target::Http => Self::Memory(MemoryStore::new()),
+            Target::Memory | Target::Root | Target::Admin | Target::Http => Self::Memory(MemoryStore::new()),
             Target::Forwarded => Self::Shared(MemoryStore::new()),
             Target::Sqlite => Self::Sqlite(tempfile::tempdir().expect("a folder for the database")),
             Target::Postgres => Self::Server(Space::on_postgres(options.engine.partitions).await),

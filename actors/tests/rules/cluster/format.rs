@@ -175,3 +175,29 @@ async fn format_3_serves_no_steps_and_its_tasks_say_so() {
     ];
     assert_eq!(refusals.map(|refusal| refusal.unwrap().code()), ["unavailable"; 4]);
 }
+
+#[tokio::test]
+async fn keys_wait_for_the_switch_and_until_then_only_the_log_has_the_audit() {
+    use leasehold_contract::{self as c, Keystore as _, Upkeep as _};
+    let cluster = before_switch(1).await;
+    let (engine, create) = (cluster.engine(0), c::CreateApiKey::new("ci", c::Role::Viewer));
+    for refusal in [
+        engine.create_api_key(create.clone()).await.unwrap_err(),
+        engine.get_api_key(c::GetApiKey::new("ci")).await.unwrap_err(),
+        engine.rotate_api_key(c::RotateApiKey::new("ci")).await.unwrap_err(),
+        engine.revoke_api_key(c::RevokeApiKey::new("ci")).await.unwrap_err(),
+        engine.list_api_keys(c::ListApiKeys::default()).await.unwrap_err(),
+        engine.list_audit(c::ListAudit::default()).await.unwrap_err(),
+        engine.signing_secret().await.unwrap_err(),
+    ] {
+        assert!(refusal.code() == "unavailable" && refusal.to_string().contains("leasehold migrate"), "{refusal}");
+    }
+    let ((log, _guard), call) =
+        (crate::log::Log::capture_from(tracing::Level::WARN), c::AuditCall::new("ann", "login"));
+    assert_eq!((engine.load_api_key(c::ApiKeyId(1)).await, engine.begin_audit(&call).await), (Ok(None), Ok(None)));
+    assert!(log.take().concat().contains("caller=\"ann\""));
+    switch(&cluster).await;
+    cluster.pass(LEASE_MS / 3).await;
+    engine.create_api_key(create).await.unwrap();
+    assert_eq!(engine.begin_audit(&call).await, Ok(Some(c::AuditId(1))));
+}

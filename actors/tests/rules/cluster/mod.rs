@@ -1,7 +1,9 @@
 //! Several nodes over one memory store, joined by pipes.
 
+mod access;
 mod bounds;
 mod events;
+mod figures;
 mod format;
 mod identity;
 mod memory;

@@ -197,3 +197,16 @@ fn a_member_that_could_have_no_effect_is_refused_before_the_inbox_too() {
         assert!(detail(&refused(world.run(args), code)).contains(remedy), "{policy}");
     }
 }
+
+#[test]
+fn a_key_never_changes_an_execution_of_another_namespace_that_has_taken_its_id() {
+    for policy in [REPLACE, DEBOUNCE] {
+        let mut world = World::new();
+        let (execution_id, _) = send(&mut world, policy, "own", 1000);
+        world.records.remove(&RecordKey::Execution(execution_id.uuid()));
+        world.create_with(|args| (args.execution_id, args.namespace) = (execution_id, "other".parse().unwrap()));
+        let foreign = (world.execution(execution_id), payload(&world, execution_id));
+        assert!(send(&mut world, policy, "later", 1000).1);
+        assert_eq!((world.execution(execution_id), payload(&world, execution_id)), foreign);
+    }
+}

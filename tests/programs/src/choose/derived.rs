@@ -19,7 +19,12 @@ const DRAWS: &[fn(&Chooser<'_>, ExecutionId) -> Call] = &[
         (3, _) => leasehold_contract::TrimRetention::default().into(),
         _ => leasehold_contract::ReadRemovalHorizon { execution_id: Some(id), flow_id: None }.into(),
     },
-    |_, _| leasehold_contract::ReadStats { wait_ms: Some(1000), ..Default::default() }.into(),
+    |draw, _| match draw.dice.below(6) {
+        0 => leasehold_contract::ReadThroughput::default().into(),
+        1 => leasehold_contract::ListErrors::default().into(),
+        2 => leasehold_contract::DescribeCluster::default().into(),
+        _ => leasehold_contract::ReadStats { wait_ms: Some(1000), ..Default::default() }.into(),
+    },
     |draw, id| leasehold_contract::ReadLaneDemand::new(draw.lane_of(id)).into(),
     |draw, execution_id| leasehold_contract::HoldExecution { execution_id, reason: draw.maybe_text() }.into(),
     |draw, id| {

@@ -3,7 +3,8 @@
 use super::{Batches, Chooser};
 use crate::call::Call;
 use leasehold_contract::{
-    BulkAction, CancelBulk, DescribeBulk, ExplainExecution, ListApprovals, ListBulks, SearchExecutions, StartBulk,
+    BulkAction, CancelBulk, DescribeBulk, ExplainExecution, FindExecution, ListApprovals, ListBulks,
+    ListExecutionEvents, ReadExecutionPolicy, SearchExecutions, StartBulk,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::search::Place;
@@ -29,6 +30,17 @@ impl Chooser<'_> {
             1 => ExplainExecution::new(self.target()).into(),
             _ => ListApprovals::default().into(),
         }
+    }
+
+    /// Chooses a create whose key places it, and the reads of one execution.
+    pub(super) fn finding(&mut self) -> Vec<Call> {
+        let (mut args, key) = (self.creation(), format!("order-{}", self.dice.below(3)));
+        args.execution_id = ExecutionId::keyed(&args.namespace, &key, self.dice.uuid(), &self.profile.partitions);
+        args.idempotency_key = Some(key.as_str().into());
+        self.model.lanes.insert(args.execution_id, args.lane_id.clone());
+        let (mut find, id) = (FindExecution::new(key), self.target());
+        find.namespace = Some(args.namespace.clone());
+        vec![args.into(), find.into(), ReadExecutionPolicy::new(id).into(), ListExecutionEvents::new(id).into()]
     }
 
     pub(super) fn bulk(&self, id: ExecutionId) -> Call {

@@ -3,6 +3,7 @@
 //! Arguments lean towards boundaries and towards values that stores treat differently: other alphabets, empty and
 //! absent values, bytes that are no text, equal ranks, small pages.
 
+mod access;
 mod claims;
 mod creates;
 mod derived;
@@ -103,6 +104,8 @@ impl Chooser<'_> {
             0..=6 => return self.journaling(),
             7 if self.has_room() => return self.tree(),
             8 if self.has_room() => return self.scheduling(),
+            9 if self.dice.one_in(2) => return self.keying(),
+            9 if self.has_room() => return self.finding(),
             _ => {}
         }
         match self.dice.below(100) {

@@ -38,8 +38,8 @@ use broken_by;
 #[test]
 fn every_rule_is_broken_by_some_test() {
     // The memory store cannot be made to turn its pages wrongly, nor a record
-    // to show its token. The rule of bulk jobs has its test beside it.
-    let elsewhere = [Rule::Bulk, Rule::PageOrder, Rule::EventOrder, Rule::Secrecy];
+    // to show its token. The rules of bulk jobs and of access have their tests beside them.
+    let elsewhere = [Rule::Access, Rule::Bulk, Rule::PageOrder, Rule::EventOrder, Rule::Secrecy];
     let tested = |rule: &&Rule| {
         [broken::BROKEN, flows::BROKEN, steps::BROKEN, waits::BROKEN, &elsewhere]
             .iter()

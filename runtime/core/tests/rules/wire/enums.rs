@@ -23,6 +23,7 @@ operations! {
         GiveBack SettleDelivery FreeSlot
         AppendSteps SendMessage ReplaySteps AdvanceJournal
         StoreSchedule ChangeSchedule FireSchedule TriggerRun BackfillRuns DeclareSet
+        StoreApiKey ChangeApiKey SeedSigningSecret BeginAudit EndAudit TrimAudit
         ExpireRecords TendLimit RecountLimit RecountFlow ActInBulk KeepBulk Age SetLaneState ApplyLaneOrder
         SettleLaneOrder EnlistWorker HeartbeatWorker MarkWorkerDead SweepWorkers ChangeRetention KeepFlow
         RemoveExecutions PurgeExecution RemoveFlow DismissReminders SaveSweep TrimLog Defer RunDeferred Flow Keyring

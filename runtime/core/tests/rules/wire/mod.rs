@@ -1,5 +1,6 @@
 //! The binary form between nodes. The fixture also sends the commands that a test decides through it.
 
+mod access;
 mod enums;
 mod protocols;
 mod refusals;
@@ -71,6 +72,10 @@ fn every_command_reply_and_error_arrives_unchanged() {
         check_outcome(Outcome::Decided(draw.any()));
         check_outcome(Outcome::Decided(Reply::Flow(draw.any())));
         check_outcome(draw.any());
+    }
+    // Few commands hold keys of records, which have many variants.
+    for _ in 0..2_000 {
+        forward(&draw.any::<leasehold_core::command::SweepWorkers>().into_command());
     }
     let missed: Vec<_> = draw.known.take().difference(&draw.reached.borrow()).copied().collect();
     assert_eq!(missed, [""; 0], "these variants were never drawn");

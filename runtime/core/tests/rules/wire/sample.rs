@@ -184,7 +184,14 @@ samples! {
     }))
     .unwrap();
     BulkRefusal => serde_json::from_value(json!({ "execution_id": draw.any::<ids::ExecutionId>(), "error": "e" })).unwrap();
-    FlowChecked => wire::decode_answer(&wire::encode(&draw.any::<(FlowSummary, u32)>()).unwrap()).unwrap();
+    FlowChecked => {
+        #[derive(serde::Serialize)]
+        struct Fields {
+            summary: FlowSummary,
+            page: u32,
+        }
+        wire::decode_answer(&wire::encode(&Fields { summary: draw.any(), page: draw.any() }).unwrap()).unwrap()
+    };
 }
 
 /// Samples of structs that only their constructors can make.

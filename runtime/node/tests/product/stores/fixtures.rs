@@ -120,7 +120,16 @@ impl Site {
 
     /// Starts a server, and returns it with its URL.
     pub async fn serve(&self) -> (tokio::process::Child, String) {
-        let mut server = self.configured().command(&["serve"]).stderr(Stdio::inherit()).spawn().unwrap();
+        Self::start(&self.configured()).await
+    }
+
+    /// Starts a server with the root key of `fixture.py`, so that API keys count.
+    pub async fn serve_with_keys(&self) -> (tokio::process::Child, String) {
+        Self::start(&self.configured().with("HTTP__TOKEN", "the-root-key-of-a-fixture")).await
+    }
+
+    async fn start(configured: &Configured) -> (tokio::process::Child, String) {
+        let mut server = configured.command(&["serve"]).stderr(Stdio::inherit()).spawn().unwrap();
         let line = BufReader::new(server.stdout.take().unwrap()).lines().next_line().await.unwrap().unwrap();
         (server, line.strip_prefix("listening on ").unwrap().to_owned())
     }
@@ -133,7 +142,7 @@ impl Site {
     /// Fills the empty store through a server, and writes it over a fixture.
     async fn renew(&self, fixture: &str) {
         std::fs::create_dir_all(Path::new(FOLDER).join(fixture)).unwrap();
-        self.script("make", fixture, self.serve().await).await;
+        self.script("make", fixture, self.serve_with_keys().await).await;
         let dump = tempfile::NamedTempFile::new().unwrap();
         let (from, ending) = match self {
             Self::Sqlite(_) => (self.address().into(), "db.xz"),
@@ -176,7 +185,7 @@ async fn a_fixture_of_this_program_opens_whole() {
         let site = site();
         site.renew(&fixture).await;
         site.restore(&fixture);
-        site.check(&fixture, site.serve().await).await;
+        site.check(&fixture, site.serve_with_keys().await).await;
     }
 }
 

@@ -130,7 +130,7 @@ macro_rules! on_each {
                 let site = Site::$site();
                 for fixture in $fixtures {
                     site.restore(fixture);
-                    site.check(fixture, site.serve().await).await;
+                    site.check(fixture, site.serve_with_keys().await).await;
                     assert_eq!(remaining(&site).await, Value::Null, "{fixture} is switched");
                 }
             }
