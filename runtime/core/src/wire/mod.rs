@@ -14,6 +14,7 @@ pub(crate) mod condition;
 mod fields;
 mod intern;
 pub(crate) mod join;
+mod reader;
 pub(crate) mod secret;
 mod shape;
 pub mod stored;
@@ -23,10 +24,10 @@ pub use intern::intern;
 pub(crate) use stored::serde_as_stored;
 
 use bytes::Bytes;
-use erased_serde::Deserializer as Erased;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use self::reader::Reader;
 use crate::command::{Command, Reply};
 use crate::error::{BackendErrorKind, EngineError};
 use crate::ids::NodeId;
@@ -59,7 +60,7 @@ fn encode_erased(value: &dyn erased_serde::Serialize) -> Result<Bytes, EngineErr
 ///
 /// A transport error of the kind `protocol`. The request may have taken effect.
 pub fn decode_answer<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError> {
-    decode(bytes, read_answer)
+    decode(bytes, false).map_err(|error| unreadable(&error))
 }
 
 /// Decodes a request.
@@ -68,39 +69,11 @@ pub fn decode_answer<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError
 ///
 /// `invalid_input` that names the unknown field, the unknown variant or what else is wrong.
 pub fn decode_request<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EngineError> {
-    decode(bytes, read_request)
+    decode(bytes, true).map_err(|error| refused(&error))
 }
 
-/// Reads a value and keeps it. Through the trait object, MessagePack is compiled once and not for each type.
-type Reader<'r, 'de> = &'r mut dyn FnMut(&mut dyn Erased<'de>) -> Result<(), erased_serde::Error>;
-
-fn decode<'de, T: Deserialize<'de>>(
-    bytes: &'de [u8],
-    read: fn(&'de [u8], Reader<'_, 'de>) -> Result<(), EngineError>,
-) -> Result<T, EngineError> {
-    let mut place = None;
-    read(bytes, &mut |message| erased_serde::deserialize(message).map(|value| place = Some(value)))?;
-    Ok(place.expect("a reader that succeeds fills its place"))
-}
-
-fn read_answer<'de>(bytes: &'de [u8], reader: Reader<'_, 'de>) -> Result<(), EngineError> {
-    shape::check(bytes).map_err(|error| unreadable(&error))?;
-    reader(&mut <dyn Erased>::erase(&mut rmp_serde::Deserializer::from_read_ref(bytes)))
-        .map_err(|error| unreadable(&error))
-}
-
-fn read_request<'de>(bytes: &'de [u8], reader: Reader<'_, 'de>) -> Result<(), EngineError> {
-    shape::check(bytes).map_err(|error| refused(&error))?;
-    let mut unknown = None;
-    let mut note = |path: serde_ignored::Path<'_>| {
-        unknown.get_or_insert_with(|| path.to_string());
-    };
-    let mut message = rmp_serde::Deserializer::from_read_ref(bytes);
-    let decoded = reader(&mut <dyn Erased>::erase(serde_ignored::Deserializer::new(&mut message, &mut note)));
-    match unknown {
-        Some(path) => Err(refused(&format_args!("unknown field `{path}`"))),
-        None => decoded.map_err(|error| refused(&error)),
-    }
+fn decode<T: DeserializeOwned>(bytes: &[u8], refuses_unknown: bool) -> Result<T, serde::de::value::Error> {
+    T::deserialize(&mut Reader::new(bytes, refuses_unknown)?)
 }
 
 fn refused(error: &dyn std::fmt::Display) -> EngineError {

@@ -1,14 +1,32 @@
-//! Checks the lengths and the nesting of a message before anything is allocated for it.
-//!
-//! The depth limit of `rmp-serde` does not count enums, and replies and commands nest through enums.
+//! Splits a message into its values, and checks its lengths and nesting before anything is allocated for it.
 
 /// The deepest nesting of arrays and maps. An error takes two levels for each context.
 const DEPTH_MAX: usize = 64;
 
 const CUT_SHORT: &str = "it is shorter than its lengths say";
 
+/// A scalar, or the head of an array or a map with the number of its entries.
+#[derive(Clone, Copy)]
+pub(super) enum Head<'a> {
+    Nil,
+    Bool(bool),
+    Unsigned(u64),
+    Signed(i64),
+    Float(f64),
+    Text(&'a [u8]),
+    Bytes(&'a [u8]),
+    Array(u64),
+    Map(u64),
+}
+
 /// Checks that `bytes` are exactly one MessagePack value within the depth limit.
 pub(super) fn check(mut bytes: &[u8]) -> Result<(), &'static str> {
+    skip(&mut bytes)?;
+    if bytes.is_empty() { Ok(()) } else { Err("bytes are left over") }
+}
+
+/// Skips one whole value.
+pub(super) fn skip(bytes: &mut &[u8]) -> Result<(), &'static str> {
     // The number of values still to come at each open level.
     let mut left = [0_u64; DEPTH_MAX + 1];
     let mut depth = 0;
@@ -16,12 +34,16 @@ pub(super) fn check(mut bytes: &[u8]) -> Result<(), &'static str> {
     loop {
         while left[depth] == 0 {
             if depth == 0 {
-                return if bytes.is_empty() { Ok(()) } else { Err("bytes are left over") };
+                return Ok(());
             }
             depth -= 1;
         }
         left[depth] -= 1;
-        let members = skip_head(&mut bytes)?;
+        let members = match head(bytes)? {
+            Head::Array(items) => items,
+            Head::Map(entries) => 2 * entries,
+            _ => 0,
+        };
         if members > 0 {
             depth += 1;
             *left.get_mut(depth).ok_or("it is nested too deeply")? = members;
@@ -29,27 +51,37 @@ pub(super) fn check(mut bytes: &[u8]) -> Result<(), &'static str> {
     }
 }
 
-/// Skips a scalar, or the head of an array or map. Returns the number of values inside.
-fn skip_head(bytes: &mut &[u8]) -> Result<u64, &'static str> {
+/// Takes the next head.
+pub(super) fn head<'a>(bytes: &mut &'a [u8]) -> Result<Head<'a>, &'static str> {
     let marker = number(bytes, 1)?;
-    let size = match marker {
-        0x00..=0x7f | 0xc0 | 0xc2 | 0xc3 | 0xe0..=0xff => 0,
-        0x80..=0x8f => return Ok(2 * (marker - 0x80)),
-        0x90..=0x9f => return Ok(marker - 0x90),
-        0xdc | 0xdd => return number(bytes, 2 << (marker - 0xdc)),
-        0xde | 0xdf => return Ok(2 * number(bytes, 2 << (marker - 0xde))?),
-        // Text.
-        0xa0..=0xbf => marker - 0xa0,
-        0xd9..=0xdb => number(bytes, 1 << (marker - 0xd9))?,
-        // Bytes.
-        0xc4..=0xc6 => number(bytes, 1 << (marker - 0xc4))?,
-        // Floats, unsigned and signed integers.
-        0xca | 0xcb => 4 << (marker - 0xca),
-        0xcc..=0xcf => 1 << (marker - 0xcc),
-        0xd0..=0xd3 => 1 << (marker - 0xd0),
+    Ok(match marker {
+        0x00..=0x7f => Head::Unsigned(marker),
+        0x80..=0x8f => Head::Map(marker - 0x80),
+        0x90..=0x9f => Head::Array(marker - 0x90),
+        0xa0..=0xbf => Head::Text(take(bytes, marker - 0xa0)?),
+        0xc0 => Head::Nil,
+        0xc2 | 0xc3 => Head::Bool(marker == 0xc3),
+        0xc4..=0xc6 => Head::Bytes(counted(bytes, 1 << (marker - 0xc4))?),
+        0xca => Head::Float(f32::from_bits(number(bytes, 4)? as u32).into()),
+        0xcb => Head::Float(f64::from_bits(number(bytes, 8)?)),
+        0xcc..=0xcf => Head::Unsigned(number(bytes, 1 << (marker - 0xcc))?),
+        0xd0..=0xd3 => {
+            let size = 1 << (marker - 0xd0);
+            // The shift back extends the sign.
+            let spare = 64 - 8 * size;
+            Head::Signed((number(bytes, size)? << spare) as i64 >> spare)
+        }
+        0xd9..=0xdb => Head::Text(counted(bytes, 1 << (marker - 0xd9))?),
+        0xdc | 0xdd => Head::Array(number(bytes, 2 << (marker - 0xdc))?),
+        0xde | 0xdf => Head::Map(number(bytes, 2 << (marker - 0xde))?),
+        0xe0..=0xff => Head::Signed(marker as i64 - 0x100),
         _ => return Err("it has an extension type or a reserved marker"),
-    };
-    take(bytes, size).map(|_| 0)
+    })
+}
+
+/// Takes a length of `size` bytes, and then that many bytes.
+fn counted<'a>(bytes: &mut &'a [u8], size: u64) -> Result<&'a [u8], &'static str> {
+    number(bytes, size).and_then(|length| take(bytes, length))
 }
 
 fn number(bytes: &mut &[u8], size: u64) -> Result<u64, &'static str> {
