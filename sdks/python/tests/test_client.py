@@ -64,6 +64,17 @@ def test_a_wrong_token_is_one_sentence_and_ends_a_worker(tmp_path):
             refused.run()
 
 
+def test_a_read_token_opens_one_execution(tmp_path):
+    with serve(tmp_path, http__token="0123456789abcdef0123", store__kind="memory") as url:
+        run, other = Client(url, token="0123456789abcdef0123").submit_many("t", [1, 2])
+        issued = run.read_token(ttl=timedelta(hours=1))
+        run.cancel()
+        reader = Client(url, token=issued["token"])
+        assert [item.type for item in reader.execution(issued["id"]).follow()] == ["ended"]
+        with pytest.raises(Refused):
+            list(reader.execution(other.id).follow())
+
+
 def test_an_older_server_is_one_sentence(mock_server):
     def older(path, _):
         if path == "/v1/capabilities":

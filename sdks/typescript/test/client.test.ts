@@ -61,7 +61,7 @@ test("a wrong address gets one sentence with the remedy", async () => {
 
 test("a wrong token ends a call and a worker at once", async () => {
   const [url, token] = [await serve('kind = "memory"', 'token = "0123456789abcdef"'), "wrong"];
-  const sentence = `The server at ${url} refuses the token; set LEASEHOLD_TOKEN to its http.token.`;
+  const sentence = `The server at ${url} refuses the token; set LEASEHOLD_TOKEN to a valid key or its http.token.`;
   await expect(new Client({ url, token }).submit("job")).rejects.toMatchObject({ message: sentence, status: 401 });
   await expect(
     worker({ url, token })

@@ -12,7 +12,13 @@ async function run(name: string, env: NodeJS.ProcessEnv) {
   return node([outfile], env);
 }
 
-const OUTPUTS = { readme: ["42"], first: ["Hello, Ada"], answer: ["Be", "cause"], deploy: ["shop:4f2a is live"] };
+const OUTPUTS = {
+  readme: ["42"],
+  first: ["Hello, Ada"],
+  answer: ["Be", "cause"],
+  page: ["Hello, Ann"],
+  deploy: ["shop:4f2a is live"],
+};
 
 test("every snippet is run", () => {
   const others = ["book", "main", "refund.test", "services", "submit", "tasks", "worker"];

@@ -81,6 +81,15 @@ test("the launcher names a missing package, and otherwise passes arguments, sign
   expect(await standIn.closed).toBe(7);
 });
 
+test("a kill of the launcher ends the binary", async () => {
+  const code = 'console.log("ready"); setInterval(() => {}, 1000)';
+  const launcher = node(["bin/leasehold.js", "-e", code], { LEASEHOLD_BINARY: process.execPath });
+  expect(await launcher.line()).toBe("ready");
+  launcher.child.kill("SIGKILL");
+  // The output closes only once the binary has ended too.
+  expect(await launcher.closed).toBe("SIGKILL");
+});
+
 test("the kit names a missing or an older binary", async () => {
   const old = join(folder(), "old");
   writeFileSync(old, `#!/bin/sh\necho "error: unrecognized subcommand 'dev'" >&2; exit 2`, { mode: 0o755 });

@@ -174,7 +174,7 @@ class Transport:
     async def _explained(self, operation: str, url: str, refusal: Refused) -> Refused:
         """Adds the remedy to a refusal that the token or the server's age has caused."""
         if refusal.status == 401:
-            message = f"the server at {url} refuses the token; set LEASEHOLD_TOKEN to its http.token"
+            message = f"the server at {url} refuses the token; set LEASEHOLD_TOKEN to a valid key or its http.token"
             return Refused(401, {**refusal.envelope, "code": "unauthorized", "message": message})
         is_unknown = any(sign in str(refusal) for sign in ("no route", "unknown field", "unknown variant"))
         if is_unknown and operation != "capabilities":
@@ -207,7 +207,7 @@ class Transport:
                         for line in lines:
                             if line.startswith(b"data:"):
                                 if "cursor" not in (event := json.loads(line[5:])):
-                                    raise Refused(503 if event.get("retryable") else 409, event)
+                                    raise Refused(event.get("status") or (503 if event.get("retryable") else 409), event)
                                 arguments = {**arguments, "cursor": event["cursor"]}
                                 yield event
                             if line.startswith((b"data:", b":")):  # A colon opens a sign of life.

@@ -136,6 +136,14 @@ class AsyncExecution(Generic[Out]):
                 if event["type"] == "ended":
                     return
 
+    async def read_token(self, ttl: Duration | None = None) -> Json:
+        """Returns `id`, `token` and `expires_at`, with which a browser follows this execution and no other.
+
+        The token lasts 15 minutes by default.
+        """
+        life = {"ttl_ms": None if ttl is None else ms(ttl, "ttl")}
+        return {"id": self.id, **await self._call("issue_read_token", life, repeat=True)}
+
     async def status(self) -> Json:
         """Returns `public_state`, `progress`, the times and more."""
         return dict(await self._call("read_execution_info"))
@@ -274,6 +282,7 @@ class Execution(BlockingCalls, Generic[Out]):
             drive(items.aclose())
 
     wait = blocking(AsyncExecution.wait)
+    read_token = blocking(AsyncExecution.read_token)
     status = blocking(AsyncExecution.status)
     explain = blocking(AsyncExecution.explain)
     steps = blocking(AsyncExecution.steps)

@@ -11,7 +11,7 @@ export const VERSION = "0.2.0";
 export interface ConnectionOptions {
   /** One address, or several with commas between them. The default is `LEASEHOLD_URL`, then `http://127.0.0.1:7420`. */
   url?: string;
-  /** The default is `LEASEHOLD_TOKEN`. */
+  /** An API key, or the server's `http.token`. The default is `LEASEHOLD_TOKEN`. */
   token?: string;
   /** A file with the certificate of a private authority. The default is `LEASEHOLD_CA_FILE`. */
   caFile?: string;
@@ -186,7 +186,7 @@ export function refusal(url: string, envelope: Wire["ItemError"]): Refused {
     message,
   )?.[1];
   if (status === 401) {
-    message = `The server at ${url} refuses the token; set LEASEHOLD_TOKEN to its http.token.`;
+    message = `The server at ${url} refuses the token; set LEASEHOLD_TOKEN to a valid key or its http.token.`;
   } else if (code === "route_not_found") {
     message = `The server at ${url} lacks this call; upgrade it to ${VERSION}, or take a wrong path off LEASEHOLD_URL.`;
   } else if (newer) {

@@ -123,7 +123,17 @@ export class Execution<Out = unknown> {
 
   /** Yields the frames of all attempts as they are written, and then the end. */
   follow(options: FollowOptions = {}): AsyncGenerator<FollowItem> {
-    return follow(this.#api, this.id, options);
+    const open = (query: string) => {
+      const path = `/v1/executions/${segment(this.id, "id")}/follow${query}`;
+      return this.#api.send({ method: "GET", path, signal: options.signal }, (reply) => reply);
+    };
+    return follow({ open, isProven: () => this.#api.isProven }, this.id, options);
+  }
+
+  /** Returns a token with which a browser follows this execution and no other. It lasts 15 minutes by default. */
+  async readToken({ ttl }: { ttl?: Duration } = {}): Promise<Wire["ReadTokenAnswer"] & { id: string }> {
+    const args = { ...this.#args, ttl_ms: toMs(ttl, "ttl") };
+    return { id: this.id, ...(await this.#api.call("issue_read_token", args, { repeatable: true })) };
   }
 
   /** Sends a message for `steps.receive`. It may arrive before the handler asks for it. */

@@ -1,5 +1,5 @@
 // Follows the output of an execution, across broken connections.
-import { type Connection, segment } from "../api/connection.js";
+import type { Reply } from "../api/transport.js";
 import type { Wire } from "../api/types.js";
 import { isOutage, Unreachable } from "../core/errors.js";
 import { backoffMs, pause } from "../core/time.js";
@@ -13,33 +13,40 @@ export interface FollowOptions {
   signal?: AbortSignal;
 }
 
+/** Opens the stream of one execution. */
+export interface Source {
+  open(query: string): Promise<Reply>;
+  /** Returns false while a failure may mean a wrong address, which no repeat mends. */
+  isProven(): boolean;
+}
+
 /** The time for which a follower tries to get a stream again. */
 const PATIENCE_MS = 60_000;
 
-export async function* follow(connection: Connection, id: string, options: FollowOptions): AsyncGenerator<FollowItem> {
+export async function* follow(source: Source, id: string, options: FollowOptions): AsyncGenerator<FollowItem> {
   const { signal } = options;
   let { cursor } = options;
-  let heardAt = performance.now();
+  let lostAt: number | undefined;
   for (let failures = 0; cursor !== "end"; await pause(backoffMs(failures++), signal)) {
-    const query = cursor === undefined ? "" : `?cursor=${encodeURIComponent(cursor)}`;
-    const call = { method: "GET", path: `/v1/executions/${segment(id, "id")}/follow${query}`, signal };
     try {
-      const reply = await connection.send(call, (reply) => reply);
+      const reply = await source.open(cursor === undefined ? "" : `?cursor=${encodeURIComponent(cursor)}`);
       for await (const line of lines(reply.chunks)) {
         const data = line.startsWith("data:") ? (JSON.parse(line.slice(5)) as Wire["Followed"]) : undefined;
-        // The server ends a stream with an error when it cannot read its store.
+        // The server ends a stream with an error when it cannot read its store, or when the token ends.
+        // The next request gets the final answer.
         if (data && !data.type) throw new Unreachable(`The stream of ${id} has ended with ${line.slice(5).trim()}`);
-        heardAt = performance.now();
+        // A colon opens a sign of life.
+        if (data || line.startsWith(":")) lostAt = undefined;
         if (!data) continue;
         [cursor, failures] = [data.cursor, 0];
         yield { ...data, text: data.type === "frame" && data.encoding === "utf8" ? data.payload : "" };
         if (data.type === "ended") return;
-        heardAt = performance.now();
       }
       throw new Unreachable(`The stream of ${id} has ended early; check the server and its proxy.`);
     } catch (error) {
       signal?.throwIfAborted();
-      if (!isOutage(error) || !connection.isProven || performance.now() - heardAt > PATIENCE_MS) throw error;
+      lostAt ??= performance.now();
+      if (!isOutage(error) || !source.isProven() || performance.now() - lostAt > PATIENCE_MS) throw error;
     }
   }
 }
