@@ -34,9 +34,9 @@ pub const FILTERSET: &str = "binary_id(leasehold-tests::conformance)";
 /// The targets on which the cases run.
 #[derive(Clone, Copy)]
 pub enum Targets {
-    /// All eight.
+    /// All nine.
     All,
-    /// All but Redis and Valkey Cluster, which run the same code and the same functions as Valkey.
+    /// All but Redis and Valkey Cluster, which run the same code as Valkey, and `root`, whose key HTTP has too.
     OfEachCommit,
 }
 
@@ -88,7 +88,7 @@ pub fn prove(workspace: &Workspace, targets: Targets, json: bool) -> Outcome {
 fn cases(workspace: &Workspace, targets: Targets) -> Command {
     let mut command = workspace.cargo(&["test", "--workspace", "--test", "conformance", "--", "--format=terse"]);
     if matches!(targets, Targets::OfEachCommit) {
-        command.args(["--skip=::redis", "--skip=::valkey_cluster"]);
+        command.args(["--skip=::redis", "--skip=::valkey_cluster", "--skip=::root"]);
     }
     command
 }

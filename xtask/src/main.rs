@@ -7,6 +7,7 @@
 #![expect(clippy::print_stdout, clippy::print_stderr, reason = "a command-line tool talks to its terminal")]
 
 mod bench;
+mod browser;
 mod ci;
 mod clients;
 mod cluster;
@@ -16,6 +17,8 @@ mod dist;
 mod failure;
 mod faults;
 mod kills;
+mod languages;
+mod llms;
 mod monitoring;
 mod mutants;
 mod nightly;
@@ -45,8 +48,11 @@ usage: cargo xtask <command>
   test                       every test: unit, conformance, doc, simulation, process kills
   sdks [--programs FOLDER] [python | typescript | scenarios [ARGS...]]
                              linters, tests and examples of both SDKs; the scenarios with all drivers
+  browser [--programs FOLDER] [readme | FILE]
+                             the dashboard and `leasehold/browser` in Chromium; saves a picture of each page
   conformance [--json]       the conformance cases, by operation and target
   operations                 writes docs/operations.md
+  llms                       writes llms.txt from the index of the manual
   differential --programs N [--from S] [--targets A,B]
                              the same programs on every store and on the memory model
   sim --seeds N [--from S]   the seeded simulation
@@ -99,6 +105,8 @@ fn dispatch(args: &[String]) -> Outcome {
         "ci" => ci::run(&workspace, rest),
         "test" => test::run(&workspace, rest),
         "sdks" => sdks::run(&workspace, rest),
+        "browser" => browser::run(&workspace, rest),
+        "llms" => llms::write(&workspace, rest),
         "conformance" => conformance::run(&workspace, rest),
         "operations" => conformance::page::write(&workspace, rest),
         "differential" => differential::run(&workspace, rest),

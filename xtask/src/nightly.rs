@@ -2,7 +2,7 @@
 
 use crate::failure::{Failure, Outcome};
 use crate::steps::{self, OnFailure, Step};
-use crate::workspace::Workspace;
+use crate::workspace::{Workspace, execute};
 use crate::{
     bench, clients, cluster, conformance, differential, dist, faults, kills, mutants, package, sdks, services, sim,
     upgrade,
@@ -23,6 +23,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         Step::new("dist", || dist::run(workspace, &["--prove".into()])),
         Step::new("generated clients", || clients::run(workspace, &[])),
         Step::new("soak of the SDKs", || sdks::run(workspace, &["scenarios", "soak"].map(Into::into))),
+        Step::new("pages and tenants at full size", || at_full_size(workspace)),
         Step::new("sim", || sim::run(workspace, &["--seeds".into(), SIM_SEEDS.into()])),
         Step::new("sim of users", || sim::run(workspace, &["--seeds", SIM_SEEDS, "--users"].map(Into::into))),
         Step::new("sim of handlers", || sim::run(workspace, &["--seeds", SIM_SEEDS, "--handlers"].map(Into::into))),
@@ -45,6 +46,12 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         Step::new("mutants", || mutants::run(workspace, &[])),
     ];
     steps::run("nightly", steps, OnFailure::GoOn)
+}
+
+/// Runs the tests that have a larger size, such as the pages beside a million executions.
+fn at_full_size(workspace: &Workspace) -> Outcome {
+    let mut command = workspace.cargo(&["test", "--workspace", "--test", "access", "--test", "dashboard"]);
+    execute(command.env("LEASEHOLD_TEST_FULL_SIZE", "1"))
 }
 
 /// Runs four rounds of two minutes and one of ten on three nodes, and one of two minutes on five.

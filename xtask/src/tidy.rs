@@ -4,7 +4,7 @@
 //!
 //! * **any text**: no space at the end of a line;
 //! * **Rust** ([`rust`]): module doc first, at most 500 lines, no module named after nothing,
-//!   no waiting by the clock in tests, no doc comment that opens as a question;
+//!   no waiting by the clock in tests, no doc comment that opens as a question, no raw markup in a page;
 //! * **the product's Rust** ([`circles`]): no circle of imports;
 //! * **Rust, SQL, Lua, TOML** ([`marks`]): no sign of unfinished work;
 //! * **SQL, Lua** ([`script`]): opened by a comment, migrations numbered;
@@ -66,6 +66,10 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
             continue;
         }
         paths.push(path);
+        // Other people's files stay as they are.
+        if path.contains("/vendor/") {
+            continue;
+        }
         let bytes = fs::read(&absolute).during(path)?;
         let Ok(text) = String::from_utf8(bytes) else {
             continue;

@@ -1,7 +1,10 @@
 //! Programs the checks need and a machine may lack, installed below the build directory.
 
+use std::fs;
+use std::os::unix::fs::symlink;
 use std::process::Stdio;
 
+use crate::dist::conda;
 use crate::failure::{During, Outcome};
 use crate::workspace::{Workspace, execute};
 
@@ -9,13 +12,15 @@ use crate::workspace::{Workspace, execute};
 pub struct Tool {
     subcommand: &'static str,
     version: &'static str,
+    /// A ready build on conda-forge, which saves minutes on a machine that has micromamba.
+    built: Option<&'static str>,
 }
 
 /// Checks dependencies: licences, sources, bans.
-pub const DENY: Tool = Tool { subcommand: "deny", version: "0.20.2" };
+pub const DENY: Tool = Tool { subcommand: "deny", version: "0.20.2", built: Some("cargo-deny=0.19.0") };
 
 /// Runs tests, each in a process of its own.
-pub const NEXTEST: Tool = Tool { subcommand: "nextest", version: "0.9.143" };
+pub const NEXTEST: Tool = Tool { subcommand: "nextest", version: "0.9.143", built: None };
 
 impl Tool {
     /// Installs the tool unless some version of it is there.
@@ -34,13 +39,23 @@ impl Tool {
             return Ok(());
         }
         let root = workspace.tools();
+        let package = format!("cargo-{}", self.subcommand);
+        if let Some(built) = self.built {
+            match conda::install(workspace, &package, &[built]) {
+                Ok(folder) => {
+                    let link = root.join("bin").join(&package);
+                    fs::create_dir_all(root.join("bin")).during(root.display())?;
+                    return symlink(folder.join("bin").join(&package), &link).during(link.display());
+                }
+                Err(failure) => println!("== {package} is compiled, because no ready build came: {failure}"),
+            }
+        }
         println!(
             "== installing cargo-{} {} into {} (not part of the timed steps)",
             self.subcommand,
             self.version,
             root.display()
         );
-        let package = format!("cargo-{}", self.subcommand);
         let mut command = workspace.cargo(&["install", "--locked", "--debug", "--version"]);
         command.args([self.version, &package, "--root"]).arg(root);
         command.env("CARGO_PROFILE_DEV_DEBUG", "0");

@@ -42,6 +42,8 @@ pub enum Kind {
     Nginx,
     /// HAProxy, 2.6 or later.
     HaProxy,
+    /// Chromium, 120 or later, for the dashboard.
+    Chromium,
 }
 
 /// Programs of a server.
@@ -71,7 +73,7 @@ impl Programs {
 }
 
 impl Kind {
-    /// All but the proxies, which only a nightly test needs.
+    /// Those that `cargo xtask test` needs.
     pub const ALL: [Self; 7] =
         [Self::Postgres, Self::Redis, Self::Valkey, Self::PgBouncer, Self::Python, Self::Curl, Self::Promtool];
 
@@ -87,6 +89,7 @@ impl Kind {
             Self::Promtool => "promtool",
             Self::Nginx => "nginx",
             Self::HaProxy => "HAProxy",
+            Self::Chromium => "Chromium",
         }
     }
 
@@ -101,6 +104,7 @@ impl Kind {
             Self::Promtool => "promtool",
             Self::Nginx => "nginx",
             Self::HaProxy => "haproxy",
+            Self::Chromium => "chromium",
         }
     }
 
@@ -115,6 +119,7 @@ impl Kind {
             Self::Promtool => Version { major: 2, minor: 42 },
             Self::Nginx => Version { major: 1, minor: 22 },
             Self::HaProxy => Version { major: 2, minor: 6 },
+            Self::Chromium => Version { major: 120, minor: 0 },
         }
     }
 
@@ -130,6 +135,7 @@ impl Kind {
             Self::Promtool => &["prometheus"],
             Self::Nginx => &["nginx"],
             Self::HaProxy => &["haproxy"],
+            Self::Chromium => &["chromium", "fonts-dejavu-core"],
         }
     }
 
@@ -145,6 +151,7 @@ impl Kind {
             Self::Promtool => "promtool",
             Self::Nginx => "nginx",
             Self::HaProxy => "haproxy",
+            Self::Chromium => "chromium",
         }
     }
 
@@ -173,7 +180,8 @@ impl Kind {
 
     fn find_unpacked(self, root: &Path) -> Option<Programs> {
         let mut folders = self.folders_of_versions(root);
-        folders.extend([root.join("usr/bin"), root.join("usr/sbin")]);
+        // Debian's `usr/bin/chromium` is a script that starts the program of the system.
+        folders.extend(["usr/lib/chromium", "usr/bin", "usr/sbin"].map(|folder| root.join(folder)));
         self.find(folders, libraries(root))
     }
 
@@ -225,7 +233,9 @@ impl Kind {
 /// The folders with libraries below a root of unpacked packages.
 fn libraries(root: &Path) -> Option<OsString> {
     let of_machine = format!("{}-linux-gnu", env::consts::ARCH);
-    env::join_paths(["usr/lib", "lib"].map(|folder| root.join(folder).join(&of_machine))).ok()
+    let [usr, plain] = ["usr/lib", "lib"].map(|folder| root.join(folder).join(&of_machine));
+    // The sound library of Chromium names its private folder by an absolute path.
+    env::join_paths([usr.join("pulseaudio"), usr, plain]).ok()
 }
 
 /// The folder for what is fetched: the named one, or `services` in the build folder of the

@@ -18,7 +18,7 @@ pub fn install(workspace: &Workspace, name: &str, packages: &[&str]) -> Outcome<
         return Ok(folder);
     }
     let found = Command::new("micromamba").arg("--version").output();
-    found.during("`dist` fetches its tools with micromamba; install that, and put it on the PATH")?;
+    found.during("micromamba fetches these tools; install it, and put it on the PATH")?;
     println!("== installing {wanted}");
     remove(&folder)?;
     let mut create = Command::new("micromamba");

@@ -11,6 +11,9 @@ use super::platform::Platform;
 use crate::failure::{During, Outcome};
 use crate::workspace::{Workspace, output};
 
+/// The folder of the script and the font that the dashboard holds.
+const EMBEDDED: &str = "runtime/dashboard/assets/vendor";
+
 /// Returns a list of the crates with their licences, and then each text once, under the crates that have it.
 pub fn of_dependencies(workspace: &Workspace, platform: Platform) -> Outcome<String> {
     let triple = platform.triple();
@@ -34,6 +37,12 @@ pub fn of_dependencies(workspace: &Workspace, platform: Platform) -> Outcome<Str
         for file in files_below(&folder)?.iter().filter(|file| is_licence(file)) {
             let text = String::from_utf8_lossy(&fs::read(file).during(file.display())?).trim().to_owned();
             texts.entry(text).or_default().insert(name.clone());
+        }
+    }
+    for file in files_below(&workspace.root().join(EMBEDDED))? {
+        if let Some(name) = file.file_name().and_then(|name| name.to_str()?.strip_suffix(".LICENSE")) {
+            let text = fs::read_to_string(&file).during(file.display())?;
+            texts.entry(text.trim().to_owned()).or_default().insert(format!("{name}, in the dashboard"));
         }
     }
     for (text, names) in texts {

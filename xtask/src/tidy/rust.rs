@@ -10,6 +10,8 @@ const EMPTY_NAMES: [&str; 5] = ["common", "helpers", "misc", "util", "utils"];
 const SLEEP: &str = "sleep(";
 /// Words that make a question of a doc comment.
 const QUESTIONS: [&str; 5] = ["What", "Whether", "Who", "Where", "How"];
+/// The CSP forbids the first, the second skips escaping, and htmx would evaluate the others.
+const NOT_IN_PAGES: [&str; 5] = ["style=", "PreEscaped", "hx-on", "js:", "hx-trigger"];
 
 /// Checks one file.
 pub fn check(path: &str, text: &str) -> Vec<Finding> {
@@ -23,7 +25,17 @@ pub fn check(path: &str, text: &str) -> Vec<Finding> {
     if path.split('/').any(|part| part == "tests") {
         findings.extend(sleeps(text));
     }
+    if path.starts_with("runtime/dashboard/src/") {
+        findings.extend(unsafe_markup(text));
+    }
     findings
+}
+
+fn unsafe_markup(text: &str) -> impl Iterator<Item = Finding> {
+    numbered(text).filter_map(|(number, line)| {
+        let word = NOT_IN_PAGES.iter().find(|word| line.contains(**word))?;
+        Some(Finding::line(number, format!("a page must not use `{word}`")))
+    })
 }
 
 fn length(text: &str) -> Option<Finding> {
@@ -90,6 +102,15 @@ fn sleeps(text: &str) -> Vec<Finding> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_page_holds_no_style_raw_markup_or_script() {
+        for line in ["p style=\"top: 0\"", "(PreEscaped(text))", "hx-on:click", "\"js:{}\"", "hx-trigger=\"load[a]\""] {
+            let text = format!("//! A page.\n{line}\n");
+            assert_eq!(check("runtime/dashboard/src/a.rs", &text).len(), 1, "{line}");
+            assert!(check("runtime/http/src/a.rs", &text).is_empty());
+        }
+    }
 
     fn lines(findings: &[Finding]) -> Vec<usize> {
         findings.iter().map(|finding| finding.line).collect()

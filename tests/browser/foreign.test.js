@@ -1,0 +1,112 @@
+// A page of another origin: it follows an execution with a read token, and can change nothing.
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { after, test } from "node:test";
+import { launch, logIn, tab } from "./chromium.js";
+import { proxy, ROOT_KEY, serve, server, until } from "./servers.js";
+import { ask, LANES, waitingMedia, workers } from "./shop.js";
+
+const browser = await launch();
+after(browser.stop);
+
+/** Serves an empty page, the SDK's modules, and the read tokens of one execution. */
+async function application(t, run) {
+  const app = await serve(t, async ({ url }, response) => {
+    if (url === "/token") {
+      app.tokens++;
+      response.end(JSON.stringify(await run.readToken()));
+    } else if (url.startsWith("/sdk/")) {
+      const module = readFileSync(new URL(`../../sdks/typescript/dist/${url.slice(5)}`, import.meta.url));
+      response.writeHead(200, { "content-type": "text/javascript" }).end(module);
+    } else {
+      response.writeHead(200, { "content-type": "text/html" }).end("<!doctype html><title>Shop</title><body>");
+    }
+  });
+  return Object.assign(app, { tokens: 0 });
+}
+
+test("it follows across the end of its token and a proxy's error, and gets each frame once", async (t) => {
+  const shop = await server(t);
+  await workers(shop);
+  const run = await ask(shop);
+  const [app, front, page] = await Promise.all([application(t, run), proxy(t, shop.url), tab(t, browser)]);
+  await page.goto(app.url);
+  const followed = page.evaluate(
+    async ({ url, id }) => {
+      const { follow } = await import("/sdk/browser.js");
+      const token = () => fetch("/token").then((answer) => answer.json());
+      for await (const item of follow({ url, id, token })) document.body.append(item.text);
+      return document.body.textContent;
+    },
+    { url: front.url, id: run.id },
+  );
+  const say = (text) => run.send("sentence", text).then(() => page.getByText(text).waitFor());
+  await say("one,");
+  assert.equal(app.tokens, 1);
+
+  await shop.advance(16 * 60, LANES);
+  await until("the page asks for a second token", () => app.tokens === 2);
+  await say("two,");
+
+  front.down();
+  await run.send("sentence", "three");
+  await until("the page meets the proxy's error", () => front.refused > 0);
+  front.up();
+  await run.send("sentence", "");
+  assert.equal(await followed, "one,two,three");
+  assert.equal(app.tokens, 2);
+});
+
+test("an EventSource takes a read token in its address, and no key", async (t) => {
+  const shop = await server(t);
+  const [run, other] = await waitingMedia(shop, 2);
+  const { token } = await run.readToken();
+  await Promise.all([run.cancel(), other.cancel()]);
+  const page = await tab(t, browser);
+  await page.goto((await application(t, run)).url);
+  const opens = (id, token) =>
+    page.evaluate(
+      (address) =>
+        new Promise((resolve) => {
+          const source = new EventSource(address);
+          source.onopen = source.onerror = ({ type }) => (source.close(), resolve(type === "open"));
+        }),
+      `${shop.url}/v1/executions/${id}/follow?token=${token}`,
+    );
+  assert.deepEqual(
+    [await opens(run.id, token), await opens(other.id, token), await opens(run.id, ROOT_KEY)],
+    [true, false, false],
+  );
+});
+
+test("its forms change nothing, although the browser is logged in", async (t) => {
+  const shop = await server(t);
+  const [run] = await waitingMedia(shop, 1);
+  const [app, page, { token }] = await Promise.all([application(t, run), tab(t, browser), run.readToken()]);
+  await logIn(page, `${shop.url}/ui`, ROOT_KEY);
+  const cancel = `/executions/${run.id}/cancel`;
+
+  async function post(from, action) {
+    await page.goto(from);
+    const answered = page.waitForResponse((response) => response.request().method() === "POST");
+    await page.evaluate((action) => {
+      const form = Object.assign(document.createElement("form"), { method: "post", action });
+      document.body.appendChild(form).submit();
+    }, shop.url + action);
+    const status = (await answered).status();
+    await page.waitForURL((address) => address.origin === shop.url && address.href !== from);
+    return status;
+  }
+
+  // Another port is the same site, so the browser sends the cookie from there.
+  for (const origin of [app.url, app.url.replace("127.0.0.1", "localhost")]) {
+    for (const action of [`/ui${cancel}`, `/v1${cancel}`, `/v1${cancel}?token=${token}`]) {
+      assert.match(String(await post(origin, action)), /^40[13]$/, `${action} from ${origin}`);
+    }
+  }
+  assert.equal((await run.status()).public_state, "waiting");
+
+  // The same form works from the dashboard itself.
+  await post(`${shop.url}/ui/lanes`, `/ui${cancel}`);
+  assert.equal((await run.status()).public_state, "cancelled");
+});

@@ -1,0 +1,52 @@
+//! `cargo xtask browser`: the tests of `tests/browser`, in Chromium.
+//!
+//! It uses the debug programs that `cargo xtask test` has built, and saves a picture of each page below the build folder.
+
+use std::fs;
+
+use leasehold_services::Kind;
+
+use crate::failure::{During, Failure, Outcome};
+use crate::languages::{Tools, shown};
+use crate::steps::{self, OnFailure, Step};
+use crate::workspace::{Workspace, execute};
+
+const USAGE: &str = "browser [--programs FOLDER] [readme | FILE]";
+
+const FOLDER: &str = "tests/browser";
+
+/// Naming a test beside the programs keeps the features of the tests' build, so nothing is compiled again.
+const BUILD: &str = "build --workspace --bin leasehold --example dashboard --test rust";
+
+/// Installs Chromium and the tools. Runs all tests or one file, or renews the picture of the README.
+pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
+    let words: Vec<_> = args.iter().map(String::as_str).collect();
+    let (programs, part) = match words.as_slice() {
+        ["--programs", folder, part @ ..] => (Some(fs::canonicalize(folder).during(folder)?), part),
+        part => (None, part),
+    };
+    let line = match part {
+        [] => "npm test".to_owned(),
+        ["readme"] => "node readme.js".to_owned(),
+        [file] => format!("node --test --test-reporter=spec {file}"),
+        _ => return Err(Failure::usage(USAGE)),
+    };
+    let tools = Tools::locate(workspace, programs.clone().unwrap_or_else(|| workspace.target().join("debug")))?;
+    let mut steps = Vec::new();
+    if programs.is_none() {
+        steps.push(Step::new("build", || execute(&mut workspace.cargo(&BUILD.split(' ').collect::<Vec<_>>()))));
+    }
+    steps.push(Step::new("install", || tools.install_typescript().and_then(|()| tools.install_node_modules(FOLDER))));
+    if part.is_empty() {
+        steps.push(Step::new("linter", || shown(&mut tools.command(FOLDER, "npm run lint"))));
+    }
+    steps.push(Step::new("Chromium", || {
+        let chromium = Kind::Chromium.programs().during("Chromium")?;
+        let pictures = workspace.target().join("pictures");
+        println!("Chromium {}; the pictures go to {}", chromium.version, pictures.display());
+        let mut command = tools.command(FOLDER, &line);
+        command.env("CHROMIUM", chromium.folder.join("chromium")).env("PICTURES", pictures);
+        execute(command.envs(chromium.libraries.map(|libraries| ("CHROMIUM_LIBRARIES", libraries))))
+    }));
+    steps::run("browser", steps, OnFailure::Stop)
+}
