@@ -6,6 +6,7 @@ use crate::error::Refusal;
 use crate::maintenance::backup;
 use crate::options::{Extras, HttpOptions};
 use crate::routes::Routes;
+use crate::serve::feed::seat_pages;
 use crate::signature::Signature as _;
 use crate::{batch, cors, fallback, gate, health, metrics, probes, read_token, suspension, test_clock, whoami, work};
 use axum::http::StatusCode;
@@ -49,7 +50,7 @@ pub fn router_with(engine: Arc<dyn Engine>, options: HttpOptions, extras: Extras
         router = router.layer(middleware::from_fn_with_state(policy, cors::apply));
     }
     // No other origin may read a page.
-    pages.into_iter().fold(router, Router::merge)
+    pages.map(|pages| pages.layer(middleware::from_fn(seat_pages))).into_iter().fold(router, Router::merge)
 }
 
 /// Returns all routes behind the gate.

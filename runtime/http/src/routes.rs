@@ -39,8 +39,9 @@ impl Routes {
         if self.endpoints.iter().any(|known| (known.method, known.path) == (row.method, row.path)) {
             return;
         }
+        // A refusal names the scope of the first.
         let is_sibling = |other: &&Operation| (other.method, other.path) == (row.method, row.path) && *other != row;
-        let rows: Arc<[_]> = leasehold_operations::all().filter(is_sibling).chain([row]).collect();
+        let rows: Arc<[_]> = std::iter::once(row).chain(leasehold_operations::all().filter(is_sibling)).collect();
         let admitted = move |State(server), mut request: Request| match gate::admit(server, &rows, &mut request) {
             Ok(api) => handler(request, api),
             Err(refusal) => Box::pin(std::future::ready(refusal.into_response())),

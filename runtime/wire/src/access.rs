@@ -20,6 +20,7 @@ pub struct WhoamiAnswer {
     /// The name of the key. For the other kinds it repeats the kind.
     pub name: String,
     /// The id of the key.
+    #[schema(pattern = "^[0-9a-f]{16}$")]
     pub key_id: Option<String>,
     /// The scopes that the caller has.
     pub scopes: Vec<String>,

@@ -42,6 +42,8 @@ async fn a_wrong_an_expired_and_a_revoked_key_get_the_answer_of_none_and_are_cou
     let revoked = root.key("gone", json!({"role": "viewer"})).await;
     let wrong = root.bearing(Some(&format!("{}{}", &revoked.bearer()[..20], "0".repeat(64))));
     assert_eq!(verdict(&post(&revoked, "/v1/executions", json!({})).await), (403, "scope_missing"));
+    let cancel = revoked.post(Harness::UNKNOWN, "cancel", json!({})).await;
+    assert!(cancel.error().contains("scope submit"), "{}", cancel.body);
     let none = get(&root.bearing(None), "/v1/time").await;
     assert_eq!(get(&wrong, "/v1/time").await.body, none.body);
     assert_eq!(root.send(Method::DELETE, "/v1/api-keys/gone", None).await.status, StatusCode::OK);
@@ -51,7 +53,7 @@ async fn a_wrong_an_expired_and_a_revoked_key_get_the_answer_of_none_and_are_cou
         assert_eq!((answer.status, answer.body), (StatusCode::UNAUTHORIZED, none.body.clone()));
     }
     let metrics = String::from_utf8(get(&root, "/metrics").await.bytes.into()).unwrap();
-    for (code, count) in [("unauthorized", 4), ("scope_missing", 1), ("id_taken", 0)] {
+    for (code, count) in [("unauthorized", 4), ("scope_missing", 2), ("id_taken", 0)] {
         assert!(
             metrics.contains(&format!("\nleasehold_access_denials_total{{code=\"{code}\"}} {count}\n")),
             "{metrics}"

@@ -35,8 +35,13 @@ fn every_id_has_a_pattern_unless_people_choose_it() {
     for (name, schema) in &schemas {
         walk(schema, &mut |member, inner| {
             let is_text = inner["type"] == "string" || inner["type"][0] == "string";
+            // A `node_id` is only shown, and is empty outside a cluster.
             if is_text && (member == "id" || member.ends_with("_id")) {
-                assert_eq!(inner["pattern"].is_string(), !chosen.contains(&member), "{name}.{member}");
+                assert_eq!(
+                    inner["pattern"].is_string(),
+                    !chosen.contains(&member) && member != "node_id",
+                    "{name}.{member}"
+                );
             }
         });
     }

@@ -6,13 +6,17 @@
 use super::Closing;
 use crate::error::Refusal;
 use axum::Extension;
+use axum::body::Body;
 use axum::extract::Request;
 use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::middleware::Next;
 use axum::response::sse::{Event, KeepAlive, Sse};
 use axum::response::{IntoResponse, Response};
 use futures::stream::{self, BoxStream, StreamExt};
 use leasehold_contract::{CursorRolledBack, CursorTooOld, EngineError, EngineResult, Feed, Resumable};
 use leasehold_wire::ItemError;
+use leasehold_wire::openapi::EVENT_STREAM;
 use serde::Serialize;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
@@ -37,10 +41,7 @@ impl Seat {
     /// Takes a seat. An application's own server has no limit.
     pub fn take(request: &Request) -> Result<Self, Refusal> {
         let closing = request.extensions().get::<Closing>().cloned();
-        let permit = closing.as_ref().and_then(|closing| closing.1.clone()?.try_acquire_owned().ok());
-        if closing.is_some() && permit.is_none() {
-            return Err(Refusal::overloaded(NO_SEAT));
-        }
+        let permit = permit(closing.as_ref())?;
         let last_id = request.headers().get("last-event-id").map(|id| String::from_utf8_lossy(id.as_bytes()));
         Ok(Self { closing, permit, last_id: last_id.unwrap_or_default().trim().to_owned() })
     }
@@ -83,6 +84,26 @@ impl Seat {
         ([("x-accel-buffering", "no")], Sse::new(events).keep_alive(KeepAlive::new().interval(KEEP_ALIVE)))
             .into_response()
     }
+}
+
+fn permit(closing: Option<&Closing>) -> Result<Option<OwnedSemaphorePermit>, Refusal> {
+    let free = |closing: &Closing| closing.1.clone()?.try_acquire_owned().ok();
+    closing.map(|closing| free(closing).ok_or_else(|| Refusal::overloaded(NO_SEAT))).transpose()
+}
+
+/// Gives the feed of a page a seat, and ends it when the server stops.
+pub(crate) async fn seat_pages(request: Request, next: Next) -> Result<Response, Refusal> {
+    let closing = request.extensions().get::<Closing>().cloned();
+    let response = next.run(request).await;
+    if response.headers().get(CONTENT_TYPE).is_none_or(|media| media != EVENT_STREAM) {
+        return Ok(response);
+    }
+    let permit = permit(closing.as_ref())?;
+    let closed = async move {
+        Closing::closed(closing.map(Extension)).await;
+        drop(permit);
+    };
+    Ok(response.map(|body| Body::from_stream(body.into_data_stream().take_until(closed))))
 }
 
 fn refusal(error: EngineError) -> Refusal {

@@ -6,6 +6,7 @@ use axum::body::Body;
 use axum::http::{Method, Request, StatusCode};
 use axum::middleware::map_response;
 use axum::response::Response;
+use axum::response::sse::{Event, Sse};
 use futures::StreamExt;
 use leasehold_client::{Client, HttpEngine};
 use leasehold_contract::{EventStream, Events, Maintenance, Subscribe};
@@ -45,6 +46,25 @@ async fn the_id_of_a_checkpoint_overrides_the_query_and_text_stays_in_its_line()
     let cut = api.send_with(Method::GET, "/v1/events", &[("last-event-id", &id[1..])], None).await;
     assert_eq!(cut.status, StatusCode::BAD_REQUEST);
     assert!(cut.error().contains("Last-Event-ID"), "{}", cut.body);
+}
+
+#[tokio::test]
+async fn the_feed_of_a_page_takes_a_seat_and_ends_with_the_server() {
+    let endless = || async { Sse::new(futures::stream::pending::<std::io::Result<Event>>()) };
+    let pages = crate::Pages::new("/ui", move |_| axum::Router::new().route("/ui", axum::routing::get(endless)));
+    let api = Harness::with_extras(|_, extras| extras.pages = Some(pages)).await.unchecked();
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (client, (stop, stopped)) = (client(listener.local_addr().unwrap()), tokio::sync::oneshot::channel::<()>());
+    let limits = ConnectionLimits { max_connections: Some(4), ..ConnectionLimits::default() };
+    tokio::spawn(crate::serve_with(listener, api.router, limits, async { drop(stopped.await) }));
+    let mut feeds = Vec::new();
+    for status in [200, 200, 200, 503] {
+        let feed = client.download(leasehold_client::Request::get("/ui")).await.unwrap();
+        assert_eq!(feed.status(), status);
+        feeds.push(feed);
+    }
+    drop(stop);
+    assert_eq!(feeds[0].chunk(std::time::Duration::from_mins(1)).await.unwrap(), None);
 }
 
 #[tokio::test]
