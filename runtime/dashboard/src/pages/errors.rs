@@ -11,7 +11,7 @@ const GROUPS_READ: u32 = 1000;
 const ROWS: usize = 25;
 
 /// A time to look back.
-struct Window {
+pub(super) struct Window {
     word: &'static str,
     tab: &'static str,
     phrase: &'static str,
@@ -20,7 +20,7 @@ struct Window {
     steps: usize,
 }
 
-const WINDOWS: [Window; 3] = [
+pub(super) const WINDOWS: [Window; 3] = [
     Window { word: "1h", tab: "Last hour", phrase: "the last hour", hours: 1, steps: 1 },
     Window { word: "6h", tab: "Last 6 hours", phrase: "the last 6 hours", hours: 6, steps: 2 },
     Window { word: "24h", tab: "Last 24 hours", phrase: "the last 24 hours", hours: 24, steps: 6 },
@@ -86,10 +86,19 @@ async fn show(cx: &Cx) -> Answer {
                 (panel(cx, chosen))
             }
         } @else {
-            section.card { (empty(&format!("No failures in {}.", window.phrase), earlier)) }
+            section.card { (empty(&none(cx, &page, window), earlier)) }
         }
     };
     Page::new(Section::Errors, "Errors", body).live().reply()
+}
+
+/// Says that nothing has failed, and claims no more time than was counted.
+pub(super) fn none(cx: &Cx, page: &ErrorPage, window: &Window) -> String {
+    if page.known_since_at.0 > cx.now.minus(window.hours * HOUR_MS) {
+        cx.format(page.known_since_at.0, "No failures since %H:%M.")
+    } else {
+        format!("No failures in {}.", window.phrase)
+    }
 }
 
 /// Says what the counts lack.

@@ -7,6 +7,7 @@ use crate::fields::refused;
 use crate::parts::figures::tags;
 use crate::prelude::*;
 use leasehold_contract::{ApiKeyIssued, ApiKeyView, CreateApiKey, GetApiKey, RevokeApiKey, Role, RotateApiKey};
+use leasehold_core::ids::Namespace;
 use std::fmt::Display;
 use std::str::FromStr;
 
@@ -26,7 +27,7 @@ fn several<T: FromStr<Err: Display>>(cx: &Cx, name: &str) -> EngineResult<Vec<T>
     values.map(|value| value.parse().map_err(|error| refused(name, &error))).collect()
 }
 
-pub(super) async fn ask_create(cx: &Cx) -> Answer {
+pub(super) fn ask_create(cx: &Cx) -> Answer {
     let body = html! {
         (field("Name", "name", "", "The audit and votes show it."))
         label.field {
@@ -36,7 +37,7 @@ pub(super) async fn ask_create(cx: &Cx) -> Answer {
             }
         }
         div.fields {
-            @let chosen = cx.namespace.as_ref().map_or("", |name| name.as_str());
+            @let chosen = cx.namespace.as_ref().map_or("", Namespace::as_str);
             (field("Namespace", "confined", chosen, "Empty means all of them."))
             (field("Expires after", "expires", "90d", "Empty means never."))
         }

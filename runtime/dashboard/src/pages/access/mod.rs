@@ -6,14 +6,20 @@ use crate::parts::figures::tags;
 use crate::parts::paging::by_cursor;
 use crate::prelude::*;
 use leasehold_access::CallerKind;
-use leasehold_contract::{ApiKeyView, AuditView, ListApiKeys, ListAudit};
-use leasehold_core::ids::ExecutionId;
+use leasehold_contract::{ApiKeyView, AuditView, ListApiKeys, ListAudit, Role};
+use leasehold_core::ids::{ExecutionId, Namespace};
 use std::fmt::Display;
+use std::future::ready;
 
 pub(super) const ROUTES: &[Route] = &[
     Route::get("/access", |cx| Box::pin(list(cx))),
     Route::get("/access/audit", |cx| Box::pin(audit(cx))),
-    Route::action("/access/create", Scope::Admin, |cx| Box::pin(keys::ask_create(cx)), |cx| Box::pin(keys::create(cx))),
+    Route::action(
+        "/access/create",
+        Scope::Admin,
+        |cx| Box::pin(ready(keys::ask_create(cx))),
+        |cx| Box::pin(keys::create(cx)),
+    ),
     Route::action(
         "/access/{key}/rotate",
         Scope::Admin,
@@ -86,7 +92,7 @@ async fn list(cx: &Cx) -> Answer {
 }
 
 fn role(key: &ApiKeyView) -> &'static str {
-    key.role.map_or("own scopes", |role| role.name())
+    key.role.map_or("own scopes", Role::name)
 }
 
 fn last_use(cx: &Cx, key: &ApiKeyView) -> Markup {
@@ -121,7 +127,7 @@ fn key_row(cx: &Cx, key: &ApiKeyView) -> Markup {
                 @if keys::is_own(cx, key) { " " (pill(Tone::Idle, "Yours")) }
                 small.extra { code { "lh_" (key.key_id) "_…" } }
                 small.narrow {
-                    (role(key)) " · " (key.namespace.as_ref().map_or("all namespaces", |name| name.as_str()))
+                    (role(key)) " · " (key.namespace.as_ref().map_or("all namespaces", Namespace::as_str))
                 }
                 @if let Some(at) = key.old_secret_expires_at {
                     small.wrap { "The old secret works until " (cx.minute(at.0)) }
@@ -187,13 +193,15 @@ fn audit_row(cx: &Cx, all: &Link, entry: &AuditView) -> Markup {
     };
     html! {
         tr {
-            th scope="row" {
-                (mark(name, tone, word)) " "
+            th.two scope="row" {
+                (mark(name, tone, word))
                 a href=(all.clone().with("operation", &call.operation)) { (call.operation) }
-                small.narrow.under { (cx.exact(entry.began_at.0)) }
+                small.narrow.name {
+                    (cx.exact(entry.began_at.0)) @if let Some(target) = &call.target { " · " (target) }
+                }
             }
             td { a.name href=(all.clone().with("caller", &call.caller)) { (call.caller) } }
-            td.extra.clip {
+            td.extra.clip.part {
                 @match &call.target {
                     Some(target) => {
                         @let is_execution = ["execution", "approval"].iter().any(|word| call.operation.contains(word));

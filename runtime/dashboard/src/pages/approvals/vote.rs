@@ -5,7 +5,7 @@
 use crate::fields::refused;
 use crate::parts::figures::listed;
 use crate::prelude::*;
-use leasehold_access::CallerKind;
+use leasehold_access::Caller;
 use leasehold_contract::{
     DeliverApproval, ExplainExecution, ListPendingWaitpoints, PendingApproval, SignalOutcome, WaitpointName,
 };
@@ -18,7 +18,8 @@ const NAMED_MAX: usize = 4;
 
 /// Returns true if the caller is one person whose vote has counted.
 fn has_voted(cx: &Cx, item: &PendingApproval) -> bool {
-    cx.caller.kind() != CallerKind::Anybody && item.votes.iter().any(|vote| vote.counted && vote.by == cx.caller.name())
+    let name = cx.caller.name();
+    name != Caller::anybody().name() && item.votes.iter().any(|vote| vote.counted && vote.by == name)
 }
 
 /// Returns the waitpoints at which the caller may vote.

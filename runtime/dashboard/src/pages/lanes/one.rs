@@ -1,7 +1,7 @@
 //! Shows one lane: its work, its throughput, its workers and its state.
 
 use super::{doubts, switch, unusual};
-use crate::pages::overview::facts::in_states;
+use crate::pages::overview::facts::{self, Trouble, in_states};
 use crate::pages::overview::throughput;
 use crate::pages::{errors, workers};
 use crate::parts::figures::{figures, tags};
@@ -28,6 +28,9 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     );
     let failures = failures(cx, &lane).await;
     let (about, total) = (about?, &stats.total);
+    let mut own = total.clone();
+    own.lane_id = Some(lane.clone());
+    let trouble = facts::lane(own, listed.as_deref().ok(), &[]).and_then(|lane| lane.trouble);
     let cell = |label, number, state, note: Markup| {
         (
             label,
@@ -93,6 +96,9 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             p { (super::state::meaning(about.state)) }
         }
         (doubts(&stats))
+        @if trouble == Some(Trouble::NoWorker) && about.state.hands_out() {
+            (notice(Tone::Late, html! { b { "No worker serves this lane." } " Its work waits until one starts." }))
+        }
         (figures(&cells))
         div.split {
             div.stack {
@@ -112,7 +118,7 @@ async fn failures(cx: &Cx, lane: &LaneId) -> Markup {
     let all = cx.links.errors().with("lane", lane);
     let body = match cx.engine.list_errors(args).await {
         Err(error) => failed(&error),
-        Ok(page) if page.items.is_empty() => empty("No failures in the last hour.", html! {}),
+        Ok(page) if page.items.is_empty() => empty(&errors::none(cx, &page, &errors::WINDOWS[0]), html! {}),
         Ok(page) => html! {
             ul.list {
                 @for group in &page.items {

@@ -65,7 +65,8 @@ pub(super) fn rows(cx: &Cx, budgets: &[BudgetStatus]) -> Markup {
                     a.name href=(cx.links.budget(budget.budget_id)) { (name(budget)) }
                     @if let Some((_, tone, word)) = label(budget) { " " (pill(tone, word)) }
                     small.name {
-                        @if !budget.scope_type.is_empty() { (budget.scope_type) " · " } (short(&budget.budget_id))
+                        (budget.scope_type)
+                        @if !budget.scope_id.is_empty() { " " code { (short(&budget.budget_id)) } }
                     }
                 }
                 td.two.wrap {

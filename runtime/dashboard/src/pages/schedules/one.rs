@@ -6,6 +6,7 @@ use crate::prelude::*;
 use futures::future::try_join_all;
 use jiff::Timestamp;
 use leasehold_contract::{CatchUp, Overlap, RunCause, SCHEDULE_NAME_TAG, ScheduleAnswer, ScheduleView};
+use leasehold_core::ids::LaneId;
 use leasehold_core::time::Rfc3339;
 
 pub(super) async fn show(cx: &Cx) -> Answer {
@@ -159,7 +160,7 @@ fn target(cx: &Cx, answer: &ScheduleAnswer) -> Markup {
         (Some(work), _) => html! {
             dl.facts {
                 dt { "Kind" } dd { (work.execution_kind) }
-                dt { "Lane" } dd { (work.lane_id.as_ref().map_or("default", |lane| lane.as_str())) }
+                dt { "Lane" } dd { (work.lane_id.as_ref().map_or("default", LaneId::as_str)) }
                 @if work.input_payload.is_some() { dt { "Payload" } dd { "Bytes that are no JSON" } }
             }
             @if let Some(payload) = &work.payload { (json::value(payload.get().as_bytes(), None)) }

@@ -49,6 +49,7 @@ async fn lanes_are_paged_worst_first_and_a_paused_one_without_work_is_among_them
     let root = site.root().await;
     let first = root.get("/lanes").await;
     assert_eq!(first.says("1 to 20 of 23").all("tbody th")[0], "shop:media No worker");
+    click(&root, &first, "shop:media").await.says("No worker serves this lane.");
     click(&root, &first, "Next page").await.says("idle Paused");
     for page in [root.get("/lanes?namespace=shop").await, site.confined("viewer", "shop").await.get("/lanes").await] {
         assert_eq!(page.all("tbody th"), ["shop:media No worker"]);

@@ -36,10 +36,11 @@ fn action(page: &Seen, text: &str) -> String {
 #[tokio::test]
 async fn each_page_of_a_new_store_says_what_it_will_hold() {
     let site = Site::new().await;
+    site.advance(std::time::Duration::from_hours(2));
     let root = site.root().await;
     for (path, text) in [
         ("/errors", "No failures in the last hour."),
-        ("/errors?window=24H", "No failures in the last 24 hours."),
+        ("/errors?window=24H", "No failures since 22:13."),
         ("/approvals", "Nobody is waiting for you."),
         ("/schedules", "No schedule yet."),
         ("/lanes", "No lane yet."),
