@@ -133,14 +133,18 @@ async fn one(cx: &Cx) -> Answer {
         ("Skipped", count(job.skipped), html! { "needed no change at their turn" }),
         ("Refused", html! { span.late.toned[job.refused > 0] { (count(job.refused)) } }, html! { "stay as they were" }),
     ];
-    let mut now = job.filter.clone();
-    if job.action != BulkAction::Priority {
-        (now.state, now.error, now.since, now.until) = (None, None, None, None);
-    }
+    // No search finds the executions of one job, and a change takes them out of its states and times.
+    let mut alike = job.filter.clone();
+    (alike.state, alike.error, alike.since, alike.until) = (None, None, None, None);
+    let all = match (&alike.kind, &alike.lane) {
+        (Some(kind), _) if kind.len() <= 24 => format!("Show all {kind}"),
+        (None, Some(_)) => "Show all of its lane".to_owned(),
+        _ => "Show similar executions".to_owned(),
+    };
     let body = html! {
         div.title {
             h1 { (heading) } span.pill.(tone) { (mark(name, tone, "")) (word) }
-            div.row.end { (button("Show executions", &cx.links.search(&now.into()))) (stopper(cx, &job)) }
+            div.row.end { (button(&all, &cx.links.search(&alike.into()))) (stopper(cx, &job)) }
             p.progress { (progress(&job)) }
         }
         @if let Some(error) = &job.error { (notice(Tone::Bad, html! { (error) })) }

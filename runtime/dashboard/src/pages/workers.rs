@@ -1,5 +1,6 @@
 //! Lists the live workers, and shows one with the work in its hands.
 
+use super::overview::facts::{Facts, Trouble};
 use crate::parts::figures::{figures, tags};
 use crate::parts::paging::by_number;
 use crate::prelude::*;
@@ -28,6 +29,14 @@ async fn list(cx: &Cx) -> Answer {
     let resting = all.iter().filter(|worker| worker.resting).count() as u64;
     let lanes: BTreeSet<_> = all.iter().flat_map(|worker| &worker.lanes).collect();
     let versions: BTreeSet<_> = all.iter().filter_map(|worker| worker.version.as_deref()).collect();
+    let facts = Box::pin(Facts::read(cx)).await?;
+    let unserved = facts.lanes.iter().filter(|lane| lane.trouble == Some(Trouble::NoWorker));
+    let served = html! {
+        @match some(unserved.map(|lane| lane.id.as_str())) {
+            names if names.is_empty() => (some(lanes.iter().map(|lane| lane.as_str()))),
+            names => a.toned.late href=(cx.links.lanes()) { "none serves " (names) },
+        }
+    };
     let cells = [
         (
             "Workers",
@@ -39,11 +48,11 @@ async fn list(cx: &Cx) -> Answer {
             count(busy),
             html! { @match slots { Some(slots) => { "of " (grouped(slots)) }, None => "of an unknown number", } },
         ),
-        ("Lanes served", count(lanes.len() as u64), html! { a href=(cx.links.lanes()) { "see which have none" } }),
+        ("Lanes served", count(lanes.len() as u64), served),
         (
             "Versions",
             count(versions.len() as u64),
-            html! { @if versions.is_empty() { "none reported" } @else { "among their programs" } },
+            html! { @if versions.is_empty() { "none reported" } @else { (some(versions.iter().copied())) } },
         ),
     ];
     let lead = html! {
@@ -75,6 +84,15 @@ async fn list(cx: &Cx) -> Answer {
         }
     };
     Page::new(Section::Workers, "Workers", body).every(5000).reply()
+}
+
+/// Names the first two, and counts the others.
+fn some<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
+    let first = names.by_ref().take(2).collect::<Vec<_>>().join(", ");
+    match names.count() {
+        0 => first,
+        more => format!("{first} and {more} more"),
+    }
 }
 
 fn load(worker: &WorkerEntry) -> Markup {

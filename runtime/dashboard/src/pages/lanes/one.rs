@@ -93,12 +93,15 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                 span.pill.(tone) { (mark("suspended", tone, "")) (word) }
             }
             div.row.end { (actions) }
-            p { (super::state::meaning(about.state)) }
+            p {
+                @if trouble == Some(Trouble::NoWorker) && about.state.hands_out() {
+                    span.toned.late { "No worker serves this lane." } " Its work waits until one starts."
+                } @else {
+                    (super::state::meaning(about.state))
+                }
+            }
         }
         (doubts(&stats))
-        @if trouble == Some(Trouble::NoWorker) && about.state.hands_out() {
-            (notice(Tone::Late, html! { b { "No worker serves this lane." } " Its work waits until one starts." }))
-        }
         (figures(&cells))
         div.split {
             div.stack {

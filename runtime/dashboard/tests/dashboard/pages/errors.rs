@@ -45,7 +45,7 @@ async fn the_failures_of_last_night_are_replayed_in_four_clicks_from_the_overvie
     assert_eq!(question.text("h1"), "Replay 3 executions?");
     let job = ended(&operator, &operator.confirm(&question, &[]).await).await;
 
-    job.says("Replayed 3").says("Nothing was refused.");
+    job.says("Replayed 3").says("Nothing was refused.").says("Show all mail.send");
     for id in mails {
         assert_eq!(site.state(id).await, PublicState::Waiting);
     }

@@ -66,8 +66,10 @@ async fn a_worker_shows_its_slots_and_the_work_in_its_hands() {
     let _worker = site.worker(MARKUP).version("2.1").slots(8).on(MARKUP, endless).start().await.unwrap();
     let id = site.submit(site.client.submit(MARKUP, "")).await;
     site.until(id, PublicState::Active).await;
+    site.submit(site.client.submit("encode", "").lane("media")).await;
     let viewer = site.role("viewer").await;
     let list = viewer.get("/workers").await;
+    list.says("Lanes served 1 none serves media").says("Versions 1 2.1");
     list.says("Busy slots 1 of 8").says(&format!("{MARKUP} default · version 2.1 1 of 8 default {MARKUP}"));
     let page = click(&viewer, &list, MARKUP).await;
     assert!(page.link(MARKUP).ends_with(&id.plain()));
