@@ -30,7 +30,7 @@ pub(crate) struct Api {
 #[derive(Clone)]
 pub(crate) struct Server(Arc<Shared>, Arc<dyn Engine>);
 
-/// What the HTTP face adds to the engine.
+/// The settings and the state that the HTTP face adds to the engine.
 pub(crate) struct Shared {
     pub access: Access,
     pub limits: BodyLimits,

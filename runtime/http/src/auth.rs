@@ -1,15 +1,12 @@
 //! Resolves the caller of a request from its credentials.
 
 use crate::api::Server;
+use crate::credentials::{presented, take_from_query};
 use crate::error::Refusal;
 use crate::guard;
-use crate::read_token::take_from_query;
 use axum::extract::{ConnectInfo, Request};
-use axum::http::header::AUTHORIZATION;
 use leasehold_access::Caller;
 use std::net::SocketAddr;
-
-const SCHEME: &[u8] = b"Bearer ";
 
 /// Returns the caller. A cookie or a proxy's header counts for nothing here, because a browser sends them unasked.
 pub(crate) async fn caller(server: &Server, request: &mut Request, takes_query: bool) -> Result<Caller, Refusal> {
@@ -24,32 +21,11 @@ pub(crate) async fn caller(server: &Server, request: &mut Request, takes_query: 
     Ok(server.access.resolve(presented, peer).await?)
 }
 
-/// Returns the bearer token of a request.
-pub(crate) fn presented(request: &Request) -> Option<&[u8]> {
-    bearer(request.headers().get(AUTHORIZATION)?.as_bytes())
-}
-
-/// Returns the token after the scheme, which is matched case-insensitively.
-fn bearer(header: &[u8]) -> Option<&[u8]> {
-    let (scheme, rest) = header.split_at_checked(SCHEME.len())?;
-    scheme.eq_ignore_ascii_case(SCHEME).then_some(rest)
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::Secret;
     use crate::testing::{Harness, json};
     use axum::http::{Method, StatusCode};
-
-    #[test]
-    fn the_scheme_is_read_in_either_case() {
-        assert_eq!(bearer(b"Bearer abc"), Some(&b"abc"[..]));
-        assert_eq!(bearer(b"bearer abc"), Some(&b"abc"[..]));
-        for other in ["Basic abc", "Bearer", "Bear", "", "abc"] {
-            assert_eq!(bearer(other.as_bytes()), None, "{other}");
-        }
-    }
 
     #[tokio::test]
     async fn every_route_but_healthz_asks_for_the_token() {

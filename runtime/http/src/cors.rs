@@ -2,20 +2,24 @@
 //!
 //! A browser asks before it sends what a form could not send (the preflight)
 //! and shows an answer to a page only if the answer names the page's origin.
+//!
+//! A read token is open to all origins. It is no cookie: a page must know it to send it.
 
-use axum::extract::{Request, State};
+use crate::credentials::has_read_token;
+use axum::extract::{MatchedPath, Request, State};
 use axum::http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, ACCESS_CONTROL_MAX_AGE,
-    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, ORIGIN, VARY,
+    ACCESS_CONTROL_REQUEST_HEADERS, ACCESS_CONTROL_REQUEST_METHOD, CACHE_CONTROL, ORIGIN, VARY,
 };
 use axum::http::{HeaderValue, Method, StatusCode, Uri};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use leasehold_operations::OF_READ_TOKEN;
 use std::sync::Arc;
 use thiserror::Error;
 
 /// The time for which a browser may cache a preflight response, in seconds.
-pub(crate) const PREFLIGHT_SECONDS: &str = "600";
+const PREFLIGHT_SECONDS: &str = "600";
 
 /// Which pages of other origins may call.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -100,7 +104,7 @@ pub(crate) struct Policy {
 
 /// Answers preflights and names the origin on every other answer.
 pub(crate) async fn apply(State(policy): State<Policy>, request: Request, next: Next) -> Response {
-    if crate::read_token::concerns(&request) {
+    if is_for_read_token(&request) {
         return next.run(request).await;
     }
     let Some(origin) = request.headers().get(ORIGIN).cloned() else { return vary(&policy, next.run(request).await) };
@@ -148,6 +152,38 @@ fn vary(policy: &Policy, mut response: Response) -> Response {
     if let Cors::Origins(_) = policy.cors {
         response.headers_mut().append(VARY, HeaderValue::from_static("origin"));
     }
+    response
+}
+
+/// Returns true for a request with a read token, or for its preflight, on a route that such a token opens.
+pub(crate) fn is_for_read_token(request: &Request) -> bool {
+    // An application may nest the router under a prefix.
+    let is_opened = |route: &MatchedPath| {
+        leasehold_operations::all().any(|row| OF_READ_TOKEN.contains(&row.name) && route.as_str().ends_with(row.path))
+    };
+    (is_preflight(request) || request.method().is_safe() && has_read_token(request))
+        && request.extensions().get().is_some_and(is_opened)
+}
+
+fn is_preflight(request: &Request) -> bool {
+    request.method() == Method::OPTIONS
+        && request.headers().get(ACCESS_CONTROL_REQUEST_METHOD).is_some_and(|method| method == "GET")
+}
+
+/// Answers the preflight of a read token. It cannot know the credential, but the answer to a key stays hidden from a foreign page.
+pub(crate) fn token_preflight(request: &Request) -> Option<Response> {
+    is_preflight(request).then(|| {
+        let asked = request.headers().get(ACCESS_CONTROL_REQUEST_HEADERS).cloned();
+        let allowed = [(ACCESS_CONTROL_ALLOW_METHODS, "GET"), (ACCESS_CONTROL_MAX_AGE, PREFLIGHT_SECONDS)];
+        (StatusCode::NO_CONTENT, allowed, asked.map(|asked| [(ACCESS_CONTROL_ALLOW_HEADERS, asked)]), ())
+            .into_response()
+    })
+}
+
+/// Shows an answer to every origin, and to no cache.
+pub(crate) fn for_any_origin(mut response: Response) -> Response {
+    response.headers_mut().insert(ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*"));
+    response.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }
 

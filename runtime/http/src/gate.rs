@@ -5,7 +5,7 @@
 use crate::api::{Api, Server};
 use crate::bound::Share;
 use crate::error::Refusal;
-use crate::{auth, query, read_token};
+use crate::{auth, cors, query};
 use axum::body::HttpBody;
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::Method;
@@ -30,9 +30,9 @@ pub(crate) fn admit(server: Server, rows: &[&Operation], request: &mut Request) 
 pub(crate) async fn apply(State(server): State<Server>, request: Request, next: Next) -> Response {
     let metrics = server.extras.metrics.as_ref();
     let begun = metrics.map(|_| (request.extensions().get::<MatchedPath>().cloned(), tokio::time::Instant::now()));
-    let response = if read_token::concerns(&request) {
-        let preflight = read_token::preflight(&request);
-        read_token::for_any_origin(match preflight {
+    let response = if cors::is_for_read_token(&request) {
+        let preflight = cors::token_preflight(&request);
+        cors::for_any_origin(match preflight {
             Some(preflight) => preflight,
             None => respond(&server, request, true, next).await,
         })

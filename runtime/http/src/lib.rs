@@ -28,6 +28,7 @@ mod batch;
 mod body;
 mod bound;
 mod cors;
+mod credentials;
 mod derived;
 mod error;
 mod executions;
@@ -73,10 +74,9 @@ pub use cors::{Cors, CorsError};
 pub use guard::{Hosts, HostsError};
 pub use leasehold_access::AccessOptions;
 pub use listener::{InsecureListener, check_listener};
-pub use metrics::Metrics;
 pub use options::{
-    AdvanceRequest, BackupSource, BodyLimits, Extras, HealthCheck, HealthDetails, HttpOptions, Pages, StoreTrouble,
-    TestClock,
+    AdvanceRequest, BackupSource, BodyLimits, Extras, HealthCheck, HealthDetails, HttpOptions, Metrics, Pages,
+    StoreTrouble, TestClock,
 };
 pub use router::{router, router_with};
 pub use secret::{Secret, SecretError};

@@ -1,27 +1,17 @@
 //! `GET /metrics`: the metrics of the node, for a key that may read the whole server.
 
 use crate::api::Api;
+use crate::options::Metrics;
 use crate::routes::Routes;
 use axum::extract::State;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use futures::future::BoxFuture;
 use leasehold_operations::{Operation, row};
 use leasehold_wire::openapi::{Content, Endpoint};
 use std::sync::Arc;
-use std::time::Duration;
 
 static ROW: Operation = row!(stats metrics: GET "/metrics" [needs(Read, Server)]);
 
 const DENIALS: &str = "leasehold_access_denials_total";
-
-/// Supplies `/metrics`, and counts the requests of the router.
-pub trait Metrics: Send + Sync {
-    /// Returns the metrics in the text format of Prometheus.
-    fn scrape(&self) -> BoxFuture<'_, String>;
-
-    /// Counts a request. `route` is its pattern, or `other` if none matches.
-    fn observe(&self, route: &str, status: u16, took: Duration);
-}
 
 pub(crate) fn mount(routes: &mut Routes, metrics: Arc<dyn Metrics>) {
     routes.mount(&ROW, endpoint(), move |State(api): State<Api>| async move {

@@ -2,7 +2,6 @@
 
 use crate::cors::Cors;
 use crate::guard::Hosts;
-use crate::metrics::Metrics;
 use crate::secret::Secret;
 use axum::Router;
 use futures::future::BoxFuture;
@@ -140,6 +139,15 @@ impl Default for AdvanceRequest {
 
 /// Skips time, and returns the answer of `POST /v1/test/advance`.
 pub type TestClock = Arc<dyn Fn(AdvanceRequest) -> BoxFuture<'static, Result<Value, EngineError>> + Send + Sync>;
+
+/// Supplies `/metrics`, and counts the requests of the router.
+pub trait Metrics: Send + Sync {
+    /// Returns the metrics in the text format of Prometheus.
+    fn scrape(&self) -> BoxFuture<'_, String>;
+
+    /// Counts a request. `route` is its pattern, or `other` if none matches.
+    fn observe(&self, route: &str, status: u16, took: Duration);
+}
 
 /// Pages for people beside the API. They share its [`Access`], and check their callers themselves.
 #[derive(Clone)]

@@ -20,7 +20,7 @@ async fn serve(_: DashboardArgs) -> Result<ExitCode, String> {
 
 #[cfg(feature = "dashboard")]
 async fn serve(mut args: DashboardArgs) -> Result<ExitCode, String> {
-    use crate::serve::detail;
+    use crate::options::edge::detail;
     use crate::serve::process::Stop;
     use axum::response::Redirect;
     use leasehold_access::{Access, Caller};

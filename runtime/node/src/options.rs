@@ -1,6 +1,6 @@
 //! Turns the configuration into the options of the stores, the engine and HTTP.
 
-mod edge;
+pub mod edge;
 
 pub use edge::{Edge, edge};
 

@@ -65,14 +65,6 @@ pub(crate) fn words(error: &EngineError) -> String {
     }
 }
 
-/// Returns the cause of a refused setting, without the code of the error.
-pub(crate) fn detail(error: &EngineError) -> String {
-    match error {
-        EngineError::Validation { detail, .. } => detail.clone(),
-        other => words(other),
-    }
-}
-
 /// Serves until told to stop.
 pub async fn run(args: ServeArgs) -> ExitCode {
     match serve(&args).await {

@@ -1,4 +1,4 @@
-//! What the holder of an API key sees at the edge. `leasehold-access` has the tests of the rules themselves.
+//! API keys at the edge. `leasehold-access` has the tests of the rules themselves.
 
 use crate::testing::{Answer, Harness, json};
 use axum::http::{Method, StatusCode};

@@ -1,8 +1,8 @@
 //! Reads the settings that decide who may call the server, and how.
 
 use crate::config::{Access, Config, Dashboard, Http};
-use crate::serve::detail;
 use leasehold_access::{AccessOptions, Grant, Proxy};
+use leasehold_contract::EngineError;
 use leasehold_http::{Cors, Extras, Hosts, Pages, Secret, Tls};
 
 /// The first words of the server's own paths.
@@ -46,6 +46,14 @@ pub fn edge(config: &Config) -> Result<Edge, String> {
         access: access(&config.access, http)?,
         pages: if config.dashboard.enabled { pages(&config.dashboard, http)? } else { None },
     })
+}
+
+/// Returns the cause of a refused setting, without the code of the error.
+pub fn detail(error: &EngineError) -> String {
+    match error {
+        EngineError::Validation { detail, .. } => detail.clone(),
+        other => other.to_string(),
+    }
 }
 
 fn tls(http: &Http) -> Result<Option<Tls>, String> {

@@ -56,6 +56,7 @@ async fn cluster() -> Vec<Router> {
     let has_share = |node: &Node| node.engine().cluster_report().is_some_and(|it| it.is_balanced && it.served > 0);
     while !nodes.iter().all(has_share) {
         assert!(clock.monotonic() < Duration::from_mins(2), "the cluster is not balanced");
+        // tidy: sleep because the clock is paused, so no real time passes
         clock.sleep(Duration::from_secs(1)).await;
     }
     routers
