@@ -42,13 +42,13 @@
     }
   }
 
-  /** Scrolls a large graph to its chosen or failed box, once for each such box. */
+  /** Scrolls a large graph to its chosen or failed box, once for each such box and width. */
   let centred;
   function centre() {
     const box = document.querySelector("[data-centre]");
-    const address = box?.getAttribute("href");
-    if (address === centred) return;
-    centred = address;
+    const view = `${box?.getAttribute("href")} ${innerWidth}`;
+    if (view === centred) return;
+    centred = view;
     if (!box) return;
     const graph = box.closest(".graph");
     const [inner, outer] = [box, graph].map((element) => element.getBoundingClientRect());
@@ -67,5 +67,6 @@
   document.addEventListener("click", ({ target }) => (hasChosen = Boolean(target.closest("[data-choose]"))), true);
   document.addEventListener("leasehold:shown", shown);
   document.addEventListener("visibilitychange", follow);
+  addEventListener("resize", centre);
   shown();
 })();

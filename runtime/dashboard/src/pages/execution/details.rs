@@ -2,15 +2,16 @@
 
 use super::Subject;
 use crate::prelude::*;
+use bytes::Bytes;
 use leasehold_contract::{AttachedLimit, FindExecutions, GetBudgetStatus};
 use leasehold_core::state::PublicState;
 
-/// Draws the cards of the result and the payload.
-pub(super) async fn values(cx: &Cx, subject: &Subject) -> Markup {
+/// Draws the cards of the result and the payload. Also returns the payload, if the caller may see it.
+pub(super) async fn values(cx: &Cx, subject: &Subject) -> (Markup, Option<Bytes>) {
     if !cx.has(Scope::Payloads) {
-        return card("Payload", html! {}, needs("Payloads", Scope::Payloads));
+        return (card("Payload", html! {}, needs("Payloads", Scope::Payloads)), None);
     }
-    let value = |heading: &str, what: &str, read: EngineResult<bytes::Bytes>| match read {
+    let value = |heading: &str, what: &str, read: EngineResult<Bytes>| match read {
         Ok(bytes) => {
             let link = cx.links.execution(subject.id).at("download").at(what);
             let beside = html! {
@@ -28,9 +29,9 @@ pub(super) async fn values(cx: &Cx, subject: &Subject) -> Markup {
         _ => None,
     };
     let payload = cx.engine.read_execution_context(subject.id).await.map(|context| context.input_payload);
-    html! {
-        @if let Some(result) = result { (value("Result", "result", result)) } (value("Payload", "payload", payload))
-    }
+    let bytes = payload.as_ref().ok().cloned();
+    let result = result.map_or_else(|| html! {}, |result| value("Result", "result", result));
+    (html! { (result) (value("Payload", "payload", payload)) }, bytes)
 }
 
 pub(super) async fn show(cx: &Cx, subject: &Subject) -> Markup {

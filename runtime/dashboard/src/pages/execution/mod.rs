@@ -124,7 +124,7 @@ async fn show(cx: &Cx) -> Answer {
         Some(_) => details::policy(cx, &subject, switch),
         None => timeline::show(cx, &subject, &history, switch).await,
     };
-    let (chosen, values, details) = tokio::join!(
+    let (chosen, (values, payload), details) = tokio::join!(
         chosen::show(cx, &subject, &history.0),
         details::values(cx, &subject),
         details::show(cx, &subject),
@@ -139,7 +139,7 @@ async fn show(cx: &Cx) -> Answer {
             p { code.wrap { (plain) } " " (copy("Copy the id", &plain)) }
         }
         div.split {
-            div.stack { (reason.card(cx, &subject)) (main) }
+            div.stack { (reason.card(cx, &subject, payload.as_deref())) (main) }
             div.stack #panel { (chosen) (values) (details) }
         }
     };

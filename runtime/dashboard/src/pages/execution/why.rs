@@ -106,7 +106,8 @@ impl<'a> Reason<'a> {
         }
     }
 
-    pub fn card(&self, cx: &Cx, subject: &Subject) -> Markup {
+    /// Draws the card. Where the side panel goes below, a voter finds the payload before the buttons.
+    pub fn card(&self, cx: &Cx, subject: &Subject, payload: Option<&[u8]>) -> Markup {
         let (first, status) = (self.blockers.first(), &subject.status);
         let deadline = subject.explanation.as_ref().ok().and_then(|explanation| explanation.deadline_at);
         // The causes of an ended execution share one remedy, and it is shown once.
@@ -135,6 +136,9 @@ impl<'a> Reason<'a> {
                             }
                             @if let Some(at) = deadline { " It expires " (cx.ago(at.0)) "." }
                         }
+                    }
+                    @if let Some(bytes) = payload.filter(|bytes| self.approval.is_some() && !bytes.is_empty()) {
+                        div.asked { (json::value(bytes, None)) }
                     }
                     div.row.end {
                         @match (self.approval, first) {
@@ -170,8 +174,16 @@ impl<'a> Reason<'a> {
 }
 
 fn detail(cx: &Cx, blocker: &Blocker) -> Markup {
+    // The heading has said that it waits for a message.
+    let topics = blocker.detail.strip_prefix("it waits for a message on ");
     html! {
-        (as_sentence(&blocker.detail))
+        @match topics.map(|topics| topics.split_once("; ").unwrap_or((topics, ""))) {
+            Some((topics, rest)) => {
+                "Its handler listens on " code.tag.wrap { (topics) } ". "
+                @if !rest.is_empty() { (as_sentence(rest)) }
+            },
+            None => (as_sentence(&blocker.detail)),
+        }
         @if let Some(at) = blocker.changes_at { " That lasts until " (cx.minute(at.0)) ", " (cx.ago(at.0)) "." }
     }
 }

@@ -3,7 +3,7 @@
 use super::{Run, path};
 use crate::site::{Seen, Site, Visitor};
 use axum::http::StatusCode;
-use leasehold_contract::{ListSteps, Reads, Streams};
+use leasehold_contract::{Awaited, EntryKind, ListSteps, Reads, Streams};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use serde_json::json;
@@ -64,11 +64,14 @@ async fn bad_input_names_its_field_and_changes_nothing() {
 async fn a_message_that_is_sent_twice_arrives_once() {
     let site = Site::new().await;
     let mut run = Run::new(&site, "chat").await;
+    run.waits_for.push(Awaited::new(EntryKind::Message, "the user's"));
     run.append(json!([{"kind": "result", "name": "greet", "value": 1}]), Some(1)).await;
     let root = site.root().await;
     let page = root.get(&path(run.id)).await;
     assert_eq!(page.text(".title .pill"), "Waits for a message");
+    assert_eq!(page.says("Its handler listens on").text("#why .tag"), "the user's");
     let question = root.get(&page.link("Send a message")).await;
+    assert_eq!(question.attrs("[name=topic]", "value"), ["the user's"]);
     for _ in 0..2 {
         root.confirm(&question, &[("topic", "user"), ("value", "12345678901234567890.10")]).await.says("user message");
     }
@@ -151,6 +154,8 @@ async fn a_vote_from_the_page_shows_there_and_an_operator_may_resume() {
     let (root, id) = (site.root().await, world.suspended);
     let page = root.get(&path(id)).await;
     assert_eq!(page.text("#why h2"), "Waits for 2 approvals");
+    assert!(page.text("#why .asked").contains(crate::world::SECRET));
+    assert!(!site.role("viewer").await.get(&path(id)).await.body.contains(crate::world::SECRET));
     let ann = site.person("ann", &["ann x"], "approver");
     let page = ann.post(&ann.get(&path(id)).await.attrs("#why form", "action")[0], &[]).await;
     assert_eq!(page.says("Approval 1 of 2").text("#why h2"), "Waits for one more approval");

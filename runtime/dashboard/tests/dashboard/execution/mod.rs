@@ -35,6 +35,8 @@ struct Run<'a> {
     handle: Handle,
     fence: LeaseFence,
     writes: u64,
+    /// The waits that its park names.
+    waits_for: Vec<leasehold_contract::Awaited>,
 }
 
 impl<'a> Run<'a> {
@@ -57,7 +59,7 @@ impl<'a> Run<'a> {
         let snapshot = site.engine.describe_execution(id).await.unwrap().unwrap();
         let (lease, attempt_id) = (snapshot.current_lease.unwrap(), snapshot.current_attempt.unwrap().attempt_id);
         let fence = LeaseFence { lease_id: lease.lease_id, lease_epoch: lease.lease_epoch, attempt_id };
-        Self { site, id, handle, fence, writes: 0 }
+        Self { site, id, handle, fence, writes: 0, waits_for: Vec::new() }
     }
 
     /// Appends entries, and returns the children that they have spawned.
@@ -74,6 +76,9 @@ impl<'a> Run<'a> {
         let mut write = WriteSteps::new(self.id, self.fence, self.writes, seen);
         write.entries = serde_json::from_str(&entries.to_string()).unwrap();
         write.park = more.map(|more| StepPark::new(seen + write.entries.len() as u64 + more));
+        if let Some(park) = &mut write.park {
+            park.waits_for.clone_from(&self.waits_for);
+        }
         let written = self.site.engine.write_steps(write).await.unwrap();
         written.items.iter().filter_map(|entry| entry.child_id).collect()
     }
