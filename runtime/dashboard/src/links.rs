@@ -154,7 +154,8 @@ impl Links {
             .maybe("quota", filter.quota.as_ref())
             .maybe("slot_of", filter.slot_of.as_ref())
             .maybe("held", filter.held.then_some(true));
-        link.maybe("namespace", filter.namespace.as_ref().or(self.namespace.as_ref()))
+        // The parameter `namespace` is the viewer's switch, which a filter must not move.
+        link.maybe("in", filter.namespace.as_ref().filter(|name| Some(*name) != self.namespace.as_ref()))
     }
 
     /// Returns the preview of `cancel`, `replay` or `priority` for all matches of a [list](Self::executions).

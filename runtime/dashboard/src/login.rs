@@ -19,7 +19,7 @@ pub(crate) fn form(visit: &Visit, back: &Link, refusal: Option<(StatusCode, &str
         form.card.question method="post" action=(visit.links.bare("/login").back_to(back)) {
             div {
                 h1 { "Log in" }
-                p.soft { "Give an API key, or the server's token. The login lasts 12 hours." }
+                p.soft { "An API key or the server's token logs you in for 12 hours." }
                 @if let Some((_, text)) = refusal { div role="alert" { (notice(Tone::Bad, html! { (text) })) } }
                 label.field {
                     span { "Key" }

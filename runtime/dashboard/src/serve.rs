@@ -118,7 +118,13 @@ impl Dashboard {
         let engine = self.access.guard(caller).for_pages();
         // The guard has added the server's read-only.
         let caller = engine.caller().clone();
-        let chosen = if caller.namespace().is_some() { None } else { query.parse("namespace")? };
+        let chosen = match (caller.namespace(), query.parse("namespace")?) {
+            (Some(own), Some(other)) if *own != other => {
+                return Err(Denial::NamespaceRefused.error(format!("this key sees only the namespace `{own}`")));
+            }
+            (Some(_), _) => None,
+            (None, chosen) => chosen,
+        };
         let scheme = if gate::is_secure(request) { "https" } else { "http" };
         Ok(Cx {
             now: engine.server_time_ms().await?,

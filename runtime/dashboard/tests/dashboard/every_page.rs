@@ -211,11 +211,16 @@ async fn a_confined_key_sees_nothing_foreign_and_changes_nothing_foreign() {
     let foreign = fill(&site, "rival", "alien").await;
     let (root, tenant) = (site.root().await, site.confined("operator", "shop").await);
     let of_root = root.crawl(10).await;
+    let mut signs: Vec<_> = foreign.executions.iter().map(|id| id.uuid().to_string()[28..].to_owned()).collect();
+    signs.extend([foreign.flow.to_string(), foreign.budget.to_string(), foreign.quota.to_string()]);
+    signs.extend(["alien".to_owned(), "rival".to_owned()]);
 
     let before = stored(&site).await;
-    // The server keeps only 100 jobs, so a few must do.
+    // A job shows its filter to the tenant who gave it, so those that name something foreign are left out.
     let (jobs, others): (Vec<_>, Vec<_>) = forms(&of_root).into_iter().partition(|form| form.0.contains("/matches/"));
-    for form in others.into_iter().chain(jobs.into_iter().step_by(4).take(20)) {
+    let jobs: Vec<_> = jobs.into_iter().filter(|job| !signs.iter().any(|sign| job.0.contains(sign))).take(20).collect();
+    assert!(jobs.len() >= 3, "{jobs:?}");
+    for form in others.into_iter().chain(jobs) {
         let answer = submit(&tenant, &form, |_| {}).await;
         // A job of the tenant covers its own namespace, which is empty.
         assert!(answer.status.is_client_error() || form.0.contains("/matches/"), "{form:?}: {}", answer.status);
@@ -228,9 +233,6 @@ async fn a_confined_key_sees_nothing_foreign_and_changes_nothing_foreign() {
 
     let own = fill(&site, "shop", "native").await;
     site.advance(Duration::from_secs(70));
-    let mut signs: Vec<_> = foreign.executions.iter().map(|id| id.uuid().to_string()[28..].to_owned()).collect();
-    signs.extend([foreign.flow.to_string(), foreign.budget.to_string(), foreign.quota.to_string()]);
-    signs.extend(["alien".to_owned(), "rival".to_owned()]);
     // Root looks first, so that the shared reads hold its answers.
     let shown: String = root.crawl(2).await.into_iter().map(|page| page.body).collect();
     assert!(signs.iter().all(|sign| shown.contains(sign)));

@@ -92,23 +92,35 @@ async fn errors_above_five_percent_are_a_finding_that_two_clicks_replay() {
     let site = Site::new().await;
     let new = || site.client.submit("mail.send", "").lane("mail");
     let first = site.submit(new()).await;
+    let root = site.root().await;
+    for _ in 0..2 {
+        site.fail("mail", "SmtpError: 421 refused").await;
+        site.submit(new()).await;
+    }
+    root.get("").await.says("All is well").says("SmtpError: 421 refused");
     site.fail("mail", "SmtpError: 421 refused").await;
-    for _ in 0..19 {
+    root.get("").await.says("One lane needs attention");
+    for _ in 0..57 {
         site.submit(new()).await;
         site.complete("mail", "").await;
     }
-    let root = site.root().await;
-    root.get("").await.says("All is well").says("SmtpError: 421 refused");
+    root.get("").await.says("All is well");
     site.submit(new()).await;
     site.fail("mail", "SmtpError: 450 refused").await;
     let page = root.get("").await;
-    assert_eq!(page.all(".findings p"), ["mail.send has failed 2 times since 22:13. SmtpError: 450 refused"]);
-    assert_eq!(page.all(".findings .button"), ["Pause lane…", "Replay 2…"]);
+    assert_eq!(page.all(".findings p"), ["mail.send has failed 4 times since 22:13. SmtpError: 450 refused"]);
+    assert_eq!(page.all(".findings .button"), ["Pause lane…", "Replay 4…"]);
     assert_eq!(site.role("viewer").await.get("").await.all(".findings .button"), ["Show the error"]);
+
+    for _ in 0..4 {
+        site.submit(new()).await;
+        site.fail("mail", "No such user").await;
+    }
+    assert_eq!(root.get("").await.says("· and 1 other error").all(".findings li").len(), 1);
 
     site.advance(Duration::from_mins(20));
     root.get("").await.says("All is well");
-    root.confirm(root.get(&page.link("Replay 2")).await.says("Replay 2 executions?"), &[]).await;
+    root.confirm(root.get(&page.link("Replay 4")).await.says("Replay 4 executions?"), &[]).await;
     site.until(first, PublicState::Waiting).await;
 }
 
@@ -161,8 +173,24 @@ async fn a_namespace_narrows_the_counts_to_its_private_lanes_and_stays_in_the_li
     let page = root.get("?namespace=shop").await;
     assert_eq!(page.says("Counts cover the private lanes of shop").all(".lanes .name"), ["shop:", "shop:mail"]);
     assert_eq!(page.all(".counts strong")[0], "2");
-    assert!(page.attrs("#sections a, #page a", "href").iter().all(|link| link.contains("namespace=shop")));
+    assert!(page.attrs("#sections a, #page .card a", "href").iter().all(|link| link.contains("namespace=shop")));
     assert_eq!(root.get("/executions?namespace=shop").await.all("tbody tr").len(), 3);
+
+    // Failures in a shared lane: the namespace's overview is not well, and its errors do not move the switch.
+    for _ in 0..3 {
+        site.submit(site.client.submit("job", "").namespace("bank").lane("shared")).await;
+        site.fail("shared", "refused").await;
+    }
+    let page = root.get("?namespace=bank").await;
+    assert_eq!(page.text("h1"), "Only the private lanes of bank are counted");
+    let question = root.get(&root.get(&page.link("Show all namespaces")).await.link("Replay 3")).await;
+    let job = root.confirm(question.says("Namespace bank"), &[]).await;
+    assert_eq!([question.text(".switch summary"), job.text(".switch summary")], ["All namespaces"; 2]);
+    assert_eq!(root.get("/find?q=namespace:bank").await.all("tbody tr").len(), 3);
+    let tenant = site.confined("viewer", "shop").await;
+    for path in ["/executions?namespace=bank", "/executions?in=bank"] {
+        assert_eq!(tenant.get(path).await.status, axum::http::StatusCode::FORBIDDEN);
+    }
 }
 
 #[tokio::test]

@@ -46,7 +46,8 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
         ),
         BulkAction::Replay => (
             "Replay",
-            "Each runs again, and keeps the results of its finished steps. A child is refused: replay its parent.",
+            "Each runs again, and keeps the results of its finished steps. \
+             One that another execution has started is left out: replay that parent.",
         ),
         BulkAction::Priority => {
             ("Reprioritise", "A higher priority starts sooner. Running and suspended executions stay as they are.")

@@ -16,7 +16,7 @@ pub(super) const TERMS: [(&str, &str, &str); 15] = [
     ("since", "since", "2h, 13:20 or 2027-01-05"),
     ("until", "until", "2h, 13:20 or 2027-01-05"),
     ("payload", "payload", "A part of the payload; reads 500 at a time"),
-    ("namespace", "namespace", "A namespace"),
+    ("namespace", "in", "A namespace"),
     ("id", "id", "A part of the id"),
     ("flow", "flow_id", "The id of a flow"),
     ("budget", "budget", "The id of a budget"),
@@ -26,8 +26,8 @@ pub(super) const TERMS: [(&str, &str, &str); 15] = [
 ];
 
 /// The words of the query that a bulk job takes.
-pub(super) const OF_JOBS: [&str; 9] =
-    ["state", "lane", "kind", "tag", "error", "since", "until", "namespace", "flow_id"];
+pub(super) const OF_JOBS: [&str; 10] =
+    ["state", "lane", "kind", "tag", "error", "since", "until", "namespace", "in", "flow_id"];
 
 /// The conditions of a list.
 pub(super) struct Filter {
@@ -47,7 +47,7 @@ impl Filter {
             state: text("state"),
             lane: query.parse("lane")?,
             kind: text("kind"),
-            namespace: cx.namespace.clone(),
+            namespace: query.parse("in")?.or_else(|| cx.namespace.clone()),
             tag: text("tag"),
             flow_id: query.parse("flow_id")?,
             // Space at the ends of a part narrows the search.

@@ -71,7 +71,7 @@ async fn named(cx: &Cx, text: &str) -> EngineResult<Option<Link>> {
         return Ok(Some(cx.links.flow(id)));
     }
     let mut by_key = FindExecution::new(text);
-    by_key.namespace.clone_from(&cx.namespace);
+    by_key.namespace = cx.query.parse("in")?.or_else(|| cx.namespace.clone());
     match cx.engine.find_execution(by_key).await {
         Ok(found) => Ok(Some(cx.links.execution(found.execution_id))),
         Err(error) if error.is_retryable() => Err(error),

@@ -98,7 +98,7 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
             (hidden(first))
             input #filter name="q" aria-label="Filter" list="suggested" autocomplete="off" autocapitalize="none"
                 spellcheck="false" hx-morph-skip
-                placeholder=(if terms(cx).is_empty() { "Filter, such as lane:mail since:2h refused" } else { "Add a term" });
+                placeholder=(if terms(cx).is_empty() { "Filter, as lane:mail since:2h" } else { "Add a term" });
             ul #choices role="listbox" aria-label="Suggestions" hidden hx-morph-skip {}
             datalist #suggested {
                 @for (name, _, hint) in TERMS {

@@ -21,6 +21,9 @@ pub(crate) const LANES_READ: u32 = 1000;
 const LONG_WAIT_MS: u64 = 60_000;
 const RECENT_MS: u64 = 600_000;
 
+/// Fewer failures are no surge, however quiet the lane is.
+const SURGE_MIN: u64 = 3;
+
 /// The troubles of a lane, worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Trouble {
@@ -178,7 +181,7 @@ fn surges(recent: &ErrorPage, series: &ThroughputSeries, lanes: &[LaneStats]) ->
     };
     let mut surges = Vec::new();
     for group in &recent.items {
-        for part in &group.lanes {
+        for part in group.lanes.iter().filter(|part| part.failed + part.retried >= SURGE_MIN) {
             if ended(&part.lane_id).is_some_and(|ended: u64| (part.failed + part.retried) * 20 > ended + part.retried) {
                 surges.push(Surge { group: group.id.clone(), lane: part.lane_id.clone() });
             }

@@ -123,7 +123,18 @@ fn of_group(cx: &Cx, facts: &Facts, group: &ErrorGroup) -> Option<Finding> {
         let what = format!("{kind} misuses a step, and waits for corrected code.");
         return Some(Finding::new(Tone::Late, what, cause, open("Show the step")));
     }
-    let surge = facts.surges.iter().find(|surge| surge.group == group.id)?;
+    let surge_of = |group: &ErrorGroup| facts.surges.iter().find(|surge| surge.group == group.id);
+    let surge = surge_of(group)?;
+    // One cause often shows as several groups, such as those of a step and of its execution. A kind names its worst.
+    let groups = facts.errors.iter().flat_map(|page| &page.items);
+    let mut of_kind = groups.filter(|other| other.kind == *kind && surge_of(other).is_some());
+    of_kind.next().filter(|worst| worst.id == group.id)?;
+    let cause = html! {
+        (cause)
+        @if let others @ 1.. = of_kind.count() as u64 {
+            " · " a href=(cx.links.errors()) { "and " (plural(others, "other error")) }
+        }
+    };
     let since = cx.format(group.first_at.0, "%H:%M");
     let times = |number| if number == 1 { "once".to_owned() } else { format!("{} times", grouped(number)) };
     let is_running = facts.lanes.iter().any(|lane| lane.id == surge.lane && !lane.is_stopped());
@@ -171,7 +182,11 @@ pub(super) fn verdict(cx: &Cx, facts: &Facts, found: &[Finding]) -> (String, Str
     }
     let troubled = facts.lanes.iter().filter(|lane| lane.trouble.is_some()).count();
     let stopped = facts.lanes.iter().filter(|lane| lane.trouble.is_none() && lane.is_stopped()).count();
+    // A namespace may also have work in shared lanes, which no count here covers.
+    let has_errors = facts.errors.as_ref().is_ok_and(|page| !page.items.is_empty());
+    let unsure = cx.namespace.as_ref().filter(|_| has_errors || facts.lanes.is_empty());
     let heading = match found.len() {
+        0 if let Some(name) = unsure => format!("Only the private lanes of {name} are counted"),
         0 if facts.is_whole() && stats.next.is_none() => "All is well".to_owned(),
         0 => "Not all could be checked".to_owned(),
         _ if troubled > 0 && found.iter().all(|finding| finding.is_of_lane) => {
@@ -187,7 +202,7 @@ pub(super) fn verdict(cx: &Cx, facts: &Facts, found: &[Finding]) -> (String, Str
     if stopped > 0 {
         sentences.push(counted(stopped, "lane", "is paused.", "are paused."));
     }
-    if stats.stuck.is_empty() && !cx.is_confined() {
+    if found.is_empty() && !cx.is_confined() {
         sentences.push("Nothing is stuck.".to_owned());
     }
     if stats.next.is_some() {
@@ -197,7 +212,7 @@ pub(super) fn verdict(cx: &Cx, facts: &Facts, found: &[Finding]) -> (String, Str
         sentences.push(format!("The workers are unknown. {}", sentence(error)));
     }
     if let Some(name) = &cx.namespace {
-        sentences.push(format!("Counts cover the private lanes of {name}, whose names begin with {name}:"));
+        sentences.push(format!("Counts cover the private lanes of {name}, such as {name}:mail, and no shared lane."));
     }
     (heading, sentences.join(" "))
 }

@@ -74,7 +74,7 @@ pub(super) fn show(cx: &Cx, facts: &Facts) -> Markup {
         }
     };
     html! {
-        div.narrow {
+        div.first-steps {
             (title("No work yet", buttons, html! {
                 "Submit a first execution and run a worker. This page changes when one arrives."
             }))

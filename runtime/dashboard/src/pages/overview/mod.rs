@@ -22,8 +22,10 @@ async fn show(cx: &Cx) -> Answer {
     }
     let found = findings::all(cx, &facts);
     let (verdict, summary) = findings::verdict(cx, &facts, &found);
+    let is_narrowed = cx.namespace.is_some() && !cx.is_confined();
+    let all = html! { @if is_narrowed { (button("Show all namespaces", &cx.links.bare(""))) } };
     let body = html! {
-        (title(&verdict, html! {}, html! { (summary) }))
+        (title(&verdict, all, html! { (summary) }))
         @if !found.is_empty() {
             ul #findings .card.findings aria-label="Findings" { @for finding in &found { (finding.show()) } }
         }

@@ -23,7 +23,8 @@ pub(crate) fn show(cx: &Cx, series: &EngineResult<ThroughputSeries>) -> Markup {
 
 /// Returns the distance of three rules that cover a value: a round number.
 fn rule_step(most: u64) -> u64 {
-    let sizes = (0..18).flat_map(|power| [1, 2, 3, 4, 5, 6, 8].map(|digit| digit * 10_u64.pow(power)));
+    let sizes =
+        (0..16).flat_map(|power| [10, 15, 20, 25, 30, 40, 50, 60, 80].map(|tenths| tenths * 10_u64.pow(power) / 10));
     sizes.into_iter().find(|step| step * 3 >= most).unwrap_or(most)
 }
 
@@ -35,7 +36,7 @@ fn chart(cx: &Cx, series: &ThroughputSeries) -> Markup {
     let pixels = |value: f64| format!("{value:.1}");
     let share = |index: f64| format!("{:.2}%", index * 100.0 / minutes.len() as f64);
     let start = |index: usize| series.start_at.0.plus(index as u64 * 60_000);
-    // The line leaves out the present minute, which has only begun.
+    // The present minute has only begun, and would look like a drop. It gets a dash apart from the line.
     let line = (unknown..minutes.len().saturating_sub(1))
         .map(|index| format!("{},{:.1}", index * STEP + STEP / 2, HEIGHT - height(minutes[index].created)));
     let line: Vec<_> = line.collect();
@@ -95,6 +96,9 @@ fn chart(cx: &Cx, series: &ThroughputSeries) -> Markup {
                         }
                     }
                     polyline.trend points=(line.join(" ")) {}
+                    @if let Some(present) = minutes.last().filter(|minute| minute.created > 0) {
+                        path.trend d={ "M" (minutes.len() * STEP - 10) " " (pixels(HEIGHT - height(present.created))) "h8" } {}
+                    }
                 }
             }
         }
