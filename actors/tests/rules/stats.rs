@@ -74,7 +74,8 @@ async fn throughput_leaves_the_stats_after_an_hour_and_stays_in_the_counters() {
         fixture.clock.advance(31 * 60_000);
         assert_eq!(stats(&fixture, 0).await.total.last_hour.created, 1);
     }
-    assert_eq!(stats(&fixture, 0).await.window_ms, 3_600_000);
+    // The window begins with a minute of the date, and the test at second 20.
+    assert_eq!(stats(&fixture, 0).await.window_ms, 3_620_000);
     assert!(fixture.engine.metrics().await.contains("executions_created_total{lane=\"lane\",kind=\"work\"} 3\n"));
 }
 

@@ -150,7 +150,9 @@ fn count(env: &Env, Tally { stock, traffic, flows }: &mut Tally, entries: impl I
     }
 }
 
-/// Returns the entry of a step's `error`. The write that appends it also changes its execution.
+/// Returns the entry of a step's `error` that another try follows. Its write also changes its execution.
+///
+/// A final error counts with the execution that it fails.
 fn failed_try(step: &StoredStep, all: &[Change]) -> Option<Entry> {
     if step.kind() != EntryKind::Error {
         return None;
@@ -158,7 +160,8 @@ fn failed_try(step: &StoredStep, all: &[Change]) -> Option<Entry> {
     let (key, mut executions) = (step.key(), all.iter().filter_map(|change| change.new.as_ref()?.as_execution()));
     let execution = executions.find(|execution| StoredStep::key_of(execution.id, step.seq()) == key)?;
     // An error has no value, and so no further parts.
-    Some(Entry::FailedTry(execution.clone(), Box::new(step.shown(&[]).ok()?)))
+    let entry = step.shown(&[]).ok().filter(|entry| entry.wake_at.is_some())?;
+    Some(Entry::FailedTry(execution.clone(), Box::new(entry)))
 }
 
 /// Returns the blocking reason of a suspension that this change closes or escalates at its deadline.

@@ -140,6 +140,7 @@ impl<'a> Shop<'a> {
             33 => drop(work::catalog(&client, 12, 0, false).await?),
             25 => {
                 client.set_lane_state("reports", LaneState::Paused, Some("the warehouse is being migrated")).await?;
+                job(&client, "report.build", "reports", &json!({"report": "returns"})).await?;
             }
             22 => self.featured["flow"] = json!(work::catalog(&client, 48, 0, true).await?.flow_id),
             16 => self.feature("failed_refund", work::refund(&client, "A-20502", 0, Some(2))).await?,

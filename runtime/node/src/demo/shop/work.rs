@@ -46,7 +46,7 @@ pub(super) fn routine(client: &Client, second: u64, is_live: bool, outage: bool)
 /// A live one writes for longer than it takes the next to arrive.
 fn ticket(client: &Client, second: u64, is_live: bool) -> Submission {
     let mut payload = json!({"ticket": 7000 + second / 15, "word_ms": if is_live { 600 } else { 0 }});
-    if second % 660 == 300 && !is_live {
+    if second % 660 == 300 && second < 2700 {
         payload["fails"] = format!("ContextTooLong: {} tokens, at most 128000", 130_000 + second).into();
     }
     let customer = CUSTOMERS[(second / 15 % 3) as usize];
