@@ -56,7 +56,7 @@ fn progress(job: &BulkReport) -> Markup {
 fn terms(cx: &Cx, job: &BulkReport) -> Vec<String> {
     let list = cx.links.within(None).search(&job.filter.clone().into());
     let terms = list.query().iter().filter(|(name, _)| !["state", "since", "until"].contains(&name.as_str()));
-    terms.map(|(name, value)| format!("{name}:{value}")).collect()
+    terms.map(|(name, value)| format!("{}:{value}", if name == "in" { "namespace" } else { name.as_str() })).collect()
 }
 
 fn stopper(cx: &Cx, job: &BulkReport) -> Markup {

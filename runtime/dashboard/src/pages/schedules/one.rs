@@ -119,7 +119,7 @@ fn runs(cx: &Cx, schedule: &ScheduleView, outcomes: &[Outcome]) -> Markup {
     let all = cx
         .links
         .executions()
-        .with("namespace", &schedule.namespace)
+        .with("in", &schedule.namespace)
         .with("tag", format!("{SCHEDULE_NAME_TAG}={}", schedule.name));
     let beside = html! { small { "newest first" } (more("Search all runs", &all)) };
     card("Last runs", beside, table("Last runs", &["Outcome", "For the time", "~Cause", "~>Created"], rows))
