@@ -10,11 +10,11 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use leasehold_client::wire::millis;
 use leasehold_contract::{
-    ApiKeyIssued, ApiKeyView, Budgets, CreateApiKey, GetApiKey, GetBudgetStatus, ListApiKeys, Quotas,
+    ApiKeyIssued, ApiKeyView, Budgets, CreateApiKey, GetApiKey, GetBudgetStatus, ListApiKeys, ListAudit, Quotas,
     ReadQuotaPolicyLimits, RevokeApiKey, Role, RotateApiKey, Upkeep,
 };
 use leasehold_core::explain::quoted;
-use leasehold_core::ids::{BudgetId, LaneId, Namespace, QuotaPolicyId};
+use leasehold_core::ids::{BudgetId, ExecutionId, LaneId, Namespace, QuotaPolicyId};
 use leasehold_core::time::Rfc3339;
 use leasehold_operations::Scope;
 use serde_json::{Value, json};
@@ -214,7 +214,7 @@ fn list(keys: &[ApiKeyView], as_json: bool) {
         return output::note("no keys; `leasehold api-key create NAME --role ROLE` makes one");
     }
     let minute = |at: Option<Rfc3339>| at.map_or_else(|| "never".to_owned(), |at| time::minute(at.0));
-    let mut table = Table::new(["NAME", "ID", "ROLE OR SCOPES", "NAMESPACE", "EXPIRES", "LAST USED"]);
+    let mut table = Table::new(["NAME", "ID", "ROLE OR SCOPES", "NAMESPACE", "EXPIRES", "HOUR OF LAST USE"]);
     for key in keys {
         table.row([
             key.name.as_str(),
@@ -229,7 +229,11 @@ fn list(keys: &[ApiKeyView], as_json: bool) {
 }
 
 pub(crate) async fn audit(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
-    let page = server.ask(server.engine.list_audit(typed(&fields)?)).await?;
+    let mut args: ListAudit = typed(&fields)?;
+    // The audit has the plain spelling of an id.
+    args.target = args.target.map(|target| target.trim().parse::<ExecutionId>().map_or(target, |id| id.plain()));
+    let names_operation = args.operation.is_some();
+    let page = server.ask(server.engine.list_audit(args)).await?;
     if as_json {
         render::show(&page, true);
         return Ok(());
@@ -246,7 +250,8 @@ pub(crate) async fn audit(server: Server, fields: Value, as_json: bool) -> Resul
         ]);
     }
     if page.items.is_empty() {
-        output::note("no entry matches");
+        let names = "; --operation takes the names of docs/operations.md, such as cancel_execution";
+        output::note(&format!("no entry matches{}", if names_operation { names } else { "" }));
     } else {
         output::data(&table.to_string());
     }

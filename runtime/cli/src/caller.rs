@@ -53,10 +53,16 @@ pub struct ReadTokenArgs {
     /// The execution.
     id: String,
     /// The life of the token, up to a day [default: 15m].
-    #[arg(long, value_name = "DURATION", value_parser = leasehold_input::duration)]
+    #[arg(long, value_name = "DURATION", value_parser = life)]
     ttl: Option<Duration>,
     #[command(flatten)]
     pub(crate) connection: Connection,
+}
+
+fn life(text: &str) -> Result<Duration, String> {
+    let life = leasehold_input::duration(text).map_err(|error| error.to_string())?;
+    let is_allowed = (Duration::from_secs(1)..=Duration::from_hours(24)).contains(&life);
+    is_allowed.then_some(life).ok_or_else(|| "give at least a second, and at most a day".to_owned())
 }
 
 impl ReadTokenArgs {

@@ -78,6 +78,19 @@ impl CliError {
         self.refusal().is_some_and(|refusal| refusal.status == StatusCode::FORBIDDEN)
     }
 
+    /// Words the refusal of an API key for people. The usual remedy would send them to the server's own token.
+    pub(crate) fn about_token(self, token: Option<&str>) -> Self {
+        let is_unknown = match &self {
+            Self::Refused(error) => error.code() == "unauthorized",
+            other => other.refusal().is_some_and(|refusal| refusal.status == StatusCode::UNAUTHORIZED),
+        };
+        if !(is_unknown && token.is_some_and(|token| token.trim().starts_with("lh_"))) {
+            return self;
+        }
+        let text = "unauthorized: the key is wrong, revoked or expired; an admin sees it in `leasehold api-key list`";
+        Self::Failed(text.to_owned())
+    }
+
     /// Shows it as the error of one among many ids.
     pub(crate) fn show_about(&self, id: &str, json: bool) {
         let mut envelope = self.envelope();

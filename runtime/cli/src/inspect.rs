@@ -10,6 +10,7 @@ use clap::Args;
 use leasehold_contract::{AttachedLimit, AttemptView, ExecutionSnapshot, ExecutionStatus, ProgressView, Reads};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
+use leasehold_core::steps::NEVER;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -99,7 +100,11 @@ fn facts(
     ] {
         fact(name, if value == "none" { "" } else { value });
     }
-    fact("blocking detail", &info.blocking_detail);
+    if info.public_state == PublicState::Delayed && status.delay_until == Some(NEVER) {
+        fact("blocking detail", &format!("`leasehold explain {}` says what it waits for", status.id));
+    } else {
+        fact("blocking detail", &info.blocking_detail);
+    }
     fact("reason", status.reason.as_deref().filter(|reason| *reason != info.blocking_detail).unwrap_or_default());
     fact("due", &time::utc(status.delay_until));
     fact("progress", &status.progress.as_ref().map(progress).unwrap_or_default());

@@ -339,7 +339,9 @@ pub async fn run_configured(
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            error.show(command.connection().json);
+            let Connection { json, token, .. } = command.connection();
+            let error = if *json { error } else { error.about_token(token.as_deref()) };
+            error.show(*json);
             error.exit_code().into()
         }
     }

@@ -68,7 +68,7 @@ impl ModalCommand {
         let work = async {
             match &mut self.command {
                 ClientCommand::Inspect(args) => args.show(&mut self.memory).await,
-                other => dispatch(other).await,
+                other => Box::pin(dispatch(other)).await,
             }
         };
         let (lines, ended) = output::collected(Box::pin(work)).await;

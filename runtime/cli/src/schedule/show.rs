@@ -8,6 +8,7 @@ use crate::table::Table;
 use leasehold_contract::{Flows, Reads, ScheduleAnswer, ScheduleOutcome, SchedulePage, ScheduleRun, ScheduleView};
 use leasehold_core::explain::quoted;
 use leasehold_core::ids::{ExecutionId, FlowId};
+use leasehold_core::state::PublicState;
 use leasehold_core::time::Rfc3339;
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -29,7 +30,7 @@ fn zoned(at: Rfc3339, schedule: &ScheduleView) -> String {
 /// Reads the state of a run, which retention may have removed.
 async fn run_state(server: &Server, run: &ScheduleRun) -> Result<&'static str, CliError> {
     let state = match (run.execution_id, run.flow_id) {
-        (Some(id), _) => server.ask(server.engine.read_execution_state(id)).await?.map(|state| state.as_str()),
+        (Some(id), _) => server.ask(server.engine.read_execution_state(id)).await?.map(PublicState::as_str),
         (_, Some(id)) => server.ask(server.engine.describe_flow(id)).await?.map(|flow| flow.public_flow_state.as_str()),
         _ => Some(""),
     };

@@ -9,7 +9,7 @@ mod sqlite;
 mod switch;
 
 use crate::config::{Config, DEFAULT_FILE, StoreKind};
-use crate::options::{NoAddress, guards, partitions, postgres_options, redis_options};
+use crate::options::{NoAddress, edge, partitions, postgres_options, redis_options};
 use leasehold_backend::{ClockReading, Obstacle, StoreError};
 use leasehold_cli::DoctorArgs;
 use leasehold_cli::doctor::{self, Finding, Verdict};
@@ -37,7 +37,7 @@ pub async fn run(mut args: DoctorArgs) -> ExitCode {
         Ok(config) => {
             let file = args.config.as_deref().unwrap_or(Path::new(DEFAULT_FILE));
             let from = if file.exists() { file.display().to_string() } else { "the defaults".to_owned() };
-            findings.push(match guards(&config.http).and_then(|_| crate::log::filter(&config.log.filter)) {
+            findings.push(match edge(&config).and_then(|_| crate::log::filter(&config.log.filter)) {
                 Ok(_) => Finding::ok("config", from),
                 Err(error) => Finding::failure("config", error, "mend it; the server refuses to start"),
             });
@@ -86,8 +86,13 @@ pub fn cause(error: &StoreError) -> String {
 }
 
 fn listener(config: &Config) -> Option<Finding> {
-    if !config.http.token.0.is_empty() || config.http.listen.ip().to_canonical().is_loopback() {
+    if config.http.listen.ip().to_canonical().is_loopback() {
         return None;
+    }
+    if !config.http.token.0.is_empty() {
+        let detail = format!("{} takes tokens from other machines without TLS", config.http.listen);
+        let remedy = "set http.tls_cert and http.tls_key, unless only a proxy with TLS can reach this address";
+        return config.http.tls_cert.is_empty().then(|| Finding::warning("listener", detail, remedy));
     }
     let detail = format!("{} can be reached from other machines and no token is set", config.http.listen);
     let remedy = "set http.token, or listen on 127.0.0.1";

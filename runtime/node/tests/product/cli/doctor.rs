@@ -62,6 +62,11 @@ async fn what_is_wrong_comes_with_a_remedy() {
         assert!(found[check]["remedy"].as_str().unwrap().contains(remedy), "{found}");
     }
 
+    let config = configured(dir.path(), "[http]\nlisten = \"0.0.0.0:7420\"\ntoken = \"hunter2\"\n");
+    let (_, found) = findings(&config, Some(&nobody)).await;
+    assert_eq!(found["listener"]["verdict"], "warning", "{found}");
+    assert!(found["listener"]["remedy"].as_str().unwrap().contains("http.tls_cert"), "{found}");
+
     let config = configured(dir.path(), "pathh = 1\n");
     let (ended, found) = findings(&config, Some(&nobody)).await;
     assert_eq!(ended.code, Some(1));

@@ -1,6 +1,7 @@
 //! The command line from end to end: the binary against a server of this
 //! process.
 
+mod access;
 mod backup;
 mod budgets;
 mod connection;
@@ -11,30 +12,37 @@ mod flows;
 pub mod front;
 mod hints;
 mod inputs;
+mod modes;
 mod outcomes;
+mod profiles;
 mod restarts;
 mod schedule;
 mod schedules;
 mod search;
+mod shell;
 mod steps;
 mod streams;
 mod tail;
 mod tls;
+mod trends;
 mod waits;
 
-use leasehold::{EngineOptions, Node, health_check};
+use leasehold::{EngineOptions, Node, health_check, http_extras};
 use leasehold_backend::SystemEntropy;
 use leasehold_core::partition::PartitionConfig;
-use leasehold_http::{HttpOptions, Secret, router, serve};
+use leasehold_http::{Extras, HttpOptions, Secret, router_with, serve};
 use serde_json::Value;
 use std::net::SocketAddr;
 use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio::process::Command;
 
 const PATIENCE: Duration = Duration::from_secs(30);
+
+const ROOT: &str = "hunter2";
 
 const PARTITIONS: u16 = 8;
 
@@ -73,12 +81,21 @@ fn command(args: &[&str]) -> Command {
             command.env_remove(name);
         }
     }
+    // The profiles of whoever runs the tests must not choose the server.
+    command.env("XDG_CONFIG_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/no-profiles"));
     command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     command
 }
 
 async fn run(mut command: Command) -> Ended {
     end(command.spawn().unwrap()).await
+}
+
+/// Runs a command with this standard input.
+async fn fed(mut command: Command, input: &[u8]) -> Ended {
+    let mut child = command.stdin(Stdio::piped()).spawn().unwrap();
+    child.stdin.take().unwrap().write_all(input).await.unwrap();
+    end(child).await
 }
 
 /// Reserves a port on which nothing listens, and returns its address too.
@@ -114,6 +131,15 @@ impl Server {
     }
 
     async fn with(change: impl FnOnce(&mut HttpOptions)) -> Self {
+        Self::with_extras(change, |_| Extras::default()).await
+    }
+
+    /// Returns a server that knows API keys. [`ROOT`] is its token.
+    async fn with_keys() -> Self {
+        Self::with_extras(|options| options.token = Some(Secret::try_new(ROOT).unwrap()), http_extras).await
+    }
+
+    async fn with_extras(change: impl FnOnce(&mut HttpOptions), extras: fn(&Node) -> Extras) -> Self {
         let partitions = PartitionConfig { num_flow_partitions: PARTITIONS, ..PartitionConfig::default() };
         let options = EngineOptions { partitions, ..EngineOptions::default() };
         let node = Node::builder().memory().options(options).open().await.unwrap();
@@ -122,7 +148,7 @@ impl Server {
         change(&mut options);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let router = router(Arc::new(node.engine().clone()), options);
+        let router = router_with(Arc::new(node.engine().clone()), options, extras(&node));
         tokio::spawn(serve(listener, router, std::future::pending()));
         Self { node, address }
     }
@@ -137,9 +163,13 @@ impl Server {
 
     /// Runs the binary against this server.
     async fn run(&self, args: &[&str]) -> Ended {
+        run(self.command(args)).await
+    }
+
+    fn command(&self, args: &[&str]) -> Command {
         let mut command = command(args);
         command.env("LEASEHOLD_URL", self.url());
-        run(command).await
+        command
     }
 
     /// As [`Self::run`], with JSON.

@@ -21,7 +21,7 @@ async fn a_schedule_is_set_shown_paused_triggered_backfilled_and_deleted() {
     let range = ["schedule", "backfill", "digest", "--from", "2020-01-01T00:00Z", "--until", "2020-01-04T00:00Z"];
     assert_eq!(server.json(&range).await["created"], 3);
     let shown = run("schedule|show|digest").await.data;
-    for part in ["queue", r#"{"to":7}"#, "2020-01-03 17:30:00Z", id.trim()] {
+    for part in ["queue", r#"{"to":7}"#, "2020-01-03 17:30:00Z (Sat 2020-01-04 02:30:00 JST)", id.trim(), "waiting"] {
         assert!(shown.contains(part), "{part}: {shown}");
     }
     assert!(run("schedule|resume|digest").await.data.contains("active"));

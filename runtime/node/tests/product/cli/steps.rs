@@ -27,7 +27,19 @@ async fn a_message_is_listed_and_a_replay_finds_a_step_by_its_name() {
     let held = server.node.engine().poll_tasks(poll).await.unwrap().remove(0).claimed;
     let mut write = WriteSteps::new(held.execution_id, held.fence(), 1, 0);
     write.entries.extend(["pack", "ship"].map(|name| NewEntry::named(EntryKind::Result, name)));
+    let mut misuse = NewEntry::named(EntryKind::Error, "pay");
+    misuse.reason = Some(format!("{} add an index", "x".repeat(80)));
+    write.entries.push(misuse);
+    write.park = Some(serde_json::from_value(json!({"until_length": 5})).unwrap());
     server.node.engine().write_steps(write).await.unwrap();
+    assert!(server.run(&["steps", &id]).await.data.ends_with("x add an index\n"));
+    for line in [&["inspect", &id][..], &["list"]] {
+        let shown = server.run(line).await.data;
+        assert!(
+            shown.contains("Waiting") && !shown.contains("9999-01-01") && !shown.contains("253370764800000"),
+            "{shown}"
+        );
+    }
     let page = server.run(&["steps", &id, "--limit", "2"]).await;
     page.says(0, "--after=2");
     assert!(page.data.contains("news  \"007\"") && page.data.contains("pack"), "{page:?}");
@@ -35,5 +47,5 @@ async fn a_message_is_listed_and_a_replay_finds_a_step_by_its_name() {
     server.json(&["cancel", &id]).await;
     server.run(&["replay", &id, "--from", "shop"]).await.says(1, "no step has the name `shop`");
     server.json(&["replay", &id, "--from", "ship"]).await;
-    assert_eq!(server.json(&["steps", &id, "--after", "3"]).await["items"][0]["from"], 3);
+    assert_eq!(server.json(&["steps", &id, "--after", "4"]).await["items"][0]["from"], 3);
 }

@@ -67,6 +67,7 @@ async fn an_approval_finds_the_only_waitpoint_and_an_operator_can_do_without() {
     assert_eq!(told["Accepted"]["effect"], "resume_condition_satisfied");
     let none = server.refused(&["reject", &id]).await;
     assert_eq!(none["error"], "invalid_input: waitpoint: the execution takes no signals now");
+    server.run(&["approve", &id]).await.says(1, "its state is resumable; `leasehold explain fp");
     let (id, waitpoint, _) = suspended(&server).await;
     assert_eq!(server.refused(&["close-waitpoint", &id, &waitpoint]).await["code"], "waitpoint_not_pending");
     assert_eq!(server.json(&["expire-suspension", &id]).await["outcome"], "not_yet_due");

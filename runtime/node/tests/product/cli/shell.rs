@@ -1,0 +1,36 @@
+//! Completions, man pages and `open`.
+
+use crate::cli::{command, nobody, run};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn completions_and_man_pages_have_the_shared_options_and_no_secret() {
+    let folder = tempfile::tempdir().unwrap();
+    let with_token = |args: &[&str]| {
+        let mut command = command(args);
+        command.env("LEASEHOLD_TOKEN", "'hunter2'");
+        run(command)
+    };
+    let script = with_token(&["completions", "Fish"]).await.data;
+    with_token(&["man", folder.path().to_str().unwrap()]).await.says(0, "");
+    let page = std::fs::read_to_string(folder.path().join("leasehold-cancel.1")).unwrap();
+    for text in [script, page] {
+        assert!(text.contains("stdin") && text.contains("profile") && !text.contains("hunter2"));
+    }
+    assert!(folder.path().join("leasehold-api-key-create.1").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn open_prints_the_page_even_if_no_browser_starts() {
+    const UUID: &str = "00000000-0000-4000-8000-000000000001";
+    let ((_port, url), folder) = (nobody(), tempfile::tempdir().unwrap());
+    let open = |id: &str| {
+        let mut command = command(&["open", id, "--url", &url]);
+        command.env("BROWSER", folder.path().join("missing"));
+        run(command)
+    };
+    let execution = open(&format!("{{fp:7}}:{UUID}")).await;
+    execution.says(0, "cannot be started");
+    assert_eq!(execution.data, format!("{url}/ui/executions/fp7-{UUID}\n"));
+    assert_eq!(open(UUID).await.data, format!("{url}/ui/flows/{UUID}\n"));
+    open("../login").await.says(1, "neither an execution");
+}
