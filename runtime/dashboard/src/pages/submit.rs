@@ -47,10 +47,8 @@ async fn original(cx: &Cx) -> EngineResult<Option<Original>> {
     let terms = cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)).await?;
     let (info, snapshot) = (cx.engine.read_execution_info(id).await?, cx.engine.describe_execution(id).await?);
     let (info, snapshot) = info.zip(snapshot).ok_or_else(EngineError::execution_not_found)?;
-    let payload = match cx.has(Scope::Payloads) {
-        true => Some(cx.engine.read_execution_context(id).await?.input_payload),
-        false => None,
-    };
+    let payload =
+        if cx.has(Scope::Payloads) { Some(cx.engine.read_execution_context(id).await?.input_payload) } else { None };
     let mut policy = tidied(&terms.policy);
     if let Some(members) = policy.as_object_mut() {
         members.retain(|name, _| name != "delay_until" && name != "priority");

@@ -45,9 +45,10 @@ pub(super) async fn show(cx: &Cx, subject: &Subject) -> Markup {
         set(&mut filter);
         cx.links.search(&filter)
     };
-    let lane = match cx.caller.owns_lane(&info.lane_id) {
-        true => cx.links.lane(info.lane_id.as_str()),
-        false => search(&|filter| filter.lane = Some(info.lane_id.clone())),
+    let lane = if cx.caller.owns_lane(&info.lane_id) {
+        cx.links.lane(info.lane_id.as_str())
+    } else {
+        search(&|filter| filter.lane = Some(info.lane_id.clone()))
     };
     let facts = html! {
         dt { "Lane" } dd.wrap { a href=(lane) { (info.lane_id.as_str()) } }

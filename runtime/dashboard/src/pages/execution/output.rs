@@ -19,9 +19,10 @@ pub(super) fn joined(frames: &[StreamFrame]) -> EngineResult<Vec<u8>> {
 }
 
 pub(super) async fn show(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
-    let body = match cx.has(Scope::Payloads) {
-        true => stored(cx, subject).await.unwrap_or_else(|error| failed(&error)),
-        false => needs("Output and payloads", Scope::Payloads),
+    let body = if cx.has(Scope::Payloads) {
+        stored(cx, subject).await.unwrap_or_else(|error| failed(&error))
+    } else {
+        needs("Output and payloads", Scope::Payloads)
     };
     card("Output", switch, body)
 }
