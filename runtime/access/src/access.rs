@@ -310,7 +310,8 @@ impl Access {
 
     async fn key_holder(&self, text: &str) -> EngineResult<Caller> {
         let (keys, (id, digest)) = (self.keys()?, ApiKeySecret::parse(text).ok_or_else(unauthorized)?);
-        let (key, now) = (keys.get(id).await?.0.ok_or_else(unauthorized)?, self.now());
+        let (key, _) = keys.get_fitting(id, &|key| key.verify(&digest, self.now()).is_some()).await?;
+        let (key, now) = (key.ok_or_else(unauthorized)?, self.now());
         let generation = key.verify(&digest, now).ok_or_else(unauthorized)?;
         keys.note_use(&key, now);
         Ok(Caller::of_key(&key, generation))
@@ -318,7 +319,7 @@ impl Access {
 
     /// Returns a key that still accepts a secret, and the time until which it is trusted.
     async fn key(&self, Credential { id, generation }: Credential) -> EngineResult<(Arc<ApiKey>, Duration)> {
-        let (key, until) = self.keys()?.get(id).await?;
+        let (key, until) = self.keys()?.get_fitting(id, &|key| key.generation >= generation).await?;
         Ok((key.filter(|key| key.accepts(generation, self.now())).ok_or_else(unauthorized)?, until))
     }
 

@@ -314,6 +314,10 @@ impl Caller {
         if self.is_read_only && !row.reads {
             return Err(Denial::ReadOnly.error(format!("{} is a change, and this server is read-only", row.name)));
         }
+        // Such a key would outlast the setting of a token, and let its maker in.
+        if self.kind() == CallerKind::Anybody && matches!(row.name, "create_api_key" | "rotate_api_key") {
+            return Err(EngineError::invalid_input("a server without a token issues no key; set http.token first"));
+        }
         Ok(())
     }
 }

@@ -32,15 +32,22 @@ pub(crate) const READ_MAX: Duration = Duration::from_secs(10);
 /// The most reads in a second for ids that are not known as keys.
 const UNKNOWN_READS_MAX: usize = 20;
 
+const CROWDED: &str = "too many unknown keys are being tried; try again in a second";
+
+const STORE_AWAY: &str = "the key cannot be checked while the store does not answer; try again";
+
 /// Returns the error for credentials that cannot be checked now. It is no denial, because workers exit on those.
 pub(crate) fn undecided(cause: &str) -> EngineError {
     EngineError::Transport { backend: "keys", kind: BackendErrorKind::Transport, message: cause.to_owned() }
 }
 
+/// The end of a read.
+type End = Shared<BoxFuture<'static, ()>>;
+
 struct Load {
     began: Duration,
     has_ended: bool,
-    end: Shared<BoxFuture<'static, ()>>,
+    end: End,
 }
 
 #[derive(Default)]
@@ -120,12 +127,9 @@ impl Keys {
             if let Some(load) = entry.and_then(|entry| entry.load.as_ref()).filter(is_recent) {
                 (load.end.clone(), load.began + patience)
             } else if entry.is_some_and(|entry| entry.key.is_some()) || table.admit_unknown(id, now) {
-                let end = tokio::spawn(self.clone().load(id, now)).map(drop).boxed().shared();
-                table.entries.entry(id).or_default().load =
-                    Some(Load { began: now, has_ended: false, end: end.clone() });
-                (end, now + patience)
+                (self.begin_load(&mut table, id, now), now + patience)
             } else {
-                return Err(undecided("too many unknown keys are being tried; try again in a second"));
+                return Err(undecided(CROWDED));
             }
         };
         tokio::select! {
@@ -135,7 +139,46 @@ impl Keys {
         }
         let now = self.clock.monotonic();
         let found = self.table().entries.get(&id).and_then(|entry| entry.fresh(now).or_else(|| entry.stale(now)));
-        found.ok_or_else(|| undecided("the key cannot be checked while the store does not answer; try again"))
+        found.ok_or_else(|| undecided(STORE_AWAY))
+    }
+
+    /// Returns a key like [`Self::get`], but reads it again unless it `fits`, because it may just have been rotated.
+    ///
+    /// Such reads count as those of unknown ids.
+    pub async fn get_fitting(
+        self: &Arc<Self>,
+        id: ApiKeyId,
+        fits: &(dyn Fn(&ApiKey) -> bool + Sync),
+    ) -> EngineResult<Found> {
+        let asked = self.clock.monotonic();
+        loop {
+            let found = self.get(id).await?;
+            if found.0.as_deref().is_none_or(fits) {
+                return Ok(found);
+            }
+            let end = {
+                let (mut table, now) = (self.table(), self.clock.monotonic());
+                let Some(entry) = table.entries.get(&id) else { return Ok((None, now)) };
+                match &entry.load {
+                    _ if entry.read_at >= Some(asked) => return Ok((entry.key.clone(), found.1)),
+                    Some(load) if !load.has_ended => load.end.clone(),
+                    Some(load) if load.began >= asked => return Err(undecided(STORE_AWAY)),
+                    _ => {
+                        if !table.admit_unknown(id, now) {
+                            return Err(undecided(CROWDED));
+                        }
+                        self.begin_load(&mut table, id, now)
+                    }
+                }
+            };
+            end.await;
+        }
+    }
+
+    fn begin_load(self: &Arc<Self>, table: &mut Table, id: ApiKeyId, now: Duration) -> End {
+        let end = tokio::spawn(self.clone().load(id, now)).map(drop).boxed().shared();
+        table.entries.entry(id).or_default().load = Some(Load { began: now, has_ended: false, end: end.clone() });
+        end
     }
 
     async fn load(self: Arc<Self>, id: ApiKeyId, began: Duration) {

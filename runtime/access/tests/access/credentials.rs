@@ -68,6 +68,36 @@ async fn a_key_is_read_once_in_five_seconds_and_only_when_it_is_used() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_secret_works_at_once_and_wrong_ones_cost_twenty_reads_a_second() {
+    let world = World::new().await;
+    let (old, access) = (world.secret(confined("a")).await, &world.access);
+    assert_eq!(resolved(access, &old).await, "ok");
+    let new = world.engine.rotate_api_key(RotateApiKey::new("a")).await.unwrap().secret;
+    world.advance(1000).await;
+    world.keys.reads();
+    let all = futures::future::join_all((0..50).map(|_| resolved(access, new.reveal()))).await;
+    assert_eq!((all, world.keys.reads()), (vec!["ok"; 50], 1));
+
+    world.advance(1000).await;
+    let wrong = format!("{}{}", &old[..20], "0".repeat(64));
+    for number in 0..30 {
+        world.advance(1).await;
+        assert_eq!(resolved(access, &wrong).await, if number < 20 { "unauthorized" } else { "transport" });
+    }
+    assert_eq!((resolved(access, &old).await, world.keys.reads()), ("ok", 20));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_server_without_a_token_issues_no_key() {
+    let world = World::new().await;
+    world.secret(confined("a")).await;
+    let open = world.other_access(|options| options.token = None).guard(Caller::anybody());
+    assert_eq!(code(open.create_api_key(confined("b")).await), "invalid_input");
+    assert_eq!(code(open.rotate_api_key(RotateApiKey::new("a")).await), "invalid_input");
+    assert_eq!(code(open.revoke_api_key(RevokeApiKey::new("a")).await), "ok");
+}
+
+#[tokio::test(start_paused = true)]
 async fn while_the_store_is_away_a_known_key_lasts_a_minute_and_none_is_called_wrong() {
     let world = World::new().await;
     let (known, unused) = (world.secret(confined("a")).await, world.secret(confined("b")).await);
