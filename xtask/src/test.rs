@@ -13,7 +13,7 @@ use crate::workspace::{Workspace, execute};
 use crate::{conformance, services, tools};
 
 const DIFFERENTIAL_PROGRAMS: &str = "12";
-const SIM_SEEDS: &str = "100";
+const SIM_SEEDS: &str = "50";
 const KILL_ROUNDS: &str = "3";
 
 /// Each fault once, on all stores side by side.

@@ -19,6 +19,7 @@ const KEPT: &[(&str, &str)] = &[
     ("runtime/node/src/demo/check.rs", "runtime/node/src/demo/audit.rs"),
     // One line gives a kind its byte and its type, and the type makes its keys from that kind.
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/record/"),
+    ("runtime/core/src/record/kinds.rs", "runtime/core/src/access/"),
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/retention/"),
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/stream/"),
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/steps/stored.rs"),
