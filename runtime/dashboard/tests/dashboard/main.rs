@@ -3,6 +3,7 @@
 mod site;
 mod world;
 
+mod cost;
 mod every_page;
 mod execution;
 mod executions;
