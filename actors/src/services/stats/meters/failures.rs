@@ -24,7 +24,7 @@ const SAMPLE_BYTES_MAX: usize = 1024;
 /// The executions that a group names.
 pub(crate) const NAMED_MAX: usize = 5;
 
-/// What follows a failure.
+/// The consequence of a failure.
 #[derive(Clone, Copy)]
 pub(crate) enum Fate {
     /// The execution has ended.

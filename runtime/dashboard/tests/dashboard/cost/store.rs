@@ -64,7 +64,21 @@ impl Store {
         };
         let flow = ((**header).clone(), (**summary).clone());
         let _world = world::fill(&site, "shop", "plain").await;
-        let addresses = site.root().await.crawl(2).await.into_iter().map(|seen| seen.address).collect();
+        let addresses = site
+            .root()
+            .await
+            .crawl(2)
+            .await
+            .into_iter()
+            .map(|seen| {
+                // The worker of this node ends with it.
+                if seen.address.contains("/worker?") {
+                    "/worker?instance=archivist-1&in=default".to_owned()
+                } else {
+                    seen.address
+                }
+            })
+            .collect();
         site.engine.shutdown().await;
         let options = site.engine.env().options.clone();
         Self { store, clock, entropy: SeededEntropy::new(11), options, models, flow, addresses }
