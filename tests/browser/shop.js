@@ -118,5 +118,7 @@ export async function fill(server) {
   await until("the bulk job ends", async () => (await client.call("describe_bulk", { bulk_id })).state !== "running");
   await server.key("checkout", "producer");
   await server.advance(5, LANES);
+  // Their entries have expired in the skipped hour.
+  await until("the workers are listed again", async () => (await client.call("list_workers", {})).items.length === 4);
   return { refund: refunding.id, answer: answering.id, shipping: shipping.id, flow: flow.id, bulk: bulk_id };
 }

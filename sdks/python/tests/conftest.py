@@ -69,7 +69,7 @@ def serve(folder, **settings):
     settings = {"http__listen": "127.0.0.1:0", "partitions__flow": "16", **settings}
     environment = os.environ | {f"LEASEHOLD_{key.upper()}": value for key, value in settings.items()}
     with Program([find_binary(), "serve", "--json"], cwd=folder, env=environment) as server:
-        yield json.loads(server.line('{"url"'))["url"]
+        yield json.loads(server.line('"url":'))["url"]
 
 
 @pytest.fixture

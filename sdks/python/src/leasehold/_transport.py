@@ -207,7 +207,9 @@ class Transport:
                         for line in lines:
                             if line.startswith(b"data:"):
                                 if "cursor" not in (event := json.loads(line[5:])):
-                                    raise Refused(event.get("status") or (503 if event.get("retryable") else 409), event)
+                                    raise Refused(
+                                        event.get("status") or (503 if event.get("retryable") else 409), event
+                                    )
                                 arguments = {**arguments, "cursor": event["cursor"]}
                                 yield event
                             if line.startswith((b"data:", b":")):  # A colon opens a sign of life.
