@@ -19,7 +19,7 @@ pub(crate) async fn handle(State(Api { caller, .. }): State<Api>) -> Result<Json
         _ => "anonymous",
     });
     caller.name().clone_into(&mut answer.name);
-    answer.key_id = caller.key_id().map(|id| id.to_string());
+    answer.key_id = caller.key_id().map(ToString::to_string);
     answer.scopes = caller.scopes().iter().map(ToString::to_string).collect();
     answer.namespace = caller.namespace().map(ToString::to_string);
     answer.lanes = caller.lanes().iter().map(ToString::to_string).collect();

@@ -47,6 +47,8 @@ struct Shared {
     torn: AtomicU64,
     swallowed: AtomicU64,
     late: AtomicU64,
+    /// The requests that have met a hold.
+    held: AtomicU64,
 }
 
 #[derive(Debug)]
@@ -78,6 +80,7 @@ impl Shared {
     }
 
     fn wait_while_held(&self) {
+        self.held.fetch_add(1, Relaxed);
         let state = self.lock();
         let held = |state: &mut State| state.mode == Mode::Hold && !state.closed;
         // Whoever waited too long goes on as if it had been let go.
@@ -335,6 +338,9 @@ mod tests {
         fresh.write_all(b"fresh").unwrap();
         assert_eq!((told.recv_timeout(WAIT).unwrap(), answer(&mut fresh)), (b"fresh".to_vec(), b"ok".to_vec()));
         drop(held);
+        while proxy.shared.held.load(Relaxed) == 0 {
+            std::thread::yield_now();
+        }
         proxy.set(Mode::Pass);
         assert_eq!(told.recv_timeout(WAIT).unwrap(), b"late");
         assert_eq!(told.recv_timeout(WAIT).unwrap(), b"");

@@ -40,7 +40,9 @@ impl Program {
             let id = chooser.model.held.last().map(|held| held.lease.execution_id);
             calls.extend(id.map(|id| further(&self.dice, id)));
         }
-        calls.iter_mut().for_each(|call| self.settle_in(call));
+        for call in &mut calls {
+            self.settle_in(call);
+        }
         calls
     }
 

@@ -63,9 +63,12 @@ async fn every_route_refuses_unknown_parameters_and_fields_but_not_now() {
     let api = Harness::new().await;
     for (method, path) in all_routes() {
         let answer = api.send(method.clone(), &format!("{path}?now=1&colour=red"), None).await;
-        assert!(answer.error().contains("unknown parameter `colour`"), "{method} {path}: {}", answer.body);
+        // This server has no token, so it refuses to issue a key before it reads the request.
+        let issues_key = method == Method::POST && path.starts_with("/v1/api-keys");
+        let expected = if issues_key { "issues no key" } else { "unknown parameter `colour`" };
+        assert!(answer.error().contains(expected), "{method} {path}: {}", answer.body);
         assert_eq!(answer.header("cache-control"), Some("no-store"));
-        if method != Method::GET {
+        if method != Method::GET && !issues_key {
             let answer = api.send(method, &path, Some(json!({"now": 1, "colour": 1}))).await;
             assert!(answer.error().contains("unknown field `colour`"), "{path}: {}", answer.body);
         }

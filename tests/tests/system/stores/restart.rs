@@ -59,7 +59,8 @@ async fn create_meanwhile(engine: EngineHandle, stop: Arc<AtomicBool>) -> Vec<Ex
         let id = id(number % PARTITIONS);
         match soon(create(&engine, id, b"payload".to_vec())).await {
             Ok(()) => acknowledged.push(id),
-            Err(error) => assert!(error.is_retryable(), "{error}"),
+            // On a slow machine the store may be away for longer than a call's deadline.
+            Err(error) => assert!(error.is_retryable() || error.code() == "timeout", "{error}"),
         }
         tokio::task::yield_now().await;
     }

@@ -286,7 +286,7 @@ impl Timeline<'_> {
         );
         match (step.kind, step.wake_at) {
             (Kind::Sleep, _) if step.end.is_none() && self.subject.has_ended() => {
-                line.look = look(PublicState::Skipped)
+                line.look = look(PublicState::Skipped);
             }
             (Kind::Sleep, wake_at) => {
                 line.bars[0].tone = Tone::Idle;

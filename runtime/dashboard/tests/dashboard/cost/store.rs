@@ -45,9 +45,9 @@ impl Store {
         for fails in [false, true] {
             let id = site.submit(site.client.submit("archive", "").lane(LANE)).await;
             if fails {
-                site.fail(LANE, "it broke").await
+                site.fail(LANE, "it broke").await;
             } else {
-                site.complete(LANE, "done").await
+                site.complete(LANE, "done").await;
             }
             let loaded = backend.load(id.home(), &[RecordKey::Execution(id.uuid())], &[]).await.unwrap();
             let event = backend.read_events(id.home(), None, 100).await.unwrap().pop().unwrap().event;

@@ -29,15 +29,15 @@ pub(super) fn routine(client: &Client, second: u64, is_live: bool, outage: bool)
             ("mail.send", "mail")
         }
         _ => {
-            if dice % 41 == 0 {
+            if dice.is_multiple_of(41) {
                 payload["fails"] = format!("CardDeclined: the card of order {order} has expired").into();
             }
             ("payment.capture", "payments")
         }
     };
-    let region = if dice % 3 == 0 { "us" } else { "eu" };
+    let region = if dice.is_multiple_of(3) { "us" } else { "eu" };
     let mut all = vec![job(client, kind, lane, &payload).tag("shop.order", order).tag("shop.region", region)];
-    if second % if is_live { 15 } else { 60 } == 0 {
+    if second.is_multiple_of(if is_live { 15 } else { 60 }) {
         all.push(ticket(client, second, is_live));
     }
     all
