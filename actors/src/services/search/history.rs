@@ -28,7 +28,7 @@ pub(crate) async fn list_execution_events(
     let (id, home) = (args.execution_id, args.execution_id.home());
     let cursor = args.cursor.as_deref().map(|cursor| {
         let key = cursor.trim().parse::<EventKey>().ok().filter(|key| key.partition == home);
-        let key = key.filter(|key| key.entry.epoch.max(key.entry.number) <= i64::MAX as u64);
+        let key = key.filter(|key| i64::try_from(key.entry.epoch.max(key.entry.number)).is_ok());
         key.ok_or_else(|| EngineError::invalid_input("cursor: give `next` of the page before, unchanged"))
     });
     let (cursor, execution) = (cursor.transpose()?, engine.get(OP, id).await?);

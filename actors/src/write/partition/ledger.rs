@@ -141,7 +141,7 @@ fn count(env: &Env, Tally { stock, traffic, flows }: &mut Tally, entries: impl I
                 traffic.answered(operation, now.saturating_sub(deadline.saturating_sub(env.options.command_deadline)));
             }
             Entry::Flow { header, exists: true } => {
-                flows.insert((header.created_at, header.flow_id), header.namespace.clone())
+                flows.insert((header.created_at, header.flow_id), header.namespace.clone());
             }
             Entry::Flow { header, exists: false } => flows.remove((header.created_at, header.flow_id)),
             Entry::Fired(fired) => traffic.fired(&fired),

@@ -86,7 +86,7 @@ impl ApiKeySecret {
             clean.push_str(PREFIX);
             match part.split_once('_').filter(|(id, _)| is_hex(id, ID_DIGITS)) {
                 Some((id, rest)) => {
-                    clean.extend([id, "_***", rest.trim_start_matches(|c: char| c.is_ascii_hexdigit())])
+                    clean.extend([id, "_***", rest.trim_start_matches(|c: char| c.is_ascii_hexdigit())]);
                 }
                 None => clean.push_str(part),
             }

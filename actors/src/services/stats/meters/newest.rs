@@ -61,7 +61,9 @@ impl NewestFlows {
         if mark.removals == self.removals {
             // A flow that was dropped during the scan may be newer than the scan.
             self.floor.take_if(|floor| Some(*floor) == mark.floor);
-            scanned.into_iter().for_each(|(place, namespace)| self.insert(place, namespace));
+            for (place, namespace) in scanned {
+                self.insert(place, namespace);
+            }
             self.is_known = true;
         }
     }
