@@ -2,7 +2,8 @@
 //!
 //! The calls are those that [`leasehold_programs`] draws, without the ones whose answer depends on a real clock or on a
 //! race. Policies are removed, leases last an hour, and all dates lie a day ahead. Generated ids are compared by
-//! their order of appearance. Times and warnings are not compared, and waitpoint tokens never appear in the text.
+//! their order of appearance. Times are not compared, nor the warnings and refused amounts that an older program lacks.
+//! Waitpoint tokens never appear in the text.
 
 use super::nodes::{Nodes, Seat};
 use super::time;
@@ -157,7 +158,16 @@ impl Side {
     async fn run(&mut self, call: Call, engine: &HttpEngine) {
         let mut result = call.clone().run(engine).await;
         match &mut result {
-            Ok(Reply::UpdateBudget(status)) => status.warnings.clear(),
+            Ok(Reply::UpdateBudget(status) | Reply::GetBudgetStatus(status) | Reply::ResetBudget(status)) => {
+                status.warnings.clear();
+                status.refused.clear();
+            }
+            Ok(Reply::ListBudgets(page)) => {
+                for status in &mut page.items {
+                    status.refused.clear();
+                }
+            }
+            Ok(Reply::ReadBudgetUsageAndLimits(usage)) => usage.refused.clear(),
             Ok(Reply::UpdateQuotaPolicy(status)) => status.warnings.clear(),
             _ => {}
         }
