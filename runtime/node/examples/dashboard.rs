@@ -33,7 +33,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     node.client().submit_json("invoice", &42).lane("billing").await?;
 
     let mut access = AccessOptions::default();
-    access.token = std::env::var("DASHBOARD_TOKEN").ok();
+    access.token = std::env::var_os("DASHBOARD_TOKEN").map(|token| token.to_string_lossy().into_owned());
     let app = Router::new()
         .route("/", get(Html(format!("<h1>Shop</h1><a href=\"{PREFIX}\">Jobs</a>"))))
         .nest_service(PREFIX, dashboard::router(node.engine().clone(), access));
