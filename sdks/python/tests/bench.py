@@ -1,6 +1,6 @@
 """Measures the SDK against the server at LEASEHOLD_URL, and prints one line of JSON.
 
-    python tests/bench.py drain|steps [COUNT] [asyncio|blocking]
+    python tests/bench.py drain|steps [COUNT] [asyncio|blocking] [PREFETCH] [SLOTS]
 
 drain   COUNT tasks of 1 KiB are submitted first. The time runs from the worker's start to the last completion.
 steps   16 callers each submit a task of ten steps and wait for its result, COUNT in all.
@@ -17,8 +17,10 @@ from leasehold import AsyncClient, Task, Worker
 scenario = sys.argv[1]
 count = int(sys.argv[2]) if len(sys.argv) > 2 else {"drain": 20_000, "steps": 1000}[scenario]
 style = sys.argv[3] if len(sys.argv) > 3 else "asyncio"
+prefetch = int(sys.argv[4]) if len(sys.argv) > 4 else 0
+slots = int(sys.argv[5]) if len(sys.argv) > 5 else {"asyncio": 256, "blocking": 64}[style]
 task, payload = Task(scenario, str, lane=f"bench-{uuid4().hex}"), "x" * 1022
-client, worker = AsyncClient(), Worker("bench", slots=256 if style == "asyncio" else 64)
+client, worker = AsyncClient(), Worker("bench", slots=slots, prefetch=prefetch)
 
 
 async def drain():
@@ -67,7 +69,8 @@ async def steps():
 def report(began):
     seconds, processor = time.perf_counter() - began[0], time.process_time() - began[1]
     figures = {"throughput_per_s": round(count / seconds, 1), "cpu_us_per_job": round(processor * 1e6 / count)}
-    print(json.dumps({"system": "leasehold-python", "scenario": scenario, "style": style, "n": count, **figures}))
+    setting = {"style": style, "slots": slots, "prefetch": prefetch, "n": count}
+    print(json.dumps({"system": "leasehold-python", "scenario": scenario, **setting, **figures}))
 
 
 asyncio.run({"drain": drain, "steps": steps}[scenario]())

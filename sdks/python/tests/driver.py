@@ -229,7 +229,8 @@ def start_worker(start):
     if fair := start.get("fair_lanes"):
         lanes = [f"{fair['lane']}.{number}" for number in range(fair["count"])]
     times = {"lease": span(start["lease_ms"]), "grace": span(start["grace_ms"])}
-    worker = Worker(start["worker"], url=start["url"], slots=start["slots"], lanes=lanes, **times)
+    sizes = {"slots": start["slots"], "prefetch": start.get("prefetch", 0)}
+    worker = Worker(start["worker"], url=start["url"], lanes=lanes, **sizes, **times)
 
     async def scenario(lines, steps, ctx):
         return await Interpreter(start, ctx).handle(lines, steps)

@@ -89,6 +89,8 @@ class Order(BaseModel):
         (lambda: Client("http://localhost", token="a\nb"), "no header can carry"),
         (lambda: Schedule("s", "t"), "give cron or every"),
         (lambda: Schedule("s", "t", every=5, debounce=Debounce("k", 1)), "'debounce' is no option here"),
+        (lambda: Worker(prefetch=-1), "prefetch: -1; give 0 to 65536"),
+        (lambda: Worker(prefetch=65_537), "prefetch: 65537"),
         (lambda: Worker().on(print), "write @worker.on"),
         (lambda: Worker().on("t")(lambda order, context: None), "named steps and ctx"),
     ],

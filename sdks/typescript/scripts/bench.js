@@ -1,20 +1,22 @@
 // Measures the server at LEASEHOLD_URL, which should be fresh: node scripts/bench.js drain|steps
-// N is the number of tasks, FN that of runs with steps, and CONC that of slots and of callers. It prints a line of JSON.
+// N is the number of tasks, FN that of runs with steps, and CONC that of slots and of callers.
+// PREFETCH is the worker's option of that name. It prints a line of JSON.
 import { Client, task, Worker } from "leasehold";
 
 const [N, FN, CONC] = [process.env.N ?? 10_000, process.env.FN ?? 1000, process.env.CONC ?? 16].map(Number);
+const prefetch = Number(process.env.PREFETCH ?? 0);
 const payload = { p: "x".repeat(1024 - 12) };
 const lane = `bench-${process.pid}`;
 const job = task("job", { lane });
 const client = new Client();
-const worker = new Worker("bench", { slots: CONC });
+const worker = new Worker("bench", { slots: CONC, prefetch });
 
 async function measure(scenario, n, work) {
   const [begun, cpu] = [performance.now(), process.cpuUsage()];
   await work();
   const [seconds, { user, system }] = [(performance.now() - begun) / 1000, process.cpuUsage(cpu)];
   const figures = { throughput_per_s: Math.round(n / seconds), cpu_us_per_job_worker: Math.round((user + system) / n) };
-  console.log(JSON.stringify({ system: "leasehold-typescript", scenario, n, workers: CONC, ...figures }));
+  console.log(JSON.stringify({ system: "leasehold-typescript", scenario, n, workers: CONC, prefetch, ...figures }));
 }
 
 /** From the worker's start until the server has accepted the last completion. */

@@ -220,9 +220,9 @@ const workers = new Map();
 
 const CALLS = {
   async start_worker(call) {
-    const { url, slots, lease_ms, grace_ms, fair_lanes, schedules } = call;
+    const { url, slots, prefetch, lease_ms, grace_ms, fair_lanes, schedules } = call;
     const lanes = fair_lanes ? [...(call.lanes ?? []), ...fairLanes(fair_lanes.lane, fair_lanes.count)] : call.lanes;
-    const worker = new Worker(call.worker, { url, slots, lanes, lease: ms(lease_ms), grace: ms(grace_ms) });
+    const worker = new Worker(call.worker, { url, slots, prefetch, lanes, lease: ms(lease_ms), grace: ms(grace_ms) });
     register(worker, call);
     if (schedules) worker.schedules(schedules.owner, schedules.schedules.map(toSchedule));
     workers.set(call.worker, worker);

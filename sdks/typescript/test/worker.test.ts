@@ -57,6 +57,22 @@ test("a second start under one name stops the first worker", async () => {
   ]);
 });
 
+test("a stop is seen between prefetched handlers that block the event loop, and gives back all the others", async () => {
+  for (const prefetch of [-1, 0.5, 65_537]) expect(() => worker({ prefetch })).toThrow("from 0 to 65536");
+  const e = await engine();
+  const runs = await Promise.all(Array.from({ length: 40 }, () => e.client.submit("block")));
+  let count = 0;
+  const w = worker({ url: e.url, slots: 1, prefetch: 39 }).on("block", (_payload) => {
+    if (++count === 1) setImmediate(() => void w.stop());
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+  });
+  await w.start();
+  await w.join();
+  const states = await Promise.all(runs.map(async (run) => (await run.status()).public_state));
+  expect(count).toBeLessThanOrEqual(2);
+  expect(states.filter((state) => state === "waiting")).toHaveLength(40 - count);
+});
+
 test("a handler learns why it must stop, also from a keeper that replaces a dead one", async () => {
   const keeper = once(process, "worker") as Promise<[Thread]>;
   const [e, reasons, begun] = [await engine(), new Map<unknown, unknown>(), signal()];

@@ -27,6 +27,7 @@ class Worker:
     """Runs up to `slots` handlers at once. It opens nothing before it runs.
 
     `url`, `token` and `ca_file` are those of `Client`. The default `lanes` are those of its tasks.
+    It claims up to `prefetch` further tasks, which wait for a slot.
     At a stop, handlers have `grace` to end. A worker that is blocked keeps its leases for `blocked_max`.
     """
 
@@ -35,6 +36,7 @@ class Worker:
         name: str = "worker",
         *,
         slots: int = 32,
+        prefetch: int = 0,
         url: str | None = None,
         token: str | None = None,
         ca_file: str | None = None,
@@ -49,9 +51,12 @@ class Worker:
     ) -> None:
         if type(slots) is not int or not 1 <= slots <= 65_536:
             raise ValueError(f"slots: {slots!r}; give 1 to 65536")
+        if type(prefetch) is not int or not 0 <= prefetch <= 65_536:
+            raise ValueError(f"prefetch: {prefetch!r}; give 0 to 65536")
         if min(ms(lease, "lease"), ms(blocked_max, "blocked_max")) < 100:
             raise ValueError("lease and blocked_max must be at least 0.1 s")
         self.name, self._slots, self._version, self._journal_cache = name, slots, version, journal_cache
+        self._prefetch = prefetch
         self._transport = Transport(AsyncIo, url, token, ca_file)
         self._lanes = None if lanes is None else listed(lanes)
         self._capabilities = listed(capabilities)

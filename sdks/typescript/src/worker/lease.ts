@@ -37,6 +37,8 @@ export class Lease {
   isLost = false;
   /** True while a call is under way that may end the lease on purpose. */
   isParking = false;
+  /** Set while the task waits for a slot. */
+  onCancel?: () => void;
   readonly frames = new Frames(this);
   readonly #claimedAt = performance.now();
   #controller?: AbortController;
@@ -68,6 +70,7 @@ export class Lease {
     if (this.reason) return;
     [this.reason, this.cancelledAt] = [reason, performance.now()];
     if (this.#controller) void this.signal;
+    this.onCancel?.();
   }
 
   lose(reason: CancelReason): void {

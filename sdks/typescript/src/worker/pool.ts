@@ -14,12 +14,14 @@ import type { Logger } from "./log.js";
 import { type Outbox, outbox, withValueTexts } from "./outbox.js";
 import { type Outcome, outcomeOf, report } from "./outcome.js";
 import { Presence } from "./presence.js";
+import { Slots } from "./slots.js";
 
 export interface Plan extends Deployment {
   name: string;
   connection: ConnectionOptions;
   namespace?: string;
   slots: number;
+  prefetch: number;
   lanes?: readonly string[];
   capabilities: readonly string[];
   leaseMs: number;
@@ -34,7 +36,10 @@ export interface Plan extends Deployment {
 /** A stop reads the open poll to its end, so this bounds its time. */
 const POLL_WAIT_MS = 2000;
 
-const CREDITS_MAX = 256;
+const CREDITS_MAX = 1024;
+
+/** The tasks without a start that are given back at once. Each needs a connection. */
+const RETURNS_MAX = 32;
 
 /** The time that cancelled handlers have to stop, at the end of a stop. */
 const CANCEL_WAIT_MS = 3000;
@@ -56,8 +61,9 @@ export class Pool implements Host {
   readonly #end = deferred();
   /** Each lease until its report is done. */
   readonly #leases = new Map<Lease, Promise<void>>();
-  /** The leases whose handlers hold a slot. */
-  readonly #running = new Set<Lease>();
+  readonly #slots: Slots;
+  /** The latest returns of tasks without a start. Each further one follows the oldest of these. */
+  readonly #returns: Promise<void>[] = [];
   #room?: Deferred<void>;
   #polling?: Promise<void>;
   #error?: Error;
@@ -72,6 +78,7 @@ export class Pool implements Host {
     this.#id = `${builtin("node:os").hostname()}-${process.pid}-${crypto.randomUUID().slice(0, 8)}`;
     this.#keeper = new Keeper(this, { leaseMs: plan.leaseMs, blockedMaxMs: plan.blockedMaxMs });
     this.#cache = new Cache(plan.cacheBytes);
+    this.#slots = new Slots(plan, () => this.#room?.resolve());
     const { name: worker_id, namespace, slots } = plan;
     const kinds = [...plan.handlers.keys()].slice(0, 256);
     this.#presence = new Presence(this, { ...this.offer, worker_id, namespace, slots, kinds }, plan.schedules);
@@ -83,7 +90,7 @@ export class Pool implements Host {
 
   /** True if a handler was still running at the end. */
   get hasAbandoned(): boolean {
-    return this.#running.size > 0;
+    return this.#slots.running.size > 0;
   }
 
   get offer(): { worker_instance_id: string; lanes: string[]; capabilities: string[] } {
@@ -100,7 +107,11 @@ export class Pool implements Host {
     const announced = this.#presence.announce().catch(fail);
     announced.then(() => this.#presence.stay()).catch(fail);
     const ready = Promise.all([this.#keeper.start().catch(fail), announced]);
-    this.#polling = ready.then(() => this.#poll()).catch(fail);
+    const watch = setInterval(() => this.#stopIfStuck(), 1000);
+    this.#polling = ready
+      .then(() => this.#poll())
+      .catch(fail)
+      .finally(() => clearInterval(watch));
     await Promise.race([ready, this.done]);
     if (this.#error) await this.done;
   }
@@ -110,6 +121,7 @@ export class Pool implements Host {
     if (hangsUp) this.#hangUp.abort();
     if (!this.isStopping) {
       this.#stopping.abort();
+      this.#slots.close();
       this.#room?.resolve();
       void this.#drain(graceMs).then(() => (this.#error ? this.#end.reject(this.#error) : this.#end.resolve()));
     }
@@ -125,11 +137,16 @@ export class Pool implements Host {
   async #drain(graceMs: number): Promise<void> {
     const polled = within(POLL_WAIT_MS + 1000, Promise.resolve(this.#polling)).then(() => this.#hangUp.abort());
     await within(graceMs, Promise.all(this.#leases.values()));
-    for (const lease of this.#running) lease.cancel("shutdown");
+    for (const lease of this.#slots.running) lease.cancel("shutdown");
     const reported = within(CANCEL_WAIT_MS, Promise.all(this.#leases.values()));
     await Promise.all([polled, reported]);
-    const late = [...this.#leases].filter(([lease]) => !this.#running.has(lease));
-    await within(CANCEL_WAIT_MS, Promise.all(late.map(([, done]) => done)));
+    const late = [...this.#leases].filter(([lease]) => !this.#slots.running.has(lease));
+    const returned = Promise.all(late.map(([, done]) => done));
+    // A long queue needs more time to go back, and gets it while it shrinks.
+    for (let left = Infinity; this.#leases.size < left;) {
+      left = this.#leases.size;
+      await within(CANCEL_WAIT_MS, returned);
+    }
     for (const lease of this.#leases.keys()) {
       lease.log.warn("It has not stopped in time, so its lease is left to lapse.");
       lease.lose("shutdown");
@@ -138,16 +155,18 @@ export class Pool implements Host {
   }
 
   async #poll(): Promise<void> {
-    const { name, slots, leaseMs } = this.plan;
-    let [isBusy, failures] = [false, 0];
+    const { name, prefetch, leaseMs } = this.plan;
+    // With a backlog, a poll waits until half of the queue is free.
+    const refill = Math.min(Math.max(prefetch >> 1, 1), CREDITS_MAX);
+    let [isBusy, failures, roomMin] = [false, 0, 1];
     while (!this.isStopping) {
-      if (this.#running.size >= slots) {
-        await this.#waitForRoom();
+      if (this.#slots.room < roomMin) {
+        await (this.#room = deferred()).promise;
         continue;
       }
       let credits = 0;
       const body = (max_wait_ms: number) => {
-        credits = Math.min(slots - this.#running.size, CREDITS_MAX);
+        credits = Math.min(this.#slots.room, CREDITS_MAX);
         return JSON.stringify({ ...this.offer, credits, lease_ttl_ms: leaseMs, max_wait_ms, payload_json: false });
       };
       const sentAt = performance.now();
@@ -159,6 +178,7 @@ export class Pool implements Host {
           : this.connection.send({ ...call, body: body(POLL_WAIT_MS) }, withValueTexts))) as Wire["PollTasksAnswer"];
         if (failures > 0) this.logger.info("The server answers again.");
         [isBusy, failures] = [tasks.length === credits, 0];
+        roomMin = isBusy || tasks.length > 1 ? refill : 1;
         if (tasks.length === 0) continue;
         this.#begin(tasks, performance.now() - sentAt > leaseMs / 3);
         // Short handlers end within this turn, and the next poll then counts their slots.
@@ -173,41 +193,41 @@ export class Pool implements Host {
     }
   }
 
-  async #waitForRoom(): Promise<void> {
-    const watch = setInterval(() => {
-      if ([...this.#running].some((lease) => performance.now() - lease.cancelledAt < STUCK_MS)) return;
-      this.#error = new LeaseholdError(
-        "Cancelled handlers have held all slots for a minute; make them obey ctx.signal.",
-      );
-      void this.stop(0);
-    }, 1000);
-    await (this.#room = deferred()).promise;
-    clearInterval(watch);
+  #stopIfStuck(): void {
+    const { running } = this.#slots;
+    if (this.isStopping || running.size < this.plan.slots) return;
+    if ([...running].some((lease) => performance.now() - lease.cancelledAt < STUCK_MS)) return;
+    this.#error = new LeaseholdError("Cancelled handlers have held all slots for a minute; make them obey ctx.signal.");
+    void this.stop(0);
   }
 
   #begin(tasks: Assignment[], mayBeStale: boolean): void {
     const leases = tasks.map((task) => new Lease(this, task));
     this.#keeper.add(leases);
-    for (const lease of leases) {
-      this.#running.add(lease);
-      this.#leases.set(lease, this.#work(lease, mayBeStale));
-    }
+    const turns = this.#slots.enter(leases);
+    leases.forEach((lease, at) => this.#leases.set(lease, this.#work(lease, turns[at]!, mayBeStale)));
   }
 
-  async #work(lease: Lease, mayBeStale: boolean): Promise<void> {
-    let outcome: Outcome = { type: "leave", isStarted: false };
+  async #work(lease: Lease, turn: Promise<boolean>, mayBeStale: boolean): Promise<void> {
+    let outcome: Outcome | undefined;
     try {
       // The answer may have waited for a blocked event loop, while nobody renewed its leases.
       if (mayBeStale) await lease.call("renew", { handle: lease.task.handle });
-      if (!this.isStopping) outcome = await handle(lease, this.plan, this.#cache);
+      if ((await turn) && !this.isStopping && !lease.reason) outcome = await handle(lease, this.plan, this.#cache);
     } catch (error) {
       outcome = outcomeOf(lease, error);
     }
     await lease.frames.settle();
-    this.#running.delete(lease);
-    this.#room?.resolve();
-    await report(lease, outcome);
+    this.#slots.leave(lease);
+    await (outcome ? report(lease, outcome) : this.#giveBack(lease));
     this.#keeper.drop(lease);
     this.#leases.delete(lease);
+  }
+
+  #giveBack(lease: Lease): Promise<void> {
+    const oldest = this.#returns.length < RETURNS_MAX ? undefined : this.#returns.shift();
+    const returned = Promise.resolve(oldest).then(() => report(lease, { type: "leave", isStarted: false }));
+    this.#returns.push(returned);
+    return returned;
   }
 }

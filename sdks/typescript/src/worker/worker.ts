@@ -12,6 +12,8 @@ import { type Plan, Pool } from "./pool.js";
 export interface WorkerOptions extends Omit<ConnectionOptions, "fetch"> {
   /** The handlers that run at once. The default is 16. */
   slots?: number;
+  /** The further tasks that it claims, which wait for a slot: 0 to 65,536. The default is 0. */
+  prefetch?: number;
   /** The default is the lanes of its tasks. */
   lanes?: readonly string[];
   /** What it offers to tasks with `requires`. */
@@ -57,12 +59,15 @@ export class Worker {
 
   constructor(name: string, options: WorkerOptions = {}) {
     const { url, token, caFile, slots = 16, lanes, capabilities = [], namespace, logger = stderr, ...more } = options;
-    const { lease, grace, blockedMax, cacheBytes = 64 << 20, telemetry, ...rest } = more;
+    const { prefetch = 0, lease, grace, blockedMax, cacheBytes = 64 << 20, telemetry, ...rest } = more;
     refuseUnknown(rest, "A worker");
     if (typeof name !== "string" || !name) throw new TypeError('A worker needs a name, as new Worker("payments")');
     if (!Number.isInteger(slots) || slots < 1) throw new RangeError("slots must be a whole number of 1 or more");
+    if (!Number.isInteger(prefetch) || prefetch < 0 || prefetch > 65_536) {
+      throw new RangeError("prefetch must be a whole number from 0 to 65536");
+    }
     this[plan] = {
-      ...{ name, connection: { url, token, caFile }, namespace, slots, lanes, capabilities },
+      ...{ name, connection: { url, token, caFile }, namespace, slots, prefetch, lanes, capabilities },
       leaseMs: toMs(lease, "lease") ?? 30_000,
       graceMs: toMs(grace, "grace") ?? 25_000,
       blockedMaxMs: toMs(blockedMax, "blockedMax") ?? 600_000,

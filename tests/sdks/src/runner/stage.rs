@@ -1,7 +1,8 @@
 //! A server with a clock that stands, and the workers and the client of one scenario.
 //!
-//! The stage *rests* when each lease belongs to a handler at a gate or to no live handler, and the open poll of each
-//! worker has found no work since. Only then may the clock move. So no outcome depends on the speed of the machine.
+//! The stage *rests* when each lease belongs to a handler at a gate, to a task that waits behind such handlers, or to
+//! no live handler, and the open poll of each worker has found no work since. Only then may the clock move.
+//! So no outcome depends on the speed of the machine.
 
 use super::process::{Answer, Pool, Process};
 use super::proxy::Proxy;
@@ -37,6 +38,7 @@ struct Started {
     name: String,
     driver: usize,
     slots: usize,
+    prefetches: bool,
     _proxy: Proxy,
 }
 
@@ -62,7 +64,7 @@ pub struct Stage<'a> {
 struct Spared {
     /// Their handlers wait at gates. The server renews them.
     keep: Vec<Value>,
-    /// Their workers are dead or blocked, or do not know of them. The server does not renew them.
+    /// Their workers are dead or blocked, do not know of them, or have no slot for them. The server does not renew them.
     lapse: Vec<Value>,
 }
 
@@ -139,11 +141,12 @@ impl<'a> Stage<'a> {
         self.world.change(|state| state.workers.insert(name.clone(), Worker::default()));
         let proxy = Proxy::start(&self.world, Some(&name), None).await?;
         let slots = members["slots"].as_u64().unwrap_or_default() as usize;
+        let prefetches = members.get("prefetch").is_some_and(|count| *count != 0);
         members.insert("worker".to_owned(), name.clone().into());
         self.wait("start_worker", self.send("start_worker", members, &proxy))
             .await?
             .map_err(|error| error.to_string())?;
-        self.workers.push(Started { name, driver: self.driver, slots, _proxy: proxy });
+        self.workers.push(Started { name, driver: self.driver, slots, prefetches, _proxy: proxy });
         Ok(())
     }
 
@@ -202,6 +205,16 @@ impl<'a> Stage<'a> {
         Ok(())
     }
 
+    /// Returns true if a worker prefetches, and each of its slots has a handler at a gate.
+    fn is_jammed(&self, state: &State, name: &str) -> bool {
+        let is_at_a_gate = |lease: &&Value| {
+            let execution = lease["execution_id"].as_str().unwrap_or_default();
+            lease["worker_id"] == name && state.is_at_a_gate(&state.workers[name], execution)
+        };
+        let worker = self.workers.iter().find(|started| started.prefetches && started.name == name);
+        worker.is_some_and(|started| self.leases.iter().filter(is_at_a_gate).count() >= started.slots)
+    }
+
     fn spared(&self) -> Spared {
         let (state, mut spared) = (self.world.state.borrow(), Spared::default());
         for lease in &self.leases {
@@ -209,6 +222,7 @@ impl<'a> Stage<'a> {
             let worker = state.workers.get(text("worker_id"));
             match worker.filter(|worker| worker.phase != Phase::Killed && worker.block.is_none()) {
                 Some(worker) if state.is_at_a_gate(worker, text("execution_id")) => &mut spared.keep,
+                Some(_) if self.is_jammed(&state, text("worker_id")) => &mut spared.lapse,
                 Some(_) if !state.unknown_leases.contains(text("lease_id")) => continue,
                 _ => &mut spared.lapse,
             }

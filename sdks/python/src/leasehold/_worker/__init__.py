@@ -2,6 +2,7 @@
 
 ```text
 service    polls for the free slots, and stops in order
+slots      gives each slot to the next task that waits
 keeper     renews the leases from a child process, whatever blocks this one
 attempt    runs one task: its journal, its handler, its report
 lease      makes the calls of one task, through `batch` where it can

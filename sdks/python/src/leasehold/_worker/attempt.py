@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from .. import _tracing
 from .._transport import is_outage
@@ -16,9 +16,13 @@ from ..steps.run import Misuse, Rerun, Run
 from .handler import Handler, Middleware, Undecodable
 from .lease import Lease, LeaseLost
 from .outcome import GIVE_BACK, Report, completed, failed, later, raised_steps
+from .slots import Turn
 
 UNKNOWN_KIND_AGE_MS = 600_000
 """The age up to which a task waits for a newer worker that knows its kind."""
+
+RETURNS_MAX = 32
+"""The tasks without a start that are given back at once. Each needs a connection."""
 
 
 @dataclass
@@ -32,15 +36,21 @@ class Attempts:
     reruns: bool = False
     on_misuse: Callable[[str], object] | None = None
     """Set by a test. Misuse then fails the execution instead of parking it."""
+    _returns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(RETURNS_MAX))
 
-    async def run(self, lease: Lease, free_slot: Callable[[], None], *, is_late: bool, may_start: bool) -> None:
+    async def run(self, lease: Lease, turn: Turn, free_slot: Callable[[], None], *, is_late: bool) -> None:
         try:
             if is_late:
                 await lease.call("renew")
-            report = await self._outcome(lease) if may_start else Report("give_back", {})
-            free_slot()
-            if report and not lease.is_lost:
-                await self._report(lease, report)
+            if await turn and not self.is_stopping():
+                report = await self._outcome(lease)
+                free_slot()
+                if report and not lease.is_lost:
+                    await self._report(lease, report)
+            elif not lease.is_lost:
+                free_slot()
+                async with self._returns:
+                    await self._report(lease, Report("give_back", {"started": False}))
         except LeaseLost:
             lease.log.debug("%s has ended, or runs elsewhere", lease.id)
         except LeaseholdError as error:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -24,6 +25,9 @@ GATHER_MAX = 0.02
 """The seconds for which they gather, so that silent connections block nothing."""
 
 QUIET_TURNS = 3
+
+QUIET_WAIT_MAX = 0.1
+"""The seconds for which calls wait for quiet turns. Prefetched tasks follow each other without one."""
 
 
 @dataclass(slots=True)
@@ -73,8 +77,8 @@ class Batcher:
     async def _gather(self) -> None:
         if len(self._requests) >= REQUESTS_MAX:
             await asyncio.wait(self._requests, timeout=GATHER_MAX, return_when=asyncio.FIRST_COMPLETED)
-        quiet = 0
-        while quiet < QUIET_TURNS and (count := len(self._queue)) < CALLS_MAX:
+        quiet, end = 0, time.monotonic() + QUIET_WAIT_MAX
+        while quiet < QUIET_TURNS and (count := len(self._queue)) < CALLS_MAX and time.monotonic() < end:
             await asyncio.sleep(0)
             quiet = quiet + 1 if len(self._queue) == count else 0
         self._gathering = None

@@ -20,12 +20,15 @@ from .batch import Batcher
 from .keeper import Keeper
 from .keeper_process import STALL
 from .lease import Lease
+from .slots import Slots, Turn
 
 if TYPE_CHECKING:
     from ..worker import Worker
 
 POLL_WAIT = 2
 """The seconds of one poll. A stop reads the open poll to its end, because a proxy may hide a hang-up."""
+
+CREDITS_MAX = 1024
 
 CANCEL_GRACE = 3
 """The seconds that cancelled handlers have to unwind, and their tasks to be given back."""
@@ -47,9 +50,9 @@ class Service:
         self._loop = asyncio.get_running_loop()
         self._batcher = Batcher(transport)
         self._instance = f"{socket.gethostname()[:64]}-{os.getpid()}-{secrets.token_hex(4)}"
-        self._busy: set[Lease] = set()
+        self._slots = Slots(worker._slots, worker._prefetch, self._stops)
         self._tasks: set[asyncio.Task[None]] = set()
-        self._freed, self._stopped = asyncio.Event(), asyncio.Event()
+        self._stopped = asyncio.Event()
         self._declared: set[str] = set()
         self._error: BaseException | None = None
 
@@ -106,17 +109,23 @@ class Service:
         return task
 
     async def _drain(self, polling: asyncio.Task[None]) -> None:
-        self._freed.set()
+        running = self._slots.running
+        self._slots.advance()
+        self._slots.freed.set()
         poll_end = time.monotonic() + (0 if self._hangs_up else POLL_WAIT + 1)
         if self._tasks:
             await asyncio.wait(self._tasks, timeout=self._grace)
-        for lease in list(self._busy):
+        for lease in list(running):
             lease.interrupt("shutdown")
         await asyncio.wait([polling], timeout=max(poll_end - time.monotonic(), 0))
         polling.cancel()
-        if self._tasks:
+        while self._tasks:
+            unreported = len(self._tasks) - len(running)
             await asyncio.wait(self._tasks, timeout=CANCEL_GRACE)
-        for lease in self._busy:
+            # A long queue needs more time to go back, and gets it while it shrinks.
+            if not 0 < len(self._tasks) - len(running) < unreported:
+                break
+        for lease in running:
             lease.log.warning("the handler of %s has not stopped; its lease lapses", lease.id)
 
     def _offer(self) -> Json:
@@ -125,19 +134,21 @@ class Service:
         return present(**offer, capabilities=worker._offered() or None)
 
     async def _poll(self) -> None:
-        slots, lease_ms = self._worker._slots, self._worker._lease_ms
+        slots, lease_ms = self._slots, self._worker._lease_ms
+        # With a backlog, a poll waits until half of the queue is free.
+        refill = min(max(self._worker._prefetch // 2, 1), CREDITS_MAX)
         fixed = {**self._offer(), "lease_ttl_ms": lease_ms, "max_wait_ms": POLL_WAIT * 1000, "payload_json": False}
-        credits, is_busy, outages = 0, False, 0
+        credits, room_min, is_busy, outages = 0, 1, False, 0
 
         def request() -> Json:
             nonlocal credits
-            credits = min(slots - len(self._busy), 1024)
+            credits = min(slots.room, CREDITS_MAX)
             return {**fixed, "credits": credits}
 
         while not self.is_stopping:
-            if len(self._busy) >= slots:
-                self._freed.clear()
-                await self._freed.wait()
+            if slots.room < room_min:
+                slots.freed.clear()
+                await slots.freed.wait()
                 continue
             sent = time.monotonic()
             try:
@@ -156,6 +167,7 @@ class Service:
             if outages:
                 self._log.info("the server answers again")
             outages, is_busy = 0, len(answer["tasks"]) == credits
+            room_min = refill if is_busy or len(answer["tasks"]) > 1 else 1
             # An answer may have lain unread while the loop was blocked.
             self._begin(answer["tasks"], is_late=time.monotonic() - sent > lease_ms / 3000)
 
@@ -163,19 +175,14 @@ class Service:
         leases = [Lease(task, self._batcher, self._log) for task in tasks]
         if leases:
             self._keeper.hold(leases)
-        self._busy.update(leases)
-        for lease in leases:
-            task = asyncio.create_task(self._attempt(lease, is_late))
+        for lease, turn in zip(leases, self._slots.enter(leases), strict=True):
+            task = asyncio.create_task(self._attempt(lease, turn, is_late))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
-    async def _attempt(self, lease: Lease, is_late: bool) -> None:
-        def free_slot() -> None:
-            self._busy.discard(lease)
-            self._freed.set()
-
+    async def _attempt(self, lease: Lease, turn: Turn, is_late: bool) -> None:
         try:
-            await self.attempts.run(lease, free_slot, is_late=is_late, may_start=not self.is_stopping)
+            await self.attempts.run(lease, turn, lambda: self._slots.leave(lease), is_late=is_late)
         except Exception:
             lease.log.exception("%s cannot be run, so its lease lapses", lease.id)
         finally:
@@ -189,7 +196,8 @@ class Service:
             self._keeper.tick()
             if now - last > STALL:
                 self._log.warning("the event loop was blocked for %.0f s; standard error has the stacks", now - last)
-            if len(self._busy) < self._worker._slots or not all(lease.reason for lease in self._busy):
+            running = self._slots.running
+            if len(running) < self._worker._slots or not all(lease.reason for lease in running):
                 useful = now
             elif now - useful > STUCK_MAX:
                 raise LeaseholdError("cancelled handlers hold all slots; let long handlers watch ctx.cancelled")

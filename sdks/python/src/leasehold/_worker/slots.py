@@ -1,0 +1,69 @@
+"""Gives the slots to claimed tasks: by priority, and then in the order of their arrival."""
+
+from __future__ import annotations
+
+import asyncio
+from bisect import bisect_left, insort
+from collections import OrderedDict
+from collections.abc import Callable
+from functools import partial
+
+from .lease import Lease
+
+Turn = asyncio.Future[bool]
+"""True once a task has a slot, or false if it gets none."""
+
+
+class Slots:
+    def __init__(self, count: int, prefetch: int, is_stopping: Callable[[], bool]) -> None:
+        self._count, self._is_stopping = count, is_stopping
+        self.running: set[Lease] = set()
+        self.room = count + prefetch
+        """The number of further tasks that the worker may claim."""
+        self.freed = asyncio.Event()
+        self._waiting: dict[int, OrderedDict[Lease, Turn]] = {}
+        self._priorities: list[int] = []
+        """The keys of `_waiting`, in ascending order. None has an empty queue."""
+
+    def enter(self, leases: list[Lease]) -> list[Turn]:
+        """Queues the tasks of one poll. `leave` must follow for each."""
+        turns = [asyncio.get_running_loop().create_future() for _ in leases]
+        for lease, turn in zip(leases, turns, strict=True):
+            if (priority := lease.task["priority"]) not in self._waiting:
+                self._waiting[priority] = OrderedDict()
+                insort(self._priorities, priority)
+            self._waiting[priority][lease] = turn
+            lease.on_interrupt = partial(self.leave, lease)
+        self.room -= len(leases)
+        self.advance()
+        return turns
+
+    def leave(self, lease: Lease) -> None:
+        """Frees the slot of a task, or its place in the queue. A second call does nothing."""
+        if lease in self.running:
+            self.running.remove(lease)
+        elif lease in self._waiting.get(lease.task["priority"], ()):
+            self._end_wait(lease, has_slot=False)
+        else:
+            return
+        self.room += 1
+        self.freed.set()
+        self.advance()
+
+    def advance(self) -> None:
+        """Fills the free slots. Once the worker stops, it ends every wait without a slot."""
+        is_stopping = self._is_stopping()
+        while self._priorities and (is_stopping or len(self.running) < self._count):
+            lease = next(iter(self._waiting[self._priorities[-1]]))
+            self._end_wait(lease, has_slot=not is_stopping)
+            if not is_stopping:
+                self.running.add(lease)
+
+    def _end_wait(self, lease: Lease, *, has_slot: bool) -> None:
+        priority = lease.task["priority"]
+        turn = self._waiting[priority].pop(lease)
+        if not self._waiting[priority]:
+            del self._waiting[priority], self._priorities[bisect_left(self._priorities, priority)]
+        lease.on_interrupt = lambda: None
+        if not turn.cancelled():
+            turn.set_result(has_slot)

@@ -1,0 +1,110 @@
+// Gives the slots to claimed tasks: by priority, and then in the order of their arrival.
+import { type Deferred, deferred, nextTurn } from "../core/time.js";
+import type { Lease } from "./lease.js";
+
+/** The time for which handlers may follow each other before the event loop reads signals and sends reports. */
+const BURST_MS = 5;
+
+/** The waiting tasks of one priority. It is never empty. */
+interface Queue {
+  priority: number;
+  turns: Map<Lease, Deferred<boolean>>;
+  /** It lasts, because a new iterator would pass over all deleted entries again. */
+  heads: Iterator<Lease, unknown>;
+}
+
+export class Slots {
+  /** The leases whose handlers hold a slot. */
+  readonly running = new Set<Lease>();
+  /** In ascending order of priority. */
+  readonly #queues: Queue[] = [];
+  #waiting = 0;
+  #burstAt?: number;
+  #isClosed = false;
+
+  constructor(
+    private readonly limits: { slots: number; prefetch: number },
+    private readonly onRoom: () => void,
+  ) {}
+
+  /** The number of further tasks that the worker may claim. */
+  get room(): number {
+    return this.limits.slots + this.limits.prefetch - this.running.size - this.#waiting;
+  }
+
+  /** Queues the tasks of one poll. Each promise is true once its task has a slot, or false if it gets none. */
+  enter(leases: Lease[]): Promise<boolean>[] {
+    const turns = leases.map((lease) => {
+      const [{ priority }, turn] = [lease.task, deferred<boolean>()];
+      const at = this.#placeOf(priority);
+      if (this.#queues[at]?.priority !== priority) {
+        const turns: Queue["turns"] = new Map();
+        this.#queues.splice(at, 0, { priority, turns, heads: turns.keys() });
+      }
+      this.#queues[at]!.turns.set(lease, turn);
+      lease.onCancel = () => this.leave(lease);
+      return turn.promise;
+    });
+    this.#waiting += leases.length;
+    this.#advance();
+    return turns;
+  }
+
+  /** Frees the slot of a task, or its place in the queue. A second call does nothing. */
+  leave(lease: Lease): void {
+    if (!this.running.delete(lease)) this.#endWait(lease, false);
+    this.onRoom();
+    if (this.#waiting > 0) this.#follow();
+  }
+
+  /** Ends every wait without a slot, also those that begin later. */
+  close(): void {
+    this.#isClosed = true;
+    this.#advance();
+  }
+
+  /** Handlers without I/O would otherwise run the whole queue in one turn of the event loop. */
+  #follow(): void {
+    if (this.#burstAt === undefined) {
+      this.#burstAt = performance.now();
+      // The loop reads its sockets and the keeper's messages between two turns.
+      void nextTurn()
+        .then(nextTurn)
+        .then(() => {
+          this.#burstAt = undefined;
+          if (this.#waiting > 0 && this.running.size < this.limits.slots) this.#follow();
+        });
+    }
+    if (performance.now() - this.#burstAt < BURST_MS) this.#advance();
+  }
+
+  #advance(): void {
+    while (this.#waiting > 0 && (this.#isClosed || this.running.size < this.limits.slots)) {
+      const lease = this.#queues.at(-1)!.heads.next().value as Lease;
+      this.#endWait(lease, !this.#isClosed);
+      if (!this.#isClosed) this.running.add(lease);
+    }
+  }
+
+  #endWait(lease: Lease, hasSlot: boolean): void {
+    const at = this.#placeOf(lease.task.priority);
+    const turns = this.#queues[at]?.turns;
+    if (!turns?.has(lease)) return;
+    turns.get(lease)!.resolve(hasSlot);
+    turns.delete(lease);
+    if (turns.size === 0) this.#queues.splice(at, 1);
+    this.#waiting--;
+    lease.onCancel = undefined;
+  }
+
+  /** Returns the place of the first queue of at least this priority. */
+  #placeOf(priority: number): number {
+    let [low, high] = [0, this.#queues.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.#queues[middle]!.priority < priority) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+}
