@@ -42,6 +42,9 @@ const APART: [&str; 3] = ["flood", "orders", "fires"];
 /// Those of them that also need the older program.
 const WITH_OLDER: [&str; 2] = ["older", "footprint"];
 
+/// The comparison with other systems. It installs them, and is no part of `bench all`.
+const PEERS: &str = "peers";
+
 /// Those that measure what not every store has, with the stores that do.
 const NOT_EVERYWHERE: [(&str, &[&str]); 3] =
     [("inbox", &["sqlite", "postgres"]), ("suspended", &["sqlite"]), ("waiting", &["sqlite"])];
@@ -51,7 +54,7 @@ const NOT_EVERYWHERE: [(&str, &[&str]); 3] =
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let (profile, args) = profile(args, "dist");
     let Some((name, rest)) = args.split_first() else {
-        let names = [&NAMES[..], &APART, &WITH_OLDER, &OF_CLUSTERS].concat().join(", ");
+        let names = [&NAMES[..], &APART, &WITH_OLDER, &OF_CLUSTERS, &[PEERS]].concat().join(", ");
         return Err(Failure::usage(&format!("bench NAME|all [args...]; names: {names}")));
     };
     let flag = [format!("--{profile}")];

@@ -23,12 +23,13 @@ fn fast(workspace: &Workspace, tests: bool) -> Outcome {
     let mut steps = vec![
         Step::new("fmt", || {
             cargo(&["fmt", "--all", "--check"])?;
-            // `cargo fmt` misses the modules that a macro declares.
-            let cases = output(&mut workspace.git(&["ls-files", "tests/conformance/*/*.rs"]))?;
+            // `cargo fmt` misses the modules that a macro declares, and the Rust peer of the benches.
+            let missed = ["ls-files", "tests/conformance/*/*.rs", "tests/bench/peers/*.rs"];
+            let files = output(&mut workspace.git(&missed))?;
             execute(
                 Command::new("rustfmt")
                     .args(["--check", "--edition=2024"])
-                    .args(cases.lines())
+                    .args(files.lines())
                     .current_dir(workspace.root()),
             )
         }),

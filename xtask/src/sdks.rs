@@ -36,6 +36,16 @@ const PYTHON: Lane = (
 const TYPESCRIPT: Lane =
     (languages::TYPESCRIPT, &["npm run lint", "npm run typecheck", "npm test", "../../examples/check.sh typescript"]);
 
+/// The scripts of `bench peers`. They are checked with the tools of the TypeScript SDK, and without the peers.
+const PEERS: Lane = (
+    "tests/bench/peers",
+    &[
+        "../../../sdks/typescript/node_modules/.bin/eslint --config ../../../sdks/typescript/eslint.config.js .",
+        "../../../sdks/typescript/node_modules/.bin/prettier --config ../../../sdks/typescript/package.json --check .",
+        "../../../sdks/typescript/node_modules/.bin/tsc",
+    ],
+);
+
 /// Installs the tools, and runs all checks or one part of them.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let words: Vec<_> = args.iter().map(String::as_str).collect();
@@ -44,9 +54,9 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         part => (None, part),
     };
     let (lanes, scenarios): (&[Lane], _) = match part {
-        [] => (&[PYTHON, TYPESCRIPT], Some(part)),
+        [] => (&[PYTHON, TYPESCRIPT, PEERS], Some(part)),
         ["python"] => (&[PYTHON], None),
-        ["typescript"] => (&[TYPESCRIPT], None),
+        ["typescript"] => (&[TYPESCRIPT, PEERS], None),
         ["scenarios", args @ ..] => (&[], Some(args)),
         _ => return Err(Failure::usage(USAGE)),
     };
@@ -75,15 +85,15 @@ fn both(one: impl FnOnce() -> Outcome + Send, other: impl FnOnce() -> Outcome) -
     })
 }
 
-/// Runs every command of the lanes, also after a failure.
+/// Runs every command of the lanes, also after a failure. The first lane runs beside the others.
 fn check(tools: &Tools, lanes: &[Lane]) -> Outcome {
     let postgres = Postgres::start(&PostgresConfig::default()).during("PostgreSQL")?;
     let url = postgres.url();
-    let follow = |lane: Option<&Lane>| {
-        let Some((folder, lines)) = lane else { return Ok(()) };
-        let outcomes: Vec<_> =
-            lines.iter().map(|line| shown(tools.command(folder, line).env(POSTGRES_VARIABLE, &url))).collect();
+    let follow = |lanes: &[Lane]| {
+        let commands = lanes.iter().flat_map(|(folder, lines)| lines.iter().map(|line| tools.command(folder, line)));
+        let outcomes: Vec<_> = commands.map(|mut command| shown(command.env(POSTGRES_VARIABLE, &url))).collect();
         outcomes.into_iter().collect()
     };
-    both(|| follow(lanes.first()), || follow(lanes.get(1)))
+    let (first, others) = lanes.split_at(1);
+    both(|| follow(first), || follow(others))
 }

@@ -22,6 +22,7 @@ mod lanes;
 mod latency;
 mod machine;
 mod options;
+mod peers;
 mod remote;
 mod report;
 mod retention;
@@ -85,6 +86,7 @@ async fn run(options: Options) -> BenchResult<()> {
     match &options.command {
         Command::Throughput(args) => throughput::run(args).await,
         Command::Remote(args) => remote::run(args).await,
+        Command::Peers(args) => Box::pin(peers::run(args)).await,
         Command::Latency(args) => latency::run(args).await,
         Command::Lanes(args) => lanes::run(args).await,
         Command::Subscribe(args) => subscribe::run(args).await,

@@ -17,6 +17,8 @@ pub(super) enum Command {
     Throughput(Throughput),
     /// Drain with a worker over HTTP, beside a fleet in the node.
     Remote(Remote),
+    /// Leasehold beside graphile_worker, pg-boss, DBOS, BullMQ and Restate, which it installs.
+    Peers(super::peers::Args),
     /// Submit to handler start to result on an idle node.
     Latency(Latency),
     /// A drain beside subscribers, and a subscriber that keeps dying.

@@ -39,10 +39,16 @@ pub(super) struct Args {
     callers: NonZeroUsize,
 }
 
-struct Shared {
+pub(super) struct Shared {
     meter: Meter,
     /// For each run, the reads of the store from its first step to its last.
     reads: Mutex<Vec<u64>>,
+}
+
+impl Shared {
+    pub fn of(rig: &Rig) -> BenchResult<Arc<Self>> {
+        Ok(Arc::new(Self { meter: rig.store.meter()?, reads: Mutex::default() }))
+    }
 }
 
 /// Runs the bench. Fails if an execution alone takes more than twelve commits, or if steps read the store.
@@ -60,14 +66,11 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
 async fn measure(place: &dyn Place, args: &Args, side: &str, report: &mut Report) -> BenchResult<()> {
     let rig = Rig::fresh(place).await?;
     let door = if side == "remote" { Some(Door::open(&rig).await?) } else { None };
-    let shared = Arc::new(Shared { meter: rig.store.meter()?, reads: Mutex::default() });
+    let shared = Shared::of(&rig)?;
     let plain = |payload: PayloadBytes| std::future::ready(rig::check(&payload.0));
     let handlers = vec![(TEN, ten.into_handler()), (KIND, plain.into_handler())];
     let crew = Crew::start(&rig, door.as_ref(), 256, &shared, handlers).await?;
-    let caller = match &door {
-        Some(door) => Caller::Remote(RemoteClient::new(&door.url(), None)?),
-        None => Caller::Local(rig.node.client()),
-    };
+    let caller = Caller::of(&rig, door.as_ref())?;
     let (alone, count) = (args.alone.get(), args.executions.get().next_multiple_of(args.callers.get()));
     let work = async {
         let plain = caller.together(&rig, KIND, count, args.callers.get()).await?;
@@ -101,7 +104,11 @@ async fn measure(place: &dyn Place, args: &Args, side: &str, report: &mut Report
     rig.remove().await
 }
 
-async fn ten(input: PayloadBytes, steps: Steps, shared: Data<Arc<Shared>>) -> Result<Json<u32>, HandlerError> {
+pub(super) async fn ten(
+    input: PayloadBytes,
+    steps: Steps,
+    shared: Data<Arc<Shared>>,
+) -> Result<Json<u32>, HandlerError> {
     rig::check(&input.0)?;
     let (before, mut sum) = ((shared.meter)().reads, 0);
     for number in 0..STEPS {
@@ -112,14 +119,22 @@ async fn ten(input: PayloadBytes, steps: Steps, shared: Data<Arc<Shared>>) -> Re
 }
 
 #[derive(Clone)]
-enum Caller {
+pub(super) enum Caller {
     Local(Client),
     Remote(RemoteClient),
 }
 
 impl Caller {
+    /// Returns a caller behind the door, or without one in the node.
+    pub fn of(rig: &Rig, door: Option<&Door>) -> BenchResult<Self> {
+        Ok(match door {
+            Some(door) => Self::Remote(RemoteClient::new(&door.url(), None)?),
+            None => Self::Local(rig.node.client()),
+        })
+    }
+
     /// Submits an execution and waits for its result.
-    async fn call(&self, kind: &str, payload: Bytes) -> BenchResult<()> {
+    pub async fn call(&self, kind: &str, payload: Bytes) -> BenchResult<()> {
         completed(match self {
             Self::Local(client) => client.wait(client.submit(kind, payload).await?.execution_id, rig::PATIENCE).await?,
             Self::Remote(client) => {

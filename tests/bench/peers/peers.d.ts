@@ -1,0 +1,6 @@
+// The checks run without the peers, so their exports have no types.
+
+declare module "@dbos-inc/dbos-sdk";
+declare module "@restatedev/restate-sdk";
+declare module "bullmq";
+declare module "pg-boss";

@@ -1,0 +1,134 @@
+// Measures Restate: submissions, the drain of their backlog, and handlers of ten steps.
+//
+// This process is caller and service, and starts the server in the folder that its last argument names.
+// It must be the first process of namespaces of its own: every port is then free, and the server ends with it.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { Agent, request } from "node:http";
+import { createServer } from "node:http2";
+import { text } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
+import { createEndpointHandler, service } from "@restatedev/restate-sdk";
+import { STEPS, address, calls, check, count, fastest, finish, secondsSince, warmUp } from "./measure.js";
+
+/** @import { Payload } from "./measure.js" */
+
+/** The limit of concurrent invocations in the fastest setting. */
+const SLOTS = 256;
+
+const FASTEST = {
+  RESTATE_DEFAULT_NUM_PARTITIONS: "1",
+  RESTATE_DEFAULT_JOURNAL_RETENTION: "0s",
+  RESTATE_WORKER__INVOKER__CONCURRENT_INVOCATIONS_LIMIT: String(SLOTS),
+};
+
+assert.equal(process.pid, 1, "start this script with `bench peers`");
+const program = `${import.meta.dirname}/node_modules/@restatedev/restate-server-linux-${process.arch}/bin/restate-server`;
+spawn(program, ["--no-logo", "--listen-mode=tcp", "--bind-ip=127.0.0.1", `--base-dir=${address}`], {
+  env: {
+    RESTATE_DISABLE_TELEMETRY: "true",
+    RESTATE_ADVERTISED_HOST: "127.0.0.1",
+    RESTATE_LOG_FILTER: "error",
+    ...(fastest ? FASTEST : {}),
+  },
+  stdio: "inherit",
+}).on("exit", (code, signal) => assert.fail(`the server has ended with ${signal ?? code}`));
+
+const [ingress, admin] = ["http://127.0.0.1:8080", "http://127.0.0.1:9070"];
+const agent = new Agent({ keepAlive: true });
+
+/**
+ * Posts JSON and returns the answer. `fetch` would take more of the processor from the server.
+ * @param {string} url
+ * @param {unknown} body
+ */
+async function post(url, body) {
+  const headers = { "content-type": "application/json", accept: "application/json" };
+  const [response] = await once(request(url, { method: "POST", agent, headers }).end(JSON.stringify(body)), "response");
+  const answer = await text(response);
+  assert.ok(response.statusCode < 300, `${url}: ${response.statusCode} ${answer}`);
+  return answer;
+}
+
+/**
+ * Repeats an attempt until it succeeds, and throws its last error after 30 seconds.
+ * @param {() => Promise<unknown>} attempt
+ */
+async function eventually(attempt) {
+  for (const began = performance.now(); ; await sleep(100)) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (secondsSince(began) > 30) throw error;
+    }
+  }
+}
+
+const OPEN = "SELECT count(*) AS open FROM sys_invocation_status WHERE status <> 'completed'";
+
+/** Handlers of jobs wait for it. */
+let gate = Promise.resolve();
+let entered = 0;
+let lastEntry = 0;
+
+const handlers = {
+  /** @type {(context: unknown, data: Payload) => Promise<void>} */
+  job: async (_, data) => {
+    check(data);
+    entered += 1;
+    lastEntry = performance.now();
+    await gate;
+  },
+  /** @type {(context: { run(name: string, body: () => number): Promise<number> }, data: Payload) => Promise<void>} */
+  ten: async (context, data) => {
+    check(data);
+    for (let step = 0; step < STEPS; step += 1) await context.run(`step-${step}`, () => step);
+  },
+};
+
+/** @param {Payload} data */
+const send = (data) => post(`${ingress}/bench/job/send`, data);
+
+/** @param {Payload} data */
+const ten = (data) => post(`${ingress}/bench/ten`, data);
+
+/** @param {number} jobs Waits until exactly so many have run, and the store has no open invocation. */
+async function settled(jobs) {
+  await eventually(async () => {
+    assert.equal(entered, jobs);
+    assert.equal(JSON.parse(await post(`${admin}/query`, { query: OPEN })).rows[0].open, 0);
+  });
+}
+
+const server = createServer(createEndpointHandler({ services: [service({ name: "bench", handlers })], logger() {} }));
+await once(server.listen(0, "127.0.0.1"), "listening");
+const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
+await eventually(() => post(`${admin}/deployments`, { uri: `http://127.0.0.1:${port}` }));
+// The query succeeds once every partition serves.
+await settled(0);
+
+await calls(warmUp, ten, 1000);
+const steps = await calls(count, ten);
+
+if (!fastest) {
+  // By default Restate starts each invocation at once, so there is no backlog to drain.
+  const submit = await calls(count, send);
+  await settled(submit.finished);
+  finish({ steps, submit });
+}
+
+// Jobs that wait at the gate fill all slots. They are not counted, and the submissions behind them form the backlog.
+let open = () => {};
+gate = new Promise((resolve) => (open = resolve));
+await calls(SLOTS, send, Infinity);
+await eventually(async () => assert.equal(entered, SLOTS));
+const submit = await calls(count, send);
+assert.equal(entered, SLOTS);
+
+// Only a slow query shows the completions, so the clock stops at the last handler.
+const began = performance.now();
+open();
+await settled(SLOTS + submit.finished);
+finish({ steps, submit, drain: { finished: submit.finished, seconds: (lastEntry - began) / 1000 } });
