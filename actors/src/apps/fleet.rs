@@ -4,7 +4,7 @@
 
 pub use leasehold_fleet::{
     Asking, CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, DrainReport, FleetHandle, FleetHealth, FleetOptions,
-    FleetStatus, Fleets, HandlerOutcome, Pause, Pausing, SLOTS_MAX, SuspendError,
+    FleetProfile, FleetStatus, Fleets, HandlerOutcome, Pause, Pausing, SLOTS_MAX, SuspendError,
 };
 
 use crate::engine::EngineHandle;

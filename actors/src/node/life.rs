@@ -6,6 +6,7 @@ use crate::env::Env;
 use crate::services::inbox::actor::{InboxActor, InboxArgs};
 use crate::write::committer::{Committer, CommitterHandle};
 use crate::write::dispatcher::{DispatcherActor, DispatcherHandle};
+use crate::write::gather::Gather;
 use crate::write::partition::{PartitionActor, PartitionArgs, PartitionHandle, PartitionMsg};
 use crate::write::permits::{NodePermits, Permits};
 use crate::write::routes::Routes;
@@ -95,8 +96,8 @@ pub(super) struct Life {
     dispatcher_cell: ActorCell,
     /// Only where there are outside writers.
     inbox_cell: Option<ActorCell>,
-    /// Each with partitions of its own.
-    committers: Vec<(CommitterHandle, tokio::task::AbortHandle)>,
+    committers: CommitterHandle,
+    committer_tasks: Vec<tokio::task::AbortHandle>,
     pub(super) heartbeat: Heartbeat,
     /// Cancelled at the end.
     pub(super) ended: CancellationToken,
@@ -112,7 +113,8 @@ impl Life {
         node: NodeId,
         nonce: u64,
     ) -> Result<Self, SpawnErr> {
-        let dispatcher = DispatcherHandle::new(args.routes.clone(), args.env.options.claim_batch);
+        let gather = Gather::new(args.env.backend.committers());
+        let dispatcher = DispatcherHandle::gathering(args.routes.clone(), args.env.options.claim_batch, gather.clone());
         dispatcher.read_lanes_by(args.router.clone());
         let (actor, _) = Actor::spawn_linked(None, DispatcherActor, dispatcher.clone(), supervisor.get_cell()).await?;
         let inbox_cell = match args.env.backend.watch() {
@@ -122,8 +124,9 @@ impl Life {
             }
             None => None,
         };
-        let committers = (0..args.env.backend.committers().max(1)).map(|_| commit(args, supervisor, node, nonce));
-        let committers = committers.collect();
+        let (committers, committer_tasks): (Vec<_>, _) = (0..args.env.backend.committers().max(1))
+            .map(|_| commit(args, supervisor, node, nonce, gather.clone()))
+            .unzip();
         let heartbeat = Heartbeat::start(args.env.clone(), args.lease.clone(), supervisor.clone(), node);
         args.dispatcher.set(dispatcher.clone());
         Ok(Self {
@@ -132,7 +135,8 @@ impl Life {
             dispatcher,
             dispatcher_cell: actor.get_cell(),
             inbox_cell,
-            committers,
+            committers: CommitterHandle::any_of(&committers),
+            committer_tasks,
             heartbeat,
             ended: CancellationToken::new(),
             partitions: BTreeMap::new(),
@@ -161,7 +165,7 @@ impl Life {
             node_lease: args.lease.clone(),
             nonce: self.nonce,
             taken,
-            committer: self.committers[usize::from(partition.index) % self.committers.len()].0.clone(),
+            committer: self.committers.clone(),
             dispatcher: self.dispatcher.clone(),
             events: args.events.clone(),
         };
@@ -214,7 +218,7 @@ impl Life {
         }
         // A commit under way is let go: its outcome is unknown to those who
         // wait, and the next epoch shuts it out.
-        for (_, task) in &self.committers {
+        for task in &self.committer_tasks {
             task.abort();
         }
     }
@@ -226,9 +230,10 @@ fn commit(
     supervisor: &ActorRef<NodeMsg>,
     node: NodeId,
     nonce: u64,
+    gather: Gather,
 ) -> (CommitterHandle, tokio::task::AbortHandle) {
     let (committer, handle) = Committer::new(args.env.clone(), node, nonce);
-    let task = tokio::spawn(committer.run());
+    let task = tokio::spawn(committer.gathering(gather).run());
     let aborted = task.abort_handle();
     let watcher = supervisor.clone();
     tokio::spawn(async move {

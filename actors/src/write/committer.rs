@@ -2,8 +2,8 @@
 //!
 //! # Model
 //!
-//! A node runs as many committers as the store specifies. Each serves its own partitions and has one batch in
-//! flight. It reports the outcome of each part to its partition as a [`Settled`].
+//! A node runs as many committers as the store specifies. Each has one batch in flight, and reports the outcome of
+//! each part to its partition as a [`Settled`]. A partition changes its committer only between two commits.
 //!
 //! # Authority
 //!
@@ -23,6 +23,7 @@
 
 use crate::env::Env;
 use crate::env::store_error::engine_error;
+use crate::write::gather::Gather;
 use crate::write::slot::{COMMIT_BYTES, Slot, blob_bytes};
 use leasehold_backend::{Batch, Part, PartOutcome, StoreError};
 use leasehold_core::error::{ContentionKind, EngineError};
@@ -30,6 +31,7 @@ use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -96,13 +98,31 @@ pub struct Client {
     pub turn: u64,
 }
 
-/// The channel from partitions to their committer.
+/// The channel from a partition to one of the node's committers.
 #[derive(Clone)]
 pub struct CommitterHandle {
+    all: Arc<[Channel]>,
+    chosen: usize,
+}
+
+#[derive(Clone)]
+struct Channel {
     sender: mpsc::UnboundedSender<(Partition, Client)>,
+    is_busy: Arc<AtomicBool>,
 }
 
 impl CommitterHandle {
+    /// Returns a handle that chooses among these committers.
+    pub(crate) fn any_of(handles: &[Self]) -> Self {
+        Self { all: handles.iter().flat_map(|handle| handle.all.iter().cloned()).collect(), chosen: 0 }
+    }
+
+    /// Turns to the first idle committer, so that the changes of one moment share a batch.
+    /// The partition must have no commit in flight.
+    pub(crate) fn choose(&mut self) {
+        self.chosen = self.all.iter().position(|one| !one.is_busy.load(Ordering::Relaxed)).unwrap_or(self.chosen);
+    }
+
     /// Tells the committer that a slot has something. Each partition does so
     /// at most once until it was taken or the slot was started over, which it
     /// is after a failed commit of its own; what was said before that takes
@@ -112,7 +132,8 @@ impl CommitterHandle {
     ///
     /// The committer is gone; the node is going down.
     pub fn announce(&self, partition: Partition, client: Client) -> Result<(), EngineError> {
-        self.sender
+        self.all[self.chosen]
+            .sender
             .send((partition, client))
             .map_err(|_| EngineError::PartitionUnavailable { partition: partition.index, retry_after_ms: 100 })
     }
@@ -125,6 +146,8 @@ pub struct Committer {
     nonce: u64,
     seq: u64,
     receiver: mpsc::UnboundedReceiver<(Partition, Client)>,
+    is_busy: Arc<AtomicBool>,
+    gather: Gather,
 }
 
 /// Parts that go out together, and how often they have been sent unchanged.
@@ -153,7 +176,14 @@ impl Committer {
     /// A committer for `node`, whose partitions carry `nonce`.
     pub fn new(env: Arc<Env>, node: NodeId, nonce: u64) -> (Self, CommitterHandle) {
         let (sender, receiver) = mpsc::unbounded_channel();
-        (Self { env, node, nonce, seq: 0, receiver }, CommitterHandle { sender })
+        let is_busy = Arc::<AtomicBool>::default();
+        let handle = CommitterHandle { all: [Channel { sender, is_busy: is_busy.clone() }].into(), chosen: 0 };
+        (Self { env, node, nonce, seq: 0, receiver, is_busy, gather: Gather::default() }, handle)
+    }
+
+    /// Waits for the claims of a dispatcher before each batch.
+    pub(crate) fn gathering(self, gather: Gather) -> Self {
+        Self { gather, ..self }
     }
 
     /// Runs until every handle is gone.
@@ -161,6 +191,10 @@ impl Committer {
         let mut ready = Vec::new();
         let most = self.env.options.commit_parts.max(1);
         while self.receiver.recv_many(&mut ready, most).await > 0 {
+            self.gather.wait().await;
+            let room = most - ready.len();
+            ready.extend(std::iter::from_fn(|| self.receiver.try_recv().ok()).take(room));
+            self.is_busy.store(true, Ordering::Relaxed);
             // By partition, each once: an actor that replaced another has a
             // new slot, and the old one is poisoned or empty.
             let mut jobs = BTreeMap::new();
@@ -187,6 +221,7 @@ impl Committer {
             if !batch.is_empty() {
                 self.commit(batch).await;
             }
+            self.is_busy.store(false, Ordering::Relaxed);
         }
     }
 

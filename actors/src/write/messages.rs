@@ -2,6 +2,7 @@
 
 use crate::env::read_order::LaneTicket;
 use crate::write::committer::Settled;
+use crate::write::gather::Round;
 use crate::write::line::Place;
 use crate::write::permits::{Permit, Permits};
 use leasehold_backend::{DueEntry, Loaded, ReadyGroup, StoreResult, Taken};
@@ -58,6 +59,8 @@ pub struct ClaimRequest {
     pub floor: i64,
     /// Its place among the claims that may ask a quota.
     pub place: Option<Arc<Place>>,
+    /// Its share in the matching that it came from, until it has reached its partition.
+    pub(crate) round: Option<Round>,
 }
 
 /// Takes the tasks of a claim once they are durable; gives back what could

@@ -10,6 +10,7 @@ pub mod committer;
 mod deferred;
 pub(crate) mod delivery;
 pub mod dispatcher;
+pub(crate) mod gather;
 pub(crate) mod line;
 pub(crate) mod messages;
 mod owner_reads;

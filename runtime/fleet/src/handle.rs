@@ -4,7 +4,7 @@ use crate::context::{HandlerContext, RunsHandlers};
 use crate::intensity::Intensity;
 use crate::options::{self, FleetOptions, FleetProfile};
 use crate::pool::{FleetStatus, Pool};
-use crate::{intake, presence, renewals};
+use crate::{intake, presence, renewals, run};
 use futures::FutureExt;
 use leasehold_contract::{EngineResult, RegisterWorker};
 use std::panic::AssertUnwindSafe;
@@ -27,7 +27,7 @@ const ANSWER_GRACE: Duration = Duration::from_secs(5);
 /// The result of a drain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DrainReport {
-    /// Leases given back, for handlers that did not end in time.
+    /// Leases given back, of handlers that did not end in time and of tasks that had not started.
     pub given_back: u64,
     /// Handlers that could not be ended: they block their thread. Their
     /// leases lapse when they are not renewed any more.
@@ -125,6 +125,7 @@ impl FleetHandle {
         handler: Arc<H::Handler>,
     ) -> EngineResult<Self> {
         options.validate()?;
+        profile.validate()?;
         let host = Arc::new(host);
         let erased = host.clone();
         let start = move |task, pool, lease| H::run(&handler, task, HandlerContext { host: host.clone(), pool, lease });
@@ -144,10 +145,11 @@ impl FleetHandle {
     pub fn resize(&self, slots: u32) -> EngineResult<()> {
         options::check_slots(slots)?;
         self.pool.resize(slots);
+        run::advance(&self.pool);
         Ok(())
     }
 
-    /// Claims nothing until [`Self::resume`]. Running handlers go on.
+    /// Claims nothing until [`Self::resume`]. Running handlers go on, and prefetched tasks go back.
     pub fn pause(&self) {
         self.pool.halt(|halts| halts.is_paused = true);
     }

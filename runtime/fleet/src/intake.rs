@@ -1,4 +1,4 @@
-//! Opens the host's intake and starts a handler for each task.
+//! Opens the host's intake and passes its tasks to the pool.
 //!
 //! The loop opens another intake when this one is replaced. Tasks that the fleet no longer accepts return to
 //! the queue.
@@ -28,7 +28,7 @@ pub(crate) async fn run(pool: Arc<Pool>) {
         }
         // As many batches as there can be credits: a task that was claimed is
         // never turned away for want of room.
-        let (sink, mut tasks) = mpsc::channel(SLOTS_MAX as usize);
+        let (sink, mut tasks) = mpsc::channel(2 * SLOTS_MAX as usize);
         let intake = pool.open(sink);
         let mut replaced = intake.replaced();
         loop {
@@ -36,32 +36,22 @@ pub(crate) async fn run(pool: Arc<Pool>) {
                 biased;
                 _ = wanted.changed() => break,
                 () = &mut replaced => break,
-                Some(batch) = tasks.recv() => start(&pool, batch),
+                Some(batch) = tasks.recv() => start(&pool, batch, usize::MAX),
             }
         }
         pool.close();
+        run::advance(&pool);
         intake.flushed().await;
         tasks.close();
-        while let Some(mut batch) = tasks.recv().await {
-            let surplus = batch.split_off(batch.len().min(pool.room()));
-            start(&pool, batch);
-            give_back(&pool, surplus);
+        while let Some(batch) = tasks.recv().await {
+            start(&pool, batch, pool.room());
         }
         pool.closed();
     }
 }
 
-fn start(pool: &Arc<Pool>, mut batch: Vec<Assignment>) {
-    let leases = pool.admit(&mut batch);
-    for (assignment, lease) in batch.into_iter().zip(leases) {
-        tokio::spawn(run::run(pool.clone(), lease, assignment.task));
-    }
-}
-
-/// Tasks that were claimed for a fleet that no longer wants them go back at
-/// once.
-fn give_back(pool: &Arc<Pool>, mut batch: Vec<Assignment>) {
-    for lease in pool.admit(&mut batch) {
-        tokio::spawn(run::give_back(pool.clone(), lease));
-    }
+/// Starts the first `wanted` tasks as slots become free. The others go back at once.
+fn start(pool: &Arc<Pool>, batch: Vec<Assignment>, wanted: usize) {
+    run::give_back(pool, pool.admit(batch, wanted));
+    run::advance(pool);
 }

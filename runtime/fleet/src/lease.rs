@@ -21,6 +21,8 @@ pub(crate) struct Lease {
     pub(crate) token: CancellationToken,
     /// The suspension state of the run.
     pub(crate) pausing: Pausing,
+    /// Its handler has a slot.
+    pub(crate) has_slot: AtomicBool,
     /// Its handler has ended for good.
     pub(crate) settling: AtomicBool,
     /// The sequence number of the last append. Its lock keeps appends in order.
@@ -49,6 +51,7 @@ impl Lease {
         Self {
             token: CancellationToken::new(),
             pausing: Pausing::default(),
+            has_slot: AtomicBool::new(false),
             settling: AtomicBool::new(false),
             trace: assignment.trace.take(),
             steps: assignment.steps.take(),

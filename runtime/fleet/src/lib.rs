@@ -14,9 +14,11 @@
 //!
 //! The fleet calls its engine through `dyn Engine`. A [`Host`] adds time and an [`Intake`] of tasks.
 //!
-//! Each credit at the intake, task in transit and running handler occupies one slot. Their sum is bounded
-//! by `slots`. A finished handler frees its slot while its outcome is being committed. At most `slots`
-//! outcomes may be pending that way; further ones keep their slot.
+//! A fleet has `slots + prefetch` *places*. Each credit at the intake, task in transit, waiting task and running
+//! handler occupies one. A finished handler frees its place while its outcome is being committed. As many
+//! outcomes as places may be pending that way; further ones keep their place.
+//!
+//! A task waits while all slots run handlers. It is renewed meanwhile, and goes back when the fleet stops claiming.
 //!
 //! A handler that suspends its execution ends its run at that call. Once the suspension is
 //! durable, its future is dropped and its slot is free. A write of steps that parks the execution does the same.
@@ -45,6 +47,7 @@ mod options;
 mod outcome;
 mod pausing;
 mod pool;
+mod prefetch;
 mod presence;
 mod registry;
 mod renewals;

@@ -102,6 +102,8 @@ pub struct FleetProfile {
     pub version: Option<String>,
     /// True if it claims on one node only. It starts on standby, and its host ends that.
     pub is_single: bool,
+    /// The number of tasks that it claims beyond its slots, at most [`SLOTS_MAX`].
+    pub prefetch: u32,
 }
 
 impl FleetProfile {
@@ -109,7 +111,14 @@ impl FleetProfile {
     pub fn new(kinds: impl IntoIterator<Item = impl AsRef<str>>, version: Option<&str>) -> Self {
         let mut kinds: Vec<_> = kinds.into_iter().map(|kind| kind.as_ref().to_owned()).collect();
         kinds.sort_unstable();
-        Self { kinds, version: version.map(|version| version.trim().to_owned()), is_single: false }
+        Self { kinds, version: version.map(|version| version.trim().to_owned()), is_single: false, prefetch: 0 }
+    }
+
+    pub(crate) fn validate(&self) -> EngineResult<()> {
+        if self.prefetch > SLOTS_MAX {
+            return Err(EngineError::invalid_input(format!("prefetch: {}, 0 to {SLOTS_MAX}", self.prefetch)));
+        }
+        Ok(())
     }
 }
 

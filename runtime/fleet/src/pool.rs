@@ -4,6 +4,7 @@ use crate::intensity::Intensity;
 use crate::lease::Lease;
 use crate::options::{FleetOptions, FleetProfile};
 use crate::outcome::HandlerOutcome;
+use crate::prefetch::{Held, Prefetched};
 use crate::{Host, Intake};
 use futures::future::BoxFuture;
 use leasehold_contract::{Assignment, RegisterWorker, Task};
@@ -69,6 +70,10 @@ struct State {
     health: FleetHealth,
     halts: Halts,
     slots: u32,
+    prefetch: u32,
+    /// Number of handlers that have a slot.
+    handlers: u32,
+    waiting: Prefetched,
     /// Credits at the intake and tasks on their way.
     offered: u32,
     intake: Option<Arc<dyn Intake>>,
@@ -87,6 +92,8 @@ pub(crate) struct Pool {
     pub(crate) handler: Start,
     pub(crate) options: FleetOptions,
     profile: FleetProfile,
+    /// A resize may start handlers from any thread.
+    pub(crate) runtime: tokio::runtime::Handle,
     /// The number of slots or a halt has changed.
     pub(crate) resized: Notify,
     /// Cancelled when the fleet is to leave the registry.
@@ -113,6 +120,9 @@ impl Pool {
             health: FleetHealth::Claiming,
             halts: Halts { is_paused: false, is_on_standby: profile.is_single },
             slots: options.slots,
+            prefetch: profile.prefetch,
+            handlers: 0,
+            waiting: Prefetched::default(),
             offered: 0,
             intake: None,
             taking: false,
@@ -127,6 +137,7 @@ impl Pool {
             handler,
             options,
             profile,
+            runtime: tokio::runtime::Handle::current(),
             resized: Notify::new(),
             leaving: CancellationToken::new(),
             left: CancellationToken::new(),
@@ -156,7 +167,7 @@ impl Pool {
         FleetStatus {
             health: if self.is_over() { FleetHealth::Stopped } else { state.health },
             slots: state.slots,
-            running: state.running(),
+            running: count(state.leases.len() - state.waiting.len()),
             panics: self.panics.load(Ordering::Relaxed),
         }
     }
@@ -174,10 +185,10 @@ impl Pool {
         }
     }
 
-    /// Opens an intake with a credit for every free slot.
+    /// Opens an intake with a credit for every free place.
     pub(crate) fn open(&self, sink: mpsc::Sender<Vec<Assignment>>) -> Arc<dyn Intake> {
         let mut state = self.lock();
-        state.offered = state.slots.saturating_sub(state.taken());
+        state.offered = state.free();
         let intake = self.host.open(&self.options, state.offered, sink);
         state.intake = Some(intake.clone());
         state.taking = true;
@@ -199,20 +210,45 @@ impl Pool {
         self.idle.notify_waiters();
     }
 
-    /// Takes tasks in: each gets the slot its credit stood for.
-    pub(crate) fn admit(&self, tasks: &mut [Assignment]) -> Vec<Arc<Lease>> {
-        let leases: Vec<_> = tasks.iter_mut().map(|task| Arc::new(Lease::new(task, &*self.host))).collect();
+    /// Takes tasks in. The first `wanted` wait for a slot, and the leases of the others are returned.
+    pub(crate) fn admit(&self, tasks: Vec<Assignment>, wanted: usize) -> Vec<Arc<Lease>> {
+        let hold = |mut one: Assignment| Held { lease: Arc::new(Lease::new(&mut one, &*self.host)), task: one.task };
+        let mut tasks: Vec<_> = tasks.into_iter().map(hold).collect();
         let mut state = self.lock();
-        let first = state.leases.is_empty();
-        state.offered = state.offered.saturating_sub(u32::try_from(leases.len()).unwrap_or(u32::MAX));
-        for lease in &leases {
-            state.leases.insert(lease.claimed.lease_id, lease.clone());
-        }
-        drop(state);
-        if first {
+        if state.leases.is_empty() {
             self.busy.notify_one();
         }
-        leases
+        state.offered = state.offered.saturating_sub(count(tasks.len()));
+        state.leases.extend(tasks.iter().map(|held| (held.lease.claimed.lease_id, held.lease.clone())));
+        let surplus = tasks.split_off(tasks.len().min(wanted));
+        tasks.into_iter().for_each(|held| state.waiting.push(held));
+        surplus.into_iter().map(|held| held.lease).collect()
+    }
+
+    /// Returns the waiting tasks that get a slot now, and the leases of those that must go back.
+    pub(crate) fn turns(&self) -> (Vec<Held>, Vec<Arc<Lease>>) {
+        let mut state = self.lock();
+        let (mut started, mut unwanted) = (Vec::new(), Vec::new());
+        while (state.handlers < state.slots || !state.claims())
+            && let Some(held) = state.waiting.pop()
+        {
+            // After a pause of this process, other workers may have all prefetched tasks.
+            let is_stale =
+                held.lease.is_lost() || state.prefetch > 0 && self.host.steady_now() >= held.lease.lapses_at();
+            if is_stale || !state.claims() {
+                unwanted.push(held.lease);
+            } else {
+                held.lease.has_slot.store(true, Ordering::Relaxed);
+                state.handlers += 1;
+                started.push(held);
+            }
+        }
+        (started, unwanted)
+    }
+
+    /// Removes the waiting tasks whose lease is lost.
+    pub(crate) fn take_lost(&self) -> Vec<Arc<Lease>> {
+        self.lock().waiting.remove(Lease::is_lost)
     }
 
     /// A handler has ended for good, and its slot is free. What it gets next can
@@ -221,7 +257,7 @@ impl Pool {
         lease.settling.store(true, Ordering::Relaxed);
         let mut state = self.lock();
         state.settling += 1;
-        state.offer();
+        state.vacate(lease);
     }
 
     /// Everything about an execution has ended.
@@ -229,7 +265,7 @@ impl Pool {
         let mut state = self.lock();
         state.leases.remove(&lease.claimed.lease_id);
         state.settling -= u32::from(lease.settling.load(Ordering::Relaxed));
-        state.offer();
+        state.vacate(lease);
         let idle = state.leases.is_empty();
         drop(state);
         if idle {
@@ -242,7 +278,7 @@ impl Pool {
         let mut state = self.lock();
         state.slots = slots;
         self.resized.notify_one();
-        if state.offered > 0 && state.offered.saturating_add(state.taken()) > slots {
+        if state.offered > state.free() {
             // Credits cannot be taken back one by one.
             self.open_anew(&mut state);
         } else {
@@ -326,7 +362,7 @@ impl Pool {
     /// Returns the number of tasks from a closed intake that may still start. The slots may have shrunk meanwhile.
     pub(crate) fn room(&self) -> usize {
         let state = self.lock();
-        if state.claims() && !self.is_over() { state.slots.saturating_sub(state.taken()) as usize } else { 0 }
+        if state.claims() && !self.is_over() { state.free() as usize } else { 0 }
     }
 
     /// Ends when no handler runs and no task can come.
@@ -384,6 +420,12 @@ impl Pool {
         self.leaving.cancel();
         self.wanted.send_replace(Wanted::Stop);
         self.close();
+        let mut state = self.lock();
+        // Nobody is left to give them back, so their leases lapse.
+        for lease in state.waiting.remove(|_| true) {
+            state.leases.remove(&lease.claimed.lease_id);
+        }
+        drop(state);
         self.cancel_all();
         self.abandon.cancel();
     }
@@ -408,17 +450,21 @@ impl State {
         self.leases.is_empty() && !self.taking
     }
 
-    fn running(&self) -> u32 {
-        u32::try_from(self.leases.len()).unwrap_or(u32::MAX)
+    /// Counts the places without a task.
+    fn free(&self) -> u32 {
+        let places = self.slots + self.prefetch;
+        places.saturating_sub(taken(count(self.leases.len()), self.settling, places))
     }
 
-    fn taken(&self) -> u32 {
-        taken(self.running(), self.settling, self.slots)
+    /// Frees the slot of a lease, if it still has one.
+    fn vacate(&mut self, lease: &Lease) {
+        self.handlers -= u32::from(lease.has_slot.swap(false, Ordering::Relaxed));
+        self.offer();
     }
 
-    /// Gives the intake a credit for every slot that is free.
+    /// Gives the intake a credit for every place that is free.
     fn offer(&mut self) {
-        let room = self.slots.saturating_sub(self.offered.saturating_add(self.taken()));
+        let room = self.free().saturating_sub(self.offered);
         if room > 0
             && let Some(intake) = &self.intake
         {
@@ -428,9 +474,13 @@ impl State {
     }
 }
 
-/// Counts occupied slots. Up to `slots` finished handlers may await the engine's answer without occupying one.
-fn taken(unsettled: u32, settling: u32, slots: u32) -> u32 {
-    unsettled.saturating_sub(settling).max(unsettled.saturating_sub(slots))
+/// Counts occupied places. Up to `places` finished handlers may await the engine's answer without occupying one.
+fn taken(unsettled: u32, settling: u32, places: u32) -> u32 {
+    unsettled.saturating_sub(settling).max(unsettled.saturating_sub(places))
+}
+
+fn count(length: usize) -> u32 {
+    u32::try_from(length).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@
 
 use crate::lease::Lease;
 use crate::pool::Pool;
+use crate::run;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use leasehold_contract::{EngineError, RenewLease};
@@ -36,6 +37,7 @@ pub(crate) async fn run(pool: Arc<Pool>) {
         for lease in pool.to_renew(now, now.plus(round_ms)) {
             answers.push(renew(&pool, lease, ttl_ms));
         }
+        run::give_back(&pool, pool.take_lost());
     }
 }
 

@@ -6,6 +6,7 @@ use crate::lease::Lease;
 use crate::outcome::{CATEGORY_PANIC, HandlerOutcome};
 use crate::pausing::Pause;
 use crate::pool::Pool;
+use crate::prefetch::Held;
 use crate::settle::{self, Settled};
 use futures::FutureExt;
 use leasehold_contract::Task;
@@ -27,6 +28,7 @@ struct Slot {
 impl Drop for Slot {
     fn drop(&mut self) {
         self.pool.release(&self.lease);
+        advance(&self.pool);
     }
 }
 
@@ -39,9 +41,18 @@ enum Ended {
     Abandoned,
 }
 
+/// Starts waiting tasks in the free slots, and gives back those that may no longer start.
+pub(crate) fn advance(pool: &Arc<Pool>) {
+    let (started, unwanted) = pool.turns();
+    for Held { lease, task } in started {
+        pool.runtime.spawn(run(pool.clone(), lease, task));
+    }
+    give_back(pool, unwanted);
+}
+
 /// Runs the handler and settles what it says; again on the same lease, when
 /// what it wanted to wait for is there already.
-pub(crate) async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
+async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
     let slot = Slot { pool: pool.clone(), lease: lease.clone() };
     lease.pausing.enter();
     let mut task = task;
@@ -66,11 +77,13 @@ pub(crate) async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
             }
             (Pause::None, Ended::Left | Ended::Abandoned) => {
                 pool.ended(&lease);
+                advance(&pool);
                 break settle::give_back(&pool, &lease, true).await;
             }
         };
         if !matches!(outcome, HandlerOutcome::Suspend(_)) {
             pool.ended(&lease);
+            advance(&pool);
         }
         match settle::settle(&pool, &lease, outcome).await {
             Settled::Ended => break,
@@ -112,11 +125,15 @@ async fn once(pool: &Arc<Pool>, lease: &Arc<Lease>, task: Task) -> Ended {
     }
 }
 
-/// Gives back the lease of a task whose handler was never started.
-pub(crate) async fn give_back(pool: Arc<Pool>, lease: Arc<Lease>) {
-    let slot = Slot { pool: pool.clone(), lease: lease.clone() };
-    settle::give_back(&pool, &lease, false).await;
-    drop(slot);
+/// Gives back the leases of tasks whose handler was never started.
+pub(crate) fn give_back(pool: &Arc<Pool>, leases: Vec<Arc<Lease>>) {
+    for lease in leases {
+        let slot = Slot { pool: pool.clone(), lease };
+        pool.runtime.spawn(async move {
+            settle::give_back(&slot.pool, &slot.lease, false).await;
+            drop(slot);
+        });
+    }
 }
 
 /// Returns the text of a panic.

@@ -135,6 +135,9 @@ pub(super) struct Throughput {
     /// other.
     #[arg(long, value_delimiter = ',', default_values_t = [16, 256])]
     pub(super) workers: Vec<u32>,
+    /// Tasks that the worker claims beyond its slots.
+    #[arg(long, default_value_t = 0)]
+    pub(super) prefetch: u32,
     /// Alternating rounds of raw writes and engine.
     #[arg(long, default_value_t = 5)]
     pub(super) rounds: usize,
@@ -153,6 +156,9 @@ pub(super) struct Remote {
     /// Slots of either worker.
     #[arg(long, default_value_t = 256)]
     pub(super) workers: u32,
+    /// Tasks that either worker claims beyond its slots.
+    #[arg(long, default_value_t = 0)]
+    pub(super) prefetch: u32,
     /// Alternating rounds of the two workers.
     #[arg(long, default_value_t = 5)]
     pub(super) rounds: usize,

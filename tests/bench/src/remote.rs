@@ -6,7 +6,7 @@
 use super::crew::{Crew, Door};
 use super::options::Remote;
 use super::report::Report;
-use super::rig::{KIND, Rig, counting_handler, plain_drain, rate};
+use super::rig::{KIND, Rig, counting_handler, plain_drain_with, rate};
 use super::stores::{self, Place};
 use super::summary::median;
 use super::{BenchResult, machine, verify};
@@ -21,8 +21,8 @@ pub(super) async fn run(args: &Remote) -> BenchResult<()> {
     report.note(&place.settings().await?);
     let (mut locals, mut remotes, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
     for number in 1..=args.rounds.max(1) {
-        let local = plain_drain(&*place, args.executions.get(), args.workers).await?;
-        let remote = drain_over_http(&*place, args.executions.get(), args.workers).await?;
+        let local = plain_drain_with(&*place, args.executions.get(), args.workers, args.prefetch).await?;
+        let remote = drain_over_http(&*place, args).await?;
         report.note(&format!("round {number}: local {local:.0}/s, remote {remote:.0}/s, load {}", machine::load()));
         locals.push(local);
         remotes.push(remote);
@@ -37,11 +37,11 @@ pub(super) async fn run(args: &Remote) -> BenchResult<()> {
     Ok(())
 }
 
-async fn drain_over_http(place: &dyn Place, count: usize, slots: u32) -> BenchResult<f64> {
-    let rig = Rig::fresh(place).await?;
+async fn drain_over_http(place: &dyn Place, args: &Remote) -> BenchResult<f64> {
+    let (rig, count) = (Rig::fresh(place).await?, args.executions.get());
     rig.submit_in_bulk(count).await?;
     let (door, (handler, all_started)) = (Door::open(&rig).await?, counting_handler(count));
-    let worker = RemoteWorker::new(&door.url(), None)?.slots(slots).on(KIND, handler);
+    let worker = RemoteWorker::new(&door.url(), None)?.slots(args.workers).prefetch(args.prefetch).on(KIND, handler);
     let began = rig.elapsed();
     Crew::remote(worker)?.during(all_started.notified().map(Ok)).await?;
     let rate = rate(count, rig.elapsed().saturating_sub(began));

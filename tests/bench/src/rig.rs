@@ -168,9 +168,14 @@ impl Rig {
     ///
     /// Fails on an engine error, or if a handler still runs after the drain.
     pub(super) async fn drain(&self, count: usize, workers: u32) -> BenchResult<f64> {
+        self.drain_with(count, workers, 0).await
+    }
+
+    /// The same with a worker that claims `prefetch` tasks beyond its slots.
+    pub(super) async fn drain_with(&self, count: usize, slots: u32, prefetch: u32) -> BenchResult<f64> {
         let (handler, all_started) = counting_handler(count);
         let began = self.elapsed();
-        let worker = self.worker(workers).on(KIND, handler).start().await?;
+        let worker = self.worker(slots).prefetch(prefetch).on(KIND, handler).start().await?;
         all_started.notified().await;
         // Ends when the last handler's completion is durable.
         let report = worker.drain(GRACE).await;
@@ -189,9 +194,14 @@ impl Rig {
 
 /// Returns the rate of a drain of executions without any policy, on a new store.
 pub(super) async fn plain_drain(place: &dyn Place, count: usize, slots: u32) -> BenchResult<f64> {
+    plain_drain_with(place, count, slots, 0).await
+}
+
+/// The same with a worker that claims `prefetch` tasks beyond its slots.
+pub(super) async fn plain_drain_with(place: &dyn Place, count: usize, slots: u32, prefetch: u32) -> BenchResult<f64> {
     let rig = Rig::fresh(place).await?;
     rig.submit_in_bulk(count).await?;
-    let rate = rig.drain(count, slots).await?;
+    let rate = rig.drain_with(count, slots, prefetch).await?;
     verify::all_ended_once(&*rig.backend, rig.partitions(), count, 0).await?;
     rig.remove().await?;
     Ok(rate)

@@ -63,32 +63,38 @@ pub(super) async fn run(args: &Throughput) -> BenchResult<()> {
     for &workers in &args.workers {
         if args.drain_only {
             for _ in 0..args.rounds {
-                let (submit, drain) = drain_only(&*place, executions, workers).await?;
-                report.note(&format!("workers {workers}: submit {submit:.0}/s, drain {drain:.0}/s"));
+                let (submit, drain, counts) = drain_only(&*place, executions, workers, args.prefetch).await?;
+                let (trips, each) = (counts.round_trips, executions as f64);
+                let (engine, server) = (counts.engine_cpu_us / each, counts.server_cpu_us.unwrap_or(0.0) / each);
+                report.note(&format!(
+                    "workers {workers}: submit {submit:.0}/s, drain {drain:.0}/s, {} commits, {trips} round trips, \
+                     {engine:.0} + {server:.0} us each",
+                    counts.commits
+                ));
             }
             continue;
         }
         let mut rounds = Vec::with_capacity(args.rounds);
         for number in 1..=args.rounds.max(1) {
-            let round = round(&*place, executions, workers).await?;
+            let round = round(&*place, executions, workers, args.prefetch).await?;
             report.note(&format!("workers {workers}, round {number}: {}", round.told()));
             rounds.push(round);
         }
-        let rows = count_rows(&*place, executions, workers).await?;
+        let rows = count_rows(&*place, executions, workers, args.prefetch).await?;
         add(&mut report, &rounds, rows, executions, workers);
     }
     report.print();
     Ok(())
 }
 
-async fn round(place: &dyn Place, executions: usize, workers: u32) -> BenchResult<Round> {
+async fn round(place: &dyn Place, executions: usize, workers: u32, prefetch: u32) -> BenchResult<Round> {
     let raw = place.raw_rates().await?;
     let mut rig = Rig::fresh(place).await?;
     let submit = rig.submit_singly(executions / 2).await?;
     let bulk = rig.submit_in_bulk(executions / 2).await?;
     rig.store.record().await?;
     let before = rig.store.counts().await?;
-    let drain = rig.drain(executions, workers).await?;
+    let drain = rig.drain_with(executions, workers, prefetch).await?;
     rig.store.stop_recording();
     let counts = rig.store.counts().await?.since(before);
     let took = verify::all_ended_once(&*rig.backend, rig.partitions(), executions, 0).await?;
@@ -100,23 +106,35 @@ async fn round(place: &dyn Place, executions: usize, workers: u32) -> BenchResul
 }
 
 /// Rows, and members of sorted sets, of a drain that is not timed.
-async fn count_rows(place: &dyn Place, executions: usize, workers: u32) -> BenchResult<(f64, Option<f64>)> {
+async fn count_rows(
+    place: &dyn Place,
+    executions: usize,
+    workers: u32,
+    prefetch: u32,
+) -> BenchResult<(f64, Option<f64>)> {
     let mut rig = Rig::fresh(place).await?;
     rig.submit_in_bulk(executions).await?;
     rig.store.count_rows().await?;
     let before = rig.store.tally().await?;
-    rig.drain(executions, workers).await?;
+    rig.drain_with(executions, workers, prefetch).await?;
     let after = rig.store.tally().await?;
     rig.remove().await?;
     stores::checked_rows(&before, &after)
 }
 
-async fn drain_only(place: &dyn Place, executions: usize, workers: u32) -> BenchResult<(f64, f64)> {
+async fn drain_only(
+    place: &dyn Place,
+    executions: usize,
+    workers: u32,
+    prefetch: u32,
+) -> BenchResult<(f64, f64, Counts)> {
     let rig = Rig::fresh(place).await?;
     let submit = rig.submit_singly(executions).await?;
-    let drain = rig.drain(executions, workers).await?;
+    let before = rig.store.counts().await?;
+    let drain = rig.drain_with(executions, workers, prefetch).await?;
+    let counts = rig.store.counts().await?.since(before);
     rig.remove().await?;
-    Ok((submit, drain))
+    Ok((submit, drain, counts))
 }
 
 /// A single drain, for a bench that needs a rate; executions per second.
@@ -125,7 +143,7 @@ async fn drain_only(place: &dyn Place, executions: usize, workers: u32) -> Bench
 ///
 /// Fails on a store error.
 pub(super) async fn drain_rate(place: &dyn Place, executions: usize, workers: u32) -> BenchResult<f64> {
-    Ok(drain_only(place, executions, workers).await?.1)
+    Ok(drain_only(place, executions, workers, 0).await?.1)
 }
 
 fn add(report: &mut Report, rounds: &[Round], rows: (f64, Option<f64>), executions: usize, workers: u32) {
@@ -149,6 +167,7 @@ fn add(report: &mut Report, rounds: &[Round], rows: (f64, Option<f64>), executio
         ("statements_per_execution", maybe(&|round| Some(round.counts.statements / each)), "statements"),
         ("round_trips_per_execution", maybe(&|round| Some(round.counts.round_trips / each)), "trips"),
         ("bytes_per_execution", maybe(&|round| Some(round.counts.bytes? / each)), "bytes"),
+        ("engine_cpu_us_per_execution", maybe(&|round| Some(round.counts.engine_cpu_us / each)), "us"),
         ("server_cpu_us_per_execution", maybe(&|round| Some(round.counts.server_cpu_us? / each)), "us"),
         ("raw_single_per_s", of(|round| round.raw.single), "1/s"),
         ("raw_batch_rows_per_s", maybe(&|round| round.raw.batch_rows), "1/s"),

@@ -20,8 +20,8 @@ const GRACE: Duration = Duration::from_secs(10);
 /// Duration of the fleet's leases.
 const LEASE_TTL: Duration = Duration::from_secs(30);
 
-/// Number of executions that the fleet runs at once.
-const SLOTS: u32 = 64;
+/// The slots and the prefetch of the fleet. Lives take them in turn.
+const SIZES: [(u32, u32); 2] = [(64, 0), (4, 60)];
 
 /// Runs one life of the node.
 ///
@@ -55,9 +55,11 @@ pub struct NodeLife {
 ///
 /// Fails if the fleet or the listener cannot start, or the node cannot shut down cleanly.
 pub async fn serve_on(node: Node, life: NodeLife) -> Fallible {
+    let (slots, prefetch) = SIZES[life.number as usize % SIZES.len()];
     node.worker(instance(life.number))
         .lanes([task::FLEET_LANE])
-        .slots(SLOTS)
+        .slots(slots)
+        .prefetch(prefetch)
         .lease_ttl(life.lease_ttl)
         .on(task::QUICK, quick)
         .on(task::FLAKY, flaky)

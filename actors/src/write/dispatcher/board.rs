@@ -5,6 +5,7 @@ use super::head::Head;
 use super::heads::{Heads, Turn};
 use super::needs::Floors;
 use super::{WorkerKey, WorkerSpec};
+use crate::write::gather::Round;
 use crate::write::line::Line;
 use crate::write::messages::ClaimRequest;
 
@@ -22,6 +23,8 @@ struct Worker {
     spec: Box<WorkerSpec>,
     sink: mpsc::Sender<Vec<Assignment>>,
     credits: u32,
+    /// The most credits that it has had.
+    size: u32,
     /// True if its last claim went to another node.
     was_away: bool,
 }
@@ -58,6 +61,8 @@ pub(super) struct Board {
     turn: WorkerKey,
     /// The dispatcher has been told to match.
     pub(super) match_queued: bool,
+    /// That matching, if a committer waits for it. Each of its claims gets a share.
+    pub(super) round: Option<Round>,
     /// Nobody matches here any more.
     over: bool,
 }
@@ -73,6 +78,7 @@ impl Default for Board {
             open_lanes: BTreeMap::new(),
             turn: WorkerKey(0),
             match_queued: false,
+            round: None,
             over: false,
         }
     }
@@ -108,6 +114,11 @@ impl Board {
         slots
     }
 
+    /// Returns the most credits that a worker has had.
+    pub(super) fn size(&self, key: WorkerKey) -> Option<u32> {
+        self.workers.get(&key).map(|worker| worker.size)
+    }
+
     pub(super) fn set_head(&mut self, partition: Partition, group: ReadyGroup, head: Option<Head>) {
         self.heads.set(partition, group, head);
     }
@@ -127,7 +138,7 @@ impl Board {
             // Whoever waits finds the sink closed.
             return;
         }
-        self.workers.insert(key, Worker { spec, sink, credits: 0, was_away: false });
+        self.workers.insert(key, Worker { spec, sink, credits: 0, size: 0, was_away: false });
         self.credit(key, credits);
     }
 
@@ -139,6 +150,7 @@ impl Board {
 
     fn set_credits(&mut self, key: WorkerKey, credits: u32) {
         let Some(worker) = self.workers.get_mut(&key) else { return };
+        worker.size = worker.size.max(credits);
         let before = std::mem::replace(&mut worker.credits, credits);
         self.credits = self.credits - u64::from(before) + u64::from(credits);
         if (before == 0) == (credits == 0) {
@@ -248,7 +260,12 @@ impl Board {
         let found = Match {
             partition: turn.partition,
             worker: key,
-            request: Box::new(ClaimRequest { floor, place, ..spec.request(Some(turn.group), asked) }),
+            request: Box::new(ClaimRequest {
+                floor,
+                place,
+                round: self.round.clone(),
+                ..spec.request(Some(turn.group), asked)
+            }),
             sink: worker.sink.clone(),
         };
         worker.was_away = false;

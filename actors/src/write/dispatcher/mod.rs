@@ -9,6 +9,7 @@
 //! A head counts its executions by priority. A claim has a *floor*: it takes no priority below that of other known work.
 //!
 //! A partition that is about to commit matches immediately. One commit can thus make an execution ready and claim it.
+//! A committer waits for the claims of a small worker. One commit can thus end an execution and claim the next.
 //!
 //! # Authority
 //!
@@ -29,6 +30,7 @@ mod heads;
 mod needs;
 
 use crate::env::watched::Changes;
+use crate::write::gather::Gather;
 use crate::write::messages::{ClaimRequest, ClaimSink, PartitionMsg};
 use crate::write::router::Router;
 use crate::write::routes::Routes;
@@ -85,6 +87,7 @@ impl WorkerSpec {
             group,
             floor: i64::MAX,
             place: None,
+            round: None,
         }
     }
 }
@@ -118,6 +121,7 @@ struct Inner {
     actor: OnceLock<ActorRef<Gathered>>,
     next_worker: AtomicU64,
     board: Mutex<Board>,
+    gather: Gather,
     matching: OnceLock<Matching>,
     router: OnceLock<Router>,
 }
@@ -132,8 +136,13 @@ struct Matching {
 impl DispatcherHandle {
     /// The handle of a dispatcher that reaches partitions by these routes.
     pub fn new(routes: Arc<Routes>, claim_batch: u32) -> Self {
+        Self::gathering(routes, claim_batch, Gather::default())
+    }
+
+    /// The same for a dispatcher whose claims the committers wait for.
+    pub(crate) fn gathering(routes: Arc<Routes>, claim_batch: u32, gather: Gather) -> Self {
         let matching = Matching { routes, claim_batch: claim_batch.max(1) };
-        Self { inner: Arc::new(Inner { matching: matching.into(), ..Inner::default() }) }
+        Self { inner: Arc::new(Inner { matching: matching.into(), gather, ..Inner::default() }) }
     }
 
     /// Connects the handle to its actor; the first one stays.
@@ -158,15 +167,22 @@ impl DispatcherHandle {
 
     /// Changes the board, and has matched what can be.
     fn change(&self, change: impl FnOnce(&mut Board)) {
+        self.change_for(WorkerKey::NONE, change);
+    }
+
+    /// The same for a change of a worker's credits. The next commit waits for the claims of a small worker.
+    fn change_for(&self, worker: WorkerKey, change: impl FnOnce(&mut Board)) {
         let mut board = self.board();
         change(&mut board);
-        if board.match_queued {
-            return;
-        }
-        if !board.is_open() {
+        if !board.match_queued && !board.is_open() {
             return board.announce();
         }
-        board.match_queued = true;
+        if board.round.is_none() {
+            board.round = board.size(worker).and_then(|size| self.inner.gather.begin(size));
+        }
+        if std::mem::replace(&mut board.match_queued, true) {
+            return;
+        }
         drop(board);
         // A dispatcher that is gone is replaced with its node's whole life.
         if self.inner.actor.get().is_none_or(|actor| actor.cast(Gathered).is_err()) {
@@ -180,6 +196,7 @@ impl DispatcherHandle {
         let mut board = self.board();
         board.match_queued &= !queued;
         let matches = board.match_all(matching.claim_batch);
+        board.round.take_if(|_| queued);
         board.announce();
         matches
     }
@@ -224,13 +241,13 @@ impl DispatcherHandle {
             router.read_lanes(&spec.lanes);
         }
         let key = WorkerKey(self.inner.next_worker.fetch_add(1, Ordering::Relaxed));
-        self.change(|board| board.open(key, Box::new(spec), sink, credits));
+        self.change_for(key, |board| board.open(key, Box::new(spec), sink, credits));
         key
     }
 
     /// A worker can take more.
     pub fn credit(&self, worker: WorkerKey, credits: u32) {
-        self.change(|board| board.credit(worker, credits));
+        self.change_for(worker, |board| board.credit(worker, credits));
     }
 
     /// A worker leaves; tasks already claimed for it are given back when its

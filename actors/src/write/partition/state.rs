@@ -151,7 +151,9 @@ impl State {
     }
 
     /// Handles one message.
-    pub(super) fn handle(&mut self, message: PartitionMsg) {
+    pub(super) fn handle(&mut self, mut message: PartitionMsg) {
+        // It is held until the committer knows of this claim.
+        let _round = if let PartitionMsg::Claim(request, _) = &mut message { request.round.take() } else { None };
         match message {
             PartitionMsg::Commands(submits) => {
                 for submit in submits {
@@ -214,7 +216,8 @@ impl State {
             if claims.is_empty() {
                 break;
             }
-            for (request, sink) in claims {
+            for (mut request, sink) in claims {
+                request.round = None;
                 self.claim_as_asked(request, sink);
             }
         }
@@ -284,6 +287,9 @@ impl State {
     /// Tells the committer that something is staged.
     fn announce(&mut self) {
         let Some(turn) = self.unannounced.take() else { return };
+        if self.last_staged == self.durable + 1 {
+            self.committer.choose();
+        }
         let listener = Arc::new(Listener { actor: self.myself.clone(), life: self.life });
         let client = Client { slot: self.slot.clone(), listener, turn };
         if self.committer.announce(self.partition, client).is_err() {

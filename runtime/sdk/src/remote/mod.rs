@@ -49,6 +49,7 @@ pub struct RemoteWorker {
     lanes: Vec<String>,
     capabilities: Vec<String>,
     slots: u32,
+    prefetch: u32,
     schedules: Declarations,
     lease_ttl: Duration,
     cancel_grace: Duration,
@@ -73,6 +74,7 @@ impl RemoteWorker {
             lanes: vec![crate::DEFAULT_LANE.to_owned()],
             capabilities: Vec::new(),
             slots: 64,
+            prefetch: 0,
             schedules: Declarations::default(),
             lease_ttl: Duration::from_secs(30),
             cancel_grace: Duration::from_secs(5),
@@ -147,6 +149,16 @@ impl RemoteWorker {
     #[must_use]
     pub fn slots(mut self, slots: u32) -> Self {
         self.slots = slots.max(1);
+        self
+    }
+
+    /// Claims up to `count` tasks beyond the slots, so that a free slot need not wait for a commit. The default is 0.
+    ///
+    /// A waiting task is renewed, and goes back when the worker stops. Its attempt's time limit runs already.
+    /// At most [`SLOTS_MAX`](crate::SLOTS_MAX).
+    #[must_use]
+    pub fn prefetch(mut self, count: u32) -> Self {
+        self.prefetch = count;
         self
     }
 
@@ -245,7 +257,8 @@ impl RemoteWorker {
         };
         self.handlers.offer_steps(&mut options)?;
         let declaring = self.schedules.begin(&server, &options).await?;
-        let profile = leasehold_fleet::FleetProfile::new(self.handlers.by_kind.keys(), self.version.as_deref());
+        let mut profile = leasehold_fleet::FleetProfile::new(self.handlers.by_kind.keys(), self.version.as_deref());
+        profile.prefetch = self.prefetch;
         let handler =
             move |task, context: HandlerContext<Server>| self.handlers.run(task, Origin::Remote(context.erased()));
         Ok((FleetHandle::start_as(server, options, profile, Arc::new(handler)).await?, declaring))

@@ -34,6 +34,7 @@ impl WorkerRuntime {
             schedules: Declarations::default(),
             version: None,
             is_single: false,
+            prefetch: 0,
             refused: None,
         }
     }
@@ -46,6 +47,7 @@ pub struct WorkerBuilder {
     handlers: Handlers,
     version: Option<String>,
     is_single: bool,
+    prefetch: u32,
     schedules: Declarations,
     /// The first refused argument; told by [`Self::start`].
     refused: Option<EngineError>,
@@ -115,6 +117,16 @@ impl WorkerBuilder {
     #[must_use]
     pub fn slots(mut self, slots: u32) -> Self {
         self.options.slots = slots;
+        self
+    }
+
+    /// Claims up to `count` tasks beyond the slots, so that a free slot need not wait for a commit. The default is 0.
+    ///
+    /// A waiting task is renewed, and goes back when the worker stops or pauses. Its attempt's time limit runs already.
+    /// At most [`SLOTS_MAX`](crate::SLOTS_MAX).
+    #[must_use]
+    pub fn prefetch(mut self, count: u32) -> Self {
+        self.prefetch = count;
         self
     }
 
@@ -195,6 +207,7 @@ impl WorkerBuilder {
         let (engine, declaring) = (self.engine.clone(), self.schedules.begin(&self.engine, &self.options).await?);
         let mut profile = leasehold_fleet::FleetProfile::new(self.handlers.by_kind.keys(), self.version.as_deref());
         profile.is_single = self.is_single;
+        profile.prefetch = self.prefetch;
         let handler = move |task, context| self.handlers.run(task, Origin::Local(context));
         let fleet = FleetHandle::start_as(self.engine, self.options, profile, Arc::new(handler)).await?;
         declaring.spawn(engine, fleet.clone());
@@ -228,7 +241,7 @@ impl Worker {
         self.fleet.resize(slots)
     }
 
-    /// Claims nothing until [`Self::resume`]. Running handlers go on.
+    /// Claims nothing until [`Self::resume`]. Running handlers go on, and prefetched tasks go back.
     pub fn pause(&self) {
         self.fleet.pause();
     }

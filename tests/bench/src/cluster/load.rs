@@ -171,9 +171,12 @@ impl Load {
         });
         let (submissions, work, stop) = (TaskTracker::new(), TaskTracker::new(), CancellationToken::new());
         let (waitpoints, issued) = mpsc::unbounded_channel();
-        for (_, urls) in routes {
-            let worker = work::worker(urls, node_lease * 3, waitpoints.clone())?;
-            let (clients, running) = (clients.clone(), worker.slots(rate.get().max(64)).run(stop.clone()));
+        for (number, (_, urls)) in routes.iter().enumerate() {
+            // Every second worker has few slots, so that its tasks wait.
+            let places = rate.get().max(64);
+            let slots = if number % 2 == 0 { places } else { 2 };
+            let worker = work::worker(urls, node_lease * 3, waitpoints.clone())?.slots(slots).prefetch(places - slots);
+            let (clients, running) = (clients.clone(), worker.run(stop.clone()));
             work.spawn(async move { clients.note(running.await.map_err(|error| format!("a worker: {error}").into())) });
         }
         work.spawn(send_signals(clients.clone(), issued, work.clone(), stop.clone()));

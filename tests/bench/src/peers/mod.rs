@@ -75,7 +75,7 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
 async fn measure(args: &Args, backend: BackendName, installed: &Installed, report: &Report) -> BenchResult<Results> {
     let common = Common { backend, synchronous: Sync::Full, dir: args.dir.clone(), sync_delay_us: 0, json: args.json };
     let place = stores::open(&common)?;
-    let site = theirs::Site::of(&common, &*place).await?;
+    let site = theirs::Site::of(&common, &*place)?;
     report.note(&place.settings().await?);
     report.note(&format!("  Leasehold {}: {}", env!("CARGO_PKG_VERSION"), roster::ours(backend)));
     for peer in roster::on(backend) {

@@ -30,32 +30,18 @@ const OFFLINE: [&str; 10] = [
 
 /// The server or the disk that both sides use.
 pub(super) enum Site {
-    /// The URL without a database.
+    /// The URL up to the name of a database.
     Postgres(String),
     Valkey(String),
     Folder(PathBuf),
 }
 
 impl Site {
-    /// Finds the server of a place. Its settings name its folder, and a file there holds the port.
-    pub async fn of(common: &Common, place: &dyn Place) -> BenchResult<Self> {
-        let settings = place.settings().await?;
-        let read = |name: &str| {
-            let folder = settings.split_once(" in ").and_then(|(_, rest)| rest.split(", ").next());
-            std::fs::read_to_string(Path::new(folder.unwrap_or_default()).join(name))
-        };
-        Ok(match common.backend {
-            BackendName::Sqlite => Self::Folder(machine::durable_folder(common)?),
-            BackendName::Postgres => {
-                let file = read("postmaster.pid")?;
-                let port = file.lines().nth(3).ok_or("postmaster.pid names no port")?;
-                Self::Postgres(format!("postgres://{}@127.0.0.1:{port}", leasehold_services::SUPERUSER))
-            }
-            BackendName::Redis => {
-                let file = read("server.conf")?;
-                let port = file.lines().rev().find_map(|line| line.strip_prefix("port "));
-                Self::Valkey(format!("redis://127.0.0.1:{}", port.ok_or("server.conf names no port")?))
-            }
+    pub fn of(common: &Common, place: &dyn Place) -> BenchResult<Self> {
+        Ok(match (common.backend, place.server_url()) {
+            (BackendName::Postgres, Some(url)) => Self::Postgres(url),
+            (_, Some(url)) => Self::Valkey(url),
+            (_, None) => Self::Folder(machine::durable_folder(common)?),
         })
     }
 
@@ -64,9 +50,9 @@ impl Site {
         let run = |address| run([command, &[address]].concat(), patience);
         match self {
             Self::Postgres(url) => {
-                let mut connection = PgConnection::connect(&format!("{url}/postgres")).await?;
+                let mut connection = PgConnection::connect(&format!("{url}postgres")).await?;
                 connection.execute("CREATE DATABASE peer").await?;
-                let output = run(format!("{url}/peer")).await?;
+                let output = run(format!("{url}peer")).await?;
                 connection.execute("DROP DATABASE peer WITH (FORCE)").await?;
                 connection.close().await?;
                 Ok(output)

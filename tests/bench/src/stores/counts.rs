@@ -24,6 +24,8 @@ pub(in super::super) struct Counts {
     /// None where something was rewritten meanwhile, so that sizes cannot be
     /// compared.
     pub(in super::super) bytes: Option<f64>,
+    /// Of the bench's process, which holds the node, its worker and an embedded store.
+    pub(in super::super) engine_cpu_us: f64,
     /// None without a server.
     pub(in super::super) server_cpu_us: Option<f64>,
 }
@@ -37,6 +39,7 @@ impl Counts {
             statements: self.statements - before.statements,
             round_trips: self.round_trips - before.round_trips,
             bytes: both(self.bytes, before.bytes).filter(|bytes| *bytes >= 0.0),
+            engine_cpu_us: self.engine_cpu_us - before.engine_cpu_us,
             server_cpu_us: both(self.server_cpu_us, before.server_cpu_us),
         }
     }
@@ -97,7 +100,14 @@ mod tests {
 
     #[test]
     fn a_size_that_shrank_says_nothing() {
-        let of = |bytes| Counts { commits: 0.0, statements: 0.0, round_trips: 0.0, bytes, server_cpu_us: None };
+        let of = |bytes| Counts {
+            commits: 0.0,
+            statements: 0.0,
+            round_trips: 0.0,
+            bytes,
+            engine_cpu_us: 0.0,
+            server_cpu_us: None,
+        };
         assert_eq!(of(Some(5.0)).since(of(Some(3.0))).bytes, Some(2.0));
         assert_eq!(of(Some(3.0)).since(of(Some(5.0))).bytes, None);
     }

@@ -50,6 +50,11 @@ pub(super) trait Place: Send + Sync {
     /// Describes the store and its settings for the report. Refuses settings under which nothing is durable.
     async fn settings(&self) -> BenchResult<String>;
 
+    /// Returns the address of its server, without a database.
+    fn server_url(&self) -> Option<String> {
+        None
+    }
+
     /// The raw limits, measured now.
     async fn raw_rates(&self) -> BenchResult<RawRates>;
 

@@ -65,6 +65,7 @@ struct Caller {
 }
 
 struct Act {
+    seed: u64,
     world: World,
     ledger: Arc<Ledger>,
     callers: Vec<Caller>,
@@ -72,12 +73,14 @@ struct Act {
 }
 
 impl Act {
-    /// Starts a worker on each node that has none.
+    /// Starts a worker on each node that has none. Every second one prefetches.
     fn staff(&mut self) {
         let engines = self.world.cluster().map_or_else(|| Vec::from_iter(self.world.engine()), |all| all.engines());
         for engine in engines {
             if self.workers.iter().all(|(staffed, _)| !Arc::ptr_eq(staffed.env(), engine.env())) {
-                let worker = WorkerRuntime::builder(engine.clone()).slots(4).lease_ttl(Duration::from_secs(4));
+                let (slots, prefetch) = [(4, 0), (2, 4)][(self.seed as usize / 2 + self.workers.len()) % 2];
+                let worker = WorkerRuntime::builder(engine.clone()).slots(slots).prefetch(prefetch);
+                let worker = worker.lease_ttl(Duration::from_secs(4));
                 let worker = [orders::handle, schedules::handle, keys::handle]
                     .iter()
                     .fold(worker.data(self.ledger.clone()), |worker, handle| handle(worker));
@@ -150,7 +153,7 @@ pub(super) async fn play(mut world: World, outcome: &mut Outcome) {
     let calls = orders::calls(&dice, &ledger).into_iter().chain(keys::calls(&dice, &ledger));
     let callers = calls.map(|calls| Caller { calls: calls.into(), sending: None }).collect();
     world.disturb_slowly(seed, 0.1);
-    let mut act = Act { world, ledger, callers, workers: Vec::new() };
+    let mut act = Act { seed, world, ledger, callers, workers: Vec::new() };
     for _ in 0..STORM_STEPS {
         act.step().await;
     }

@@ -1,60 +1,15 @@
 //! Leases of a fleet: panics, hangs, losses, drains.
 
 use crate::engine::rig::{Rig, limited, plain, retries};
+use crate::engine::stage::{held, stage};
 use leasehold_actors::partition::PartitionMsg;
 use leasehold_contract::{Leases, Reads, RevokeLease};
 use leasehold_core::event::Fact;
-use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::{AttemptType, PublicState};
 use leasehold_memory::{CommitFault, HeartbeatFault};
 use leasehold_sdk::{Cancel, Context, Data, FleetHealth, HandlerOutcome, TaskInfo};
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc};
-
-/// The channels on which handlers report to the test, and the gate that blocks them.
-struct Stage {
-    began: mpsc::UnboundedSender<ExecutionId>,
-    cancelled: mpsc::UnboundedSender<ExecutionId>,
-    gate: Semaphore,
-    running: AtomicU32,
-    most: AtomicU32,
-}
-
-struct Signals {
-    began: mpsc::UnboundedReceiver<ExecutionId>,
-    cancelled: mpsc::UnboundedReceiver<ExecutionId>,
-}
-
-fn stage() -> (Stage, Signals) {
-    let (began, began_here) = mpsc::unbounded_channel();
-    let (cancelled, cancelled_here) = mpsc::unbounded_channel();
-    let stage =
-        Stage { began, cancelled, gate: Semaphore::new(0), running: AtomicU32::new(0), most: AtomicU32::new(0) };
-    (stage, Signals { began: began_here, cancelled: cancelled_here })
-}
-
-/// Says when it begins and when it is cancelled, and ends when it is let
-/// through the gate, whatever its token says.
-async fn held(info: TaskInfo, Cancel(token): Cancel, stage: Data<Stage>) -> &'static str {
-    let id = info.claimed.execution_id;
-    let now = stage.running.fetch_add(1, Ordering::SeqCst) + 1;
-    stage.most.fetch_max(now, Ordering::SeqCst);
-    stage.began.send(id).unwrap();
-    let watcher = stage.clone();
-    let watch = async {
-        token.cancelled().await;
-        // A test may have stopped listening.
-        watcher.cancelled.send(id).unwrap_or_default();
-        std::future::pending::<()>().await;
-    };
-    tokio::select! {
-        () = watch => {}
-        permit = stage.gate.acquire() => permit.unwrap().forget(),
-    }
-    stage.running.fetch_sub(1, Ordering::SeqCst);
-    "held"
-}
 
 #[tokio::test]
 async fn a_panic_fails_the_attempt_at_once_and_is_retried() {

@@ -8,9 +8,11 @@ mod keys;
 mod leases;
 mod limits;
 mod mistakes;
+mod prefetch;
 mod rig;
 mod schedules;
 mod spans;
+mod stage;
 mod steps;
 #[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
 pub mod transact;

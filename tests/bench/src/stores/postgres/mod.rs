@@ -66,6 +66,10 @@ impl Server {
 
 #[async_trait]
 impl Place for Server {
+    fn server_url(&self) -> Option<String> {
+        Some(self.postgres.url_of(""))
+    }
+
     async fn settings(&self) -> BenchResult<String> {
         let mut connection = PgConnection::connect(&self.postgres.url()).await?;
         let version: String = sqlx::query_scalar("SHOW server_version").fetch_one(&mut connection).await?;
@@ -156,6 +160,7 @@ impl Store for Database {
             statements: stats.statements as f64,
             round_trips: stats.round_trips as f64,
             bytes: Some(Self::number(&self.postgres.url(), log).await?),
+            engine_cpu_us: machine::cpu_seconds()? * 1e6,
             server_cpu_us: self.server_cpu_us()?,
         })
     }
@@ -213,7 +218,7 @@ impl Store for Database {
         let stats = self.backend()?.stats();
         let rows = format!(
             "SELECT coalesce(sum(n_tup_ins + n_tup_upd + n_tup_del), 0)::float8 FROM pg_stat_user_tables \
-             WHERE schemaname = '{SCHEMA}' AND relname <> 'nodes'"
+             WHERE schemaname = '{SCHEMA}' AND relname NOT IN ('nodes', 'leases')"
         );
         let rows = Self::number(&self.url(), rows).await?;
         let check = |what, by_store, by_crate, slack| Check { what, by_store, by_crate, slack };

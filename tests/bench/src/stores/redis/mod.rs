@@ -58,6 +58,10 @@ impl Server {
 
 #[async_trait]
 impl Place for Server {
+    fn server_url(&self) -> Option<String> {
+        Some(self.server.url())
+    }
+
     async fn settings(&self) -> BenchResult<String> {
         let mut connection = self.client.get_multiplexed_async_connection().await?;
         let info = Info::read(&mut connection).await?;
@@ -138,6 +142,7 @@ impl Store for Keyspace {
             statements: info.calls(|name| name.starts_with("fcall"))?,
             round_trips: self.backend()?.stats().round_trips as f64,
             bytes: Some(info.number("aof_current_size")?),
+            engine_cpu_us: machine::cpu_seconds()? * 1e6,
             server_cpu_us: self.server_cpu_us()?,
         })
     }

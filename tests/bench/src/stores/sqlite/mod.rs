@@ -132,6 +132,7 @@ impl Store for File {
             statements: stats.statements as f64,
             round_trips: stats.round_trips as f64,
             bytes: Some(machine::bytes_written()?),
+            engine_cpu_us: machine::cpu_seconds()? * 1e6,
             server_cpu_us: None,
         })
     }

@@ -3,7 +3,7 @@
 use crate::sim::cluster::process::Process;
 use crate::sim::cluster::{Cluster, Invariant, NODE_LEASE, lock};
 use futures::FutureExt;
-use leasehold_actors::fleet::{FleetHandle, FleetOptions, Handler, HandlerContext, HandlerOutcome};
+use leasehold_actors::fleet::{FleetHandle, FleetOptions, FleetProfile, Handler, HandlerContext, HandlerOutcome};
 use leasehold_backend::{Clock, LoggedEvent};
 use leasehold_contract::{Frame, FrameId, Task};
 use leasehold_core::event::{Fact, LeaseFact};
@@ -15,6 +15,9 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 const SLOTS: u32 = 4;
+
+/// The tasks that one fleet in two claims beyond its slots.
+const PREFETCH: u32 = 3;
 
 /// The kind of the executions that run until their lane is released.
 pub const LASTING: &str = "lasting";
@@ -38,6 +41,7 @@ pub type Place = (AttemptIndex, FrameId);
 struct Fleet {
     process: Arc<Process>,
     lane: Lane,
+    prefetch: u32,
     running: AtomicU64,
 }
 
@@ -110,7 +114,8 @@ impl Workers {
         let engine = process.engine.get().expect("an open process has started").clone();
         let instance = WorkerInstanceId::try_new(format!("fleet-{}", lock(&self.fleets).len())).expect("a name");
         let options = FleetOptions::new(WorkerId::new(lane.name), instance, vec![LaneId::new(lane.name)]);
-        let fleet = Arc::new(Fleet { process: process.clone(), lane, running: AtomicU64::new(0) });
+        let prefetch = PREFETCH * self.cluster.below(2) as u32;
+        let fleet = Arc::new(Fleet { process: process.clone(), lane, prefetch, running: AtomicU64::new(0) });
         lock(&self.fleets).push(fleet.clone());
         // The process holds its handlers, and this holds the process.
         let (workers, fleet) = (Arc::downgrade(self), Arc::downgrade(&fleet));
@@ -119,7 +124,9 @@ impl Workers {
             workers.handle(fleet, task, context).boxed()
         });
         let options = FleetOptions { slots: SLOTS, lease_ttl: lane.lease_ttl, ..options };
-        FleetHandle::start(engine, options, handler).await.expect("the options are valid");
+        let mut profile = FleetProfile::default();
+        profile.prefetch = prefetch;
+        FleetHandle::start_as(engine, options, profile, handler).await.expect("the options are valid");
     }
 
     async fn handle(self: Arc<Self>, fleet: Arc<Fleet>, task: Task, context: HandlerContext) -> HandlerOutcome {
@@ -158,13 +165,14 @@ impl Workers {
         }
     }
 
-    /// No fleet has more credits and handlers than slots. At rest, all its slots are credits at home.
+    /// No fleet has more credits and handlers than places. At rest, all its places are credits at home.
     pub fn judge_credits(&self, is_at_rest: bool) {
         for fleet in self.serving() {
             let slots = fleet.process.engine.get().map(|engine| engine.dispatcher().get().free_slots());
             let free = slots.unwrap_or_default().get(&LaneId::new(fleet.lane.name)).copied().unwrap_or(0);
             let running = fleet.running.load(Ordering::Relaxed);
-            if free + running > SLOTS.into() || is_at_rest && free + running < SLOTS.into() {
+            let places = u64::from(SLOTS + fleet.prefetch);
+            if free + running > places || is_at_rest && free + running < places {
                 let found = format!("{} has {free} credits and {running} handlers", fleet.process.address);
                 self.cluster.violate(Invariant::CreditsAddUp, &found);
             }

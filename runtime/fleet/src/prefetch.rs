@@ -1,0 +1,40 @@
+//! Holds claimed tasks until a slot is free for them.
+
+use crate::lease::Lease;
+use leasehold_contract::Task;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A claimed task whose handler has not started.
+pub(crate) struct Held {
+    pub lease: Arc<Lease>,
+    pub task: Task,
+}
+
+/// The tasks that wait, by priority and then by arrival.
+#[derive(Default)]
+pub(crate) struct Prefetched {
+    tasks: BTreeMap<(Reverse<i32>, u64), Box<Held>>,
+    arrived: u64,
+}
+
+impl Prefetched {
+    pub fn push(&mut self, held: Held) {
+        self.arrived += 1;
+        self.tasks.insert((Reverse(held.task.priority), self.arrived), Box::new(held));
+    }
+
+    pub fn pop(&mut self) -> Option<Held> {
+        self.tasks.pop_first().map(|(_, held)| *held)
+    }
+
+    /// Removes the tasks whose lease meets a condition.
+    pub fn remove(&mut self, meets: impl Fn(&Lease) -> bool) -> Vec<Arc<Lease>> {
+        self.tasks.extract_if(.., |_, held| meets(&held.lease)).map(|(_, held)| held.lease).collect()
+    }
+
+    pub fn len(&self) -> usize {
+        self.tasks.len()
+    }
+}
