@@ -2,6 +2,9 @@
 //!
 //! A poll that used all its credits indicates a backlog. The next poll then does not wait for work,
 //! so the client can send it in one request with the outcomes that freed its slots.
+//!
+//! With a backlog, a large worker has two polls open, each for half of its credits. It reads one answer while the
+//! server works on the other.
 
 use super::error::RemoteError;
 use async_trait::async_trait;
@@ -9,7 +12,8 @@ use futures::future::BoxFuture;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::{Cause, HttpEngine};
 use leasehold_contract::{
-    Assignment, ClaimedExecution, CommandSource, Engine, EngineError, Handle, Maintenance, PollTasks, Task, Work,
+    Assignment, CREDITS_MAX, ClaimedExecution, CommandSource, Engine, EngineError, Handle, Maintenance, PollTasks,
+    Task, Work,
 };
 use leasehold_core::error::{BackendErrorKind, ValidationKind};
 use leasehold_core::handle::BackendTag;
@@ -26,6 +30,9 @@ const POLL_WAIT: Duration = Duration::from_secs(2);
 
 /// The time that a closed intake waits for the answer to its last poll.
 const LAST_POLL_WAIT: Duration = Duration::from_secs(3);
+
+/// The credits from which a worker splits them between two polls.
+const SPLIT_FROM: u32 = 64;
 
 /// The pause after a poll that was not answered.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -97,10 +104,19 @@ impl Server {
     /// Polls until the intake is closed or the server refuses for good.
     async fn take_in(self, polls: Arc<Polls>, options: FleetOptions, sink: mpsc::Sender<Vec<Assignment>>) {
         let _ended = polls.ended.drop_guard_ref();
+        tokio::join!(self.poll_on(&polls, &options, &sink, true), self.poll_on(&polls, &options, &sink, false));
+    }
+
+    /// Sends one poll after another. The loop that does not wait for work rests without a backlog.
+    async fn poll_on(&self, polls: &Polls, options: &FleetOptions, sink: &mpsc::Sender<Vec<Assignment>>, waits: bool) {
         let mut has_backlog = false;
-        while let Some(credits) = polls.closed.run_until_cancelled(polls.credits()).await {
-            let poll = options.poll(credits, if has_backlog { Duration::ZERO } else { POLL_WAIT });
-            let asked = poll.credits;
+        loop {
+            if !waits && !has_backlog && polls.closed.run_until_cancelled(polls.backlog.notified()).await.is_none() {
+                return;
+            }
+            let is_busy = has_backlog || !waits;
+            let Some(asked) = polls.closed.run_until_cancelled(polls.take(is_busy)).await else { return };
+            let poll = options.poll(asked, if is_busy { Duration::ZERO } else { POLL_WAIT });
             let hang_up = async {
                 polls.closed.cancelled().await;
                 // A proxy or a batch hides a hang-up from the server. So the poll ends, and the fleet gives its tasks back.
@@ -116,8 +132,11 @@ impl Server {
                 () = hang_up => return,
             };
             let count = answer.as_ref().map_or(0, |tasks| asked.min(tasks.len() as u32));
-            polls.credits.fetch_sub(count, Ordering::Relaxed);
+            polls.grant(asked - count);
             has_backlog = count == asked;
+            if has_backlog && waits && polls.half().is_some() {
+                polls.backlog.notify_one();
+            }
             match answer {
                 Ok(tasks) => {
                     if count > 0 && sink.send(tasks).await.is_err() {
@@ -196,7 +215,7 @@ impl Host for Server {
     }
 
     fn open(&self, options: &FleetOptions, credits: u32, sink: mpsc::Sender<Vec<Assignment>>) -> Arc<dyn Intake> {
-        let polls = Arc::new(Polls { credits: credits.into(), ..Polls::default() });
+        let polls = Arc::new(Polls { credits: credits.into(), size: credits.into(), ..Polls::default() });
         tokio::spawn(self.clone().take_in(polls.clone(), options.clone(), sink));
         polls
     }
@@ -206,23 +225,39 @@ impl Host for Server {
     }
 }
 
-/// The credits of one loop of polls.
+/// The credits of one intake.
 #[derive(Default)]
 struct Polls {
+    /// Those that no open poll carries.
     credits: AtomicU32,
+    /// The most that there have been.
+    size: AtomicU32,
     granted: Notify,
+    /// Wakes the second loop of polls.
+    backlog: Notify,
     closed: CancellationToken,
     ended: CancellationToken,
 }
 
 impl Polls {
-    /// Waits for a credit, and for those of all handlers that can end without waiting.
-    async fn credits(&self) -> u32 {
+    /// Returns the most credits of each of two polls, or `None` for a small worker.
+    fn half(&self) -> Option<u32> {
+        Some(self.size.load(Ordering::Relaxed)).filter(|size| *size >= SPLIT_FROM).map(|size| size.div_ceil(2))
+    }
+
+    /// Waits for a credit, and for those of all handlers that can end without waiting. Takes them for one poll.
+    async fn take(&self, is_busy: bool) -> u32 {
         let mut seen = 0;
         loop {
+            let granted = self.granted.notified();
             match self.credits.load(Ordering::Relaxed) {
-                0 => self.granted.notified().await,
-                credits if credits == seen => return credits,
+                0 => granted.await,
+                credits if credits == seen => {
+                    let taken = credits.min(self.half().filter(|_| is_busy).unwrap_or(credits)).min(CREDITS_MAX);
+                    // Both loops run in one task, so only a grant can come between.
+                    self.credits.fetch_sub(taken, Ordering::Relaxed);
+                    return taken;
+                }
                 credits => {
                     seen = credits;
                     tokio::task::yield_now().await;
@@ -235,8 +270,8 @@ impl Polls {
 #[async_trait]
 impl Intake for Polls {
     fn grant(&self, credits: u32) {
-        self.credits.fetch_add(credits, Ordering::Relaxed);
-        self.granted.notify_one();
+        self.size.fetch_max(self.credits.fetch_add(credits, Ordering::Relaxed) + credits, Ordering::Relaxed);
+        self.granted.notify_waiters();
     }
 
     fn close(&self) {
