@@ -28,23 +28,12 @@ impl Form {
 
     /// The rows as an item of a `FROM` list, called `x`.
     pub(super) fn rows(self, columns: &[Column]) -> String {
-        let list = |item: &dyn Fn(&Column) -> String| columns.iter().map(item).collect::<Vec<_>>().join(", ");
-        match self {
-            Self::One => format!("(SELECT {}) AS x", list(&|(name, kind)| format!("?::{kind} AS {name}"))),
-            Self::Many => format!(
-                "unnest({}) AS x({})",
-                list(&|(_, kind)| format!("?::{kind}[]")),
-                list(&|(name, _)| (*name).to_owned())
-            ),
-        }
-    }
-
-    /// The same for rows to be inserted. The server takes half as long again to
-    /// insert what `unnest` has made as it is than to make a row of its columns
-    /// first, which it does where there is a condition to be met.
-    pub(super) fn new_rows(self, columns: &[Column]) -> String {
-        let gate = if self == Self::Many { " WHERE EXISTS (SELECT FROM head)" } else { "" };
-        self.rows(columns) + gate
+        let column = |(name, kind): &Column| match self {
+            Self::One => format!("?::{kind} AS {name}"),
+            // In a `FROM` list the server would first copy each array into a table of its own.
+            Self::Many => format!("unnest(?::{kind}[]) AS {name}"),
+        };
+        format!("(SELECT {}) AS x", columns.iter().map(column).collect::<Vec<_>>().join(", "))
     }
 }
 
@@ -57,6 +46,6 @@ mod tests {
     #[test]
     fn every_form_names_the_same_columns() {
         assert_eq!(Form::One.rows(&COLUMNS), "(SELECT ?::int4 AS partition, ?::uuid AS id) AS x");
-        assert_eq!(Form::Many.rows(&COLUMNS), "unnest(?::int4[], ?::uuid[]) AS x(partition, id)");
+        assert_eq!(Form::Many.rows(&COLUMNS), "(SELECT unnest(?::int4[]) AS partition, unnest(?::uuid[]) AS id) AS x");
     }
 }

@@ -18,9 +18,7 @@ pub(super) struct Section {
     pub(super) name: &'static str,
     /// The columns it takes, one group after the other.
     pub(super) takes: &'static [&'static [Column]],
-    /// The change; `{x}` stands for its rows, which are called `x`, `{new}` for
-    /// those to be inserted, and `{group}` for what a set of requirements is
-    /// found by.
+    /// The change; `{x}` stands for its rows, which are called `x`, and `{group}` for the key of their requirements.
     pub(super) change: &'static str,
     /// The table in which it must have found as many rows as the engine knows.
     pub(super) finds: Option<&'static str>,
@@ -69,7 +67,7 @@ pub(super) static SECTIONS: [Section; 21] = [
             SELECT x.partition, x.id, x.lane, x.priority, x.lifecycle_phase, x.public_state, x.queue, x.rank, \
                 x.score, x.due_at, x.lease_expires_at, x.worker_instance, x.record, x.namespace, x.kind, \
                 {group}, x.created_at \
-            FROM {new}",
+            FROM {x}",
         finds: None,
         few: 1,
         count: |rows| rows.hot.inserted.len(),
@@ -110,7 +108,7 @@ pub(super) static SECTIONS: [Section; 21] = [
                 record, namespace, kind, requirements, created_at) \
             SELECT x.partition, x.id, x.lane, x.priority, x.public_state, x.score, x.completed_at, x.record, \
                 x.namespace, x.kind, {group}, x.created_at \
-            FROM {new}",
+            FROM {x}",
         finds: None,
         few: 1,
         count: |rows| rows.done.inserted.len(),
@@ -124,7 +122,7 @@ pub(super) static SECTIONS: [Section; 21] = [
         name: "blobs_inserted",
         takes: &[BLOB_KEY, BLOB],
         change: "INSERT INTO @blobs (execution, partition, kind, bytes) \
-            SELECT x.execution, x.partition, x.kind, x.bytes FROM {new}",
+            SELECT x.execution, x.partition, x.kind, x.bytes FROM {x}",
         finds: None,
         few: 1,
         count: |rows| rows.new_blobs.len(),
@@ -134,7 +132,7 @@ pub(super) static SECTIONS: [Section; 21] = [
         name: "blobs_put",
         takes: &[BLOB_KEY, BLOB],
         change: "INSERT INTO @blobs (execution, partition, kind, bytes) \
-            SELECT x.execution, x.partition, x.kind, x.bytes FROM {new} \
+            SELECT x.execution, x.partition, x.kind, x.bytes FROM {x} \
             ON CONFLICT (execution, partition, kind) DO UPDATE SET bytes = excluded.bytes",
         finds: None,
         few: 1,
@@ -159,7 +157,7 @@ pub(super) static SECTIONS: [Section; 21] = [
         name: "attempts_put",
         takes: &[&[("execution", "uuid"), ("partition", "int4"), ("idx", "int8"), ("record", "bytea")]],
         change: "INSERT INTO @attempts (execution, partition, idx, record) \
-            SELECT x.execution, x.partition, x.idx, x.record FROM {new} \
+            SELECT x.execution, x.partition, x.idx, x.record FROM {x} \
             ON CONFLICT (execution, partition, idx) DO UPDATE SET record = excluded.record",
         finds: None,
         few: 1,
@@ -196,7 +194,7 @@ pub(super) static SECTIONS: [Section; 21] = [
             ("expires_at", "int8"),
         ]],
         change: "INSERT INTO @idempotency (partition, namespace, key, execution_partition, execution, expires_at) \
-            SELECT x.partition, x.namespace, x.key, x.execution_partition, x.execution, x.expires_at FROM {new} \
+            SELECT x.partition, x.namespace, x.key, x.execution_partition, x.execution, x.expires_at FROM {x} \
             ON CONFLICT (partition, namespace, key) DO UPDATE SET execution_partition = excluded.execution_partition, \
             execution = excluded.execution, expires_at = excluded.expires_at",
         finds: None,
@@ -231,7 +229,7 @@ pub(super) static SECTIONS: [Section; 21] = [
         name: "lanes_put",
         takes: &[&[("lane", "text"), ("partition", "int4"), ("state", "text"), ("registered_at", "int8")]],
         change: "INSERT INTO @lanes (lane, partition, state, registered_at) \
-            SELECT x.lane, x.partition, x.state, x.registered_at FROM {new} \
+            SELECT x.lane, x.partition, x.state, x.registered_at FROM {x} \
             ON CONFLICT (lane, partition) DO UPDATE SET state = excluded.state, registered_at = excluded.registered_at",
         finds: None,
         few: 1,
@@ -261,7 +259,7 @@ pub(super) static SECTIONS: [Section; 21] = [
         name: "kept_inserted",
         takes: &[KEPT_NAME, KEPT],
         change: "INSERT INTO @kept (partition, name, record) \
-            SELECT x.partition, x.name, x.record FROM {new}",
+            SELECT x.partition, x.name, x.record FROM {x}",
         finds: None,
         few: FEW,
         count: |rows| rows.new_kept.len(),
@@ -301,7 +299,7 @@ pub(super) static SECTIONS: [Section; 21] = [
             ("record", "bytea"),
         ]],
         change: "INSERT INTO @events (partition, epoch, number, execution, at, record) \
-            SELECT x.partition, x.epoch, x.number, x.execution, x.at, x.record FROM {new}",
+            SELECT x.partition, x.epoch, x.number, x.execution, x.at, x.record FROM {x}",
         finds: None,
         few: 1,
         count: |rows| rows.events.len(),

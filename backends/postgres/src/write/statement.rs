@@ -109,8 +109,7 @@ impl Shape {
     /// not advance or the store does not hold what the engine knows.
     pub(super) fn template(self) -> String {
         let change = |(name, section): (String, &Section)| {
-            let (form, columns) = (self.form(), section.takes.concat());
-            let text = section.change.replace("{x}", &form.rows(&columns)).replace("{new}", &form.new_rows(&columns));
+            let text = section.change.replace("{x}", &self.form().rows(&section.takes.concat()));
             format!("{name} AS ({})", text.replace("{group}", GROUP))
         };
         let changes: Vec<_> = std::iter::once(ADVANCE.to_owned()).chain(self.changes().map(change)).collect();
