@@ -159,6 +159,12 @@ impl RedisBackend {
         self.wire.counters.read()
     }
 
+    /// Counts the writes to sorted sets that only change their encoding. [`Stats`] leaves them out.
+    #[doc(hidden)]
+    pub fn encoding_writes(&self) -> u64 {
+        self.wire.counters.long_members.load(std::sync::atomic::Ordering::Relaxed)
+    }
+
     /// Returns true if the store is on a Cluster.
     pub fn is_cluster(&self) -> bool {
         self.wire.topology().clustered

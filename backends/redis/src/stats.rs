@@ -31,6 +31,7 @@ pub(crate) struct Counters {
     pub(crate) parts: AtomicU64,
     pub(crate) keys_written: AtomicU64,
     pub(crate) index_entries_written: AtomicU64,
+    pub(crate) long_members: AtomicU64,
     pub(crate) connections: AtomicU64,
     pub(crate) libraries_loaded: AtomicU64,
 }

@@ -221,7 +221,9 @@ impl Pool {
         state.offered = state.offered.saturating_sub(count(tasks.len()));
         state.leases.extend(tasks.iter().map(|held| (held.lease.claimed.lease_id, held.lease.clone())));
         let surplus = tasks.split_off(tasks.len().min(wanted));
-        tasks.into_iter().for_each(|held| state.waiting.push(held));
+        for held in tasks {
+            state.waiting.push(held);
+        }
         surplus.into_iter().map(|held| held.lease).collect()
     }
 

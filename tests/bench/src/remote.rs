@@ -10,9 +10,10 @@ use super::rig::{KIND, Rig, counting_handler, plain_drain_with, rate};
 use super::stores::{self, Place};
 use super::summary::median;
 use super::{BenchResult, machine, verify};
-use futures::FutureExt;
 use leasehold::RemoteWorker;
+use leasehold_contract::{ReadStats, Stats};
 use serde_json::json;
+use std::time::Duration;
 
 /// Runs the bench. Fails unless every execution has ended exactly once.
 pub(super) async fn run(args: &Remote) -> BenchResult<()> {
@@ -43,8 +44,15 @@ async fn drain_over_http(place: &dyn Place, args: &Remote) -> BenchResult<f64> {
     let (door, (handler, all_started)) = (Door::open(&rig).await?, counting_handler(count));
     let worker = RemoteWorker::new(&door.url(), None)?.slots(args.workers).prefetch(args.prefetch).on(KIND, handler);
     let began = rig.elapsed();
-    Crew::remote(worker)?.during(all_started.notified().map(Ok)).await?;
-    let rate = rate(count, rig.elapsed().saturating_sub(began));
+    // The clock stops before the worker does, which may wait two seconds for its last poll.
+    let drained = async {
+        all_started.notified().await;
+        while rig.node.engine().read_stats(ReadStats::default()).await?.total.last_hour.ended < count as u64 {
+            rig.pause(Duration::from_millis(1)).await;
+        }
+        Ok(rate(count, rig.elapsed().saturating_sub(began)))
+    };
+    let rate = Crew::remote(worker)?.during(drained).await?;
     drop(door);
     verify::all_ended_once(&*rig.backend, rig.partitions(), count, 0).await?;
     rig.remove().await?;

@@ -108,16 +108,19 @@ impl Groups {
     ///
     /// It keeps a set of up to 128 short members as one list, which it scans twice for each new member. A long member
     /// ends that for as long as the set exists. The same call removes that member again.
-    pub(crate) fn unpack_busy_sets(&mut self) {
+    /// Returns the number of these writes.
+    pub(crate) fn unpack_busy_sets(&mut self) -> usize {
         let is_busy =
             |verb: Verb, arguments: &Arguments| verb == Verb::ZAdd && arguments.ends.len() >= 2 * BUSY_MEMBERS;
         let busy = self.filled().filter(|(_, verb, arguments)| is_busy(*verb, arguments)).map(|(kind, ..)| kind);
-        for kind in busy.collect::<Vec<_>>() {
+        let busy: Vec<_> = busy.collect();
+        for &kind in &busy {
             let added = self.of(kind, Verb::ZAdd);
             added.push(b"0");
             added.push(&LONG_MEMBER);
             self.of(kind, Verb::ZRem).push(&LONG_MEMBER);
         }
+        2 * busy.len()
     }
 
     /// Forgets the arguments and keeps their memory for the next part.
@@ -191,7 +194,7 @@ mod tests {
             for _ in 0..2 * members {
                 groups.of(kind, Verb::ZAdd).push(b"1");
             }
-            groups.unpack_busy_sets();
+            assert_eq!(groups.unpack_busy_sets(), 2 * long);
             assert_eq!(groups.of(kind, Verb::ZAdd).ends.len(), 2 * (members + long));
             assert_eq!(groups.of(kind, Verb::ZRem).bytes, LONG_MEMBER.repeat(long));
             let verbs: Vec<_> = groups.filled().map(|(_, verb, _)| verb).collect();

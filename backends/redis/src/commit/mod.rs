@@ -128,6 +128,7 @@ fn count(store: &RedisBackend, outcomes: &[StoreResult<PartOutcome>], operations
             Counters::add(&counters.parts, 1);
             Counters::add(&counters.keys_written, operations.rows);
             Counters::add(&counters.index_entries_written, operations.members);
+            Counters::add(&counters.long_members, operations.long_members);
         }
     }
 }

@@ -26,6 +26,8 @@ pub(crate) struct Operations {
     pub(crate) rows: usize,
     /// Members of sorted sets.
     pub(crate) members: usize,
+    /// Writes of the long member that unpacks a set.
+    pub(crate) long_members: usize,
 }
 
 impl Operations {
@@ -60,7 +62,7 @@ impl Operations {
             trim.push(b"MINID");
             trim.push_entry_id(last.epoch, last.number.saturating_add(1));
         }
-        writer.groups.unpack_busy_sets();
+        writer.operations.long_members = writer.groups.unpack_busy_sets();
         Ok(writer.operations)
     }
 

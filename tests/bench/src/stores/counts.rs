@@ -10,7 +10,7 @@
 //!
 //! Round trips are the one thing that no store counts: they are the store
 //! crate's own count. Rows are counted in a drain of its own that is not
-//! timed; the heads of the nodes table are left out, one per commit. Where
+//! timed; the heads of the nodes table, one per commit, and heartbeats are left out. Where
 //! the crate counts the same thing, both counts must agree.
 
 use super::super::BenchResult;

@@ -186,7 +186,8 @@ impl Store for Keyspace {
 
     async fn tally(&self) -> BenchResult<Tally> {
         let stats = self.backend()?.stats();
-        let changes = stats.keys_written + stats.index_entries_written + HEAD_FIELDS * stats.parts;
+        let members = stats.index_entries_written + self.backend()?.encoding_writes();
+        let changes = stats.keys_written + members + HEAD_FIELDS * stats.parts;
         let by_store = self.info().await?.number("rdb_changes_since_last_save")?;
         let check = Check { what: "changes", by_store, by_crate: changes as f64, slack: SLACK };
         let members = Some(stats.index_entries_written as f64);
