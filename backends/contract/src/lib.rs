@@ -176,7 +176,8 @@ pub trait Ownership {
 /// Applies batches of changes.
 #[async_trait]
 pub trait Commits {
-    /// Returns the number of committers per node, at least one. Each has its own partitions and one batch in flight.
+    /// Returns the number of committers per node, at least one. Each has one batch in flight.
+    /// A partition may change its committer, but only after the answer to its last commit.
     ///
     /// Several suit a store with independent parts: one batch is built while another is applied. A store that
     /// numbers a node's batches must return one.
