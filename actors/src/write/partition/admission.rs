@@ -89,7 +89,7 @@ impl State {
     /// Ends the requests of a life. Their claims choose again in the next one.
     pub(super) fn drop_requests(&mut self) {
         let ended = std::mem::take(&mut self.outbound);
-        self.outbound.busy = ended.busy;
+        (self.outbound.busy, self.outbound.outbox) = (ended.busy, ended.outbox.successor());
         let retry_at = ended.timers.is_in_turn().then(|| self.env.time.now().plus(deferred::RETRY_MS));
         self.outbound.timers_rest_until = retry_at.or(ended.timers_rest_until);
         self.parked

@@ -40,6 +40,14 @@ impl Outbox {
         self.queues.is_empty()
     }
 
+    /// Returns an empty outbox whose intents follow these.
+    ///
+    /// A partition that is being handed over still gives tasks back, in the same epoch. A repeated number would
+    /// overwrite a stored intent.
+    pub fn successor(&self) -> Self {
+        Self { number: self.number, ..Self::default() }
+    }
+
     /// Takes in a stored intent.
     pub fn inherit(&mut self, intent: Arc<Intent>) {
         self.number = self.number.max(intent.number);

@@ -1,10 +1,14 @@
 //! A planned move fails no caller and loses nothing.
 
 use super::{ALL, CONFIG, Cluster, LEASE_MS};
-use crate::fixture::{settle, spawn};
-use leasehold_contract::{Executions, Reads, Work};
-use leasehold_core::ids::ExecutionId;
+use crate::deferred::label;
+use crate::delivery::stalled;
+use crate::fixture::{START, settle, spawn};
+use leasehold_contract::{CreateExecution, CreateQuotaPolicy, Executions, Quotas, Reads, Work};
+use leasehold_core::command::Defer;
+use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
+use leasehold_core::record::limits::LimitId;
 use leasehold_core::state::PublicState;
 use leasehold_memory::{CallFault, CommitFault};
 use std::time::Duration;
@@ -80,6 +84,31 @@ async fn a_partition_that_moves_on_while_its_arrival_is_still_loading_keeps_its_
     }
     cluster.time(second).await.0.unwrap().unwrap();
     assert_eq!(cluster.served()[0], 0);
+}
+
+#[tokio::test]
+async fn a_task_that_goes_back_during_a_move_overwrites_no_intent() {
+    let (cluster, quota) = (Cluster::of(2).await, QuotaPolicyId::from_uuid(uuid::Uuid::nil()));
+    let taker = usize::from(cluster.serves(1, LimitId::Quota(quota).home(&CONFIG)));
+    let (giver, node) = (1 - taker, &cluster.nodes[1 - taker]);
+    let (limited, labelled) = (cluster.id_at(giver), cluster.id_at(taker));
+    let policy_json = Some(format!(r#"{{"quota_policy_id":"{quota}"}}"#).into());
+    let later = CreateExecution { delay_until: Some(START.plus(3_600_000)), ..node.create_args(labelled) };
+    node.engine.create_quota_policy(CreateQuotaPolicy::new(quota)).await.unwrap();
+    node.engine.create_execution(later).await.unwrap();
+    node.engine.create_execution(CreateExecution { policy_json, ..node.create_args(limited) }).await.unwrap();
+
+    // The claim and the intent become durable only once the move has begun. The claim's caller is gone by then.
+    node.plan.next_commit(CommitFault::DelayBefore(500));
+    drop(stalled(node, node.poll(1, 30_000)).await);
+    let (engine, intent) = (cluster.engine(giver), Defer::new(limited.home()).send(label(labelled, "kept")));
+    let sent = spawn(async move { engine.router().submit(intent).await });
+    settle().await;
+    cluster.leave(giver).await;
+    sent.await.unwrap().unwrap();
+    cluster.pass(1000).await;
+    assert_eq!(node.label_of(labelled).await.as_deref(), Some("kept"));
+    assert_eq!(cluster.nodes[taker].claim().await.claimed.lease_epoch.0, 2, "the task has gone back");
 }
 
 #[tokio::test]
