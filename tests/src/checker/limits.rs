@@ -73,12 +73,22 @@ pub async fn check(backend: &dyn Backend, config: PartitionConfig) -> Vec<String
     }
     let intents = all::<Intent>(backend, config, PartitionFamily::Flow).await;
     for (id, execution) in kept::executions(backend, config.num_flow_partitions).await {
-        let seated =
-            pages.iter().any(|page| Some(page.quota_id) == execution.quota_id() && page.held.contains_key(&id));
-        ensure(!execution.gate().seated || (seated && execution.is_taken()), "a seat has its slot and its lease", &id);
+        let slot =
+            pages.iter().filter(|page| Some(page.quota_id) == execution.quota_id()).find_map(|page| page.held.get(&id));
+        ensure(
+            !execution.gate().seated || (slot.is_some() && execution.is_taken()),
+            "a seat has its slot and its lease",
+            &id,
+        );
         if let Some(waiter) = execution.waiter() {
             let sent = intents.iter().any(|intent| intent.effects.contains(&Effect::Wait(waiter)));
-            ensure(sent || waiters.contains(&Arc::new(waiter)), "a limit learns of its waiter", &waiter);
+            // Its waking was lost after it had got a slot. The audit of that slot makes it a waiter again.
+            let awaits_audit = slot.is_some_and(|slot| slot.ticket > waiter.turn);
+            ensure(
+                sent || awaits_audit || waiters.contains(&Arc::new(waiter)),
+                "a limit learns of its waiter",
+                &waiter,
+            );
         }
     }
     found

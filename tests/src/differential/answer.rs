@@ -33,6 +33,12 @@ pub fn describe(result: &EngineResult<Reply>, tag: BackendTag) -> String {
         Ok(Reply::ListApiKeys(page)) => {
             format!("{:?} {:?}", page.items.iter().map(api_key).collect::<Vec<_>>(), page.next)
         }
+        // Executions that fail at one instant in several partitions are named in the order of their commits.
+        Ok(Reply::ListErrors(page)) => {
+            let mut page = page.clone();
+            let named: Vec<_> = page.items.iter_mut().map(|group| group.execution_ids.drain(..).count()).collect();
+            format!("{page:?} {named:?}")
+        }
         Ok(Reply::PollTasks(tasks)) => format!("{tasks:?}"),
         // The entries that come with these two depend on the engine's cache.
         Ok(Reply::PollAssignments(tasks)) => {

@@ -12,7 +12,7 @@ use leasehold_core::record::{Record, RecordKey, WaitRecord};
 use leasehold_core::suspension::SignalEffect;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeSet;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 /// The most broken rules that are kept of a seed.
@@ -23,6 +23,8 @@ const KEPT_MAX: usize = 20;
 pub struct Audit {
     found: Arc<Mutex<BTreeSet<String>>>,
     stepped_back: Arc<AtomicBool>,
+    /// The most by which one node's time can lie ahead of another's.
+    apart_ms: Arc<AtomicI64>,
 }
 
 impl Audit {
@@ -30,7 +32,10 @@ impl Audit {
     pub fn auditor(&self) -> Auditor {
         let audit = self.clone();
         Arc::new(move |command, decision, now| {
-            let in_order = if audit.has_stepped_back() { Ok(()) } else { check_time_order(&decision.changes) };
+            let apart = -audit.apart_ms.load(Ordering::Relaxed)..0;
+            let is_behind = matches!(command, Command::Rebase(rebase) if apart.contains(&rebase.by_ms));
+            let in_order =
+                if audit.has_stepped_back() || is_behind { Ok(()) } else { check_time_order(&decision.changes) };
             if let Err(broken) = judge(command, decision, now).and(in_order.map_err(|violation| violation.to_string()))
             {
                 let mut found = audit.found.lock().unwrap_or_else(PoisonError::into_inner);
@@ -44,6 +49,11 @@ impl Audit {
     /// Notes a step back of the clock. Times need not be in order from then on.
     pub fn step_back(&self) {
         self.stepped_back.store(true, Ordering::Relaxed);
+    }
+
+    /// Notes a step forward in a cluster. A node may take a partition from one that has seen the step sooner.
+    pub fn step_apart(&self, by_ms: i64) {
+        self.apart_ms.fetch_add(by_ms, Ordering::Relaxed);
     }
 
     /// Returns true once the clock has stepped back.

@@ -149,6 +149,8 @@ impl Program {
                 if by < 0 {
                     world.audit().step_back();
                     oracle.step_back();
+                } else if world.cluster().is_some() {
+                    world.audit().step_apart(by);
                 }
                 world.count("clock_step");
                 self.note(format_args!("clock steps by {by}"));

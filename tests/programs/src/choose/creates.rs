@@ -53,13 +53,13 @@ impl Chooser<'_> {
         Call::CreateExecutions((0..count).map(|_| self.creation()).collect())
     }
 
-    /// Returns creates whose order does not matter: they have no keys, and ids of their own.
+    /// Returns creates whose order does not matter: they have ids of their own, no keys, and no tags for the log.
     pub fn creates_together(&mut self) -> Vec<Call> {
         let count = 2 + self.dice.below(5);
         let one = |_| {
             let args = arguments::create(self.dice, self.now, &self.profile.partitions);
             self.model.lanes.insert(args.execution_id, args.lane_id.clone());
-            CreateExecution { idempotency_key: None, tags: self.tags(), input_payload: self.bytes(), ..args }.into()
+            CreateExecution { idempotency_key: None, input_payload: self.bytes(), ..args }.into()
         };
         (0..count).map(one).collect()
     }
