@@ -41,6 +41,49 @@ def test_a_handler_that_holds_the_lock_for_three_leases_runs_once_and_its_line_i
     assert run.result(PATIENCE) == 0
 
 
+PREFETCHES = """
+import leasehold
+worker = leasehold.Worker(lease=4, slots=1, prefetch=1, lanes=["default", "own"])
+
+@worker.on("hold")
+def hold():
+    print("began")
+    open("pipe").read()
+
+@worker.on("say")
+async def say(text):
+    print(f"said {text}")
+"""
+
+
+def test_a_frozen_worker_starts_no_prefetched_task_that_it_has_lost(leasehold, python, tmp_path):
+    os.mkfifo(tmp_path / "pipe")
+    client, program = Client(), python("-m", "leasehold", "work:worker", work=PREFETCHES)
+    client.submit("hold")
+    program.line("began")
+    lost, pid = client.submit("say", "lost"), program.process.pid
+    for _ in range(PATIENCE * 10):
+        with pytest.raises(TimeoutError):
+            lost.wait(0.1)
+        if lost.status()["public_state"] == "active":
+            break
+    # The keeper stays frozen, so it cannot report the loss.
+    keeper = int(Path(f"/proc/{pid}/task/{pid}/children").read_text())
+    os.kill(keeper, signal.SIGSTOP)
+    try:
+        os.kill(pid, signal.SIGSTOP)
+        leasehold.stub("hold", lambda: None)
+        leasehold.stub("say", lambda _: "a second worker took it")
+        leasehold.start(Worker())
+        assert lost.result(PATIENCE) == "a second worker took it"
+        os.kill(pid, signal.SIGCONT)
+        os.close(os.open(tmp_path / "pipe", os.O_WRONLY))
+        client.submit("say", "next", lane="own")
+        assert program.line("said") == "said next"
+    finally:
+        os.kill(keeper, signal.SIGKILL)
+
+
 HOLDS = """
 import os, time, leasehold
 worker = leasehold.Worker(slots=1, grace=0.1)

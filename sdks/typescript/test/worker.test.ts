@@ -73,6 +73,25 @@ test("a stop is seen between prefetched handlers that block the event loop, and 
   expect(states.filter((state) => state === "waiting")).toHaveLength(40 - count);
 });
 
+test("a frozen worker starts no prefetched task that it has lost", async () => {
+  const e = await engine();
+  const app = node([APP], { LEASEHOLD_URL: e.url, LEASE: "4", PREFETCH: "1" });
+  await e.client.submit("hold");
+  expect(await app.line()).toBe("holds");
+  const lost = await e.client.submit("say", "lost");
+  await until(async () => expect((await lost.status()).public_state).toBe("active"));
+  app.child.kill("SIGSTOP");
+  const other = worker({ url: e.url });
+  for (const kind of ["hold", "say"]) other.on(kind, () => "taken");
+  await other.start();
+  expect(await new Client({ url: e.url }).execution(lost.id).result()).toBe("taken");
+  await other.stop();
+  app.child.stdin.write("x");
+  app.child.kill("SIGCONT");
+  await e.client.submit("say", "next");
+  expect(await app.line()).toBe("next");
+});
+
 test("a handler learns why it must stop, also from a keeper that replaces a dead one", async () => {
   const keeper = once(process, "worker") as Promise<[Thread]>;
   const [e, reasons, begun] = [await engine(), new Map<unknown, unknown>(), signal()];

@@ -58,11 +58,16 @@ export class Lease {
     return prefixed(this.host.logger, `${this.task.execution_kind} ${this.task.id} attempt ${this.task.attempt_index}`);
   }
 
+  /** The time since the task has arrived. */
+  get ageMs(): number {
+    return performance.now() - this.#claimedAt;
+  }
+
   /** Returns the server's time, roughly. */
   now(): number {
     const { lease_expires_at, lease_ttl_ms } = this.task;
     const claimedAt = lease_expires_at ? lease_expires_at - lease_ttl_ms : Date.now();
-    return claimedAt + Math.floor(performance.now() - this.#claimedAt);
+    return claimedAt + Math.floor(this.ageMs);
   }
 
   /** Asks the handler to stop. The first reason stays. */
@@ -107,6 +112,11 @@ export class Lease {
   call<Name extends Operation>(name: Name, args: Omit<Arguments<Name>, "execution_id">): Promise<Answer<Name>> {
     const all = { ...args, execution_id: this.task.id } as Arguments<Name>;
     return this.repeat(() => this.host.connection.call(name, all, { repeatable: true }));
+  }
+
+  /** Throws unless the lease still holds. */
+  async renew(): Promise<void> {
+    await this.call("renew", { handle: this.task.handle });
   }
 
   /** Sends a call that may share its request with others. */

@@ -212,8 +212,11 @@ export class Pool implements Host {
     let outcome: Outcome | undefined;
     try {
       // The answer may have waited for a blocked event loop, while nobody renewed its leases.
-      if (mayBeStale) await lease.call("renew", { handle: lease.task.handle });
-      if ((await turn) && !this.isStopping && !lease.reason) outcome = await handle(lease, this.plan, this.#cache);
+      if (mayBeStale) await lease.renew();
+      const hasSlot = await turn;
+      // After a pause of this process, other workers may have all prefetched tasks.
+      if (hasSlot && lease.ageMs > this.plan.leaseMs) await lease.renew();
+      if (hasSlot && !this.isStopping && !lease.reason) outcome = await handle(lease, this.plan, this.#cache);
     } catch (error) {
       outcome = outcomeOf(lease, error);
     }

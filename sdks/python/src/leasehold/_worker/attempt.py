@@ -42,7 +42,11 @@ class Attempts:
         try:
             if is_late:
                 await lease.call("renew")
-            if await turn and not self.is_stopping():
+            has_slot = await turn
+            if has_slot and lease.now() > lease.task["lease_expires_at"]:
+                # After a pause of this process, other workers may have all prefetched tasks.
+                await lease.call("renew")
+            if has_slot and not self.is_stopping():
                 report = await self._outcome(lease)
                 free_slot()
                 if report and not lease.is_lost:
