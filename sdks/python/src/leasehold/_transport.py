@@ -17,7 +17,7 @@ from ._io import AsyncIo, BlockingIo, Io, Unanswered, tls
 from ._values import Json, dumps
 from .errors import LeaseholdError, OutcomeUnknown, Refused, Unreachable
 
-VERSION = "0.2.0"
+VERSION = "0.3.0"
 
 DEADLINE = 30
 """The seconds that one address has to answer."""
