@@ -60,18 +60,26 @@ pub(crate) fn all_routes() -> impl Iterator<Item = (Method, String)> {
 
 #[tokio::test]
 async fn every_route_refuses_unknown_parameters_and_fields_but_not_now() {
-    let api = Harness::new().await;
+    // A server without a token refuses to issue a key before it reads the request.
+    let api = Harness::keyed(|_| {}).await;
     for (method, path) in all_routes() {
         let answer = api.send(method.clone(), &format!("{path}?now=1&colour=red"), None).await;
-        // This server has no token, so it refuses to issue a key before it reads the request.
-        let issues_key = method == Method::POST && path.starts_with("/v1/api-keys");
-        let expected = if issues_key { "issues no key" } else { "unknown parameter `colour`" };
-        assert!(answer.error().contains(expected), "{method} {path}: {}", answer.body);
+        assert!(answer.error().contains("unknown parameter `colour`"), "{method} {path}: {}", answer.body);
         assert_eq!(answer.header("cache-control"), Some("no-store"));
-        if method != Method::GET && !issues_key {
+        if method != Method::GET {
             let answer = api.send(method, &path, Some(json!({"now": 1, "colour": 1}))).await;
             assert!(answer.error().contains("unknown field `colour`"), "{path}: {}", answer.body);
         }
+    }
+}
+
+#[tokio::test]
+async fn a_server_without_a_token_issues_no_key() {
+    let api = Harness::new().await;
+    for path in ["/v1/api-keys", "/v1/api-keys/shop/rotate"] {
+        let answer = api.send(Method::POST, &format!("{path}?colour=red"), None).await;
+        assert!(answer.error().contains("issues no key"), "{path}: {}", answer.body);
+        assert_eq!(answer.header("cache-control"), Some("no-store"));
     }
 }
 

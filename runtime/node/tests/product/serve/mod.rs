@@ -58,7 +58,9 @@ async fn outcome(command: &mut Command) -> (bool, String) {
 }
 
 async fn signal(child: &Child, signal: &str) {
-    assert!(Command::new("kill").args([signal, &child.id().unwrap().to_string()]).status().await.unwrap().success());
+    // The shell has `kill` built in, and a fresh Debian has no such program.
+    let line = format!("kill {signal} {}", child.id().unwrap());
+    assert!(Command::new("/bin/sh").args(["-c", &line]).status().await.unwrap().success());
 }
 
 /// A server's log, read as it comes so that the pipe never fills.
@@ -156,16 +158,19 @@ async fn it_serves_until_told_to_stop_and_goes_on_where_it_was() {
 async fn it_stops_although_a_caller_waits() {
     let dir = tempfile::tempdir().unwrap();
     let server = Running::start(serve(dir.path()), None).await;
-    let body = json!({"namespace": "n", "lane_id": "l", "execution_kind": "k"});
-    let created = server.client.post("/v1/executions", &body).await.unwrap().json().unwrap();
-    let id = created["Created"]["execution_id"].as_str().unwrap().parse().unwrap();
-    let client = server.client.clone();
-    let waits = tokio::spawn(async move {
-        client.get(&leasehold_cli::http_client::execution_path(id, "/wait?timeout_ms=60000")).await
-    });
+    let wait = leasehold_cli::http_client::execution_path(server.submit().await.unwrap(), "/wait?timeout_ms=60000");
+    let mut stream = TcpStream::connect(server.client.url().trim_start_matches("http://")).await.unwrap();
+    // The server reads both requests at once, and begins the second before it looks for a stop.
+    // So the first response signals the wait.
+    let requests = ["/healthz", &wait].map(|path| format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n"));
+    stream.write_all(requests.concat().as_bytes()).await.unwrap();
+    let (mut stream, mut health, mut answer) = (BufReader::new(stream), Vec::new(), String::new());
+    tokio::time::timeout(PATIENCE, stream.read_until(b'}', &mut health)).await.unwrap().unwrap();
+
     assert_eq!(server.end("-TERM").await, Some(0));
-    // Whether the wait had begun or not, it is over.
-    drop(waits.await.unwrap());
+    stream.read_to_string(&mut answer).await.unwrap();
+    assert!(answer.starts_with("HTTP/1.1 204 "), "{answer:?}");
+    assert!(answer.contains("connection: close\r\n"), "the wait ended before the stop: {answer:?}");
 }
 
 #[tokio::test]
@@ -180,10 +185,9 @@ async fn told_twice_it_ends_at_once() {
     stream.write_all(head.as_bytes()).await.unwrap();
     // The server asks for the body, so that the request is under way.
     assert!(stream.read(&mut [0; 64]).await.unwrap() > 0);
-    let pid = server.child.id().unwrap().to_string();
     let code = loop {
         // Two signals in one moment may count as one.
-        Command::new("kill").args(["-TERM", &pid]).status().await.unwrap();
+        signal(&server.child, "-TERM").await;
         if let Ok(ended) = tokio::time::timeout(Duration::from_millis(50), server.child.wait()).await {
             break ended.unwrap().code();
         }
