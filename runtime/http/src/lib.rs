@@ -6,7 +6,8 @@
 //! [`serve()`] answers a listener with it until it is told to stop.
 //!
 //! The routes derive from the table of operations: a row names the module `concern::operation`,
-//! which has its handler and its tests. Requests and answers are the types of [`leasehold_wire`].
+//! which has its handler. A handler that only calls the engine is a row of `handlers!` in its concern;
+//! any other has a file with its tests. Requests and answers are the types of [`leasehold_wire`].
 //!
 //! The gate resolves the caller, and the route's rows admit it before the body is read.
 //! A handler then gets an engine that checks each call against that caller.
@@ -36,6 +37,7 @@ mod fallback;
 mod flows;
 mod gate;
 mod guard;
+mod handlers;
 mod health;
 mod horizon;
 mod ids;

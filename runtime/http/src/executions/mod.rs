@@ -1,15 +1,73 @@
 //! Creating executions and changing them from outside.
 
 pub(crate) mod cancel_execution;
-pub(crate) mod change_priority;
 pub(crate) mod create_execution;
 pub(crate) mod create_executions;
-pub(crate) mod expire_execution;
-pub(crate) mod get_execution_tag;
-pub(crate) mod progress;
 pub(crate) mod promote_delayed;
-pub(crate) mod replay_execution;
-pub(crate) mod set_execution_tag;
 
 // Operations that share the route of another.
 pub(crate) use cancel_execution as cancel;
+
+use crate::body::Body;
+use crate::error::Refusal;
+use crate::handlers::{handlers, requests};
+use crate::ids;
+use crate::path::{Segments, Target};
+use axum::Json;
+use leasehold_contract::{ChangePriority, ExpireExecution, ExpirePhase, ReplayExecution, SetExecutionTag};
+use leasehold_wire::{
+    ChangePriorityAnswer, ChangePriorityRequest, ExpireExecutionAnswer, ExpireExecutionRequest, ProgressAnswer,
+    ProgressRequest, ReplayExecutionAnswer, ReplayExecutionRequest, SetExecutionTagAnswer, SetExecutionTagRequest,
+    TagAnswer,
+};
+
+requests!(ChangePriorityRequest, ExpireExecutionRequest, ProgressRequest, SetExecutionTagRequest);
+requests!(optional: ReplayExecutionRequest);
+
+handlers! {
+    api;
+
+    change_priority(Target(execution_id = body.execution_id), Body<ChangePriorityRequest>(body))
+        calls(ChangePriority { execution_id, new_priority: ids::priority("new_priority", body.new_priority)? })
+        -> Json<ChangePriorityAnswer>;
+
+    expire_execution(Target(execution_id = body.execution_id), Body<ExpireExecutionRequest>(body))
+        calls(ExpireExecution { execution_id, phase: phase(&body.phase)?, attempt_index: body.attempt_index })
+        -> Json<ExpireExecutionAnswer>;
+
+    get_execution_tag(Target(id), Segments<(String, String)>((_, key))) calls(id, &key)
+        -> Json<TagAnswer> = |value| Json(TagAnswer { key, value: value.ok_or_else(no_tag)? });
+
+    progress(Target(id = body.execution_id), Body<ProgressRequest>(body))
+        calls(
+            &api.handle_of(id, api.proof(id, body.handle, body.fence.as_ref())?)?,
+            body.percent.map(percent).transpose()?,
+            body.message,
+        )
+        -> Json<ProgressAnswer>;
+
+    replay_execution(Target(execution_id = body.execution_id), Body<ReplayExecutionRequest>(body))
+        calls(ReplayExecution { execution_id, requested_by: body.requested_by, reason: body.reason })
+        -> Json<ReplayExecutionAnswer>;
+
+    set_execution_tag(
+        Target(execution_id = body.execution_id),
+        Segments<(String, String)>((_, key)),
+        Body<SetExecutionTagRequest>(body),
+    ) calls(SetExecutionTag { execution_id, key, value: body.value }) -> Json<SetExecutionTagAnswer>;
+}
+
+fn percent(given: i64) -> Result<u8, Refusal> {
+    u8::try_from(given).map_err(|_| Refusal::invalid_input(format!("percent: {given}, from 0 to 100")))
+}
+
+fn phase(text: &str) -> Result<ExpirePhase, Refusal> {
+    ExpirePhase::parse(text).ok_or_else(|| Refusal::invalid_input("phase: attempt_timeout or execution_deadline"))
+}
+
+fn no_tag() -> Refusal {
+    Refusal::not_found("tag_not_found", "no such execution, or it has no tag with this key")
+}
+
+#[cfg(test)]
+mod tests;

@@ -5,19 +5,16 @@
 //! With `"now": true` it becomes eligible before its time.
 
 use crate::api::Api;
-use crate::body::{Body, Requested};
+use crate::body::Body;
 use crate::error::Refusal;
+use crate::handlers::requests;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::{PromoteDelayed, PromoteOutcome, RescheduleExecution};
 use leasehold_wire::{PromoteDelayedAnswer, PromoteDelayedRequest};
 
-impl Requested for PromoteDelayedRequest {
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
-    }
-}
+requests!(optional: PromoteDelayedRequest);
 
 pub(crate) async fn handle(
     State(api): State<Api>,

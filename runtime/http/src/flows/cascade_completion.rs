@@ -4,19 +4,16 @@
 //! may be empty.
 
 use crate::api::Api;
-use crate::body::{Body, Requested};
+use crate::body::Body;
 use crate::error::Refusal;
+use crate::handlers::requests;
 use crate::ids;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
 use leasehold_wire::{CascadeCompletionAnswer, CascadeCompletionRequest};
 
-impl Requested for CascadeCompletionRequest {
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
-    }
-}
+requests!(optional: CascadeCompletionRequest);
 
 pub(crate) async fn handle(
     State(api): State<Api>,

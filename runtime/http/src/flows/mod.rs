@@ -1,35 +1,95 @@
 //! Flows: executions that depend on one another.
 
-pub(crate) mod ack_cancel_member;
-pub(crate) mod add_execution_to_flow;
-pub(crate) mod apply_dependency_to_child;
 pub(crate) mod cancel_flow;
-pub(crate) mod cancel_flow_header;
 pub(crate) mod cascade_completion;
 pub(crate) mod create_flow;
-pub(crate) mod describe_edge;
-pub(crate) mod describe_flow;
-pub(crate) mod drain_sibling_cancel_group;
-pub(crate) mod evaluate_flow_eligibility;
-pub(crate) mod get_flow_tag;
-pub(crate) mod list_edges;
-pub(crate) mod list_flow_members;
+mod edges;
 pub(crate) mod list_flows;
 pub(crate) mod list_recent_flows;
-pub(crate) mod project_flow_summary;
-pub(crate) mod reconcile_sibling_cancel_group;
-pub(crate) mod resolve_dependency;
-pub(crate) mod resolve_execution_flow_id;
-pub(crate) mod set_edge_group_policy;
-pub(crate) mod set_flow_tag;
 pub(crate) mod stage_dependency_edge;
 
-// Operations that share the route of another.
-pub(crate) use create_flow as submit_flow;
+pub(crate) use edges::*;
 
+// Operations that share the route of another.
+pub(crate) use {create_flow as submit_flow, list_member_statuses as list_flow_members};
+
+use crate::body::{Body, NoBody};
+use crate::error::Refusal;
+use crate::handlers::{handlers, requests};
+use crate::ids;
+use crate::path::{FlowTarget, Segments, Target};
+use crate::query::Query;
+use crate::reads::PAGE_DEFAULT;
+use axum::Json;
+use axum::http::StatusCode;
+use axum::response::NoContent;
+use leasehold_contract::{AddOutcome, CancelFlowHeader, SetFlowTag};
+use leasehold_core::command::flow::CANCEL_GRACE_MS;
+use leasehold_core::error::{EngineError, Entity};
 use leasehold_core::flow::SUCCESS_ONLY;
+use leasehold_wire::{
+    AddExecutionToFlowAnswer, AddExecutionToFlowRequest, CancelFlowHeaderAnswer, CancelFlowHeaderRequest,
+    DescribeFlowAnswer, ListFlowMembersAnswer, ListFlowMembersQuery, ProjectFlowSummaryAnswer,
+    ResolveExecutionFlowIdAnswer, SetFlowTagAnswer, SetFlowTagRequest, TagAnswer,
+};
+
+requests!(AddExecutionToFlowRequest, CancelFlowHeaderRequest, SetFlowTagRequest);
+
+handlers! {
+    api;
+
+    ack_cancel_member(FlowTarget(flow), Target(member), NoBody) calls(flow, member) -> NoContent = |()| NoContent;
+
+    add_execution_to_flow(FlowTarget(flow = body.flow_id), Body<AddExecutionToFlowRequest>(body))
+        calls(flow, ids::parse("execution_id", &body.execution_id)?)
+        -> (StatusCode, Json<AddExecutionToFlowAnswer>) = |outcome| {
+            let is_new = matches!(outcome, AddOutcome::Added { .. });
+            (if is_new { StatusCode::CREATED } else { StatusCode::OK }, Json(outcome))
+        };
+
+    cancel_flow_header(FlowTarget(flow_id = body.flow_id), Body<CancelFlowHeaderRequest>(body))
+        calls(CancelFlowHeader {
+            flow_id,
+            reason: body.reason,
+            cancellation_policy: cancel_flow::policy(body.cancellation_policy.as_deref())?,
+            grace_ms: body.grace_ms.unwrap_or(CANCEL_GRACE_MS),
+        })
+        -> Json<CancelFlowHeaderAnswer>;
+
+    describe_flow(FlowTarget(flow)) calls(flow)
+        -> Json<DescribeFlowAnswer> = |flow| Json(flow.ok_or_else(|| EngineError::not_found(Entity::Flow))?.into());
+
+    get_flow_tag(FlowTarget(flow), Segments<(String, String)>((_, key))) calls(flow, &key)
+        -> Json<TagAnswer> = |value| Json(TagAnswer { key, value: value.ok_or_else(no_tag)? });
+
+    list_member_statuses(FlowTarget(flow), Query<ListFlowMembersQuery>(query))
+        calls(flow, query.cursor, query.limit.unwrap_or(PAGE_DEFAULT))
+        -> Json<ListFlowMembersAnswer> = |page| Json(ListFlowMembersAnswer {
+            members: page.members.into_iter().map(Into::into).collect(),
+            next_cursor: page.next_cursor,
+        });
+
+    project_flow_summary(FlowTarget(flow), NoBody) calls(flow)
+        -> Json<ProjectFlowSummaryAnswer> = |projected| Json(ProjectFlowSummaryAnswer { projected });
+
+    resolve_execution_flow_id(Target(id)) calls(id)
+        -> Json<ResolveExecutionFlowIdAnswer> = |flow_id| Json(ResolveExecutionFlowIdAnswer { flow_id });
+
+    set_flow_tag(
+        FlowTarget(flow_id = body.flow_id),
+        Segments<(String, String)>((_, key)),
+        Body<SetFlowTagRequest>(body),
+    ) calls(SetFlowTag { flow_id, key, value: body.value }) -> Json<SetFlowTagAnswer>;
+}
 
 /// The kind of a dependency, unless a request says.
 fn dependency_kind(given: Option<String>) -> String {
     given.unwrap_or_else(|| SUCCESS_ONLY.to_owned())
 }
+
+fn no_tag() -> Refusal {
+    Refusal::not_found("tag_not_found", "no such flow, or it has no tag with this key")
+}
+
+#[cfg(test)]
+mod tests;

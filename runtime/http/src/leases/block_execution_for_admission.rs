@@ -3,19 +3,16 @@
 //! body may be empty.
 
 use crate::api::Api;
-use crate::body::{Body, Requested};
+use crate::body::Body;
 use crate::error::Refusal;
+use crate::handlers::requests;
 use crate::path::Target;
 use axum::Json;
 use axum::extract::State;
 use leasehold_contract::{AdmissionBlock, BlockExecution};
 use leasehold_wire::{BlockAnswer, BlockRequest};
 
-impl Requested for BlockRequest {
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
-    }
-}
+requests!(optional: BlockRequest);
 
 pub(crate) async fn handle(
     State(api): State<Api>,

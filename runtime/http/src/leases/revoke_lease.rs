@@ -2,8 +2,9 @@
 //! its worker. The body may be empty.
 
 use crate::api::Api;
-use crate::body::{Body, Requested};
+use crate::body::Body;
 use crate::error::Refusal;
+use crate::handlers::requests;
 use crate::ids;
 use crate::path::Target;
 use axum::Json;
@@ -14,11 +15,7 @@ use leasehold_wire::{RevokeLeaseAnswer, RevokeLeaseRequest};
 /// The reason unless the caller gives one.
 const REASON_DEFAULT: &str = "operator_revoke";
 
-impl Requested for RevokeLeaseRequest {
-    fn when_empty() -> Option<Self> {
-        Some(Self::default())
-    }
-}
+requests!(optional: RevokeLeaseRequest);
 
 pub(crate) async fn handle(
     State(api): State<Api>,

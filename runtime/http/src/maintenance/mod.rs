@@ -2,10 +2,42 @@
 
 pub(crate) mod backup;
 pub(crate) mod capabilities;
-pub(crate) mod ping;
-pub(crate) mod prepare;
-pub(crate) mod server_time_ms;
-pub(crate) mod shutdown_prepare;
 
 // Operations that share the route of another.
 pub(crate) use ping as backend_label;
+
+use crate::body::{Body, NoBody};
+use crate::error::Refusal;
+use crate::handlers::{handlers, requests};
+use crate::ids;
+use axum::Json;
+use leasehold_wire::{PingAnswer, PrepareAnswer, ServerTimeMsAnswer, ShutdownPrepareAnswer, ShutdownPrepareRequest};
+use std::time::Duration;
+
+/// The default time to wait for work in progress.
+const GRACE_DEFAULT_MS: u64 = 15_000;
+
+/// The longest that is waited.
+const GRACE_MAX_MS: u64 = 60_000;
+
+requests!(optional: ShutdownPrepareRequest);
+
+handlers! {
+    api;
+
+    ping() calls() -> Json<PingAnswer> = |()| Json(PingAnswer { backend: api.engine.backend_label().to_owned() });
+
+    prepare(NoBody) calls() -> Json<PrepareAnswer>;
+
+    server_time_ms() calls() -> Json<ServerTimeMsAnswer> = |server_time_ms| Json(ServerTimeMsAnswer { server_time_ms });
+
+    shutdown_prepare(Body<ShutdownPrepareRequest>(body)) calls(grace(body.grace_ms)?)
+        -> Json<ShutdownPrepareAnswer> = |()| Json(ShutdownPrepareAnswer::Ok);
+}
+
+fn grace(given_ms: Option<u64>) -> Result<Duration, Refusal> {
+    ids::within("grace_ms", given_ms.unwrap_or(GRACE_DEFAULT_MS), 0, GRACE_MAX_MS).map(Duration::from_millis)
+}
+
+#[cfg(test)]
+mod tests;
