@@ -47,6 +47,7 @@ pub mod env;
 #[doc(hidden)]
 pub mod node;
 mod services;
+mod shared;
 #[cfg(test)]
 mod tests;
 mod write;
@@ -56,7 +57,7 @@ pub use engine::EngineHandle;
 pub use env::Auditor;
 pub use env::{EngineOptions, Env, WaitpointKey};
 pub use node::NodeStatus;
-pub use services::events::hub::{Received, Subscription};
+pub use shared::hub::{Received, Subscription};
 
 // The paths of release 0.1.0.
 #[cfg(any(test, feature = "chaos"))]
@@ -67,6 +68,7 @@ pub use {
     apps::{fleet, fleet_control, keyed},
     env::time,
     node::{identity, lease},
-    services::{events::hub as events, inbox::actor as inbox},
+    services::inbox::actor as inbox,
+    shared::hub as events,
     write::{committer, dispatcher, partition, permits, router, routes, slot},
 };

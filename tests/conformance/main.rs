@@ -2,12 +2,13 @@
 //!
 //! A case is written against the traits of the contract and looks into the
 //! store only to see what an operation has left there. Each is one test per
-//! target, named `<concern>::<operation>::<case>::<target>`. After each case
+//! target, named `<topic>::<operation>::<case>::<target>`. After each case
 //! the checker reads the whole store.
 //!
-//! The concern `automatic` holds the cases in which timers fire by
+//! The topic `automatic` holds the cases in which timers fire by
 //! themselves; in all others the case drives every step by name.
 
+mod access;
 mod api_keys;
 mod automatic;
 mod case;
@@ -26,19 +27,31 @@ mod operator;
 mod purity;
 mod reads;
 mod registry;
+mod schedules;
 mod signals;
 mod states;
+mod steps;
 mod suite;
 mod suspension;
 mod timed;
 mod work;
 
-/// Declares the file `<concern>/<operation>.rs` of each derived operation.
+/// Declares an operation's file in the folder of its concern, or requires it in the folder of its `topic`.
+macro_rules! cases_of {
+    ($name:ident [topic($topic:ident) $($others:tt)*]) => {
+        #[expect(unused_imports, reason = "the import fails if the file is missing")]
+        use crate::$topic::$name as _;
+    };
+    ($name:ident [$other:tt $($others:tt)*]) => { cases_of!($name [$($others)*]); };
+    ($name:ident []) => { pub mod $name; };
+}
+
+/// Requires the file `<topic>/<operation>.rs` of each derived operation.
 macro_rules! modules {
     ($($(#[$about:meta])* $concern:ident: $trait:ident {
         $($(#[$doc:meta])* $kind:ident $name:ident $args:tt -> $outcome:ident: $method:ident $path:literal $more:tt;)*
     })*) => {
-        $(mod $concern { $(pub mod $name;)* })*
+        $(mod $concern { $(cases_of!($name $more);)* })*
     };
 }
 

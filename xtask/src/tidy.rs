@@ -5,7 +5,7 @@
 //! * **any text**: no space at the end of a line;
 //! * **Rust** ([`rust`]): module doc first, at most 500 lines, no module named after nothing,
 //!   no waiting by the clock in tests, no doc comment that opens as a question, no raw markup in a page;
-//! * **the product's Rust** ([`circles`]): no circle of imports;
+//! * **the product's Rust** ([`circles`]): no circle of imports, and no import from a higher layer of `actors`;
 //! * **Rust, SQL, Lua, TOML** ([`marks`]): no sign of unfinished work;
 //! * **SQL, Lua** ([`script`]): opened by a comment, migrations numbered;
 //! * **Markdown** ([`pages`]): links resolve, the manual's pages are listed and their Rust is compiled;
@@ -78,7 +78,8 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         count += print(path, check(path, &text));
         count += print(path, modules.add(path, &text).into_iter().collect());
     }
-    for (path, finding) in script::shared_migration_numbers(&paths).into_iter().chain(modules.circles()) {
+    let imports = [modules.circles(), modules.upward_imports()].concat();
+    for (path, finding) in script::shared_migration_numbers(&paths).into_iter().chain(imports) {
         count += print(path, vec![finding]);
     }
     for (path, finding) in pages.findings(&paths) {

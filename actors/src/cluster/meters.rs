@@ -2,7 +2,7 @@
 
 use super::{Cluster, lock};
 
-use crate::services::stats::meters::{CALL, Histogram};
+use crate::shared::meters::{CALL, Histogram};
 
 use std::collections::BTreeMap;
 use std::sync::MutexGuard;

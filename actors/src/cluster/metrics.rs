@@ -1,8 +1,8 @@
 //! Writes the metrics of a cluster.
 
 use crate::engine::EngineHandle;
-use crate::services::stats::meters::Sheet;
-use crate::services::stats::meters::table::Metric;
+use crate::shared::meters::Sheet;
+use crate::shared::meters::table::Metric;
 use leasehold_link::Lane;
 use std::sync::atomic::Ordering;
 

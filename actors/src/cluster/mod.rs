@@ -52,7 +52,7 @@ pub(crate) use peer::Peer;
 pub use protocol::REPORT_ROUTE;
 pub use report::{ClusterReport, LinkReport, LostNode};
 
-use crate::env::watched::Changes;
+use crate::shared::watched::Changes;
 use directory::Directory;
 use leasehold_backend::Roster;
 use leasehold_core::ids::{Homes, NodeId};

@@ -8,7 +8,7 @@ use super::member::Member;
 use super::peer::Peer;
 use super::protocol::{Entry, FollowLog, Logged, ReadHeads};
 use crate::engine::EngineHandle;
-use crate::services::events::state::Pushed;
+use crate::shared::logs::Pushed;
 use crate::write::router::unserved;
 use futures::future::join_all;
 use futures::{Stream, stream};

@@ -1,18 +1,27 @@
-//! Implements the derived operations. A command goes to its partition, and any other to the module of its concern.
+//! Implements the derived operations. A command goes to its partition, and any other to the module of its topic.
 
 use super::EngineHandle;
-// Each concern of the table of operations, under its name there.
+// Each topic of the table of operations, under its name there.
 use crate::services::limits::{budgets, quotas};
-use crate::services::{bulk, events, lanes as controls, retention, search as looking, stats, streams, upkeep, workers};
+use crate::services::{
+    access, bulk, events, lanes as controls, retention, schedules, search as looking, stats, steps, streams, upkeep,
+    workers,
+};
 use leasehold_contract::{self as contract, EngineResult};
 
 macro_rules! call {
-    (command $concern:ident $name:ident, $engine:ident, $args:ident) => {
+    (command $attributes:tt $concern:ident $name:ident, $engine:ident, $args:ident) => {
         $engine.submit($args.execution_id, $args)
     };
-    ($other:ident $concern:ident $name:ident, $engine:ident, $args:ident) => {
+    ($kind:ident [topic($topic:ident) $($others:tt)*] $concern:ident $($call:tt)*) => {
+        call!($kind [] $topic $($call)*)
+    };
+    ($kind:ident [$other:tt $($others:tt)*] $($call:tt)*) => {
+        call!($kind [$($others)*] $($call)*)
+    };
+    ($kind:ident [] $topic:ident $name:ident, $engine:ident, $args:ident) => {
         tracing::Instrument::instrument(
-            $concern::$name($engine, $args),
+            $topic::$name($engine, $args),
             tracing::debug_span!("engine", op = stringify!($name)),
         )
     };
@@ -26,7 +35,7 @@ macro_rules! implement {
         #[async_trait::async_trait]
         impl contract::$trait for EngineHandle {$(
             async fn $name(&self, args: contract::$args) -> EngineResult<contract::$outcome> {
-                call!($kind $concern $name, self, args).await
+                call!($kind $attributes $concern $name, self, args).await
             }
         )*}
     )*};

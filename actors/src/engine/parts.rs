@@ -3,7 +3,7 @@
 use crate::node::NodeMsg;
 use crate::node::identity::Identity;
 use crate::node::lease::NodeLease;
-use crate::services::events::hub::EventHub;
+use crate::shared::hub::EventHub;
 use crate::write::dispatcher::CurrentDispatcher;
 use leasehold_fleet::Fleets;
 use ractor::ActorRef;

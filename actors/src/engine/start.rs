@@ -5,7 +5,7 @@ use crate::env::Env;
 use crate::node::identity::Identity;
 use crate::node::lease::NodeLease;
 use crate::node::{self, NodeArgs, NodeMsg, NodeStatus};
-use crate::services::events::hub::{EventHub, Subscription};
+use crate::shared::hub::{EventHub, Subscription};
 use crate::write::dispatcher::CurrentDispatcher;
 use crate::write::router::Router;
 use crate::write::routes::Routes;

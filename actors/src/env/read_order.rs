@@ -5,7 +5,7 @@
 //! that. Otherwise they pass a [`Gate`].
 
 use crate::env::joint::Joint;
-use crate::env::watched::Watched;
+use crate::shared::watched::Watched;
 use leasehold_backend::{Clock, HeadPages, ReadyGroup, StoreResult, Taken};
 use leasehold_core::ids::{LaneId, NodeId};
 use leasehold_core::record::Execution;

@@ -70,7 +70,7 @@ async fn run(
         last = clock.monotonic();
         let result = renew(&env, node, last).await;
         let took = clock.monotonic().saturating_sub(last);
-        env.meters.totals().heartbeats.observe(&crate::services::stats::meters::CALL, took.as_micros() as u64);
+        env.meters.totals().heartbeats.observe(&crate::shared::meters::CALL, took.as_micros() as u64);
         if let Ok(Some(store)) = result {
             env.time.measured(last, store);
         }

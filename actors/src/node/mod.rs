@@ -29,7 +29,7 @@ mod life;
 mod restarts;
 
 use crate::env::Env;
-use crate::services::events::hub::EventHub;
+use crate::shared::hub::EventHub;
 use crate::write::router::Router;
 use crate::write::routes::Routes;
 use lease::NodeLease;

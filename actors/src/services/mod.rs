@@ -1,9 +1,9 @@
-//! Implements the operations, with one module for each concern.
+//! Implements the operations, with one module for each topic.
 //!
-//! A service holds its operations, its duty and the `state` that it shares with the partitions. It reads the store
-//! directly and writes through the router, like any caller.
+//! A service holds its operations and its duty. It reads the store directly and writes through the router, like any
+//! caller. The state that it shares with the partitions lies in `shared`.
 
-mod access;
+pub(crate) mod access;
 pub(crate) mod bulk;
 pub(crate) mod events;
 pub(crate) mod executions;

@@ -3,9 +3,6 @@
 //! A repair is no command, because a damaged index can keep the partition's actor from loading. The store applies
 //! it only while the record is unchanged. The actor then reloads.
 
-pub(crate) use super::access::{
-    create_api_key, get_api_key, list_api_keys, list_audit, revoke_api_key, rotate_api_key,
-};
 pub(crate) use super::flows::recount::reconcile_flow_counters;
 pub(crate) use super::schedules::reconcile_schedules;
 pub(crate) use super::steps::check::check_journals;

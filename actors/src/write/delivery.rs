@@ -30,8 +30,8 @@ pub(crate) fn count_fitting(tasks: &[Assignment]) -> usize {
     let mut bytes = 0;
     let fits = |task: &&Assignment| {
         bytes += task.payload.len() + task.tags.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
-        bytes += task.suspension.as_deref().map_or(0, crate::services::suspension::last::bytes);
-        bytes += task.steps.as_ref().map_or(0, crate::services::steps::task::bytes);
+        bytes += task.suspension.as_deref().map_or(0, crate::write::last_suspension::bytes);
+        bytes += task.steps.as_ref().map_or(0, crate::write::task_steps::bytes);
         bytes <= POLL_BYTES_MAX
     };
     tasks.iter().take_while(fits).count()

@@ -150,7 +150,7 @@ pub enum PartitionMsg {
     /// An outbound request to another partition has ended.
     Errand {
         /// Its result.
-        news: Box<crate::services::limits::News>,
+        news: Box<crate::write::limits::News>,
         /// The incarnation that started it.
         life: u64,
     },

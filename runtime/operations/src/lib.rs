@@ -49,6 +49,7 @@ macro_rules! row {
     };
     // `extends` names a method, which the contract's macro calls.
     (@value extends $released:ident) => { stringify!($released) };
+    (@value topic $module:ident) => { stringify!($module) };
     (@value or $scope:ident) => { $crate::Scope::$scope };
     (@value and $scope:ident) => { $crate::Scope::$scope };
     (@value $key:ident $value:expr) => { $value };
@@ -242,6 +243,7 @@ mod tests {
         for (row, released) in all().filter_map(|row| Some((row, named(row.extends?)))) {
             let first = all().find(|other| (other.method, other.path) == (released.method, released.path));
             assert_eq!(first, Some(row));
+            assert_eq!(row.topic_name(), released.topic_name());
         }
     }
 }

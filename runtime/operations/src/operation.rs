@@ -89,9 +89,18 @@ pub struct Operation {
     pub and_scope: Option<Scope>,
     /// True if a caller without `payloads` gets the answer without the users' values in it.
     pub redacts: bool,
+    topic: &'static str,
 }
 
 impl Operation {
+    /// Returns the name of its heading in the manual, its service and its folder of conformance cases.
+    ///
+    /// This is its concern, unless the row has a `topic`. `Engine` cannot gain a supertrait, so a newer feature
+    /// shares the trait of an older one.
+    pub const fn topic_name(&self) -> &'static str {
+        self.topic
+    }
+
     /// Returns the names of the parameters in its path, in order.
     pub fn path_parameters(&self) -> impl Iterator<Item = &'static str> + use<> {
         self.path.split(['{', '}']).skip(1).step_by(2)
@@ -147,6 +156,7 @@ impl Operation {
             or_scope: None,
             and_scope: None,
             redacts: false,
+            topic: concern,
         }
     }
 
@@ -165,6 +175,10 @@ impl Operation {
 
     pub(crate) const fn redacts(self) -> Self {
         Self { redacts: true, ..self }
+    }
+
+    pub(crate) const fn topic(self, topic: &'static str) -> Self {
+        Self { topic, ..self }
     }
 
     pub(crate) const fn cli(self, words: &'static str) -> Self {

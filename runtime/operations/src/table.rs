@@ -5,6 +5,7 @@
 ///
 /// A row is `kind name(Arguments) -> Outcome: METHOD "path" [attributes];`, under its doc comment.
 /// The first attribute is `needs(Scope, Subject)`.
+/// `topic(name)` files a row under another name than its concern: see [`topic_name`](crate::Operation::topic_name).
 /// The kind is `command` for a rule on one execution, `call` for a function of the engine, and `feed` for a call
 /// that yields items over time.
 /// The two types are also the request and the answer over HTTP.
@@ -52,47 +53,52 @@ macro_rules! derived_operations {
                 /// A pause stays. A new timing counts from now.
                 call put_schedule(PutSchedule) -> ScheduleAnswer:
                     PUT "/v1/schedules/{name}" [
-                        needs(Submit, New), redacts, added, in_namespace, verbatim, body_kib(256), grows, repeatable,
-                        cli("schedule set")
+                        needs(Submit, New), redacts, topic(schedules), added, in_namespace, verbatim, body_kib(256),
+                        grows, repeatable, cli("schedule set")
                     ];
                 /// Show a schedule with its next times and its last runs.
                 call get_schedule(GetSchedule) -> ScheduleAnswer:
-                    GET "/v1/schedules/{name}" [needs(Read, Filter), redacts, added, cli("schedule show")];
+                    GET "/v1/schedules/{name}" [
+                        needs(Read, Filter), redacts, topic(schedules), added, cli("schedule show")
+                    ];
                 /// List the schedules.
                 call list_schedules(ListSchedules) -> SchedulePage:
-                    GET "/v1/schedules" [needs(Read, Filter), added, cli("schedule list")];
+                    GET "/v1/schedules" [needs(Read, Filter), topic(schedules), added, cli("schedule list")];
                 /// Delete a schedule.
                 ///
                 /// Its runs go on. A declared schedule must be retired first.
                 call delete_schedule(DeleteSchedule) -> ScheduleAnswer:
                     DELETE "/v1/schedules/{name}" [
-                        needs(Submit, Filter), redacts, added, repeatable, cli("schedule delete")
+                        needs(Submit, Filter), redacts, topic(schedules), added, repeatable, cli("schedule delete")
                     ];
                 /// Drop the times of a schedule until it is resumed.
                 ///
                 /// Its runs go on.
                 call pause_schedule(PauseSchedule) -> ScheduleAnswer:
                     POST "/v1/schedules/{name}/pause" [
-                        needs(Submit, Filter), redacts, added, in_namespace, repeatable, cli("schedule pause")
+                        needs(Submit, Filter), redacts, topic(schedules), added, in_namespace, repeatable,
+                        cli("schedule pause")
                     ];
                 /// Let a schedule count from now, after a pause or a step of the clock backwards.
                 call resume_schedule(ResumeSchedule) -> ScheduleAnswer:
                     POST "/v1/schedules/{name}/resume" [
-                        needs(Submit, Filter), redacts, added, in_namespace, repeatable, cli("schedule resume")
+                        needs(Submit, Filter), redacts, topic(schedules), added, in_namespace, repeatable,
+                        cli("schedule resume")
                     ];
                 /// Create one run of a schedule now.
                 ///
                 /// It ignores a pause and an open run.
                 call trigger_schedule(TriggerSchedule) -> ScheduleTriggered:
                     POST "/v1/schedules/{name}/trigger" [
-                        needs(Submit, Filter), added, in_namespace, grows, touches_flow, cli("schedule trigger")
+                        needs(Submit, Filter), topic(schedules), added, in_namespace, grows, touches_flow,
+                        cli("schedule trigger")
                     ];
                 /// Create the runs of a schedule's past times that have none.
                 ///
                 /// It ignores a pause and an open run. A call deals with 1,000 times; repeat it from `next`.
                 call backfill_schedule(BackfillSchedule) -> ScheduleBackfilled:
                     POST "/v1/schedules/{name}/backfill" [
-                        needs(Submit, Filter), added, in_namespace, grows, touches_flow, repeatable,
+                        needs(Submit, Filter), topic(schedules), added, in_namespace, grows, touches_flow, repeatable,
                         cli("schedule backfill")
                     ];
                 /// Declare all schedules of an owner, and retire its others.
@@ -100,8 +106,8 @@ macro_rules! derived_operations {
                 /// One of the last eight sets wins only once nobody has declared the present set for three minutes.
                 call declare_schedules(DeclareSchedules) -> SchedulesDeclared:
                     PUT "/v1/schedule-sets/{owner}" [
-                        needs(Submit, New), added, in_namespace, verbatim, body_kib(2048), grows, repeatable,
-                        cli("schedule apply")
+                        needs(Submit, New), topic(schedules), added, in_namespace, verbatim, body_kib(2048), grows,
+                        repeatable, cli("schedule apply")
                     ];
             }
             /// The output of attempts, and the journals of steps.
@@ -138,26 +144,31 @@ macro_rules! derived_operations {
                 /// A repeat with the same `sequence` appends nothing.
                 call write_steps(WriteSteps) -> StepsWritten:
                     POST "/v1/executions/{execution_id}/steps" [
-                        needs(Work, Lease), and(Payloads), added, by_fence, verbatim, body_kib(32_768), holder,
-                        repeatable, touches_flow
+                        needs(Work, Lease), and(Payloads), topic(steps), added, by_fence, verbatim, body_kib(32_768),
+                        holder, repeatable, touches_flow
                     ];
                 /// List the entries of an execution's journal, oldest first.
                 ///
                 /// A page ends after 10,000 entries or about 4 MiB.
                 call list_steps(ListSteps) -> StepPage:
-                    GET "/v1/executions/{execution_id}/steps" [needs(Read, Execution), redacts, added, cli("steps")];
+                    GET "/v1/executions/{execution_id}/steps" [
+                        needs(Read, Execution), redacts, topic(steps), added, cli("steps")
+                    ];
                 /// Add a message to the journal of an execution that has not ended.
                 ///
                 /// A message with an `idempotency_key` may be repeated after an unknown outcome.
                 call send_message(SendMessage) -> MessageSent:
                     POST "/v1/executions/{execution_id}/messages" [
-                        needs(Signal, Execution), added, verbatim, body_kib(256), grows, touches_flow, cli("send")
+                        needs(Signal, Execution), topic(steps), added, verbatim, body_kib(256), grows, touches_flow,
+                        cli("send")
                     ];
                 /// Run an ended execution again from one of its steps.
                 ///
                 /// Earlier steps keep their results.
                 call replay_steps(ReplaySteps) -> Replayed:
-                    POST "/v1/executions/{execution_id}/steps/replay" [needs(Operate, Execution), added, touches_flow];
+                    POST "/v1/executions/{execution_id}/steps/replay" [
+                        needs(Operate, Execution), topic(steps), added, touches_flow
+                    ];
             }
             /// The removal of what has ended.
             retention: Retention {
@@ -229,27 +240,30 @@ macro_rules! derived_operations {
                 ///
                 /// Names the lanes that are already private to its namespace.
                 call create_api_key(CreateApiKey) -> ApiKeyIssued:
-                    POST "/v1/api-keys" [needs(Admin, Server), added, grows, cli("api-key create")];
+                    POST "/v1/api-keys" [needs(Admin, Server), topic(access), added, grows, cli("api-key create")];
                 /// List the API keys by name.
                 call list_api_keys(ListApiKeys) -> ApiKeyPage:
-                    GET "/v1/api-keys" [needs(Admin, Server), added, cli("api-key list")];
+                    GET "/v1/api-keys" [needs(Admin, Server), topic(access), added, cli("api-key list")];
                 /// Show an API key, without its secret.
                 call get_api_key(GetApiKey) -> ApiKeyView:
-                    GET "/v1/api-keys/{key}" [needs(Admin, Server), added, cli("api-key show")];
+                    GET "/v1/api-keys/{key}" [needs(Admin, Server), topic(access), added, cli("api-key show")];
                 /// Give an API key a new secret.
                 ///
                 /// The old secret works for another day. One from an earlier rotation ends at once.
                 call rotate_api_key(RotateApiKey) -> ApiKeyIssued:
-                    POST "/v1/api-keys/{key}/rotate" [needs(Admin, Server), added, cli("api-key rotate")];
+                    POST "/v1/api-keys/{key}/rotate" [
+                        needs(Admin, Server), topic(access), added, cli("api-key rotate")
+                    ];
                 /// Delete an API key.
                 ///
                 /// Every node refuses it within five seconds. Its work and its schedules go on.
                 call revoke_api_key(RevokeApiKey) -> ApiKeyView:
-                    DELETE "/v1/api-keys/{key}" [needs(Admin, Server), added, cli("api-key revoke")];
+                    DELETE "/v1/api-keys/{key}" [needs(Admin, Server), topic(access), added, cli("api-key revoke")];
                 /// List the audited calls, newest first.
                 ///
                 /// A page reads at most 10,000 entries. It may be short although more follow.
-                call list_audit(ListAudit) -> AuditPage: GET "/v1/audit" [needs(Admin, Server), added, cli("audit")];
+                call list_audit(ListAudit) -> AuditPage:
+                    GET "/v1/audit" [needs(Admin, Server), topic(access), added, cli("audit")];
             }
             /// Finds executions and explains why they wait.
             looking: Looking {

@@ -1,4 +1,4 @@
-//! Reads the error codes of each operation from `codes [...]` in `tests/conformance/<concern>/<operation>.rs`.
+//! Reads the error codes of each operation from `codes [...]` in `tests/conformance/<topic>/<operation>.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -13,10 +13,10 @@ pub type Codes = BTreeMap<String, BTreeSet<String>>;
 pub fn read(root: &Path) -> Outcome<Codes> {
     let mut codes: Codes = leasehold_operations::all().map(|row| (row.name.to_owned(), BTreeSet::new())).collect();
     let suite = root.join("tests/conformance");
-    for concern in fs::read_dir(&suite).during(suite.display())? {
-        let concern = concern.during(suite.display())?.path();
+    for topic in fs::read_dir(&suite).during(suite.display())? {
+        let topic = topic.during(suite.display())?.path();
         for (operation, codes) in &mut codes {
-            let file = concern.join(format!("{operation}.rs"));
+            let file = topic.join(format!("{operation}.rs"));
             if file.is_file() {
                 codes.extend(declared(&fs::read_to_string(&file).during(file.display())?));
             }

@@ -26,10 +26,10 @@ pub fn parse(list: &str) -> Outcome<BTreeSet<Case>> {
 fn case(test: &str) -> Outcome<Case> {
     let parts: Vec<&str> = test.split("::").collect();
     match parts[..] {
-        [_concern, operation, name, target] => {
+        [_topic, operation, name, target] => {
             Ok(Case { operation: operation.to_owned(), target: target.to_owned(), name: name.to_owned() })
         }
-        _ => Err(Failure::new(format!("conformance test `{test}` is not <concern>::<operation>::<case>::<target>"))),
+        _ => Err(Failure::new(format!("conformance test `{test}` is not <topic>::<operation>::<case>::<target>"))),
     }
 }
 

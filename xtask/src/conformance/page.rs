@@ -1,9 +1,10 @@
 //! `cargo xtask operations`: writes `docs/operations.md` from the table of operations.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use leasehold_operations::{Class, Operation, Subject, Tier};
+use leasehold_operations::{Class, Operation, Subject, Tier, all};
 
 use super::codes;
 use crate::failure::{During, Failure, Outcome};
@@ -18,7 +19,10 @@ Every operation is a method of the `Engine` traits and works on every store. Ope
 that the request selects. `cargo xtask operations` writes this page from the table in `runtime/operations`.
 
 Most programs need only the [everyday operations](#everyday-operations). The [advanced operations](#advanced-operations)
-follow by subject. The engine takes the [manual steps](#manual-steps) by itself.
+follow by topic. The engine takes the [manual steps](#manual-steps) by itself.
+
+In a row with two names, the first extends the second by further arguments or a fuller response. Both are methods in
+Rust. OpenAPI names the route after the second.
 
 The error codes are those that the operation's conformance cases reach. An overloaded engine or a failing store adds
 others.
@@ -66,22 +70,25 @@ fn render(root: &Path) -> Outcome<String> {
     let mut page = HEAD.to_owned();
     for (tier, heading) in TIERS {
         page.push_str(heading);
-        let rows: Vec<_> = leasehold_operations::all().filter(|row| row.tier == tier).collect();
-        for table in rows.chunk_by(|one, next| tier == Tier::Everyday || one.concern == next.concern) {
+        let mut rows: Vec<_> = all().filter(|row| row.tier == tier && !is_extended(row)).collect();
+        rows.sort_by_key(|row| all().position(|first| first.topic_name() == row.topic_name()));
+        for table in rows.chunk_by(|one, next| tier == Tier::Everyday || one.topic_name() == next.topic_name()) {
             if tier != Tier::Everyday {
-                let (initial, rest) = table[0].concern.split_at(1);
+                let (initial, rest) = table[0].topic_name().split_at(1);
                 page.extend(["\n### ", &initial.to_uppercase(), rest, "\n"]);
             }
             page.push_str(COLUMNS);
             for row in table {
+                let names = || [row.name].into_iter().chain(row.extends);
+                let codes: BTreeSet<_> = names().flat_map(|name| &codes[name]).collect();
                 let cells = [
-                    quoted(row.name),
+                    names().map(quoted).collect::<Vec<_>>().join(", "),
                     row.summary.to_owned(),
                     format!("`{} {}`", row.method, row.path),
                     row.cli.map(quoted).unwrap_or_default(),
                     row.scopes_in_words(),
                     attributes(row),
-                    codes[row.name].iter().map(|code| quoted(code)).collect::<Vec<_>>().join(" "),
+                    codes.iter().map(|code| quoted(code)).collect::<Vec<_>>().join(" "),
                 ];
                 page.extend(["| ", &cells.join(" | "), " |\n"]);
             }
@@ -90,8 +97,13 @@ fn render(root: &Path) -> Outcome<String> {
     Ok(page)
 }
 
+/// Returns true if a newer operation extends this one. The page lists both in the row of the newer one.
+fn is_extended(row: &Operation) -> bool {
+    all().any(|newer| newer.extends == Some(row.name))
+}
+
 fn attributes(row: &Operation) -> String {
-    let all = [
+    let words = [
         (row.reads, "reads"),
         (row.redacts, "redacts"),
         (row.subject == Subject::Server, "unconfined"),
@@ -102,7 +114,7 @@ fn attributes(row: &Operation) -> String {
         (row.class == Class::Holder, "holder"),
         (row.class == Class::Free, "free"),
     ];
-    all.into_iter().filter_map(|(set, word)| set.then_some(word)).collect::<Vec<_>>().join(", ")
+    words.into_iter().filter_map(|(set, word)| set.then_some(word)).collect::<Vec<_>>().join(", ")
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Refuses circles of imports between the files of a product crate.
+//! Refuses circles of imports between the files of a product crate, and imports from a higher layer.
 //!
 //! An import points to the file that defines the item, through any re-exports.
 //! A file may use items that its ancestor modules define: parent and child form one unit.
@@ -29,6 +29,13 @@ const KEPT: &[(&str, &str)] = &[
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/wire/stored.rs"),
     // Users match on `DependencyAlreadyExists(Box<Edge>)`, so the error keeps that type.
     ("runtime/core/src/error/kinds.rs", "runtime/core/src/record/flow/edge.rs"),
+];
+
+/// Folders, each with a folder from which it imports nothing but its own files.
+const LAYERS: &[(&str, &str)] = &[
+    ("actors/src/shared/", "actors/src/"),
+    ("actors/src/env/", "actors/src/services/"),
+    ("actors/src/write/", "actors/src/services/"),
 ];
 
 /// The files of the product by module path. The first segment is the crate's folder.
@@ -66,6 +73,24 @@ impl<'p> Modules<'p> {
             }
         }
         findings
+    }
+
+    /// Returns the imports and re-exports that [`LAYERS`] forbids.
+    pub fn upward_imports(&self) -> Vec<(&'p str, Finding)> {
+        let mut findings = BTreeSet::new();
+        for (module, (file, imports)) in &self.0 {
+            for (layer, above) in LAYERS.iter().filter(|(layer, _)| file.starts_with(layer)) {
+                let paths = imports.used.iter().chain(imports.bound.values());
+                // Without a hop this finds the module that the path names, which may re-export from below.
+                let targets = paths.flat_map(|path| [0, HOPS_MAX].map(|hops| self.definer(module.clone(), path, hops)));
+                for target in targets.map(|target| self.0[&target].0) {
+                    if target.starts_with(above) && !target.starts_with(layer) {
+                        findings.insert((*file, Finding::file(format!("imports {target}, which lies above {layer}"))));
+                    }
+                }
+            }
+        }
+        findings.into_iter().collect()
     }
 
     fn graph(&self) -> Graph<'p> {
@@ -140,6 +165,36 @@ mod tests {
         for b in ["use crate::a::A;", "use super::{Top, a::{self}};", "fn f(_: crate::a::A) {}", "use crate::Renamed;"]
         {
             assert_eq!(circles_with(b), 1, "{b}");
+        }
+    }
+
+    #[test]
+    fn a_lower_layer_may_not_name_a_service() {
+        let is_refused = |folder: &str, text| {
+            let (path, mut modules) = (format!("actors/src/{folder}/mod.rs"), Modules::default());
+            for (path, text) in [
+                ("actors/src/lib.rs", "pub use services::Duty;"),
+                ("actors/src/services/mod.rs", "pub use crate::shared::State; pub struct Duty;"),
+                ("actors/src/shared/mod.rs", "pub struct State;"),
+                ("actors/src/env/mod.rs", "pub struct Env;"),
+                (path.as_str(), text),
+            ] {
+                assert_eq!(modules.add(path, text), None);
+            }
+            !modules.upward_imports().is_empty()
+        };
+        for folder in ["shared", "env", "write", "engine"] {
+            for text in [
+                "use crate::{services::Duty};",
+                "fn f(_: super::services::Duty) {}",
+                "pub use crate::services::Duty;",
+                "use crate::Duty;",
+                "use crate::services::State;",
+            ] {
+                assert_eq!(is_refused(folder, text), folder != "engine", "{folder}: {text}");
+            }
+            assert_eq!(is_refused(folder, "use crate::env::Env;"), folder == "shared");
+            assert!(!is_refused(folder, "use crate::shared::State; // crate::services::Duty"));
         }
     }
 

@@ -1,9 +1,7 @@
 //! Implements subscriptions to the event log, and its trimming.
 
 mod filter;
-pub mod hub;
 mod places;
-pub(crate) mod state;
 mod subscriber;
 mod trim;
 pub(crate) mod trimmer;

@@ -4,8 +4,8 @@
 //! goes on in a new epoch. A place in an earlier epoch is therefore good only if the log has or had its entry.
 
 use super::filter;
-use super::state::READS_MAX;
 use crate::engine::EngineHandle;
+use crate::shared::logs::READS_MAX;
 use futures::{StreamExt, TryStreamExt, stream};
 use leasehold_contract::{EngineResult, Subscribe};
 use leasehold_core::event::EventId;

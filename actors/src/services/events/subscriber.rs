@@ -7,8 +7,8 @@
 
 use super::filter;
 use super::places::checked_ends;
-use super::state::{Attending, Push, READS_MAX};
 use crate::engine::EngineHandle;
+use crate::shared::logs::{Attending, Push, READS_MAX};
 use futures::{StreamExt, stream};
 use leasehold_backend::{LoggedEvent, Sleep};
 use leasehold_contract::{

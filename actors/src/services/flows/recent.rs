@@ -6,8 +6,8 @@
 use super::reads::header;
 use crate::engine::records::unless_removed;
 use crate::engine::{EngineHandle, remote_calls};
-use crate::services::stats::meters::lock;
-use crate::services::stats::meters::newest::{FlowPlace, KEPT_MAX, NewestFlows};
+use crate::shared::meters::lock;
+use crate::shared::meters::newest::{FlowPlace, KEPT_MAX, NewestFlows};
 use futures::future::join;
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, RecentFlow, RecentFlowPage};

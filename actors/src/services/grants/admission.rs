@@ -1,7 +1,7 @@
 //! Obtains admission for the grants and claims that name their execution.
 
 use crate::engine::EngineHandle;
-use crate::services::limits::ask;
+use crate::write::limits::ask;
 use leasehold_contract::EngineResult;
 use leasehold_core::command::Operation;
 use leasehold_core::command::limits::{Admitted, HoldBack, NEEDS_ADMISSION};

@@ -4,7 +4,7 @@
 //! visits each priority of each queue in turn and ages its first executions.
 
 use crate::engine::EngineHandle;
-use crate::services::workers::state::{Overtaking, URGENT_TURNS, rank_below};
+use crate::shared::workers::{Overtaking, URGENT_TURNS, rank_below};
 use leasehold_backend::ReadyGroup;
 use leasehold_contract::EngineResult;
 use leasehold_core::command::{Age, Operation, PRIORITY_MAX};

@@ -3,11 +3,6 @@
 pub(crate) mod ageing;
 pub(crate) mod orders;
 
-pub(crate) use super::schedules::{
-    backfill_schedule, declare_schedules, delete_schedule, get_schedule, list_schedules, pause_schedule, put_schedule,
-    resume_schedule, trigger_schedule,
-};
-
 use crate::engine::EngineHandle;
 use crate::services::stats::read_stats;
 use futures::{StreamExt, TryStreamExt, stream};

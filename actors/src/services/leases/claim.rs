@@ -3,7 +3,7 @@
 use crate::cluster::demand;
 use crate::cluster::protocol::Claim;
 use crate::engine::{EngineHandle, arguments, rotation};
-use crate::services::workers::state::rank_below;
+use crate::shared::workers::rank_below;
 use crate::write::dispatcher::WorkerSpec;
 
 use leasehold_contract::{ClaimPolicy, EngineResult, Handle, PollTasks, Work};

@@ -1,7 +1,7 @@
 //! Pages through the budgets or quota policies of all partitions.
 
-use super::upkeep::Upkeep;
 use crate::engine::EngineHandle;
+use crate::write::limits::upkeep::Upkeep;
 use leasehold_contract::{CountersReconciled, EngineError, EngineResult};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::{Head, LimitId};

@@ -1,11 +1,9 @@
 //! Implements the operations on retention.
 
 mod duty;
-mod plan;
 mod preview;
 mod removal;
 mod reports;
-pub(crate) mod state;
 mod sweep;
 
 pub(crate) use duty::run;

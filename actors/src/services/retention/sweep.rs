@@ -1,8 +1,8 @@
 //! Takes one bounded turn of the sweep. The plan moves only after the work, so a turn may fail or be dropped.
 
 use super::removal::{self, AT_ONCE, OP, STEP, Work};
-use super::state::{COUNT_LAG_MS, Plan};
 use crate::engine::EngineHandle;
+use crate::shared::retention::{COUNT_LAG_MS, Plan};
 use futures::future::join_all;
 use leasehold_backend::{Ended, PAGE_MAX};
 use leasehold_contract::EngineResult;

@@ -6,7 +6,6 @@ mod explain;
 mod find;
 mod history;
 mod lookups;
-pub(crate) mod state;
 
 pub(crate) use approvals::list_approvals;
 pub(crate) use executions::scan;

@@ -1,7 +1,7 @@
 //! Counts the ready executions of a lane that its state or their limits keep from workers.
 
-use super::meters::lock;
 use crate::engine::{EngineHandle, remote_calls};
+use crate::shared::meters::lock;
 use leasehold_contract::{EngineResult, ReadLaneDemand};
 use leasehold_core::record::Record;
 use leasehold_core::record::limits::{Budget, LimitId, Quota};

@@ -1,8 +1,8 @@
 //! Reads the executions of partitions that had an owner before, once a reader wants their counts.
 
-use super::meters::{SharedTally, lock};
 use crate::engine::EngineHandle;
 use crate::env::store_error::engine_error;
+use crate::shared::meters::{SharedTally, lock};
 use crate::write::messages::PartitionMsg;
 use futures::future::BoxFuture;
 use leasehold_contract::{EngineError, EngineResult};
@@ -90,7 +90,7 @@ async fn walk(engine: &EngineHandle, partition: Partition, tally: &SharedTally, 
 
 #[cfg(test)]
 mod tests {
-    use crate::services::stats::meters::Stock;
+    use crate::shared::meters::Stock;
     use crate::tests::fixture::{claimed, created};
     use std::collections::BTreeMap;
 

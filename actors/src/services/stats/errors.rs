@@ -1,9 +1,9 @@
 //! Implements `list_errors`, which merges the groups of failures of all nodes.
 
-use super::meters::failures::{NAMED_MAX, step_of};
-use super::meters::mask;
 use super::{known_since, within};
 use crate::engine::{EngineHandle, remote_calls};
+use crate::shared::meters::failures::{NAMED_MAX, step_of};
+use crate::shared::meters::mask;
 use leasehold_contract::{
     ERROR_STEP_MS, EngineError, EngineResult, ErrorGroup, ErrorPage, ListErrors, SearchExecutions,
 };

@@ -1,8 +1,8 @@
 //! Gathers the metrics of a node for a scrape.
 
-use super::meters::table::Metric;
-use super::meters::{Depth, Sheet, lock};
 use crate::engine::EngineHandle;
+use crate::shared::meters::table::Metric;
+use crate::shared::meters::{Depth, Sheet, lock};
 use crate::write::messages::PartitionMsg;
 use futures::FutureExt;
 use leasehold_core::ids::Namespace;

@@ -3,7 +3,6 @@
 pub(crate) mod blocked;
 pub(crate) mod census;
 mod errors;
-pub(crate) mod meters;
 mod metrics;
 mod throughput;
 
@@ -12,6 +11,7 @@ pub(crate) use errors::{errors_here, list_errors};
 pub(crate) use throughput::{read_throughput, throughput_here};
 
 use crate::engine::{EngineHandle, remote_calls};
+use crate::shared::meters::{Depth, MINUTE_MS};
 use futures::future::join;
 use leasehold_contract::{
     EngineError, EngineResult, EngineStats, LaneDemand, LaneStats, ReadLaneDemand, ReadStats, Throughput,
@@ -19,7 +19,6 @@ use leasehold_contract::{
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::{Rfc3339, TimestampMs};
-use meters::{Depth, MINUTE_MS};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 

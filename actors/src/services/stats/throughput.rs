@@ -1,8 +1,8 @@
 //! Implements `read_throughput`, which merges the minutes of all nodes.
 
-use super::meters::MINUTE_MS;
 use super::{known_since, within};
 use crate::engine::{EngineHandle, remote_calls};
+use crate::shared::meters::MINUTE_MS;
 use leasehold_contract::{EngineResult, LaneSeries, ReadThroughput, Throughput, ThroughputSeries};
 use leasehold_core::ids::LaneId;
 use leasehold_core::time::{Rfc3339, TimestampMs};

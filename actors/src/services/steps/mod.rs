@@ -2,7 +2,6 @@
 
 pub(crate) mod check;
 mod page;
-pub(crate) mod task;
 
 pub(crate) use page::list_steps;
 

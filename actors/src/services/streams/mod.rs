@@ -3,11 +3,9 @@
 mod follow;
 mod forward;
 mod page;
-pub(crate) mod state;
 mod tail;
 
 use crate::engine::EngineHandle;
-pub(crate) use crate::services::steps::{list_steps, replay_steps, send_message, write_steps};
 pub(crate) use follow::follow_here;
 pub(crate) use forward::{follow_execution, tail_stream};
 use leasehold_contract::{

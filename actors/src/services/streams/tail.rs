@@ -1,8 +1,8 @@
 //! Moves along a stream: from the store until it has caught up, then by push.
 
 use super::page::{self, Page, Query};
-use super::state::Seat;
 use crate::engine::EngineHandle;
+use crate::shared::tails::Seat;
 use leasehold_contract::EngineResult;
 use leasehold_core::stream::{FrameId, StoredFrame};
 use std::sync::Arc;

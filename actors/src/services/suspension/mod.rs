@@ -1,7 +1,6 @@
 //! Implements suspension, signals and the operations on the key ring.
 
 mod keys;
-pub(crate) mod last;
 mod reads;
 
 use crate::engine::EngineHandle;

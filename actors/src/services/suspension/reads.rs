@@ -1,8 +1,8 @@
 //! Reads suspensions and their signals.
 
-use super::last::{resume_signal, view};
 use crate::engine::records::{named, typed};
 use crate::engine::{EngineHandle, paging};
+use crate::write::last_suspension::{resume_signal, view};
 use leasehold_backend::StoreError;
 use leasehold_contract::{
     EngineResult, ListPendingWaitpoints, PendingWaitpointPage, ResumeSignal, SuspendedPage, SuspensionView,

@@ -2,7 +2,6 @@
 
 mod by_lane;
 pub(crate) mod registry;
-pub(crate) mod state;
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{

@@ -2,7 +2,7 @@
 
 use super::needs::{Floors, Need, Needs};
 use super::{WorkerKey, WorkerSpec};
-use crate::env::watched::Changes;
+use crate::shared::watched::Changes;
 use crate::write::line::Place;
 use leasehold_contract::Assignment;
 use leasehold_core::capability::CapabilitySet;

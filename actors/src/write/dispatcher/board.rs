@@ -325,7 +325,7 @@ impl Board {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::env::watched::Changes;
+    use crate::shared::watched::Changes;
     use crate::write::dispatcher::needs::{Need, Needs};
     use leasehold_core::capability::CapabilitySet;
     use leasehold_core::ids::{NodeId, WorkerId, WorkerInstanceId};

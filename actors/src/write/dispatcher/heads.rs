@@ -2,7 +2,7 @@
 
 use super::head::Head;
 use super::needs::Need;
-use crate::services::workers::state::URGENT_TURNS;
+use crate::shared::workers::URGENT_TURNS;
 use leasehold_backend::ReadyGroup;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;

@@ -29,7 +29,7 @@ mod head;
 mod heads;
 mod needs;
 
-use crate::env::watched::Changes;
+use crate::shared::watched::Changes;
 use crate::write::gather::Gather;
 use crate::write::messages::{ClaimRequest, ClaimSink, PartitionMsg};
 use crate::write::router::Router;

@@ -3,9 +3,9 @@
 use super::parked::{Parked, Tried};
 use super::state::State;
 use crate::env::Env;
-use crate::services::limits::upkeep::Upkeep;
-use crate::services::limits::{News, PAUSE, ask};
 use crate::write::deferred;
+use crate::write::limits::upkeep::Upkeep;
+use crate::write::limits::{News, PAUSE, ask};
 use crate::write::messages::{ClaimRequest, ClaimSink, PartitionMsg};
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::command::limits::{Admitted, HoldBack, Ruling};

@@ -64,7 +64,7 @@ impl State {
         for port in self.watchers.remove(&id).unwrap_or_default() {
             drop(port.send(Ok(Arc::clone(execution))));
         }
-        self.env.tails.publish(crate::services::streams::state::Notice::Closed(execution.id));
+        self.env.tails.publish(crate::shared::tails::Notice::Closed(execution.id));
         self.hot.forget(id, self.durable);
     }
 

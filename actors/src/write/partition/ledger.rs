@@ -1,8 +1,8 @@
 //! Holds staged changes and answers until they are durable, and then counts them in the partition's tally.
 
 use crate::env::Env;
-use crate::services::stats::meters::table::Metric;
-use crate::services::stats::meters::{Failure, Fate, Note, SharedTally, Tally, lock};
+use crate::shared::meters::table::Metric;
+use crate::shared::meters::{Failure, Fate, Note, SharedTally, Tally, lock};
 use crate::write::messages::Submit;
 use leasehold_backend::Taken;
 use leasehold_core::command::schedules::ScheduleFired;

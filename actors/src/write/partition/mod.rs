@@ -54,7 +54,7 @@ mod window;
 
 use crate::env::Env;
 use crate::node::lease::NodeLease;
-use crate::services::events::hub::EventHub;
+use crate::shared::hub::EventHub;
 use crate::write::committer::{CommitListener, CommitterHandle, Settled};
 use crate::write::dispatcher::DispatcherHandle;
 pub use crate::write::messages::{ClaimRequest, ClaimSink, Outlook, PartitionHandle, PartitionMsg, Submit, Watcher};

@@ -36,7 +36,7 @@ pub enum Release {
     /// An execution failed for good or its lease lapsed.
     Failure(Arc<Execution>),
     /// A stream changed.
-    Stream(crate::services::streams::state::Notice),
+    Stream(crate::shared::tails::Notice),
 }
 
 impl Release {

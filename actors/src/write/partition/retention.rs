@@ -2,7 +2,7 @@
 
 use super::hot::Hot;
 use crate::env::Env;
-use crate::services::retention::state::Retention;
+use crate::shared::retention::Retention;
 use leasehold_core::decision::Change;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{NamedRecord, Record};

@@ -19,7 +19,7 @@ use crate::env::cache::CachePart;
 use crate::env::failure_log;
 use crate::env::read_order::LaneTicket;
 use crate::node::lease::NodeLease;
-use crate::services::events::hub::EventHub;
+use crate::shared::hub::EventHub;
 use crate::write::committer::{Client, CommitterHandle};
 use crate::write::dispatcher::DispatcherHandle;
 use crate::write::slot::{COMMIT_BYTES, Slot, blob_bytes};
@@ -47,7 +47,7 @@ pub struct State {
     pub(super) committer: CommitterHandle,
     pub(super) dispatcher: DispatcherHandle,
     pub(super) events: EventHub,
-    _log: crate::services::events::state::Owned,
+    _log: crate::shared::logs::Owned,
 
     pub(super) slot: Arc<Slot>,
     /// The turn of a slot that has something, until the committer is told.
@@ -259,7 +259,7 @@ impl State {
             self.ledger.stage(change, &derived.changes, staged.commit, time);
             self.follow_lanes(change);
             self.unreported.follow(change, staged.commit);
-            if let Some(notice) = crate::services::streams::state::Notice::of(change) {
+            if let Some(notice) = crate::shared::tails::Notice::of(change) {
                 self.waiting.add(staged.commit, Release::Stream(notice));
             }
         }

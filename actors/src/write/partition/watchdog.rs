@@ -4,7 +4,7 @@
 //! index must have an entry for each execution that the stock expects in it.
 
 use super::state::State;
-use crate::services::stats::meters::{is_leased, is_queued, lock};
+use crate::shared::meters::{is_leased, is_queued, lock};
 use leasehold_core::index::stored_due;
 use std::collections::{BTreeMap, BTreeSet};
 

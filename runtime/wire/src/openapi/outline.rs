@@ -55,6 +55,12 @@ impl Endpoint {
         Some(format!("Needs the scope {}{rest}", names.join(" or ")))
     }
 
+    /// Returns its concern, and then its topic if that has another name.
+    fn headings(&self) -> impl Iterator<Item = &'static str> {
+        let topic = self.row().filter(|row| row.topic_name() != row.concern).map(Operation::topic_name);
+        [self.concern].into_iter().chain(topic)
+    }
+
     fn tier(&self) -> Tier {
         self.row().map_or(Tier::Advanced, |row| row.tier)
     }
@@ -62,7 +68,7 @@ impl Endpoint {
 
 /// Adds the summary, the description, the scopes and the tags.
 ///
-/// Generators take the first tag for the module, so an everyday route keeps its concern there.
+/// Generators take the first tag for the module, so the concern stays ahead of a topic and of `everyday`.
 pub(super) fn describe(endpoint: &Endpoint, operation: &mut Value) {
     let other = || endpoint.other().map(|(_, summary)| summary);
     if let Some(summary) = endpoint.row().map(|row| row.summary).or_else(other) {
@@ -77,17 +83,17 @@ pub(super) fn describe(endpoint: &Endpoint, operation: &mut Value) {
         operation["security"] = json!([{"token": []}, {"read_token": []}, {}]);
     }
     operation["tags"] = match endpoint.tier() {
-        Tier::Everyday => json!([endpoint.concern, EVERYDAY]),
+        Tier::Everyday => endpoint.headings().chain([EVERYDAY]).collect(),
         Tier::Manual => json!([MANUAL]),
-        _ => json!([endpoint.concern]),
+        _ => endpoint.headings().collect(),
     };
 }
 
 /// Returns the tags in the order in which a viewer shows them.
 pub(super) fn tags(endpoints: &[Endpoint]) -> Vec<Value> {
     let mut tags = vec![json!({"name": EVERYDAY, "description": "All that most applications and workers need."})];
-    for endpoint in endpoints {
-        let tag = json!({"name": endpoint.concern});
+    for name in endpoints.iter().flat_map(Endpoint::headings) {
+        let tag = json!({"name": name});
         if !tags.contains(&tag) {
             tags.push(tag);
         }

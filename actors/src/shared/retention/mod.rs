@@ -1,6 +1,8 @@
 //! Holds what a node remembers for retention. Partitions report their commits here, so the sweep need not poll.
 
-pub(crate) use super::plan::{COUNT_LAG_MS, Plan};
+mod plan;
+
+pub(crate) use plan::{COUNT_LAG_MS, Plan};
 
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;

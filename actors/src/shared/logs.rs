@@ -1,6 +1,6 @@
 //! Tracks the durable end of each partition's log, and pushes new entries to subscribers.
 
-use crate::env::watched::Watched;
+use crate::shared::watched::Watched;
 use leasehold_backend::{LoggedEvent, Part, Taken};
 use leasehold_contract::SUBSCRIPTIONS_MAX;
 use leasehold_core::event::EventId;

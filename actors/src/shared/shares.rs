@@ -2,7 +2,7 @@
 //!
 //! Urgent waiters that wake earn the share. The lower priorities take turns at it.
 
-use crate::services::workers::state::{URGENT_TURNS, rank_below};
+use crate::shared::workers::{URGENT_TURNS, rank_below};
 use leasehold_core::command::Age;
 use leasehold_core::record::RANK_PER_PRIORITY;
 use leasehold_core::record::limits::{LimitId, Waiter};

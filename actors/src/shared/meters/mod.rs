@@ -16,9 +16,9 @@
 //! Nothing is stored. A failed commit was never counted, so it needs no repair. A new actor starts with an unknown
 //! stock, and a *census* reads its partition once a reader wants the counts.
 
-pub(super) mod failures;
+pub(crate) mod failures;
 mod histogram;
-pub(super) mod mask;
+pub(crate) mod mask;
 #[cfg(test)]
 mod monitoring;
 pub(crate) mod newest;

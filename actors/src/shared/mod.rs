@@ -1,0 +1,13 @@
+//! Holds the state in memory that a node's services share with its partitions.
+//!
+//! It is the lowest layer of the crate: `Env` owns these values, so they name neither it nor any actor.
+
+pub mod hub;
+pub(crate) mod logs;
+pub(crate) mod meters;
+pub(crate) mod retention;
+pub(crate) mod search;
+pub(crate) mod shares;
+pub(crate) mod tails;
+pub(crate) mod watched;
+pub(crate) mod workers;
