@@ -9,44 +9,45 @@ use std::process::{Command, Output};
 
 const MIRROR: &str = "http://deb.debian.org/debian";
 
-/// `apt-get` with package lists, sources and archives in a folder of ours. It knows from the
-/// system's package database what need not be downloaded.
+/// The fields of an installed package that decide whether it meets a dependency.
+const FIELDS: [&str; 5] = ["Package:", "Version:", "Architecture:", "Multi-Arch:", "Provides:"];
+
+/// `apt-get` with package lists, sources, archives and a list of installed packages in a folder of ours.
 pub(crate) struct Apt {
     folder: PathBuf,
+    /// The system's package database.
+    status: PathBuf,
     /// For whom, in messages.
     what: &'static str,
 }
 
 impl Apt {
-    /// Lays out the folder and copies the system's sources into it.
-    pub fn new(folder: PathBuf, what: &'static str) -> ServiceResult<Self> {
-        let apt = Self { folder, what };
+    /// Lays out the folder, and copies into it the sources of the system whose root folder is `system`.
+    pub fn new(system: &Path, folder: PathBuf, what: &'static str) -> ServiceResult<Self> {
+        let apt = Self { folder, status: system.join("var/lib/dpkg/status"), what };
+        if !apt.status.exists() {
+            return Err(apt.failed("this machine has no apt".to_owned()));
+        }
         for folder in ["lists/partial", "cache/archives/partial", "sources"] {
             let folder = apt.folder.join(folder);
             fs::create_dir_all(&folder).at(&folder)?;
         }
-        apt.copy_sources()?;
+        apt.copy_sources(system)?;
         Ok(apt)
     }
 
     /// Unpacks packages, and those they need and the system lacks, into a new folder.
     pub fn unpack(&self, packages: &[&str], root: &Path) -> ServiceResult {
         say(&format!("fetching {} ({}) into {}", self.what, packages.join(" "), root.display()));
-        if self.has_lists()? {
-            // Old lists name packages that the mirror may have replaced.
-            if self.download(packages).is_err() {
-                self.update()?;
-                self.download(packages)?;
-            }
-        } else {
-            self.update()?;
-            self.download(packages)?;
+        let (status, copy) = (fs::read(&self.status).at(&self.status)?, self.folder.join("status"));
+        fs::write(&copy, usable(&String::from_utf8_lossy(&status), packages)).at(&copy)?;
+        // Old lists name packages that the mirror may have replaced.
+        if !self.has_lists()? || self.download(packages).is_err() {
+            // One dead source fails the update, which matters only if the others lack the packages.
+            let updated = self.update();
+            self.download(packages).map_err(|error| updated.err().unwrap_or(error))?;
         }
-        let archives = self.archives()?;
-        if archives.is_empty() {
-            return Err(self.failed("the system counts it as installed, but its programs are missing".to_owned()));
-        }
-        for archive in archives {
+        for archive in self.archives()? {
             let mut command = Command::new("dpkg");
             command.arg("-x").arg(&archive).arg(root);
             self.succeed(&mut command)?;
@@ -54,15 +55,16 @@ impl Apt {
         Ok(())
     }
 
-    fn copy_sources(&self) -> ServiceResult {
+    fn copy_sources(&self, system: &Path) -> ServiceResult {
         let copies = self.folder.join("sources");
         remove(&copies)?;
         fs::create_dir_all(&copies).at(&copies)?;
-        let mut known = fs::read_to_string("/etc/apt/sources.list").unwrap_or_default();
-        let system = Path::new("/etc/apt/sources.list.d");
-        if system.is_dir() {
-            for entry in fs::read_dir(system).at(system)? {
-                let path = entry.at(system)?.path();
+        let mut known = fs::read_to_string(system.join("etc/apt/sources.list")).unwrap_or_default();
+        fs::write(self.folder.join("sources.list"), &known).at(&self.folder)?;
+        let parts = system.join("etc/apt/sources.list.d");
+        if parts.is_dir() {
+            for entry in fs::read_dir(&parts).at(&parts)? {
+                let path = entry.at(&parts)?.path();
                 let Some(name) = path.file_name().filter(|_| is_source(&path)) else {
                     continue;
                 };
@@ -72,7 +74,7 @@ impl Apt {
                 fs::write(&copy, text).at(&copy)?;
             }
         }
-        let release = fs::read_to_string("/etc/os-release").unwrap_or_default();
+        let release = fs::read_to_string(system.join("etc/os-release")).unwrap_or_default();
         if let Some(line) = backports(&release, &known) {
             let path = copies.join("leasehold-backports.list");
             fs::write(&path, line).at(&path)?;
@@ -120,7 +122,10 @@ impl Apt {
         let mut command = Command::new("apt-get");
         command.args(["--quiet=2", "-o", "APT::Sandbox::User=root", "-o", "Debug::NoLocking=1"]);
         command.arg("-o").arg(option("Dir::State::Lists", "lists"));
+        command.arg("-o").arg(option("Dir::State::status", "status"));
+        command.arg("-o").arg(option("Dir::State::extended_states", "extended_states"));
         command.arg("-o").arg(option("Dir::Cache", "cache"));
+        command.arg("-o").arg(option("Dir::Etc::SourceList", "sources.list"));
         command.arg("-o").arg(option("Dir::Etc::SourceParts", "sources"));
         command.env("LC_ALL", "C").env("DEBIAN_FRONTEND", "noninteractive");
         command
@@ -140,6 +145,26 @@ impl Apt {
     fn failed(&self, reason: String) -> ServiceError {
         ServiceError::Install { what: self.what, reason }
     }
+}
+
+/// Returns a package database of the installed packages that the unpacked ones can use where they are.
+///
+/// The parts of one product find each other by relative paths: `redis-server` is a link into `redis-tools`, and `psql`
+/// lies beside `postgres`. So every package with the product's name counts as missing. Holds, conflicts and the needs
+/// of installed packages are left out, because the system does not change.
+fn usable(status: &str, wanted: &[&str]) -> String {
+    let products: Vec<_> = wanted.iter().filter_map(|name| name.split('-').next()).collect();
+    let mut lines = Vec::new();
+    for entry in status.split("\n\n") {
+        let field = |name: &str| entry.lines().find(|line| line.starts_with(name));
+        let is_part = field("Package:").is_some_and(|name| products.iter().any(|product| name.contains(product)));
+        let is_gone = |status: &str| status.ends_with("not-installed") || status.ends_with("config-files");
+        if !is_part && !field("Status:").is_none_or(is_gone) {
+            lines.extend(FIELDS.into_iter().filter_map(field));
+            lines.push("Status: install ok installed\n");
+        }
+    }
+    lines.join("\n")
 }
 
 /// Returns true if apt reads this file as a source list. It ignores other extensions.

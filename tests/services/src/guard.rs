@@ -8,7 +8,7 @@
 
 use crate::error::{During, ServiceError, ServiceResult};
 use crate::wait::wait_for;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::{Pid, Signal, kill_process, test_kill_process};
 use std::ffi::OsString;
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -136,17 +136,24 @@ pub(crate) fn wait_until_gone(pid: u32, limit: Duration) -> ServiceResult {
 /// Returns true if a process is running. A zombie counts as ended.
 pub fn is_alive(pid: u32) -> bool {
     let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else {
-        return false;
+        // macOS has no `/proc`. Its shell collects an ended server at once, so that leaves no zombie.
+        return takes_signals(pid);
     };
     // The state follows the name, which stands in brackets and may hold any character.
     let state = stat.rsplit_once(')').and_then(|(_, rest)| rest.trim_start().chars().next());
     !matches!(state, None | Some('Z' | 'X'))
 }
 
+/// Returns true if signal 0 reaches the process.
+fn takes_signals(pid: u32) -> bool {
+    i32::try_from(pid).ok().and_then(Pid::from_raw).is_some_and(|id| test_kill_process(id).is_ok())
+}
+
 /// The processes a process has started and that still exist.
 pub(crate) fn children(pid: u32) -> Vec<u32> {
-    let listed = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children")).unwrap_or_default();
-    listed.split_whitespace().filter_map(|word| word.parse().ok()).collect()
+    let without_proc = |_| Command::new("pgrep").args(["-P", &pid.to_string()]).output().map(|output| output.stdout);
+    let listed = fs::read(format!("/proc/{pid}/task/{pid}/children")).or_else(without_proc).unwrap_or_default();
+    String::from_utf8_lossy(&listed).split_whitespace().filter_map(|word| word.parse().ok()).collect()
 }
 
 fn log_of(directory: &Path) -> PathBuf {
@@ -155,4 +162,17 @@ fn log_of(directory: &Path) -> PathBuf {
 
 fn broken(how: &str) -> ServiceError {
     ServiceError::Start { what: "the guard of a server", reason: format!("it {how}") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_process_takes_signals_until_it_has_ended() {
+        let mut child = Command::new("cat").stdin(Stdio::piped()).spawn().unwrap();
+        assert!(takes_signals(child.id()));
+        child.wait().unwrap();
+        assert!(!takes_signals(child.id()) && !is_alive(child.id()));
+    }
 }

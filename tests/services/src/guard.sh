@@ -21,7 +21,7 @@ while read -r word; do
 done
 
 if [ -n "$server" ]; then
-    children=$(cat "/proc/$server/task/$server/children" 2>/dev/null)
+    children=$(cat "/proc/$server/task/$server/children" 2>/dev/null || pgrep -P "$server")
     kill -s "$ending" "$server" 2>/dev/null
     # Whoever is stopped ends nothing.
     kill -s CONT "$server" $children 2>/dev/null

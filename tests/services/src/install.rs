@@ -18,6 +18,9 @@ use std::path::{Path, PathBuf};
 /// Names the folder that holds what was fetched.
 pub const DIRECTORY_VARIABLE: &str = "LEASEHOLD_SERVICES_DIR";
 
+/// While it is set, asking for a program fails. A run that promises to need no server proves it that way.
+pub const FORBID_VARIABLE: &str = "LEASEHOLD_NO_SERVICES";
+
 /// Install directory that root uses when other users cannot run programs from the build folder.
 const OPEN_DIRECTORY: &str = "/var/cache/leasehold-services";
 
@@ -73,7 +76,7 @@ impl Programs {
 }
 
 impl Kind {
-    /// Those that `cargo xtask test` needs.
+    /// Those that `cargo xtask test --all` needs.
     pub const ALL: [Self; 7] =
         [Self::Postgres, Self::Redis, Self::Valkey, Self::PgBouncer, Self::Python, Self::Curl, Self::Promtool];
 
@@ -123,10 +126,10 @@ impl Kind {
         }
     }
 
-    /// The packages of Debian 12.
+    /// The packages of Debian and Ubuntu.
     const fn packages(self) -> &'static [&'static str] {
         match self {
-            Self::Postgres => &["postgresql-15"],
+            Self::Postgres => &["postgresql"],
             Self::Redis => &["redis-server"],
             Self::Valkey => &["valkey-server"],
             Self::PgBouncer => &["pgbouncer"],
@@ -161,6 +164,10 @@ impl Kind {
     ///
     /// When there are none and they cannot be fetched.
     pub fn programs(self) -> ServiceResult<Programs> {
+        if env::var_os(FORBID_VARIABLE).is_some() {
+            let reason = format!("{FORBID_VARIABLE} is set; leave this test to `cargo xtask test --all`");
+            return Err(ServiceError::Start { what: self.name(), reason });
+        }
         if let Some(found) = self.find_in_system() {
             return Ok(found);
         }
@@ -168,7 +175,7 @@ impl Kind {
         if let Some(found) = self.find_unpacked(&directory.join(self.folder())) {
             return Ok(found);
         }
-        self.fetch(&directory)
+        self.fetch(Path::new("/"), &directory)
     }
 
     fn find_in_system(self) -> Option<Programs> {
@@ -208,8 +215,18 @@ impl Kind {
         majors.iter().map(|major| root.join(format!("usr/lib/postgresql/{major}/bin"))).collect()
     }
 
-    /// Fetches the packages, unless another process did so meanwhile.
-    fn fetch(self, directory: &Path) -> ServiceResult<Programs> {
+    /// Fetches the programs, or says what to install by hand.
+    fn fetch(self, system: &Path, directory: &Path) -> ServiceResult<Programs> {
+        self.unpack(system, directory).map_err(|error| {
+            let ServiceError::Install { what, reason } = error else { return error };
+            let (least, server) = (self.least(), self.server());
+            let remedy = format!("Install {what} {least} or later, and put the folder of `{server}` on the PATH.");
+            ServiceError::Install { what, reason: format!("{reason}\n  {remedy}") }
+        })
+    }
+
+    /// Unpacks the packages, unless another process did so meanwhile.
+    fn unpack(self, system: &Path, directory: &Path) -> ServiceResult<Programs> {
         let lock = File::create(directory.join("lock")).at(directory)?;
         lock.lock().at(directory)?;
         let root = directory.join(self.folder());
@@ -220,12 +237,12 @@ impl Kind {
         for folder in [&root, &unpacked] {
             remove(folder)?;
         }
-        let apt = Apt::new(directory.join("apt"), self.name())?;
+        let apt = Apt::new(system, directory.join("apt"), self.name())?;
         apt.unpack(self.packages(), &unpacked)?;
         fs::rename(&unpacked, &root).at(&root)?;
         self.find_unpacked(&root).ok_or_else(|| ServiceError::Install {
             what: self.name(),
-            reason: format!("{} holds no {} that runs", root.display(), self.server()),
+            reason: format!("{} holds no {} that runs and is new enough", root.display(), self.server()),
         })
     }
 }
@@ -260,3 +277,6 @@ pub(crate) fn remove(folder: &Path) -> ServiceResult {
         _ => Ok(()),
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -42,7 +42,7 @@ pub use authority::Authority;
 pub use cluster::ValkeyCluster;
 pub use error::{ServiceError, ServiceResult};
 pub use guard::is_alive;
-pub use install::{DIRECTORY_VARIABLE, Kind, Programs};
+pub use install::{DIRECTORY_VARIABLE, FORBID_VARIABLE, Kind, Programs};
 pub use pip::python_packages;
 pub use pooler::{Pooler, StartupSettings};
 pub use postgres::{Postgres, PostgresConfig, SUPERUSER};

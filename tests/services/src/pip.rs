@@ -47,7 +47,7 @@ fn pip(python: &Programs, directory: &Path) -> ServiceResult<Command> {
     let (system, unpacked) = (wheel(Path::new("/")), directory.join("pip"));
     if system.is_none() {
         remove(&unpacked)?;
-        Apt::new(directory.join("apt"), "pip")?.unpack(&["python3-pip-whl"], &unpacked)?;
+        Apt::new(Path::new("/"), directory.join("apt"), "pip")?.unpack(&["python3-pip-whl"], &unpacked)?;
     }
     let missing = || ServiceError::Install { what: WHAT, reason: "python3-pip-whl holds no wheel of pip".to_owned() };
     pip.env("PYTHONPATH", system.or_else(|| wheel(&unpacked)).ok_or_else(missing)?);

@@ -35,9 +35,12 @@ impl Services {
     ///
     /// # Errors
     ///
-    /// When some cannot be fetched.
+    /// When some cannot be fetched. The error names all of them.
     pub fn install(kinds: &[Kind]) -> ServiceResult {
-        kinds.iter().try_for_each(|kind| kind.programs().map(drop))?;
+        let failures: Vec<_> = kinds.iter().filter_map(|kind| Some(format!("\n{}", kind.programs().err()?))).collect();
+        if !failures.is_empty() {
+            return Err(ServiceError::Install { what: "some programs", reason: failures.concat() });
+        }
         if kinds.contains(&Kind::Python) {
             crate::pip::python_packages()?;
         }

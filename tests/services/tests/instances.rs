@@ -94,11 +94,10 @@ fn a_paused_postgres_answers_once_it_goes_on() {
 
 #[test]
 fn a_server_of_each_flavour_serves_and_tells_its_version() {
-    for (flavour, field, least) in [(Flavour::Redis, "redis_version", "7."), (Flavour::Valkey, "valkey_version", "8.")]
-    {
+    for (flavour, field, least) in [(Flavour::Redis, "redis_version", 7), (Flavour::Valkey, "valkey_version", 8)] {
         let redis = redis(flavour, false);
         let version = redis.info(field).unwrap().expect("a version");
-        assert!(version.starts_with(least), "{version}");
+        assert!(version.split('.').next().unwrap().parse::<u32>().unwrap() >= least, "{version}");
         assert_eq!(redis.command(&["CONFIG", "GET", "appendonly"]).unwrap(), list(&["appendonly", "no"]));
     }
 }

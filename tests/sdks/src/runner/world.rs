@@ -4,10 +4,10 @@ use super::Verdict;
 use super::process::Log;
 use super::table::Fault;
 use futures::future::{BoxFuture, FutureExt, ready};
-use rustix::fs::{CWD, FileType, Mode, mknodat};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::PathBuf;
+use std::process::Command;
 use std::sync::Arc;
 use tempfile::TempDir;
 use tokio::sync::watch;
@@ -142,8 +142,10 @@ impl World {
 
     fn pipe(&self, name: &str) -> PathBuf {
         let path = self.path(name);
-        if let Err(error) = mknodat(CWD, &path, FileType::Fifo, Mode::RWXU, 0) {
-            self.traffic.push(format!("the pipe {name} was not made: {error}"));
+        // rustix cannot make a named pipe on macOS.
+        let made = Command::new("mkfifo").arg(&path).output();
+        if !made.as_ref().is_ok_and(|output| output.status.success()) {
+            self.traffic.push(format!("the pipe {name} was not made: {made:?}"));
         }
         path
     }
