@@ -1,4 +1,5 @@
-# Packs and proves each platform on a machine of its own. A tag also publishes.
+# Packs and proves each platform on a machine of its own. A tag also publishes, once CI has passed.
+# Publishing skips what exists, so a failed job can be run again.
 #
 # UNTESTED: this workflow has never run. Only actionlint has checked it. docs/install.md lists what it needs first.
 name: release
@@ -12,6 +13,9 @@ permissions:
   contents: read
 
 jobs:
+  ci:
+    uses: ./.github/workflows/ci.yml
+
   pack:
     strategy:
       fail-fast: false
@@ -57,10 +61,11 @@ jobs:
         with:
           name: ${{ matrix.name }}
           path: target/packages
+          overwrite: true
 
   publish:
     if: github.ref_type == 'tag'
-    needs: pack
+    needs: [ci, pack]
     runs-on: ubuntu-24.04
     environment: release
     permissions:
@@ -78,9 +83,6 @@ jobs:
           cp packed/*/*.tar.gz packed/*/*.deb packed/*/*.oci.tar files/
           cd files
           sha256sum leasehold* >SHA256SUMS
-      - uses: pypa/gh-action-pypi-publish@release/v1
-        with:
-          packages-dir: wheels
       # Trusted publishing needs npm 11.5.1 or later, which Node 24 brings.
       - uses: actions/setup-node@v6
         with:
@@ -89,9 +91,27 @@ jobs:
       - name: Publish to npm
         run: |
           for package in ./packed/*/leasehold-{linux,darwin}-*.tgz ./packed/linux-x64/leasehold-[0-9]*.tgz; do
-            npm publish --access public "$package"
+            release=$(tar -xzOf "$package" package/package.json | jq --raw-output '.name + "@" + .version')
+            if [ -n "$(npm view "$release" version 2>/dev/null)" ]; then
+              echo "$release is already published"
+            else
+              npm publish --access public "$package"
+            fi
           done
+      - uses: pypa/gh-action-pypi-publish@release/v1
+        with:
+          packages-dir: wheels
+          skip-existing: true
+      # The release stays a draft until it has all files.
       - name: Publish the other files
         env:
           GH_TOKEN: ${{ github.token }}
-        run: gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --verify-tag --generate-notes files/*
+          GH_REPO: ${{ github.repository }}
+        run: |
+          tag=$GITHUB_REF_NAME
+          gh release view "$tag" || gh release create "$tag" --draft --verify-tag --generate-notes
+          is_draft=$(gh release view "$tag" --json isDraft --jq .isDraft)
+          if [ "$is_draft" = true ]; then
+            gh release upload "$tag" --clobber files/*
+            gh release edit "$tag" --draft=false
+          fi
