@@ -9,6 +9,7 @@ mod contents;
 mod deb;
 mod image;
 mod licences;
+pub mod local;
 mod npm;
 mod platform;
 mod proofs;
@@ -24,6 +25,9 @@ use crate::steps::{self, OnFailure, Step};
 use crate::workspace::Workspace;
 
 const USAGE: &str = "dist [--binary PATH] [--glibc 2.N] [--musl] [--prove [NAME..]]";
+
+/// The oldest Python and Node that the SDKs support, and Mozilla's root certificates.
+const TOOLS: [&str; 5] = ["python=3.11", "pip", "wheel", "nodejs=20", "ca-certificates"];
 
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Options {
@@ -64,7 +68,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         None => binary::build(workspace, platform)?,
     };
     binary::check(&binary, platform)?;
-    let contents = Contents::gather(workspace, platform, &binary)?;
+    let contents = Contents::gather(workspace, platform, &binary, conda::install(workspace, "packing", &TOOLS)?)?;
     let mut packers = vec![
         Step::new("wheels", || wheels::pack(&contents)),
         Step::new("npm", || npm::pack(&contents)),

@@ -19,13 +19,7 @@ pub const PYTHON: &str = "sdks/python";
 /// The folder of the TypeScript SDK.
 pub const TYPESCRIPT: &str = "sdks/typescript";
 
-/// Commands that fail unless the machine's Python and Node are fit.
-const PROBES: [[&str; 3]; 2] = [
-    ["python3", "-c", "import ensurepip, sys; assert sys.version_info >= (3, 11)"],
-    ["node", "-e", "process.exit(process.features.require_module ? 0 : 1)"],
-];
-
-/// The programs that stand in for them.
+/// The programs that stand in for an unfit Python or Node.
 const FETCHED: [&str; 3] = ["python=3.11", "pip", "nodejs>=20.19,<21"];
 
 /// The places of all that the checks start.
@@ -42,10 +36,7 @@ impl Tools {
     pub fn locate(workspace: &Workspace, programs: PathBuf) -> Outcome<Self> {
         let venv = workspace.tools().join("sdks");
         let mut path = vec![venv.join("bin"), programs.clone()];
-        let passes = |[program, args @ ..]: &[&str; 3]| {
-            Command::new(program).args(args).output().is_ok_and(|output| output.status.success())
-        };
-        if !PROBES.iter().all(passes) {
+        if !(has_python() && has_node()) {
             path.push(conda::install(workspace, "languages", &FETCHED)?.join("bin"));
         }
         path.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));
@@ -107,6 +98,20 @@ impl Tools {
         self.install_node_modules(TYPESCRIPT)?;
         shown(&mut self.command(TYPESCRIPT, "npm run build"))
     }
+}
+
+/// Returns true if the machine's Python runs the SDK and can make a virtual environment.
+pub fn has_python() -> bool {
+    passes("python3", &["-c", "import ensurepip, sys; assert sys.version_info >= (3, 11)"])
+}
+
+/// Returns true if the machine's Node runs the SDK and comes with npm.
+pub fn has_node() -> bool {
+    passes("node", &["-e", "process.exit(process.features.require_module ? 0 : 1)"]) && passes("npm", &["--version"])
+}
+
+fn passes(program: &str, args: &[&str]) -> bool {
+    Command::new(program).args(args).output().is_ok_and(|output| output.status.success())
 }
 
 /// Runs a command, and then prints its time and all its output in one piece.

@@ -1,6 +1,6 @@
 //! `cargo xtask sdks`: the checks of the Python and TypeScript SDKs, and the scenarios with all drivers.
 //!
-//! It uses the debug programs that `cargo xtask test` has built. The two languages are checked side by side.
+//! It uses the debug programs that `cargo xtask test --all` has built. The two languages are checked side by side.
 
 use std::panic::resume_unwind;
 use std::{fs, thread};

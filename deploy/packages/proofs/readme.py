@@ -1,21 +1,25 @@
-"""Runs the README's Python program by the README's commands, and kills it during its sleep.
+"""Runs the README's Python program by the README's commands: through a kill during its sleep, and on a cluster.
 
-It needs `leasehold` and a `python` with the SDK on the PATH. Only the port differs from the page.
+It needs `leasehold` and a `python` with the SDK on the PATH, and a database in LEASEHOLD_TEST_POSTGRES.
+Only the ports and the schema differ from the page.
 """
 
 import os
 import re
 import shlex
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
 import time
-from contextlib import ExitStack
+import uuid
+from contextlib import ExitStack, suppress
 from pathlib import Path
 
 README = (Path(__file__).resolve().parents[3] / "README.md").read_text(encoding="utf-8")
 PATIENCE_SECONDS = 180
+ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("LEASEHOLD_")}
 
 
 def find(pattern: str, text: str = README) -> str:
@@ -25,11 +29,9 @@ def find(pattern: str, text: str = README) -> str:
     return found[1]
 
 
-def main(folder: Path, running: ExitStack) -> None:
-    (folder / "shop.py").write_text(find(r"```python\n(# shop.py\n.*?)```"), encoding="utf-8")
+def survive_a_kill(folder: Path, running: ExitStack) -> None:
     dev, submit = (shlex.split(find(rf"\n(leasehold {name} .*?)\n"), comments=True) for name in ("dev", "submit"))
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("LEASEHOLD_")}
-    environment["PYTHONUNBUFFERED"] = "1"
+    environment = ENVIRONMENT | {"PYTHONUNBUFFERED": "1"}
 
     def start(command: list[str], errors: int | None = None) -> subprocess.Popen[str]:
         process = subprocess.Popen(
@@ -70,8 +72,47 @@ def main(folder: Path, running: ExitStack) -> None:
     print("The README's program survives its kill.")
 
 
+def with_free_ports(commands: str) -> str:
+    """Chooses ports below those that the system hands out, so that no connection takes one meanwhile."""
+    with ExitStack() as held:
+        while found := re.search(r"\b74\d\d\b", commands):
+            port = 10_000 + uuid.uuid4().int % 20_000
+            with suppress(OSError):
+                held.enter_context(socket.create_server(("127.0.0.1", port)))
+                commands = re.sub(rf"\b{found[0]}\b", str(port), commands)
+    return commands
+
+
+def lose_a_node(folder: Path, running: ExitStack) -> None:
+    commands = with_free_ports(find(r"## A cluster\n.*?```sh\n(.*?)```"))
+    taken_over = "until leasehold cluster | grep ' 0 free .* 2 of 2'; do sleep 1; done"
+    environment = ENVIRONMENT | {
+        "DATABASE_URL": os.environ["LEASEHOLD_TEST_POSTGRES"],
+        "LEASEHOLD_STORE__POSTGRES__SCHEMA": f"readme_{uuid.uuid4().hex}",
+    }
+    log = folder / "log"
+    with log.open("a") as file:
+        script = ["bash", "-ec", commands + taken_over]
+        shell = subprocess.Popen(script, cwd=folder, env=environment, stdout=file, stderr=file, process_group=0)
+
+    @running.callback
+    def end_all_jobs() -> None:
+        with suppress(ProcessLookupError):
+            os.killpg(shell.pid, signal.SIGKILL)
+
+    try:
+        if shell.wait() != 0 or find(r'# (".*")\n$', commands) not in log.read_text(encoding="utf-8"):
+            sys.exit("the cluster has not shipped the order")
+    except SystemExit:
+        print(log.read_text(encoding="utf-8"))
+        raise
+    print("The README's cluster survives the kill of a node.")
+
+
 if __name__ == "__main__":
     signal.signal(signal.SIGALRM, lambda *_: sys.exit(f"the README's program has not ended in {PATIENCE_SECONDS} s"))
-    signal.alarm(PATIENCE_SECONDS)
-    with tempfile.TemporaryDirectory() as name, ExitStack() as stack:
-        main(Path(name), stack)
+    for proof in (survive_a_kill, lose_a_node):
+        signal.alarm(PATIENCE_SECONDS)
+        with tempfile.TemporaryDirectory() as name, ExitStack() as stack:
+            Path(name, "shop.py").write_text(find(r"```python\n(# shop.py\n.*?)```"), encoding="utf-8")
+            proof(Path(name), stack)

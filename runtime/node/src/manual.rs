@@ -1,5 +1,8 @@
 //! Compiles the Rust code of the manual as doc tests. `cargo xtask tidy` checks that this list is complete.
 
+#[doc = include_str!("../../../README.md")]
+mod readme {}
+
 #[doc = include_str!("../../../docs/actors.md")]
 mod actors {}
 

@@ -48,16 +48,22 @@ pub fn build(workspace: &Workspace, platform: Platform) -> Outcome<PathBuf> {
 /// Refuses a binary of another version, and one that would not start on every system of its platform.
 pub fn check(binary: &Path, platform: Platform) -> Outcome {
     let refuse = |fault: String| Err(Failure::new(format!("{} {fault}", binary.display())));
-    let version = output(Command::new(binary).arg("--version"))?;
-    if version.split_whitespace().take(2).ne(["leasehold", VERSION]) {
-        return refuse(format!("is not leasehold {VERSION}; leave out --binary to build that"));
-    }
+    check_version(binary, "leave out --binary to build that")?;
     if platform.system == System::Darwin {
         return Ok(());
     }
     let mut readelf = Command::new("readelf");
     readelf.args(["--wide", "--dynamic", "--version-info"]).arg(binary).env("LC_ALL", "C");
     fault(&output(&mut readelf)?, platform.system).map_or(Ok(()), refuse)
+}
+
+/// Refuses a binary of another version than the sources.
+pub fn check_version(binary: &Path, remedy: &str) -> Outcome {
+    let version = output(Command::new(binary).arg("--version"))?;
+    if version.split_whitespace().take(2).ne(["leasehold", VERSION]) {
+        return Err(Failure::new(format!("{} is not leasehold {VERSION}; {remedy}", binary.display())));
+    }
+    Ok(())
 }
 
 /// Returns the first need in the output of `readelf` that the system does not meet.

@@ -9,8 +9,8 @@ use std::{env, io};
 use sha2::{Digest, Sha256};
 use tempfile::TempDir;
 
+use super::licences;
 use super::platform::Platform;
-use super::{conda, licences};
 use crate::failure::{During, Outcome};
 use crate::package;
 use crate::workspace::{Workspace, execute};
@@ -19,9 +19,6 @@ pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub const LICENCE: &str = env!("CARGO_PKG_LICENSE");
 pub const SUMMARY: &str = "The server and the command line of Leasehold, a durable execution engine";
 
-/// The oldest Python and Node that the SDKs support, and Mozilla's root certificates.
-const TOOLS: [&str; 5] = ["python=3.11", "pip", "wheel", "nodejs=20", "ca-certificates"];
-
 const OWN_LICENCES: [&str; 2] = ["LICENSE-APACHE", "LICENSE-MIT"];
 
 /// The inputs of the packers, and a folder for their work that ends with this value.
@@ -29,7 +26,7 @@ pub struct Contents {
     pub platform: Platform,
     /// The git address of the sources that are packed.
     pub repository: String,
-    /// The folder with Python, Node and the root certificates.
+    /// The folder of the installed tools. That of `dist` has Python, Node and the root certificates.
     pub tools: PathBuf,
     binary: PathBuf,
     /// The licences of the crates in the binary.
@@ -38,11 +35,11 @@ pub struct Contents {
 }
 
 impl Contents {
-    /// Installs the tools, and copies the sources without the files that git ignores.
-    pub fn gather(workspace: &Workspace, platform: Platform, binary: &Path) -> Outcome<Self> {
+    /// Copies the sources without the files that git ignores.
+    pub fn gather(workspace: &Workspace, platform: Platform, binary: &Path, tools: PathBuf) -> Outcome<Self> {
         let contents = Self {
             platform,
-            tools: conda::install(workspace, "packing", &TOOLS)?,
+            tools,
             repository: package::snapshot(workspace)?,
             binary: binary.to_owned(),
             notices: licences::of_dependencies(workspace, platform)?,
@@ -84,10 +81,10 @@ impl Contents {
         write(&folder.join("LICENSE-THIRD-PARTY"), &self.notices, 0o644)
     }
 
-    /// Returns a command of the installed tools. Programs that it starts find these tools first.
+    /// Returns a command of the installed tools, or else of the machine. Programs that it starts search likewise.
     pub fn tool(&self, name: &str, args: &[&str]) -> Command {
         let programs = self.tools.join("bin");
-        let mut command = Command::new(programs.join(name));
+        let mut command = Command::new(name);
         let path = [programs.into_os_string(), env::var_os("PATH").unwrap_or_default()];
         command.args(args).env("PATH", path.join(std::ffi::OsStr::new(":")));
         command

@@ -43,8 +43,9 @@ fn prove(workspace: &Workspace, contents: &Contents, packages: &Path, name: &str
     let mut postgres = None;
     let mut path = vec![contents.tools.join("bin")];
     match (name, contents.platform.system) {
-        ("python" | "npm", _) => {
-            let started = Postgres::start(&PostgresConfig::default()).during("PostgreSQL for the tutorial")?;
+        ("python" | "git" | "npm", _) => {
+            let started =
+                Postgres::start(&PostgresConfig::default()).during("PostgreSQL for the README and the tutorial")?;
             script.env(POSTGRES_VARIABLE, postgres.insert(started).url());
         }
         ("deb" | "image" | "workflow", _) => {

@@ -15,7 +15,8 @@ print(next(m.distributions(path=sys.argv[1:])).read_text('METADATA'))";
 pub fn pack(contents: &Contents) -> Outcome {
     let (sdk, packed) = (contents.source("sdks/python"), contents.packed());
     contents.put_own_licences(&sdk)?;
-    let mut pip = contents.tool("pip", &["wheel", "--quiet", "--no-deps", "--wheel-dir"]);
+    let mut pip =
+        contents.tool("pip", &["wheel", "--quiet", "--disable-pip-version-check", "--no-deps", "--wheel-dir"]);
     execute(pip.arg(&packed).arg(sdk))?;
     let wheel = packed.join(format!("leasehold_sdk-{VERSION}-py3-none-any.whl"));
     if !wheel.is_file() {
