@@ -2,7 +2,5 @@
 
 pub mod checker;
 pub mod differential;
-pub mod faults;
 pub mod harness;
-pub mod kills;
 pub mod sim;

@@ -3,8 +3,8 @@
 use leasehold_services::{Kind, Services};
 
 use crate::failure::{During, Failure, Outcome};
-use crate::workspace::{Workspace, profile};
-use crate::{cluster, upgrade};
+use crate::proofs;
+use crate::workspace::{Workspace, execute, profile};
 
 /// Every benchmark, in the order in which `bench all` runs them.
 const NAMES: [&str; 23] = [
@@ -36,11 +36,8 @@ const NAMES: [&str; 23] = [
 /// The benches of a cluster. They need a store on a server.
 const OF_CLUSTERS: [&str; 7] = ["moves", "rolling", "forward", "elsewhere", "scale", "alone", "idle-cluster"];
 
-/// The benches of processes that choose their own stores. They are no part of `bench all`.
-const APART: [&str; 3] = ["flood", "orders", "fires"];
-
-/// Those of them that also need the older program.
-const WITH_OLDER: [&str; 2] = ["older", "footprint"];
+/// The bench of one node process on SQLite. It is no part of `bench all`.
+const FLOOD: &str = "flood";
 
 /// The comparison with other systems. It installs them, and is no part of `bench all`.
 const PEERS: &str = "peers";
@@ -52,19 +49,19 @@ const NOT_EVERYWHERE: [(&str, &[&str]); 3] =
 /// Builds the benchmarks and runs the named one, or with `all` each in turn that the store
 /// has, with the arguments that follow the name. A bench on a server starts its own.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
+    if args.first().is_some_and(|name| proofs::NAMES.contains(&name.as_str())) {
+        return proofs::run(workspace, args);
+    }
     let (profile, args) = profile(args, "dist");
     let Some((name, rest)) = args.split_first() else {
-        let names = [&NAMES[..], &APART, &WITH_OLDER, &OF_CLUSTERS, &[PEERS]].concat().join(", ");
+        let names = [&NAMES[..], &OF_CLUSTERS, &[FLOOD, PEERS]].concat().join(", ");
         return Err(Failure::usage(&format!("bench NAME|all [args...]; names: {names}")));
     };
+    if name == FLOOD || OF_CLUSTERS.contains(&name.as_str()) {
+        return with_processes(workspace, profile, &args);
+    }
     let flag = [format!("--{profile}")];
     let rest = &[rest, &flag].concat();
-    if WITH_OLDER.contains(&name.as_str()) {
-        return upgrade::run_mode(workspace, name, rest);
-    }
-    if APART.contains(&name.as_str()) || OF_CLUSTERS.contains(&name.as_str()) {
-        return cluster::run_mode(workspace, name, rest);
-    }
     let backend = backend(rest);
     let server = match backend {
         "postgres" => Some(Kind::Postgres),
@@ -87,13 +84,20 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     }
     if server.is_some() {
         // The other arguments are those of the benches above.
-        let mut args = vec!["--backend".to_owned(), backend.to_owned(), flag[0].clone()];
-        args.extend(rest.iter().find(|word| *word == "--json").cloned());
         for name in OF_CLUSTERS {
-            cluster::run_mode(workspace, name, &args)?;
+            let mut args = [name, "--backend", backend].map(str::to_owned).to_vec();
+            args.extend(rest.iter().find(|word| *word == "--json").cloned());
+            with_processes(workspace, profile, &args)?;
         }
     }
     Ok(())
+}
+
+/// Runs a bench that starts the `leasehold` program.
+fn with_processes(workspace: &Workspace, profile: &str, args: &[String]) -> Outcome {
+    Services::install(&[Kind::Postgres, Kind::Valkey]).during("services")?;
+    execute(&mut workspace.cargo(&proofs::build_with_server(profile, "bench")))?;
+    workspace.run_binary(profile, "bench", args)
 }
 
 /// The store that the arguments name.

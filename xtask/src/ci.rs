@@ -33,17 +33,7 @@ fn fast(workspace: &Workspace, tests: bool) -> Outcome {
                     .current_dir(workspace.root()),
             )
         }),
-        Step::new("clippy", || {
-            cargo(&[
-                "clippy",
-                "--workspace",
-                "--all-targets",
-                "--features=leasehold-bench/stores",
-                "--",
-                "--deny",
-                "warnings",
-            ])
-        }),
+        Step::new("clippy", || cargo(&["clippy", "--workspace", "--all-targets", "--", "--deny", "warnings"])),
         Step::new("tidy", || tidy::run(workspace, &[])),
         Step::new("deny", || {
             println!("advisories are NOT checked: their database is a git repository");

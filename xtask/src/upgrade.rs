@@ -1,9 +1,8 @@
-//! `cargo xtask upgrade`: builds the older program, and runs a rolling upgrade, a rollback and the switch of format.
+//! Builds the older programs that the proofs `upgrade`, `footprint` and `older` run beside this one.
 
 use std::fs;
 use std::path::PathBuf;
 
-use crate::cluster::{self, DEBUG};
 use crate::failure::{During, Failure, Outcome};
 use crate::workspace::{Workspace, execute};
 
@@ -12,31 +11,32 @@ const COMMIT_FILE: &str = "tests/older-program";
 
 const OLDER: &str = "--older";
 
-/// Runs the upgrade. With `--older PATH` it builds no older program.
-pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
-    run_mode(workspace, "upgrade", args)
-}
+/// Version 0.1.0. The demo worker of each later one has steps, so `older` would prove nothing with it.
+const WITHOUT_STEPS: &str = "1e0338cbb03d82aecfaebb46c0f4c206f86b28d2";
 
-/// Runs a mode of `bench` that takes the older program.
-pub fn run_mode(workspace: &Workspace, mode: &str, args: &[String]) -> Outcome {
-    let mut args = args.to_vec();
-    if !args.iter().any(|word| matches!(word.split('=').next(), Some(OLDER | "--help" | "-h"))) {
-        let program = build_older(workspace, args.iter().any(|word| word == DEBUG))?;
-        args.extend([OLDER.to_owned(), program.display().to_string()]);
+/// Builds the older program of a proof and names it in the arguments, unless they name one or the proof needs none.
+pub fn add_older_program(workspace: &Workspace, proof: &str, profile: &str, args: &mut Vec<String>) -> Outcome {
+    if args.iter().any(|word| matches!(word.split('=').next(), Some(OLDER | "--help" | "-h"))) {
+        return Ok(());
     }
-    cluster::run_mode(workspace, mode, &args)
+    let text = match proof {
+        "upgrade" | "footprint" => fs::read_to_string(workspace.root().join(COMMIT_FILE)).during(COMMIT_FILE)?,
+        "older" => WITHOUT_STEPS.to_owned(),
+        _ => return Ok(()),
+    };
+    let program = build_older(workspace, commit(&text)?, profile == "debug")?;
+    args.extend([OLDER.to_owned(), program.display().to_string()]);
+    Ok(())
 }
 
-fn build_older(workspace: &Workspace, is_debug: bool) -> Outcome<PathBuf> {
-    let text = fs::read_to_string(workspace.root().join(COMMIT_FILE)).during(COMMIT_FILE)?;
-    let commit = commit(&text)?;
+fn build_older(workspace: &Workspace, commit: &str, is_debug: bool) -> Outcome<PathBuf> {
     let folder = workspace.target().join("older").join(commit);
     let (sources, target) = (folder.join("sources"), folder.join("target"));
     if !sources.is_dir() {
         let found = workspace.git(&["cat-file", "-e", &format!("{commit}^{{commit}}")]).output().during("git")?;
         if !found.status.success() {
             return Err(Failure::new(format!(
-                "this clone lacks commit {commit}, which {COMMIT_FILE} names as the older program. \
+                "this clone lacks commit {commit}, which is the older program. \
                  Fetch the whole history (`git fetch --unshallow`), or name a ready program with {OLDER} PATH"
             )));
         }

@@ -1,7 +1,6 @@
 //! `bench admission`: drains under a budget and under a quota that do not bind, beside a drain without.
 
 use super::options::Admission;
-use super::report::Report;
 use super::rig::{KIND, Rig, payload, submit_all};
 use super::stores::{self, Place};
 use super::summary::median;
@@ -16,7 +15,7 @@ const LIMIT: Uuid = Uuid::from_u128(1);
 /// Runs the bench. Fails unless every execution has ended exactly once.
 pub(super) async fn run(args: &Admission) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("admission", &args.common);
+    let mut report = args.common.report("admission");
     report.note(&place.settings().await?);
     let mut rounds = Vec::new();
     for number in 1..=args.rounds.max(1) {

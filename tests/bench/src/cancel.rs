@@ -6,7 +6,6 @@
 //! event of each member.
 
 use super::options::Cancel;
-use super::report::Report;
 use super::rig::{KIND, Rig, ms};
 use super::shape::Declarer;
 use super::summary::{median, percentile};
@@ -38,7 +37,7 @@ const MOST: Duration = Duration::from_mins(1);
 /// or does not have exactly one completion event.
 pub(super) async fn run(args: &Cancel) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("cancel", &args.common);
+    let mut report = args.common.report("cancel");
     report.note(&place.settings().await?);
     report.note(&format!("load {}", machine::load()));
     let mut raw = place.raw_commits().await?;

@@ -66,7 +66,7 @@ impl Shared {
 /// Runs the bench. Fails if a call takes more than two commits, or if a parent of many wakes twice or does not end.
 pub(super) async fn run(args: &Args) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("children", &args.common);
+    let mut report = args.common.report("children");
     report.note(&place.settings().await?);
     for side in ["local", "remote", "lone_remote"] {
         calls(&*place, args.calls.get(), side, &mut report).await?;

@@ -48,7 +48,7 @@ struct Alone {
 /// Fails on an engine or store error, or if a flow does not end.
 pub(super) async fn run(args: &Flow) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("flow", &args.common);
+    let mut report = args.common.report("flow");
     report.note(&place.settings().await?);
     report.note(&format!("load {}", machine::load()));
     let shapes = args.shape.map_or_else(|| Shape::ALL.to_vec(), |shape| vec![shape]);

@@ -24,7 +24,7 @@ use std::sync::Arc;
 /// A store that does not hold what was written.
 pub(super) async fn run(args: &History) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("history", &args.common);
+    let mut report = args.common.report("history");
     report.note(&place.settings().await?);
     report.note(&format!("load {}", machine::load()));
     let mut full = filled(&*place, args, &report).await?;

@@ -3,7 +3,6 @@
 //! counts them; of Valkey the commands that functions call are among them.
 
 use super::options::Idle;
-use super::report::Report;
 use super::rig::{self, KIND, Rig};
 use super::{BenchResult, machine, stores};
 use leasehold::PayloadBytes;
@@ -20,7 +19,7 @@ const SETTLE: Duration = Duration::from_secs(12);
 /// Fails on a store error.
 pub(super) async fn run(args: &Idle) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("idle", &args.common);
+    let mut report = args.common.report("idle");
     report.note(&place.settings().await?);
     report.note(&format!("load {}", machine::load()));
     let rig = Rig::fresh(&*place).await?;

@@ -7,7 +7,6 @@
 //! this machine. Beside each announced create one raw row is written durably.
 
 use super::options::Inbox;
-use super::report::Report;
 use super::rig::{self, KIND, Rig, ms};
 use super::stores::{self, Outsider};
 use super::summary::{median, percentile};
@@ -36,7 +35,7 @@ type Started = mpsc::UnboundedReceiver<(u64, Duration)>;
 /// A store without an inbox, and a create that does not start.
 pub(super) async fn run(args: &Inbox) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("inbox", &args.common);
+    let mut report = args.common.report("inbox");
     report.note(&place.settings().await?);
     report.note(&format!("load {}", machine::load()));
     let mut raw = place.raw_commits().await?;

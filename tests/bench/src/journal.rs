@@ -5,7 +5,6 @@
 
 use super::crew::{Crew, Door};
 use super::options::Common;
-use super::report::Report;
 use super::rig::{PATIENCE, PAYLOAD_BYTES, Rig, completed, lock, ms};
 use super::summary::median;
 use super::{BenchResult, machine, stores};
@@ -49,7 +48,7 @@ struct Shared {
 /// Runs the bench. Fails if more than twice the journal reaches the worker, or if a body runs twice.
 pub(super) async fn run(args: &Args) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("journal", &args.common);
+    let mut report = args.common.report("journal");
     report.note(&place.settings().await?);
     let rig = Rig::fresh(&*place).await?;
     let (door, listener) = (Door::open(&rig).await?, TcpListener::bind("127.0.0.1:0").await?);

@@ -5,7 +5,6 @@
 
 use super::crew::Crew;
 use super::options::Common;
-use super::report::Report;
 use super::rig::{self, KIND, Rig, payload, rate, submit_all};
 use super::stores::{self, Place};
 use super::{BenchResult, machine, verify};
@@ -57,7 +56,7 @@ struct Shared {
 /// Runs the bench. Fails if a key exceeds its limit, or if a limit that should bind is never reached.
 pub(super) async fn run(args: &Args) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("keys", &args.common);
+    let mut report = args.common.report("keys");
     report.note(&place.settings().await?);
     let (count, waiting) = (args.executions.get(), args.waiting.get());
     let plain = rig::plain_drain(&*place, count, SLOTS).await?;

@@ -1,7 +1,6 @@
 //! `bench lanes`: the place of a second lane's first execution among the claims of a flooded one.
 
 use super::options::Lanes;
-use super::report::Report;
 use super::rig::{KIND, Rig};
 use super::{BenchResult, stores};
 use leasehold_contract::Work;
@@ -15,7 +14,7 @@ const OTHER: &str = "other";
 /// Runs the bench. Fails if the execution is not among two claims for each worker.
 pub(super) async fn run(args: &Lanes) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("lanes", &args.common);
+    let mut report = args.common.report("lanes");
     let rig = Rig::fresh(&*place).await?;
     rig.submit_in_bulk(args.executions).await?;
     let lanes = vec![LaneId::new(DEFAULT_LANE), LaneId::new(OTHER)];

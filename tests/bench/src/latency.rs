@@ -5,7 +5,6 @@
 //! durably, to another file of the same disk, or to the same server.
 
 use super::options::Latency;
-use super::report::Report;
 use super::rig::{self, KIND, Rig, ms};
 use super::summary::{median, percentile};
 use super::{BenchResult, machine, stores};
@@ -27,7 +26,7 @@ const MOST: Duration = Duration::from_secs(30);
 /// Fails on a store error, or if an execution does not succeed.
 pub(super) async fn run(args: &Latency) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("latency", &args.common);
+    let mut report = args.common.report("latency");
     report.note(&place.settings().await?);
     report.note(&format!("load {}", machine::load()));
     let mut raw = place.raw_commits().await?;

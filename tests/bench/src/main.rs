@@ -24,7 +24,6 @@ mod machine;
 mod options;
 mod peers;
 mod remote;
-mod report;
 mod retention;
 mod rig;
 mod schedules;
@@ -43,6 +42,7 @@ mod verify;
 mod waiting;
 
 use clap::Parser;
+use leasehold_proofs::report;
 use options::{Command, Options};
 use std::process::ExitCode;
 

@@ -1,6 +1,8 @@
 //! The command line of the benches.
 
+use crate::report::Report;
 use clap::{Args, Parser, Subcommand, ValueEnum};
+pub(crate) use leasehold_proofs::rig::options::BackendName;
 use std::path::PathBuf;
 
 /// Measures Leasehold beside the disk or the server it runs on.
@@ -72,25 +74,10 @@ pub(super) enum Command {
     Cluster(super::cluster::Command),
 }
 
-/// The kinds of store.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum BackendName {
-    /// One SQLite file.
-    Sqlite,
-    /// A private PostgreSQL server, started for the bench.
-    Postgres,
-    /// A private Valkey server, started for the bench.
-    #[value(alias = "valkey")]
-    Redis,
-}
-
-impl BackendName {
-    pub(super) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Sqlite => "sqlite",
-            Self::Postgres => "postgres",
-            Self::Redis => "redis",
-        }
+impl Common {
+    /// Begins the report of a bench.
+    pub(super) fn report(&self, bench: &'static str) -> Report {
+        Report::on(bench, self.backend.as_str(), self.json)
     }
 }
 

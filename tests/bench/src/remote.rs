@@ -5,7 +5,6 @@
 
 use super::crew::{Crew, Door};
 use super::options::Remote;
-use super::report::Report;
 use super::rig::{KIND, Rig, counting_handler, plain_drain_with, rate};
 use super::stores::{self, Place};
 use super::summary::median;
@@ -18,7 +17,7 @@ use std::time::Duration;
 /// Runs the bench. Fails unless every execution has ended exactly once.
 pub(super) async fn run(args: &Remote) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("remote", &args.common);
+    let mut report = args.common.report("remote");
     report.note(&place.settings().await?);
     let (mut locals, mut remotes, mut ratios) = (Vec::new(), Vec::new(), Vec::new());
     for number in 1..=args.rounds.max(1) {

@@ -47,7 +47,7 @@ pub(super) struct Args {
 
 pub(super) async fn run(args: &Args) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("retention", &args.common);
+    let mut report = args.common.report("retention");
     report.note(&format!("{}\nload {}", place.settings().await?, machine::load()));
     if args.executions > 0 {
         steady(&*place, args, &mut report).await?;

@@ -10,10 +10,11 @@ use leasehold_contract::EngineResult;
 use leasehold_core::partition::fnv1a64;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
+pub(super) use leasehold_proofs::rig::lock;
 use leasehold_sdk::worker::KindHandler;
 use leasehold_sdk::{HandlerError, IntoHandler, Outcome, Submission, Submitted};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
 
@@ -213,10 +214,6 @@ pub(super) fn completed(outcome: Outcome) -> BenchResult<()> {
         PublicState::Completed => Ok(()),
         other => Err(format!("an execution is {}", other.as_str()).into()),
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Sends submissions together and fails on the first refusal.

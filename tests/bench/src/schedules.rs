@@ -4,7 +4,6 @@
 //! afterwards the rate of single submissions. The rate of fires runs from the due time to the last run's creation.
 
 use super::options::Common;
-use super::report::Report;
 use super::rig::{KIND, PAYLOAD_BYTES, Rig, rate};
 use super::{BenchResult, machine, stores, verify};
 use futures::future::try_join_all;
@@ -41,7 +40,7 @@ pub(super) struct Args {
 /// Runs the bench. Fails if schedules at rest cost requests, or unless each fires once and not early.
 pub(super) async fn run(args: &Args) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("schedules", &args.common);
+    let mut report = args.common.report("schedules");
     report.note(&place.settings().await?);
     let (rig, empty, count) = (Rig::fresh(&*place).await?, Rig::fresh(&*place).await?, args.schedules.get());
     let took = put_all(&rig, count, rig.clock.now().plus(DAY.as_millis() as u64)).await?;

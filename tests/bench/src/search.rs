@@ -4,7 +4,6 @@
 //! Then drains alternate between the large store and a new small one.
 
 use super::options::Search;
-use super::report::Report;
 use super::rig::Rig;
 use super::stores::{self, Place, Store};
 use super::summary::median;
@@ -26,7 +25,7 @@ const SEARCHES: [([&str; 3], &str, Option<&str>, usize); 3] = [
 
 pub(super) async fn run(args: &Search) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("search", &args.common);
+    let mut report = args.common.report("search");
     report.note(&place.settings().await?);
     let parameters =
         [("small", json!(args.small)), ("large", json!(args.large)), ("executions", json!(args.executions))];

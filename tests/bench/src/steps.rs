@@ -54,7 +54,7 @@ impl Shared {
 /// Runs the bench. Fails if an execution alone takes more than twelve commits, or if steps read the store.
 pub(super) async fn run(args: &Args) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("steps", &args.common);
+    let mut report = args.common.report("steps");
     report.note(&place.settings().await?);
     for side in ["local", "remote"] {
         measure(&*place, args, side, &mut report).await?;

@@ -4,7 +4,6 @@
 //! execution and receives 80 KiB at once. The writer appends all frames that are due in one commit.
 
 use super::options::Streams;
-use super::report::Report;
 use super::rig::{KIND, Rig, ms, rate};
 use super::summary::{median, percentile};
 use super::{BenchError, BenchResult, machine, stores};
@@ -38,7 +37,7 @@ async fn receive(feed: &mut FollowFeed, number: usize) -> BenchResult<()> {
 /// Runs the bench. Fails if a tail misses a frame.
 pub(super) async fn run(args: &Streams) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("streams", &args.common);
+    let mut report = args.common.report("streams");
     report.note(&format!("{}, load {}", place.settings().await?, machine::load()));
     let rig = Rig::fresh(&*place).await?;
     let engine = rig.node.engine();

@@ -4,7 +4,6 @@
 //! The bench fails unless the saved events equal the stored logs.
 
 use super::options::Subscribing;
-use super::report::Report;
 use super::rig::{Rig, rate};
 use super::{BenchResult, machine, stores};
 use leasehold_client::{Client, HttpEngine};
@@ -27,7 +26,7 @@ pub(super) async fn run(args: &Subscribing) -> BenchResult<()> {
     if count < args.kills.max(1) {
         return Err("--executions must be at least 1 and at least --kills".into());
     }
-    let mut report = Report::new("subscribe", &args.common);
+    let mut report = args.common.report("subscribe");
     report.note(&place.settings().await?);
     report.note(&format!("load {}", machine::load()));
     let mut rates = Vec::new();

@@ -10,7 +10,6 @@
 //! an idle node, then with so many slots at once.
 
 use super::options::Suspend;
-use super::report::Report;
 use super::rig::{KIND, Rig, ms, rate};
 use super::summary::{median, percentile};
 use super::{BenchResult, machine, stores};
@@ -52,7 +51,7 @@ type Told = (Begun, Issued);
 /// Fails on an engine or store error, or if an execution does not end.
 pub(super) async fn run(args: &Suspend) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("suspend", &args.common);
+    let mut report = args.common.report("suspend");
     report.note(&place.settings().await?);
     report.note(&format!("load {}", machine::load()));
     let mut raw = place.raw_commits().await?;

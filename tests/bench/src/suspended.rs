@@ -11,7 +11,6 @@
 //! partition time.
 
 use super::options::{BackendName, Suspended, SuspendedNode};
-use super::report::Report;
 use super::rig::{KIND, PAYLOAD_BYTES, due_of, submit_all};
 use super::summary::{median, percentile};
 use super::{BenchResult, machine};
@@ -56,7 +55,7 @@ pub(super) fn run(args: &Suspended) -> BenchResult<()> {
         return Err("`suspended` measures a node on a file: its backend is sqlite".into());
     }
     let dir = machine::durable_folder(&args.common)?;
-    let mut report = Report::new("suspended", &args.common);
+    let mut report = args.common.report("suspended");
     report.note(&format!("in {}, load {}", dir.display(), machine::load()));
     for &count in &args.counts {
         let folder = tempfile::tempdir_in(&dir)?;
@@ -120,7 +119,7 @@ pub(super) async fn node(args: &SuspendedNode) -> BenchResult<()> {
         }
     };
     let worker = node.worker("bench").slots(SLOTS).on(KIND, handler).start().await?;
-    let mut report = Report::new("suspended", &args.common);
+    let mut report = args.common.report("suspended");
     if args.submit > 0 {
         let now = || node.engine().env().time.now();
         suspend(&node.client(), args.submit - args.woken, now().plus(DAY_MS)).await?;

@@ -57,7 +57,7 @@ impl Round {
 pub(super) async fn run(args: &Throughput) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
     let executions = args.executions.next_multiple_of(2).max(2);
-    let mut report = Report::new("throughput", &args.common);
+    let mut report = args.common.report("throughput");
     report.note(&place.settings().await?);
     report.note(&format!("load {}", machine::load()));
     for &workers in &args.workers {

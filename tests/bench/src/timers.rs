@@ -8,7 +8,6 @@
 //! after.
 
 use super::options::Timers;
-use super::report::Report;
 use super::rig::{KIND, Rig, due_of, submit_all};
 use super::summary::{median, percentile};
 use super::{BenchResult, machine, stores, throughput};
@@ -40,7 +39,7 @@ const MOST: Duration = Duration::from_mins(1);
 /// Fails on a store error, or if a delay never ends.
 pub(super) async fn run(args: &Timers) -> BenchResult<()> {
     let place = stores::open(&args.common)?;
-    let mut report = Report::new("timers", &args.common);
+    let mut report = args.common.report("timers");
     report.note(&place.settings().await?);
     report.note(&format!("load {}", machine::load()));
     let mut raw = place.raw_commits().await?;

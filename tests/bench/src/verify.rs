@@ -4,11 +4,10 @@ use super::BenchResult;
 use leasehold_backend::{Backend, PAGE_MAX};
 use leasehold_core::event::{Fact, LeaseFact};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::Execution;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
+pub(super) use leasehold_proofs::rig::contents::executions;
 use std::collections::HashMap;
-use std::sync::Arc;
 use uuid::Uuid;
 
 /// Summary of the events of one execution.
@@ -66,21 +65,6 @@ pub(super) async fn all_ended_once(
         .into());
     }
     Ok(took)
-}
-
-/// Returns all executions of a store.
-pub(super) async fn executions(backend: &dyn Backend, partitions: u16) -> BenchResult<Vec<Arc<Execution>>> {
-    let mut all = Vec::new();
-    for partition in (0..partitions).map(Partition::flow) {
-        let mut after = None;
-        loop {
-            let page = backend.list_executions(partition, after, PAGE_MAX).await?;
-            let Some(last) = page.last() else { break };
-            after = Some(last.id.uuid());
-            all.extend(page);
-        }
-    }
-    Ok(all)
 }
 
 async fn read_events(

@@ -7,7 +7,6 @@
 //! (`after=restart`).
 
 use super::options::{BackendName, Waiting, WaitingNode};
-use super::report::Report;
 use super::rig::{self, KIND, submit_all};
 use super::{BenchResult, machine};
 use leasehold::{Node, PayloadBytes};
@@ -36,7 +35,7 @@ pub(super) fn run(args: &Waiting) -> BenchResult<()> {
         return Err("`waiting` measures a node on a file: its backend is sqlite".into());
     }
     let dir = machine::durable_folder(&args.common)?;
-    let mut report = Report::new("waiting", &args.common);
+    let mut report = args.common.report("waiting");
     report.note(&format!("in {}, load {}", dir.display(), machine::load()));
     for &count in &args.counts {
         let folder = tempfile::tempdir_in(&dir)?;
@@ -86,7 +85,7 @@ pub(super) async fn node(args: &WaitingNode) -> BenchResult<()> {
     let mib = machine::resident_mib()?;
     worker.drain(Duration::from_secs(1)).await;
     node.shutdown().await;
-    let mut report = Report::new("waiting", &args.common);
+    let mut report = args.common.report("waiting");
     report.add("rss_mib", mib, "MiB", &[("executions", json!(args.submit))]);
     report.print();
     Ok(())

@@ -1,15 +1,22 @@
 //! Counts `fdatasync` calls to check that acknowledged writes reach the disk. A kill cannot distinguish the disk from
 //! the kernel's cache.
 
-use serde_json::Value;
+use leasehold::{Node, SqliteOptions, Synchronous};
+use leasehold_backend::SystemClock;
+use leasehold_sqlite::SqliteBackend;
+use std::path::Path;
 use std::process::Command;
+use std::sync::Arc;
+use std::{env, fs};
 
 /// Creates per run.
 const CREATES: u64 = 200;
 
+/// Names the folder of the store to the traced process.
+const FOLDER_VARIABLE: &str = "TRACED_FOLDER";
+
 /// The counts from one run of the engine.
 struct Run {
-    creates: u64,
     commits: u64,
     syncs: u64,
 }
@@ -24,28 +31,38 @@ fn strace() {
     assert!(is_there(), "strace is missing, and installing it gave {installed:?}");
 }
 
-/// Runs the engine under `strace`.
-fn run(synchronous: &str, pace: &str) -> Run {
+/// Runs the calling test once more under `strace`. There it only makes the creates, so many at a time.
+fn run(synchronous: Synchronous, at_once: u64) -> Run {
+    if let Some(folder) = env::var_os(FOLDER_VARIABLE) {
+        leasehold::runtime().unwrap().block_on(create(folder.as_ref(), synchronous, at_once));
+        std::process::exit(0);
+    }
     strace();
     let folder = tempfile::tempdir().unwrap();
-    let (file, counts) = (folder.path().join("store.db"), folder.path().join("counts"));
     let output = Command::new("strace")
         .args(["-f", "-c", "-e", "trace=fdatasync,fsync", "-o"])
-        .arg(&counts)
-        .arg(env!("CARGO_BIN_EXE_kills"))
-        .args(["child", "syncs"])
-        .arg(&file)
-        .args([synchronous, pace, &CREATES.to_string()])
+        .arg(folder.path().join("counts"))
+        .arg(env::current_exe().unwrap())
+        .args(["--exact", std::thread::current().name().unwrap()])
+        .env(FOLDER_VARIABLE, folder.path())
         .output()
         .unwrap();
     assert!(output.status.success(), "{output:?}");
-    let told: Value = serde_json::from_slice(&output.stdout).unwrap();
-    let table = std::fs::read_to_string(&counts).unwrap();
-    Run {
-        creates: told["creates"].as_u64().unwrap(),
-        commits: told["commits"].as_u64().unwrap(),
-        syncs: ["fdatasync", "fsync"].into_iter().map(|call| calls(&table, call)).sum(),
+    let [commits, table] = ["commits", "counts"].map(|name| fs::read_to_string(folder.path().join(name)).unwrap());
+    Run { commits: commits.parse().unwrap(), syncs: calls(&table, "fdatasync") + calls(&table, "fsync") }
+}
+
+/// Makes the creates, and writes the number of their commits to a file.
+async fn create(folder: &Path, synchronous: Synchronous, at_once: u64) {
+    let options = SqliteOptions { synchronous, ..SqliteOptions::new(folder.join("store.db")) };
+    let backend = Arc::new(SqliteBackend::open(options, Arc::new(SystemClock::default())).await.unwrap());
+    let node = Node::builder().backend(backend.clone()).open().await.unwrap();
+    let (client, before) = (node.client(), backend.stats().commits);
+    for _ in 0..CREATES / at_once {
+        futures::future::try_join_all((0..at_once).map(|_| client.submit("any", "payload").send())).await.unwrap();
     }
+    fs::write(folder.join("commits"), (backend.stats().commits - before).to_string()).unwrap();
+    node.shutdown().await;
 }
 
 /// The fourth column of the call's row.
@@ -56,21 +73,21 @@ fn calls(table: &str, call: &str) -> u64 {
 
 #[test]
 fn every_acknowledged_create_waits_for_an_fdatasync_of_its_own_when_nothing_is_merged() {
-    let run = run("full", "one");
-    assert!(run.commits >= run.creates, "{} commits for {} creates one by one", run.commits, run.creates);
+    let run = run(Synchronous::Full, 1);
+    assert!(run.commits >= CREATES, "{} commits for {CREATES} creates one by one", run.commits);
     assert!(run.syncs >= run.commits, "{} syncs for {} commits", run.syncs, run.commits);
 }
 
 #[test]
 fn concurrent_creates_share_commits_and_every_commit_is_synced() {
-    let run = run("full", "many");
-    assert!(run.commits > 0 && run.commits < run.creates, "{} commits for {} creates", run.commits, run.creates);
+    let run = run(Synchronous::Full, CREATES);
+    assert!(run.commits > 0 && run.commits < CREATES, "{} commits for {CREATES} creates", run.commits);
     assert!(run.syncs >= run.commits, "{} syncs for {} commits", run.syncs, run.commits);
 }
 
 #[test]
 fn the_count_tells_a_store_that_does_not_sync_its_commits() {
-    let run = run("normal", "one");
-    assert!(run.commits >= run.creates, "{} commits for {} creates one by one", run.commits, run.creates);
+    let run = run(Synchronous::Normal, 1);
+    assert!(run.commits >= CREATES, "{} commits for {CREATES} creates one by one", run.commits);
     assert!(run.syncs < run.commits, "{} syncs for {} commits", run.syncs, run.commits);
 }

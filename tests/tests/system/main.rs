@@ -2,4 +2,5 @@
 
 mod fdatasync;
 mod inbox;
+mod killed;
 mod stores;

@@ -10,6 +10,7 @@ use std::process::ExitStatus;
 use super::words;
 use super::worktree::Worktree;
 use crate::failure::{Failure, Outcome};
+use crate::proofs::build_with_server;
 use crate::workspace::build;
 
 /// The exit codes of `timeout` when it had to end the command, by SIGTERM and by SIGKILL.
@@ -94,7 +95,8 @@ fn build_only(run: &[String]) -> Option<Vec<String>> {
             let own = rest.iter().take_while(|arg| **arg != "--").copied();
             std::iter::once("build").chain(own).collect()
         }
-        ["xtask", name @ ("sim" | "kills"), ..] => build("release", name).to_vec(),
+        ["xtask", "sim", ..] => build("release", "sim").to_vec(),
+        ["xtask", "kills", ..] => build_with_server("release", "proofs"),
         _ => return None,
     };
     Some(built.into_iter().map(str::to_owned).collect())

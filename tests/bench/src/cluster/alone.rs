@@ -25,7 +25,7 @@ pub(super) async fn run(args: &Alone) -> BenchResult<()> {
     if args.common.backend == BackendName::Sqlite {
         return Err("a cluster needs --backend postgres or redis".into());
     }
-    let (place, mut report) = (stores::open(&args.common)?, Report::new("alone", &args.common));
+    let (place, mut report) = (stores::open(&args.common)?, args.common.report("alone"));
     report.note(&place.settings().await?);
     throughput(args, &*place, &mut report).await?;
     latency(args, &*place, &mut report).await?;

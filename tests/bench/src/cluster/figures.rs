@@ -1,16 +1,16 @@
 //! Adds samples and bounds to a report.
 
-use super::options::Bench;
 use crate::machine;
 use crate::report::Report;
 use crate::summary::{median, percentile};
+use leasehold_proofs::rig::options::Setup;
 use serde_json::{Value, json};
 
 /// The bounds of a figure, as pairs such as `("at_most", 1.0)` and `("aim", 0.15)`.
 pub(super) type Bounds<'a> = &'a [(&'static str, f64)];
 
 /// Begins the report of a bench of processes.
-pub(super) fn report(name: &'static str, bench: &Bench) -> Report {
+pub(super) fn report(name: &'static str, bench: &Setup) -> Report {
     let report = Report::on(name, bench.backend.as_str(), bench.json);
     report.note(&format!("load {}", machine::load()));
     report

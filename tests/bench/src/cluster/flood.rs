@@ -4,11 +4,8 @@
 //! gets neither its outcomes nor 429, or if a renewal or a completion fails.
 
 use super::figures::figure;
-use super::nodes::{self, Seat};
 use super::options::Flood;
 use super::restarts::values;
-use super::time;
-use super::work::{self, Kind};
 use crate::report::Report;
 use crate::{BenchResult, machine};
 use bytes::Bytes;
@@ -18,6 +15,9 @@ use leasehold_client::{Client, HttpEngine, Request};
 use leasehold_contract::{Executions, Leases, Maintenance, Work};
 use leasehold_core::handle::{BackendTag, Handle};
 use leasehold_core::partition::PartitionConfig;
+use leasehold_proofs::rig::nodes::{self, Seat};
+use leasehold_proofs::rig::time;
+use leasehold_proofs::rig::work::{self, Kind};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -39,7 +39,7 @@ pub(super) async fn run(args: &Flood) -> BenchResult<()> {
     let engine = HttpEngine::new(client.clone());
     let mut handles = Vec::new();
     for partition in 0..TASKS {
-        let id = super::load::id_in(partition, config, &SystemEntropy::default());
+        let id = leasehold_proofs::rig::load::id_in(partition, config, &SystemEntropy::default());
         engine.create_execution(work::create(Kind::Plain, 0, id)).await?;
         let task = engine.poll_tasks(work::poll(work::LANE, PAUSE * 20)?).await?.pop().ok_or("no task was offered")?;
         handles

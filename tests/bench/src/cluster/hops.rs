@@ -4,13 +4,7 @@
 //! has moved meanwhile.
 
 use super::figures::{self, Bounds, figure, spread};
-use super::load::id_in;
-use super::nodes::{self, BRISK, Nodes};
 use super::options::Hops;
-use super::owners::Owners;
-use super::site::Site;
-use super::time;
-use super::work::{self, Kind, LANE};
 use crate::BenchResult;
 use crate::report::Report;
 use crate::rig::ms;
@@ -20,6 +14,12 @@ use leasehold_backend::SystemEntropy;
 use leasehold_client::HttpEngine;
 use leasehold_contract::{CreateExecution, Executions, SetExecutionTag, Work};
 use leasehold_core::partition::PartitionFamily;
+use leasehold_proofs::rig::load::id_in;
+use leasehold_proofs::rig::nodes::{self, BRISK, Nodes};
+use leasehold_proofs::rig::owners::Owners;
+use leasehold_proofs::rig::site::Site;
+use leasehold_proofs::rig::time;
+use leasehold_proofs::rig::work::{self, Kind, LANE};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;

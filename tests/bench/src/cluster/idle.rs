@@ -4,11 +4,11 @@
 //! The number of heartbeats is the one that is due in the measured time.
 
 use super::figures::{self, figure};
-use super::nodes::{self, BRISK, Nodes};
 use super::options::Idle;
-use super::site::Site;
-use super::time;
 use crate::BenchResult;
+use leasehold_proofs::rig::nodes::{self, BRISK, Nodes};
+use leasehold_proofs::rig::site::Site;
+use leasehold_proofs::rig::time;
 use leasehold_services::{Postgres, Redis};
 use serde_json::json;
 use std::collections::BTreeMap;

@@ -1,31 +1,13 @@
-//! The command line of the cluster's tests and benches.
+//! The command line of the cluster's benches.
 
-use crate::options::{BackendName, Common};
-use clap::{Args, Subcommand, ValueEnum, value_parser};
-use leasehold_core::partition::PartitionConfig;
+use crate::options::Common;
+use clap::{Args, Subcommand, value_parser};
+use leasehold_proofs::rig::options::{Server, Setup};
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::path::PathBuf;
-use std::time::Duration;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Kills, freezes and restarts node processes under load, and accounts for every execution.
-    Cluster(Faults),
-    /// Replaces an older program node by node under load, rolls back, goes on, and switches the format.
-    Upgrade(Upgrade),
-    /// Restarts node processes in turn behind nginx and HAProxy, with waits, feeds and polls open.
-    Proxies(Proxies),
-    /// Kills workers and their node under orders with steps, changes the code midway, and accounts for every step.
-    Orders(Orders),
-    /// One worker process of `orders`.
-    #[command(hide = true)]
-    OrderWorker(OrderWorker),
-    /// Kills, freezes and restarts node processes under schedules, and accounts for every time.
-    Fires(Fires),
-    /// Runs a worker of an older program beside workers with steps.
-    Older(Older),
-    /// The rows and bytes that plain executions write, against an older program.
-    Footprint(Footprint),
     /// The memory of one node process under a flood of large bulks.
     Flood(Flood),
     /// The pause of a partition in a planned move.
@@ -42,219 +24,6 @@ pub(crate) enum Command {
     Alone(Alone),
     /// The requests that an idle cluster sends to its store.
     IdleCluster(Idle),
-}
-
-/// A private server that several nodes can share.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Server {
-    /// PostgreSQL.
-    Postgres,
-    /// One Valkey server.
-    #[value(alias = "valkey")]
-    Redis,
-    /// A Valkey Cluster.
-    ValkeyCluster,
-}
-
-impl Server {
-    pub(super) const fn as_str(self) -> &'static str {
-        match self {
-            Self::Postgres => "postgres",
-            Self::Redis => "redis",
-            Self::ValkeyCluster => "valkey-cluster",
-        }
-    }
-}
-
-/// The settings of the node processes.
-#[derive(Clone, Debug, Args)]
-pub(crate) struct Shape {
-    /// The number of processes.
-    #[arg(long, default_value_t = 3, value_parser = value_parser!(u8).range(2..=16))]
-    pub nodes: u8,
-    /// Partitions of flows. Budgets and quotas get an eighth as many each.
-    #[arg(long, default_value_t = 256, value_parser = value_parser!(u16).range(16..=4096))]
-    pub partitions: u16,
-    /// The lease of a node. It sends three heartbeats in that time.
-    #[arg(long, default_value_t = 6000, value_parser = value_parser!(u64).range(3000..=15_000))]
-    pub lease_ms: u64,
-    /// The `leasehold` program; by default the one beside this program.
-    #[arg(long)]
-    pub program: Option<PathBuf>,
-}
-
-impl Shape {
-    pub(super) const fn config(&self) -> PartitionConfig {
-        let eighth = self.partitions / 8;
-        PartitionConfig {
-            num_flow_partitions: self.partitions,
-            num_budget_partitions: eighth,
-            num_quota_partitions: eighth,
-        }
-    }
-
-    pub(super) const fn lease(&self) -> Duration {
-        Duration::from_millis(self.lease_ms)
-    }
-}
-
-/// Options shared by the benches of processes.
-#[derive(Debug, Args)]
-pub(crate) struct Bench {
-    /// The store.
-    #[arg(long, value_enum, default_value = "postgres")]
-    pub backend: Server,
-    #[command(flatten)]
-    pub shape: Shape,
-    /// One line of JSON per metric instead of a table.
-    #[arg(long)]
-    pub json: bool,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Faults {
-    /// The store. Several run side by side.
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "postgres")]
-    pub backend: Vec<Server>,
-    #[command(flatten)]
-    pub shape: Shape,
-    /// The length of a round; fractions are allowed. Every round has each fault at least once.
-    #[arg(long = "minutes", value_name = "MINUTES", default_value = "2", value_parser = minutes)]
-    pub length: Duration,
-    /// Rounds, each on a new store.
-    #[arg(long, default_value = "1")]
-    pub rounds: NonZeroU32,
-    /// Submissions a second.
-    #[arg(long, default_value = "100")]
-    pub rate: NonZeroU32,
-}
-
-fn minutes(text: &str) -> Result<Duration, String> {
-    let length = text.parse::<f64>().ok().and_then(|minutes| Duration::try_from_secs_f64(minutes * 60.0).ok());
-    length.ok_or_else(|| "expected a number of minutes, such as 2 or 0.5".to_owned())
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Upgrade {
-    /// The older `leasehold` program.
-    #[arg(long)]
-    pub older: PathBuf,
-    /// The stores, one after the other.
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "postgres,redis")]
-    pub backend: Vec<Server>,
-    #[command(flatten)]
-    pub shape: Shape,
-    /// Submissions a second.
-    #[arg(long, default_value = "100")]
-    pub rate: NonZeroU32,
-    /// Compared calls for each mix of old and new nodes.
-    #[arg(long, default_value = "1000")]
-    pub calls: NonZeroUsize,
-    /// The seed of those calls.
-    #[arg(long, default_value_t = 1)]
-    pub seed: u64,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Proxies {
-    #[command(flatten)]
-    pub bench: Bench,
-    /// Restarts of each node.
-    #[arg(long, default_value = "2")]
-    pub rounds: NonZeroU32,
-    /// Submissions a second.
-    #[arg(long, default_value = "100")]
-    pub rate: NonZeroU32,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Orders {
-    /// The stores. Several run side by side.
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "sqlite,postgres,redis")]
-    pub backend: Vec<BackendName>,
-    /// Orders on each store. One in four is rejected after its last step, and undone.
-    #[arg(long, default_value = "1000")]
-    pub orders: NonZeroU32,
-    /// Kills of a worker, and as many of the node.
-    #[arg(long, default_value = "50")]
-    pub kills: NonZeroU32,
-    /// Gives the workers a mistake, which must fail the run.
-    #[arg(long, value_enum)]
-    pub flaw: Option<Flaw>,
-    /// The `leasehold` program; by default the one beside this program.
-    #[arg(long)]
-    pub program: Option<PathBuf>,
-}
-
-/// A mistake in the handler of orders.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum Flaw {
-    /// A body also runs outside its step.
-    Body,
-    /// The new code renames the child.
-    Child,
-    /// Two steps have the same undo.
-    Undo,
-}
-
-#[derive(Clone, Debug, Args)]
-pub(crate) struct OrderWorker {
-    /// The node.
-    #[arg(long)]
-    pub url: String,
-    /// The version of the handler.
-    #[arg(long, value_parser = value_parser!(u8).range(1..=2))]
-    pub code_version: u8,
-    /// A mistake in the handler.
-    #[arg(long, value_enum)]
-    pub flaw: Option<Flaw>,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Fires {
-    /// The stores, one after the other.
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "postgres,redis")]
-    pub backend: Vec<Server>,
-    #[command(flatten)]
-    pub shape: Shape,
-    /// The number of schedules.
-    #[arg(long, default_value = "100")]
-    pub schedules: NonZeroU32,
-    /// The times of each schedule, one a second. The faults last as long.
-    #[arg(long, default_value = "120")]
-    pub seconds: NonZeroU32,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Older {
-    /// The older `leasehold` program.
-    #[arg(long)]
-    pub older: PathBuf,
-    /// The stores, one after the other.
-    #[arg(long, value_enum, value_delimiter = ',', default_value = "sqlite,postgres,redis")]
-    pub backend: Vec<BackendName>,
-    /// Executions of each of the three phases.
-    #[arg(long, default_value = "200", value_parser = value_parser!(u32).range(4..=1000))]
-    pub executions: u32,
-    /// The `leasehold` program; by default the one beside this program.
-    #[arg(long)]
-    pub program: Option<PathBuf>,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Footprint {
-    /// The older `leasehold` program.
-    #[arg(long)]
-    pub older: PathBuf,
-    /// Executions of each program.
-    #[arg(long, default_value = "1000")]
-    pub executions: NonZeroU32,
-    /// The `leasehold` program; by default the one beside this program.
-    #[arg(long)]
-    pub program: Option<PathBuf>,
-    /// One line of JSON per metric instead of a table.
-    #[arg(long)]
-    pub json: bool,
 }
 
 #[derive(Debug, Args)]
@@ -279,7 +48,7 @@ pub(crate) struct Flood {
 #[derive(Debug, Args)]
 pub(crate) struct Moves {
     #[command(flatten)]
-    pub bench: Bench,
+    pub bench: Setup,
     /// The least number of moves. One move carries up to eight partitions.
     #[arg(long, default_value = "500")]
     pub samples: NonZeroUsize,
@@ -291,7 +60,7 @@ pub(crate) struct Moves {
 #[derive(Debug, Args)]
 pub(crate) struct Rolling {
     #[command(flatten)]
-    pub bench: Bench,
+    pub bench: Setup,
     /// Restarts of each node.
     #[arg(long, default_value = "1")]
     pub rounds: NonZeroU32,
@@ -303,7 +72,7 @@ pub(crate) struct Rolling {
 #[derive(Debug, Args)]
 pub(crate) struct Hops {
     #[command(flatten)]
-    pub bench: Bench,
+    pub bench: Setup,
     /// Calls of each side, one at a time.
     #[arg(long, default_value = "1000")]
     pub samples: NonZeroUsize,
@@ -349,7 +118,7 @@ pub(crate) struct Alone {
 #[derive(Debug, Args)]
 pub(crate) struct Idle {
     #[command(flatten)]
-    pub bench: Bench,
+    pub bench: Setup,
     /// Duration of the measurement. Some duties of a node run once a minute.
     #[arg(long, default_value = "60")]
     pub seconds: NonZeroU32,

@@ -4,18 +4,13 @@
 //! all partitions of the move. `rolling` keeps the product's times for settling and lingering.
 
 use super::figures::{self, Bounds, figure, spread};
-use super::load::{Calls, Load};
-use super::nodes::{self, BRISK, Nodes, Seat};
 use super::options::{Moves, Rolling};
-use super::site::Site;
-use super::time;
 use crate::BenchResult;
 use crate::report::Report;
-use rustix::process::Signal;
-use std::time::Duration;
-
-/// The time from a node's readiness to the next node's end, as `minReadySeconds` of a Deployment.
-pub(super) const READY_FOR: Duration = Duration::from_secs(1);
+use leasehold_proofs::rig::load::{Calls, Load};
+use leasehold_proofs::rig::nodes::{self, BRISK, Nodes, READY_FOR};
+use leasehold_proofs::rig::site::Site;
+use leasehold_proofs::rig::time;
 
 pub(super) async fn moves(args: &Moves) -> BenchResult<()> {
     let (shape, mut report) = (&args.bench.shape, figures::report("moves", &args.bench));
@@ -33,7 +28,7 @@ async fn measure_moves(args: &Moves, nodes: &mut Nodes, report: &mut Report) -> 
     let load = Load::start(nodes, args.bench.shape.lease(), args.rate)?;
     let (mut log, mut pauses) = (String::new(), Vec::new());
     for seat in (0..nodes.seats.len()).cycle() {
-        restart(&mut nodes.seats[seat]).await?;
+        nodes.seats[seat].restart().await?;
         nodes.balanced().await?;
         log = nodes.seats.iter().zip(&starts).map(|(seat, start)| seat.log().split_off(*start)).collect();
         let before = pauses.len();
@@ -45,13 +40,13 @@ async fn measure_moves(args: &Moves, nodes: &mut Nodes, report: &mut Report) -> 
             break;
         }
     }
-    let (account, calls) = load.finish(nodes).await?;
+    let (audit, calls) = load.finish(nodes).await?;
     spread(report, "pause", &pauses, [&[("aim", 25.0)], &[("aim", 250.0)], &[("at_most", 1000.0)]]);
     figure(report, "moves_failed", log.matches("a move of partitions failed").count() as f64, "moves", &[]);
     spread(report, "call", &calls.times, [&[]; 3]);
     add_failures(report, &calls, &[]);
-    report.note(&account.to_string());
-    account.verdict()
+    report.note(&audit.to_string());
+    audit.verdict()
 }
 
 pub(super) async fn rolling(args: &Rolling) -> BenchResult<()> {
@@ -69,23 +64,18 @@ async fn measure_rolling(args: &Rolling, nodes: &mut Nodes, report: &mut Report)
     for _ in 0..args.rounds.get() {
         for seat in &mut nodes.seats {
             time::pause(READY_FOR).await;
-            restart(seat).await?;
+            seat.restart().await?;
         }
     }
-    let (account, calls) = load.finish(nodes).await?;
+    let (audit, calls) = load.finish(nodes).await?;
     spread(report, "call", &calls.times, [&[], &[("at_most", 1000.0), ("aim", 300.0)], &[]]);
     add_failures(report, &calls, &[("at_most", 0.0)]);
-    report.note(&account.to_string());
-    account.verdict()?;
-    if calls.failed.is_empty() { Ok(()) } else { Err(format!("calls have failed: {:?}", calls.failed).into()) }
+    report.note(&audit.to_string());
+    audit.verdict()?;
+    calls.verdict()
 }
 
-pub(super) async fn restart(seat: &mut Seat) -> BenchResult<()> {
-    seat.end(Signal::TERM).await?;
-    seat.start().await
-}
-
-pub(super) fn add_failures(report: &mut Report, calls: &Calls, bounds: Bounds<'_>) {
+fn add_failures(report: &mut Report, calls: &Calls, bounds: Bounds<'_>) {
     let failed = calls.failed.values().sum::<usize>() as f64;
     figure(report, "calls", calls.count as f64, "calls", &[]);
     figure(report, "calls_failed", failed, "calls", bounds);

@@ -4,9 +4,7 @@
 //! the start of the fleets until the last completion is durable. The processor time is that of this process.
 
 use super::figures::figure;
-use super::options::{Scale, Server};
-use super::site::{Site, Store};
-use super::time::{self, Patience};
+use super::options::Scale;
 use crate::report::Report;
 use crate::rig::{self, KIND, counting_handler, rate, submit_all};
 use crate::summary::median;
@@ -15,6 +13,9 @@ use leasehold::Node;
 use leasehold_backend::{Backend, Clock, SystemClock, SystemEntropy};
 use leasehold_core::partition::PartitionConfig;
 use leasehold_memory::{CommitFault, FaultPlan, MemoryBackend, MemoryStore};
+use leasehold_proofs::rig::options::Server;
+use leasehold_proofs::rig::site::{Site, Store};
+use leasehold_proofs::rig::time::{self, Patience};
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -97,7 +98,7 @@ async fn open(data: &Data, count: usize) -> BenchResult<Vec<Node>> {
             report.is_balanced && peers == count - 1 && report.served > 0 && report.moving_in + report.moving_out == 0
         })
     };
-    let patience = Patience::new();
+    let patience = Patience::default();
     while !nodes.iter().all(has_share) {
         patience.wait_for("equal shares").await?;
     }

@@ -1,7 +1,5 @@
 //! Gives each test a store in its own schema.
 
-#![allow(dead_code, reason = "the examples use only a part of it")]
-
 use leasehold_backend::{Clock, Entropy, ManualClock, StoreResult, SystemEntropy};
 use leasehold_backend_suite::START;
 use leasehold_postgres::{PostgresBackend, PostgresOptions};

@@ -1,7 +1,5 @@
 //! Gives each test a store under its own prefix, on every server that the environment names.
 
-#![allow(dead_code, reason = "the examples use only a part of it")]
-
 use leasehold_backend::{Clock, Entropy, ManualClock, StoreResult, SystemEntropy};
 use leasehold_backend_suite::START;
 use leasehold_core::partition::crc16;

@@ -1,0 +1,44 @@
+//! Proofs: tests that start the shipped server, break something while it works, and then audit its store.
+//!
+//! Each proof is a module and a subcommand of the program `proofs`. All stand on one [`rig`], which the benches of a
+//! cluster use too.
+
+mod cluster;
+mod faults;
+mod fires;
+mod footprint;
+mod kills;
+mod older;
+mod options;
+mod orders;
+mod proxies;
+pub mod report;
+pub mod rig;
+mod upgrade;
+
+pub use options::Proof;
+
+/// A result whose error is a message for people.
+pub type Fallible<T = ()> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// Runs a proof, and fails on any violation.
+pub fn run(proof: &Proof) -> Fallible {
+    rig::raise_handle_limit()?;
+    match proof {
+        Proof::Kills(args) => block_on(kills::run(args)),
+        Proof::Faults(args) => faults::run(args),
+        Proof::QuotaWorker { url } => block_on(faults::limited::work(url)),
+        Proof::Cluster(args) => block_on(cluster::run(args)),
+        Proof::Upgrade(args) => block_on(upgrade::run(args)),
+        Proof::Proxies(args) => block_on(proxies::run(args)),
+        Proof::Orders(args) => block_on(orders::run(args)),
+        Proof::OrderWorker(args) => block_on(orders::worker::run(args)),
+        Proof::Fires(args) => block_on(fires::run(args)),
+        Proof::Older(args) => block_on(older::run(args)),
+        Proof::Footprint(args) => block_on(footprint::run(args)),
+    }
+}
+
+fn block_on<T>(work: impl Future<Output = Fallible<T>>) -> Fallible<T> {
+    leasehold::runtime()?.block_on(work)
+}

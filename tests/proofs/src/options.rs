@@ -1,0 +1,212 @@
+//! The command line of the proofs.
+
+use crate::rig::options::{BackendName, Server, Setup, Shape};
+use clap::{Args, Parser, ValueEnum, value_parser};
+use std::num::{NonZeroU32, NonZeroU64, NonZeroUsize};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Tests the `leasehold` program that lies beside this one, with real processes and real faults.
+#[derive(Debug, Parser)]
+#[command(name = "proofs")]
+pub enum Proof {
+    /// Kills a node on SQLite under load, and accounts for all that it has acknowledged.
+    Kills(Kills),
+    /// Lets stores die, hang, fill up and forget under a node with a load.
+    Faults(Faults),
+    /// One worker process of `faults`.
+    #[command(hide = true)]
+    QuotaWorker {
+        /// The node.
+        url: String,
+    },
+    /// Kills, freezes and restarts node processes under load, and accounts for every execution.
+    Cluster(Cluster),
+    /// Replaces an older program node by node under load, rolls back, goes on, and switches the format.
+    Upgrade(Upgrade),
+    /// Restarts node processes in turn behind nginx and HAProxy, with waits, feeds and polls open.
+    Proxies(Proxies),
+    /// Kills workers and their node under orders with steps, changes the code midway, and accounts for every step.
+    Orders(Orders),
+    /// One worker process of `orders`.
+    #[command(hide = true)]
+    OrderWorker(OrderWorker),
+    /// Kills, freezes and restarts node processes under schedules, and accounts for every time.
+    Fires(Fires),
+    /// Runs a worker of an older program beside workers with steps.
+    Older(Older),
+    /// Compares the rows and bytes that plain executions write with those of an older program.
+    Footprint(Footprint),
+}
+
+#[derive(Debug, Args)]
+pub struct Kills {
+    /// Kills of the serving node. A round with an odd seed also kills it during its next start.
+    #[arg(long)]
+    pub rounds: u64,
+    /// The seed of the first round; a random one by default.
+    #[arg(long, visible_alias = "seed")]
+    pub from: Option<u64>,
+}
+
+#[derive(Debug, Args)]
+pub struct Faults {
+    /// Rounds of each case. Without this option the cases are listed.
+    #[arg(long)]
+    pub rounds: Option<NonZeroU64>,
+    /// Runs the cases whose name contains this text. A hyphen also matches a space.
+    #[arg(long)]
+    pub only: Option<String>,
+    /// The seed of the plans; a random one by default.
+    #[arg(long)]
+    pub seed: Option<u64>,
+    /// JSON instead of a table.
+    #[arg(long)]
+    pub json: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct Cluster {
+    /// The store. Several run side by side.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "postgres")]
+    pub backend: Vec<Server>,
+    #[command(flatten)]
+    pub shape: Shape,
+    /// The length of a round; fractions are allowed. Every round has each fault at least once.
+    #[arg(long = "minutes", value_name = "MINUTES", default_value = "2", value_parser = minutes)]
+    pub length: Duration,
+    /// Rounds, each on a new store.
+    #[arg(long, default_value = "1")]
+    pub rounds: NonZeroU32,
+    /// Submissions a second.
+    #[arg(long, default_value = "100")]
+    pub rate: NonZeroU32,
+}
+
+fn minutes(text: &str) -> Result<Duration, String> {
+    let length = text.parse::<f64>().ok().and_then(|minutes| Duration::try_from_secs_f64(minutes * 60.0).ok());
+    length.ok_or_else(|| "expected a number of minutes, such as 2 or 0.5".to_owned())
+}
+
+#[derive(Debug, Args)]
+pub struct Upgrade {
+    /// The older `leasehold` program.
+    #[arg(long)]
+    pub older: PathBuf,
+    /// The stores, one after the other.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "postgres,redis")]
+    pub backend: Vec<Server>,
+    #[command(flatten)]
+    pub shape: Shape,
+    /// Submissions a second.
+    #[arg(long, default_value = "100")]
+    pub rate: NonZeroU32,
+    /// Compared calls for each mix of old and new nodes.
+    #[arg(long, default_value = "1000")]
+    pub calls: NonZeroUsize,
+    /// The seed of those calls.
+    #[arg(long, default_value_t = 1)]
+    pub seed: u64,
+}
+
+#[derive(Debug, Args)]
+pub struct Proxies {
+    #[command(flatten)]
+    pub setup: Setup,
+    /// Restarts of each node.
+    #[arg(long, default_value = "2")]
+    pub rounds: NonZeroU32,
+    /// Submissions a second.
+    #[arg(long, default_value = "100")]
+    pub rate: NonZeroU32,
+}
+
+#[derive(Debug, Args)]
+pub struct Orders {
+    /// The stores. Several run side by side.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "sqlite,postgres,redis")]
+    pub backend: Vec<BackendName>,
+    /// Orders on each store. One in four is rejected after its last step, and undone.
+    #[arg(long, default_value = "1000")]
+    pub orders: NonZeroU32,
+    /// Kills of a worker, and as many of the node.
+    #[arg(long, default_value = "50")]
+    pub kills: NonZeroU32,
+    /// Gives the workers a mistake, which must fail the run.
+    #[arg(long, value_enum)]
+    pub flaw: Option<Flaw>,
+    /// The `leasehold` program; by default the one beside this program.
+    #[arg(long)]
+    pub program: Option<PathBuf>,
+}
+
+/// A mistake in the handler of orders.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Flaw {
+    /// A body also runs outside its step.
+    Body,
+    /// The new code renames the child.
+    Child,
+    /// Two steps have the same undo.
+    Undo,
+}
+
+#[derive(Clone, Debug, Args)]
+pub struct OrderWorker {
+    /// The node.
+    #[arg(long)]
+    pub url: String,
+    /// The version of the handler.
+    #[arg(long, value_parser = value_parser!(u8).range(1..=2))]
+    pub code_version: u8,
+    /// A mistake in the handler.
+    #[arg(long, value_enum)]
+    pub flaw: Option<Flaw>,
+}
+
+#[derive(Debug, Args)]
+pub struct Fires {
+    /// The stores, one after the other.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "postgres,redis")]
+    pub backend: Vec<Server>,
+    #[command(flatten)]
+    pub shape: Shape,
+    /// The number of schedules.
+    #[arg(long, default_value = "100")]
+    pub schedules: NonZeroU32,
+    /// The times of each schedule, one a second. The faults last as long.
+    #[arg(long, default_value = "120")]
+    pub seconds: NonZeroU32,
+}
+
+#[derive(Debug, Args)]
+pub struct Older {
+    /// The `leasehold` program of version 0.1.0, whose worker has no steps.
+    #[arg(long)]
+    pub older: PathBuf,
+    /// The stores, one after the other.
+    #[arg(long, value_enum, value_delimiter = ',', default_value = "sqlite,postgres,redis")]
+    pub backend: Vec<BackendName>,
+    /// Executions of each of the three phases.
+    #[arg(long, default_value = "200", value_parser = value_parser!(u32).range(4..=1000))]
+    pub executions: u32,
+    /// The `leasehold` program; by default the one beside this program.
+    #[arg(long)]
+    pub program: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+pub struct Footprint {
+    /// The older `leasehold` program.
+    #[arg(long)]
+    pub older: PathBuf,
+    /// Executions of each program.
+    #[arg(long, default_value = "1000")]
+    pub executions: NonZeroU32,
+    /// The `leasehold` program; by default the one beside this program.
+    #[arg(long)]
+    pub program: Option<PathBuf>,
+    /// One line of JSON per metric instead of a table.
+    #[arg(long)]
+    pub json: bool,
+}

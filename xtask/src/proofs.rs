@@ -1,0 +1,37 @@
+//! `cargo xtask proof NAME`: one test with real processes. It is built as `release`, unless `--debug` is given.
+
+use leasehold_services::{Kind, Services};
+
+use crate::failure::{During, Failure, Outcome};
+use crate::workspace::{Workspace, build, execute, profile};
+use crate::{services, upgrade};
+
+/// The subcommands of the program `proofs`.
+pub const NAMES: [&str; 9] =
+    ["kills", "faults", "cluster", "proxies", "upgrade", "orders", "fires", "older", "footprint"];
+
+/// Fetches and builds what the proof named by the first argument needs, and runs it with the others.
+pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
+    let (profile, mut args) = profile(args, "release");
+    let Some(name) = NAMES.into_iter().find(|name| args.first().is_some_and(|first| first == name)) else {
+        return Err(Failure::usage(&format!("proof NAME [--debug] [args...]; names: {}", NAMES.join(", "))));
+    };
+    match name {
+        "kills" | "footprint" => {}
+        "faults" => services::install()?,
+        "proxies" => {
+            Services::install(&[Kind::Postgres, Kind::Valkey, Kind::Nginx, Kind::HaProxy]).during("services")?
+        }
+        _ => Services::install(&[Kind::Postgres, Kind::Valkey]).during("services")?,
+    }
+    upgrade::add_older_program(workspace, name, profile, &mut args)?;
+    execute(&mut workspace.cargo(&build_with_server(profile, "proofs")))?;
+    workspace.run_binary(profile, "proofs", &args)
+}
+
+/// Returns the arguments of cargo that build a program and the server that it starts.
+pub fn build_with_server<'a>(profile: &'a str, name: &'a str) -> Vec<&'a str> {
+    // Naming a test keeps the features of the tests' build, so nothing is compiled again.
+    let test = (profile == "debug").then_some("--test=product");
+    build(profile, name).into_iter().chain(["--bin=leasehold"]).chain(test).collect()
+}
