@@ -1,6 +1,6 @@
 //! `cargo xtask browser`: the tests of `tests/browser`, in Chromium.
 //!
-//! It uses the debug programs that `cargo xtask test` has built, and saves a picture of each page below the build folder.
+//! It uses the debug programs of `cargo xtask test --all`, and saves a picture of each page below the build folder.
 
 use std::fs;
 

@@ -22,23 +22,26 @@ use std::process::Command;
 
 use crate::failure::{During, Failure, Outcome};
 use crate::services;
-use crate::workspace::{Workspace, execute, output};
+use crate::workspace::{Workspace, execute, output, quietly};
 
 use report::Report;
 
 const DIRECTORY_VARIABLE: &str = "LEASEHOLD_CONFORMANCE_DIR";
 
-/// Selects the cases among nextest's tests.
-pub const FILTERSET: &str = "binary_id(leasehold-tests::conformance)";
-
-/// The targets on which the cases run.
+/// The targets on which `cargo xtask test` runs the cases.
 #[derive(Clone, Copy)]
 pub enum Targets {
-    /// All nine.
-    All,
-    /// All but Redis and Valkey Cluster, which run the same code as Valkey, and `root`, whose key HTTP has too.
-    OfEachCommit,
+    /// Memory and SQLite.
+    WithoutServers,
+    /// PostgreSQL, Valkey, HTTP and a node that forwards. Its report also needs the records of the run on memory.
+    Further,
 }
+
+const WITHOUT_SERVERS: &[&str] = &["memory", "sqlite"];
+const FURTHER: &[&str] = &["postgres", "valkey", "http", "forwarded"];
+
+/// Redis and Valkey Cluster run the same code as Valkey, and HTTP has the key of `root` too.
+const NIGHTLY: &[&str] = &["redis", "valkey_cluster", "root"];
 
 /// One conformance case on one target.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -64,43 +67,50 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     }
     services::install()?;
     workspace.services().start()?;
-    prove(workspace, Targets::All, json)?;
+    clear_records(workspace)?;
+    // A failed case has no record: the report names it, so it is printed before the failure.
+    let tests = execute(cases(workspace, &[]).stdout(std::io::stderr()));
+    let report = report(workspace, &[])?;
+    report.print(json);
+    tests.and(report.verdict())?;
     if write { page::write(workspace, &[]) } else { Ok(()) }
 }
 
-/// Runs the cases on servers that have been started, and prints the report.
-pub fn prove(workspace: &Workspace, targets: Targets, json: bool) -> Outcome {
-    let directory = empty_directory(workspace)?;
-    let listed = listing::parse(&output(cases(workspace, targets).arg("--list"))?)?;
-    let mut command = cases(workspace, targets);
-    command.env(DIRECTORY_VARIABLE, &directory);
-    if json {
-        command.stdout(std::io::stderr());
-    }
-    // A failed case has no record: the report names it, so it is printed before the failure.
-    let tests = execute(&mut command);
-    let report = Report::new(&listed, &records::read(&directory)?, &codes::read(workspace.root())?);
-    report.print(json);
-    tests.and(report.verdict())
+/// Runs the cases and checks their report. The servers of these targets have been started.
+pub fn prove(workspace: &Workspace, targets: Targets) -> Outcome {
+    let (earlier, later) = match targets {
+        Targets::WithoutServers => {
+            clear_records(workspace)?;
+            (&[][..], [FURTHER, NIGHTLY].concat())
+        }
+        Targets::Further => (WITHOUT_SERVERS, NIGHTLY.to_vec()),
+    };
+    quietly(&mut cases(workspace, &[earlier, &later].concat()))?;
+    report(workspace, &later)?.verdict()
+}
+
+fn report(workspace: &Workspace, skipped: &[&str]) -> Outcome<Report> {
+    let listed = listing::parse(&output(cases(workspace, skipped).arg("--list"))?)?;
+    Ok(Report::new(&listed, &records::read(&directory(workspace))?, &codes::read(workspace.root())?))
 }
 
 /// Selects the whole workspace, as the other tests do. Another selection unifies features differently and builds anew.
-fn cases(workspace: &Workspace, targets: Targets) -> Command {
-    let mut command = workspace.cargo(&["test", "--workspace", "--test", "conformance", "--", "--format=terse"]);
-    if matches!(targets, Targets::OfEachCommit) {
-        command.args(["--skip=::redis", "--skip=::valkey_cluster", "--skip=::root"]);
-    }
+fn cases(workspace: &Workspace, skipped: &[&str]) -> Command {
+    let mut command =
+        workspace.cargo(&["test", "--quiet", "--workspace", "--test", "conformance", "--", "--format=terse"]);
+    command.args(skipped.iter().map(|target| format!("--skip=::{target}")));
+    command.env(DIRECTORY_VARIABLE, directory(workspace));
     command
 }
 
-fn empty_directory(workspace: &Workspace) -> Outcome<PathBuf> {
-    let directory = workspace.target().join("conformance");
+fn directory(workspace: &Workspace) -> PathBuf {
+    workspace.target().join("conformance")
+}
+
+fn clear_records(workspace: &Workspace) -> Outcome {
+    let directory = directory(workspace);
     match fs::remove_dir_all(&directory) {
-        Err(error) if error.kind() != ErrorKind::NotFound => {
-            return Err(error).during(directory.display());
-        }
-        _ => {}
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error).during(directory.display()),
+        _ => fs::create_dir_all(&directory).during(directory.display()),
     }
-    fs::create_dir_all(&directory).during(directory.display())?;
-    Ok(directory)
 }

@@ -10,13 +10,10 @@ mod bench;
 mod browser;
 mod ci;
 mod clients;
-mod cluster;
 mod conformance;
 mod differential;
 mod dist;
 mod failure;
-mod faults;
-mod kills;
 mod languages;
 mod llms;
 mod monitoring;
@@ -24,6 +21,7 @@ mod mutants;
 mod nightly;
 mod openapi;
 mod package;
+mod proofs;
 mod sdks;
 mod services;
 mod sim;
@@ -45,7 +43,8 @@ const USAGE: &str = "\
 usage: cargo xtask <command>
 
   ci fast [--no-tests]       formatting, lints, tidiness, dependencies, tests of the core
-  test                       every test: unit, conformance, doc, simulation, process kills
+  test [--all]               the engine, the Rust SDK and the binary, on memory and SQLite; installs nothing.
+                             --all adds every other test, and fetches the servers and tools that they need
   sdks [--programs FOLDER] [python | typescript | scenarios [ARGS...]]
                              linters, tests and examples of both SDKs; the scenarios with all drivers
   browser [--programs FOLDER] [readme | FILE]
@@ -56,7 +55,10 @@ usage: cargo xtask <command>
   differential --programs N [--from S] [--targets A,B]
                              the same programs on every store and on the memory model
   sim --seeds N [--from S]   the seeded simulation
-  kills --rounds N           kill -9 of a node under load, and the account afterwards
+  proof NAME [--debug] [args...]
+                             a test with real processes: orders, fires, older, footprint, or one of the next five
+  kills --rounds N [--from S]
+                             kill -9 of a node under load, and the account afterwards
   faults --rounds N [--only NAME] [--seed S] [--json]
                              stores that die, hang, fill up and forget under a node with a load
   cluster [--nodes N] [--backend postgres|redis|valkey-cluster] [--minutes M] [--rounds N] [--debug]
@@ -77,9 +79,11 @@ usage: cargo xtask <command>
   clients [--program PATH]   generates a Python client and TypeScript types from it, and tries them
   monitoring                 writes docs/monitoring: alerts, dashboard and the table of metrics
   package                    packs the crates; runs the README's program on them and on a git address
+  pack [--binary PATH]       packs target/release/leasehold for pip and npm, with this machine's Python and Node
   dist [--binary PATH] [--glibc 2.N] [--musl] [--prove [NAME..]]
                              builds one binary and packs it for pip, npm, dpkg and container engines
-  nightly                    long simulation, many kills and faults, clusters, all benchmarks, all mutants";
+  nightly [--list] [--seed N] [STAGE...]
+                             long simulation, many kills and faults, clusters, all benchmarks, all mutants";
 
 fn main() -> ExitCode {
     let args: Vec<String> = env::args().skip(1).collect();
@@ -111,11 +115,8 @@ fn dispatch(args: &[String]) -> Outcome {
         "operations" => conformance::page::write(&workspace, rest),
         "differential" => differential::run(&workspace, rest),
         "sim" => sim::run(&workspace, rest),
-        "kills" => kills::run(&workspace, rest),
-        "faults" => faults::run(&workspace, rest),
-        "cluster" => cluster::run(&workspace, rest),
-        "proxies" => cluster::behind_proxies(&workspace, rest),
-        "upgrade" => upgrade::run(&workspace, rest),
+        "proof" => proofs::run(&workspace, rest),
+        "kills" | "faults" | "cluster" | "proxies" | "upgrade" => proofs::run(&workspace, args),
         "bench" => bench::run(&workspace, rest),
         "mutants" => mutants::run(&workspace, rest),
         "services" => services::run(&workspace, rest),
@@ -124,6 +125,7 @@ fn dispatch(args: &[String]) -> Outcome {
         "openapi" => openapi::run(&workspace, rest),
         "clients" => clients::run(&workspace, rest),
         "package" => package::run(&workspace, rest),
+        "pack" => dist::local::run(&workspace, rest),
         "dist" => dist::run(&workspace, rest),
         "nightly" => nightly::run(&workspace, rest),
         other => Err(Failure::new(format!("unknown command `{other}`\n{USAGE}"))),

@@ -1,74 +1,131 @@
-//! `cargo xtask nightly`: the checks that take hours. All of them run, whatever fails.
+//! `cargo xtask nightly`: the checks that take hours. All chosen stages run, whatever fails.
 
-use crate::failure::{Failure, Outcome};
+use std::hash::{BuildHasher, RandomState};
+
+use crate::failure::{During, Failure, Outcome};
 use crate::steps::{self, OnFailure, Step};
 use crate::workspace::{Workspace, execute};
-use crate::{
-    bench, clients, cluster, conformance, differential, dist, faults, kills, mutants, package, sdks, services, sim,
-    upgrade,
-};
+use crate::{bench, clients, conformance, differential, dist, mutants, package, proofs, sdks, services, sim};
 
-const SIM_SEEDS: &str = "2000";
-const KILL_ROUNDS: &str = "50";
-const FAULT_ROUNDS: &str = "20";
+const USAGE: &str = "nightly [--list] [--seed N] [STAGE...]";
 
-/// Runs the long simulation, many kills and faults, clusters, conformance on every target, benchmarks and mutants.
+/// Drawn seeds lie below this number, which keeps them short enough to type.
+const SEEDS: u64 = 1_000_000_000;
+
+/// A name, a command and its arguments, in which `SEED` stands for the first seed of the run.
+type Stage = (&'static str, fn(&Workspace, &[String]) -> Outcome, &'static str);
+
+const STAGES: &[Stage] = &[
+    ("package", package::run, ""),
+    ("dist", dist::run, "--prove"),
+    ("clients", clients::run, ""),
+    ("soak", sdks::run, "scenarios soak"),
+    ("full-size", at_full_size, "--test access --test dashboard"),
+    ("sim", sim::run, "--seeds 2000 --from SEED"),
+    ("sim-users", sim::run, "--users --seeds 2000 --from SEED"),
+    ("sim-handlers", sim::run, "--handlers --seeds 2000 --from SEED"),
+    ("sim-limits", sim::run, "--limited 5000 --seeds 200 --from SEED"),
+    ("differential", differential::run, "--programs 200 --from SEED"),
+    ("kills", proofs::run, "kills --rounds 50 --from SEED"),
+    ("faults", proofs::run, "faults --rounds 20 --seed SEED"),
+    ("orders", proofs::run, "orders"),
+    ("fires", proofs::run, "fires"),
+    ("older", proofs::run, "older"),
+    ("footprint", proofs::run, "footprint"),
+    ("cluster-postgres", cluster_rounds, "cluster --backend postgres"),
+    ("cluster-redis", cluster_rounds, "cluster --backend redis"),
+    ("cluster-valkey-cluster", cluster_rounds, "cluster --backend valkey-cluster"),
+    ("proxies", proofs::run, "proxies"),
+    ("upgrade", proofs::run, "upgrade"),
+    ("conformance", conformance::run, ""),
+    ("conformance-tls", conformance_over_tls, ""),
+    ("bench-sqlite", bench::run, "all --backend sqlite"),
+    ("bench-postgres", bench::run, "all --backend postgres"),
+    ("bench-redis", bench::run, "all --backend redis"),
+    ("bench-flood", bench::run, "flood"),
+    ("bench-scale", bench::run, "scale"),
+    ("mutants", mutants::run, ""),
+];
+
+/// Runs the named stages, or all, on seeds that are drawn anew unless one is given.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
-    if !args.is_empty() {
-        return Err(Failure::usage("nightly"));
+    if args == ["--list"] {
+        println!("{}", names().join("\n"));
+        return Ok(());
     }
-    let steps = vec![
-        Step::new("install services", services::install),
-        Step::new("package", || package::run(workspace, &[])),
-        Step::new("dist", || dist::run(workspace, &["--prove".into()])),
-        Step::new("generated clients", || clients::run(workspace, &[])),
-        Step::new("soak of the SDKs", || sdks::run(workspace, &["scenarios", "soak"].map(Into::into))),
-        Step::new("pages and tenants at full size", || at_full_size(workspace)),
-        Step::new("sim", || sim::run(workspace, &["--seeds".into(), SIM_SEEDS.into()])),
-        Step::new("sim of users", || sim::run(workspace, &["--seeds", SIM_SEEDS, "--users"].map(Into::into))),
-        Step::new("sim of handlers", || sim::run(workspace, &["--seeds", SIM_SEEDS, "--handlers"].map(Into::into))),
-        Step::new("sim of limits", || sim::run(workspace, &["--seeds", "200", "--limited", "5000"].map(Into::into))),
-        Step::new("differential", || differential::run(workspace, &["--programs".into(), "200".into()])),
-        Step::new("kills", || kills::run(workspace, &["--rounds".into(), KILL_ROUNDS.into()])),
-        Step::new("faults", || faults::run(workspace, &["--rounds".into(), FAULT_ROUNDS.into()])),
-        Step::new("cluster postgres", || cluster_rounds(workspace, "postgres")),
-        Step::new("cluster redis", || cluster_rounds(workspace, "redis")),
-        Step::new("cluster valkey-cluster", || cluster_rounds(workspace, "valkey-cluster")),
-        Step::new("proxies", || cluster::behind_proxies(workspace, &[])),
-        Step::new("upgrade", || upgrade::run(workspace, &[])),
-        Step::new("conformance", || conformance::run(workspace, &[])),
-        Step::new("conformance over TLS", || conformance_over_tls(workspace)),
-        Step::new("bench sqlite", || bench_all(workspace, "sqlite")),
-        Step::new("bench postgres", || bench_all(workspace, "postgres")),
-        Step::new("bench redis", || bench_all(workspace, "redis")),
-        Step::new("bench flood", || bench::run(workspace, &["flood".into()])),
-        Step::new("bench scale in memory", || bench::run(workspace, &["scale".into()])),
-        Step::new("mutants", || mutants::run(workspace, &[])),
-    ];
-    steps::run("nightly", steps, OnFailure::GoOn)
+    let (seed, stages) = choose(args)?;
+    let repeat = format!("Repeat a stage with: cargo xtask nightly --seed {seed} STAGE");
+    println!("{repeat}");
+    services::install()?;
+    let steps = stages.into_iter().map(|(name, command, line)| {
+        let args: Vec<_> = line.split_whitespace().map(|word| word.replace("SEED", &seed.to_string())).collect();
+        Step::new(name, move || command(workspace, &args))
+    });
+    steps::run("nightly", steps.collect(), OnFailure::GoOn).inspect_err(|_| println!("{repeat}"))
+}
+
+fn names() -> Vec<&'static str> {
+    STAGES.iter().map(|stage| stage.0).collect()
+}
+
+fn choose(args: &[String]) -> Outcome<(u64, Vec<Stage>)> {
+    let (mut seed, mut stages, mut words) = (RandomState::new().hash_one(0) % SEEDS, Vec::new(), args.iter());
+    while let Some(word) = words.next() {
+        match STAGES.iter().find(|stage| stage.0 == word) {
+            Some(stage) => stages.push(*stage),
+            None if word == "--seed" => {
+                seed = words.next().ok_or_else(|| Failure::usage(USAGE))?.parse::<u64>().during("--seed")?;
+            }
+            None => return Err(Failure::usage(&format!("{USAGE}; `{word}` is none of {}", names().join(", ")))),
+        }
+    }
+    Ok((seed, if stages.is_empty() { STAGES.to_vec() } else { stages }))
 }
 
 /// Runs the tests that have a larger size, such as the pages beside a million executions.
-fn at_full_size(workspace: &Workspace) -> Outcome {
-    let mut command = workspace.cargo(&["test", "--workspace", "--test", "access", "--test", "dashboard"]);
-    execute(command.env("LEASEHOLD_TEST_FULL_SIZE", "1"))
+fn at_full_size(workspace: &Workspace, args: &[String]) -> Outcome {
+    execute(workspace.cargo(&["test", "--workspace"]).args(args).env("LEASEHOLD_TEST_FULL_SIZE", "1"))
 }
 
 /// Runs four rounds of two minutes and one of ten on three nodes, and one of two minutes on five.
-fn cluster_rounds(workspace: &Workspace, backend: &str) -> Outcome {
-    for [option, value] in [["--rounds", "4"], ["--minutes", "10"], ["--nodes", "5"]] {
-        cluster::run(workspace, &["--backend", backend, option, value].map(Into::into))?;
+fn cluster_rounds(workspace: &Workspace, args: &[String]) -> Outcome {
+    for size in [["--rounds", "4"], ["--minutes", "10"], ["--nodes", "5"]] {
+        proofs::run(workspace, &[args, &size.map(Into::into)].concat())?;
     }
     Ok(())
 }
 
-fn conformance_over_tls(workspace: &Workspace) -> Outcome {
+fn conformance_over_tls(workspace: &Workspace, args: &[String]) -> Outcome {
     workspace.services().start_with_tls()?;
-    let outcome = conformance::run(workspace, &[]);
+    let outcome = conformance::run(workspace, args);
     workspace.services().stop();
     outcome
 }
 
-fn bench_all(workspace: &Workspace, backend: &str) -> Outcome {
-    bench::run(workspace, &["all".into(), "--backend".into(), backend.into()])
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn chosen(line: &str) -> Outcome<(u64, Vec<&'static str>)> {
+        let (seed, stages) = choose(&line.split_whitespace().map(Into::into).collect::<Vec<_>>())?;
+        Ok((seed, stages.iter().map(|stage| stage.0).collect()))
+    }
+
+    #[test]
+    fn stages_are_chosen_by_name_and_seeds_are_new() {
+        assert_eq!(chosen("fires --seed 7 sim"), Ok((7, vec!["fires", "sim"])));
+        let (one, two) = (chosen("").unwrap(), chosen("").unwrap());
+        assert!(one.0 != two.0 && one.1 == names());
+        for wrong in ["fire", "--seed", "--seed x"] {
+            assert!(chosen(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn the_manual_lists_exactly_the_stages() {
+        let page = include_str!("../../docs/developing.md");
+        let section = page.split("\n## ").find(|section| section.starts_with("The nightly run")).unwrap();
+        let cells = section.lines().filter_map(|line| line.strip_prefix('|')?.split('|').next());
+        assert_eq!(cells.flat_map(|cell| cell.split('`').skip(1).step_by(2)).collect::<Vec<_>>(), names());
+    }
 }

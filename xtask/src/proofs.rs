@@ -20,7 +20,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         "kills" | "footprint" => {}
         "faults" => services::install()?,
         "proxies" => {
-            Services::install(&[Kind::Postgres, Kind::Valkey, Kind::Nginx, Kind::HaProxy]).during("services")?
+            Services::install(&[Kind::Postgres, Kind::Valkey, Kind::Nginx, Kind::HaProxy]).during("services")?;
         }
         _ => Services::install(&[Kind::Postgres, Kind::Valkey]).during("services")?,
     }

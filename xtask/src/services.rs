@@ -7,7 +7,7 @@ use std::process::Command;
 use leasehold_services::{Authority, Kind, Services};
 
 use crate::failure::{During, Failure, Outcome};
-use crate::steps::{Step, seconds, timed};
+use crate::steps::{seconds, timed};
 use crate::workspace::{Workspace, execute};
 
 /// One set of servers for everything that this tool starts, from [`Lent::start`] on.
@@ -49,11 +49,6 @@ impl Lent {
 /// Fetches what the machine lacks.
 pub fn install() -> Outcome {
     Services::install(&Kind::ALL).during("services")
-}
-
-/// The steps that fetch and start the servers, for commands that go in steps.
-pub fn steps(workspace: &Workspace) -> [Step<'_>; 2] {
-    [Step::new("install services", install), Step::new("start services", || workspace.services().start())]
 }
 
 /// Runs a command with the servers.

@@ -37,11 +37,10 @@ pub fn run(title: &str, steps: Vec<Step<'_>>, on_failure: OnFailure) -> Outcome 
             rows.push(vec![step.name.into(), "-".into(), "not run".into()]);
             continue;
         }
-        println!("\n== {}", step.name);
+        println!("== {}", step.name);
         let (outcome, took) = timed(step.action);
         total += took;
         let word = if outcome.is_ok() { "ok" } else { "FAILED" };
-        println!("== {} {word} in {}", step.name, seconds(took));
         rows.push(vec![step.name.into(), seconds(took), word.into()]);
         if let Err(failure) = outcome {
             eprintln!("{}: {failure}", step.name);

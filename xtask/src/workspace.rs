@@ -1,5 +1,6 @@
 //! Locates the workspace and starts programs in it.
 
+use std::cell::Cell;
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
@@ -31,6 +32,7 @@ pub struct Workspace {
     root: PathBuf,
     target: PathBuf,
     services: Lent,
+    is_incremental: Cell<bool>,
 }
 
 impl Workspace {
@@ -45,7 +47,12 @@ impl Workspace {
                 .map(PathBuf::from)
                 .ok_or_else(|| Failure::new(format!("cargo metadata has no `{field}`")))
         };
-        Ok(Self { root: path("workspace_root")?, target: path("target_directory")?, services: Lent::default() })
+        Ok(Self {
+            root: path("workspace_root")?,
+            target: path("target_directory")?,
+            services: Lent::default(),
+            is_incremental: Cell::new(true),
+        })
     }
 
     /// The directory with the workspace's `Cargo.toml`.
@@ -66,6 +73,11 @@ impl Workspace {
     /// Returns the install directory for tools that the machine lacks.
     pub fn tools(&self) -> PathBuf {
         self.target.join("tools")
+    }
+
+    /// Turns incremental compilation off for all later commands.
+    pub fn build_without_incremental_state(&self) {
+        self.is_incremental.set(false);
     }
 
     /// A cargo command in the workspace's root.
@@ -89,11 +101,6 @@ impl Workspace {
         let (profile, args) = profile(args, "release");
         execute(&mut self.cargo(&build(profile, name)))?;
         self.run_binary(profile, name, &args)
-    }
-
-    /// Runs a binary of the tests crate that the build of the tests has left.
-    pub fn run_debug(&self, name: &str, args: &[&str]) -> Outcome {
-        self.run_binary("debug", name, args)
     }
 
     /// Runs a binary that a build with this profile has left.
@@ -123,6 +130,9 @@ impl Workspace {
         if env::var_os(DIRECTORY_VARIABLE).is_none() {
             command.env(DIRECTORY_VARIABLE, self.root.join("target/services"));
         }
+        if !self.is_incremental.get() {
+            command.env("CARGO_INCREMENTAL", "0");
+        }
         self.services.tell(command);
         for (name, _) in env::vars_os() {
             if name.to_str().is_some_and(is_set_by_cargo_run) {
@@ -142,6 +152,22 @@ pub fn execute(command: &mut Command) -> Outcome {
     let shown = show(command);
     let status = command.status().during(&shown)?;
     if status.success() { Ok(()) } else { Err(Failure::new(format!("`{shown}` failed: {status}"))) }
+}
+
+/// Runs a command, and shows its output only if it fails. Of Rust's test programs it prints the number of tests.
+pub fn quietly(command: &mut Command) -> Outcome {
+    let shown = show(command);
+    let output = command.output().during(&shown)?;
+    let printed = String::from_utf8_lossy(&output.stdout);
+    if !output.status.success() {
+        println!("{}{printed}", String::from_utf8_lossy(&output.stderr));
+        return Err(Failure::new(format!("`{shown}` failed: {}", output.status)));
+    }
+    let count = |line: &str| line.strip_prefix("test result: ok. ")?.split(' ').next()?.parse::<u64>().ok();
+    if let Some(passed) = printed.lines().filter_map(count).reduce(|sum, more| sum + more) {
+        println!("{passed} tests passed");
+    }
+    Ok(())
 }
 
 /// Runs a command and returns what it printed; its errors stay on the terminal.

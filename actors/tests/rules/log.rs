@@ -35,6 +35,8 @@ impl Log {
         let format = tracing_subscriber::fmt().with_ansi(false).with_max_level(level);
         let spans = if level == tracing::Level::TRACE { FmtSpan::NEW } else { FmtSpan::NONE };
         let subscriber = format.with_span_events(spans).with_writer(move || writer.clone()).finish();
+        // With a single subscriber, `tracing` lets the thread of another test turn a call site off.
+        let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
         (log, tracing::subscriber::set_default(subscriber))
     }
 

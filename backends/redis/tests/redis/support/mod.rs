@@ -53,7 +53,7 @@ impl Server {
     pub fn urls(self) -> Vec<String> {
         let variable = self.variable();
         let Ok(urls) = std::env::var(variable) else {
-            panic!("{variable} is not set; `cargo xtask test` starts the servers and runs these tests");
+            panic!("{variable} is not set; `cargo xtask test --all` starts the servers and runs these tests");
         };
         urls.split(',').map(|url| url.trim().to_owned()).collect()
     }

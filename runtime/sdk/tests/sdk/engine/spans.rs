@@ -29,6 +29,8 @@ async fn submissions_and_the_calls_of_a_fleet_have_the_spans_of_their_operations
     let seen = Operations::default();
     // With a single dispatcher, tracing caches a call site as disabled if another test's thread meets it first.
     let _second = tracing::Dispatch::new(tracing_subscriber::registry());
+    // With a single subscriber, `tracing` lets the thread of another test turn a call site off.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
     let _guard = tracing::subscriber::set_default(tracing_subscriber::registry().with(seen.clone()));
     let rig = Rig::start().await;
     let clock = rig.clock.clone();

@@ -236,7 +236,7 @@ async fn relay(mut client: TcpStream, port: u16, fate: Commit, fences: watch::Se
 }
 
 #[tokio::test]
-async fn a_commit_without_an_answer_fails_its_step_only_if_it_has_not_landed() {
+async fn on_postgres_a_commit_without_an_answer_fails_its_step_only_if_it_has_not_landed() {
     let (rig, server) = (Rig::start().await, Postgres::start(&PostgresConfig::default()).unwrap());
     let direct = prepared(PgPool::connect(&server.url()).await.unwrap()).await;
     for (fate, bookings) in [(Commit::Dropped, 0), (Commit::Unanswered, 2), (Commit::Late, 2)] {
