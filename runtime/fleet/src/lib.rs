@@ -173,7 +173,10 @@ impl Fault {
     /// Classifies an error that the engine itself returned.
     pub fn of(error: &EngineError) -> Self {
         match error.root() {
-            EngineError::Contention { kind: ContentionKind::RetryExhausted } => Self::Outage,
+            // A timeout says nothing about the call, and the engine recognises a repeat under a lease.
+            EngineError::Timeout { .. } | EngineError::Contention { kind: ContentionKind::RetryExhausted } => {
+                Self::Outage
+            }
             EngineError::Contention { .. } => Self::State,
             other if other.is_retryable() => Self::Outage,
             EngineError::Validation { .. } => Self::Content,

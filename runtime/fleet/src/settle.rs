@@ -149,7 +149,11 @@ pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
 
 /// Returns true for a failure that says nothing about the operation itself.
 fn is_passing(error: &EngineError) -> bool {
-    error.is_retryable() && !matches!(error.root(), EngineError::Transport { backend: "http", .. })
+    match error.root() {
+        EngineError::Timeout { .. } => true,
+        EngineError::Transport { backend: "http", .. } => false,
+        _ => error.is_retryable(),
+    }
 }
 
 /// Logs an outcome that did not reach the engine.

@@ -206,7 +206,6 @@ impl Host for Server {
             EngineError::Validation { kind: ValidationKind::Unauthorized, .. } => Fault::Caller,
             // A restart of the server or of its proxy may cure these.
             EngineError::Transport { .. }
-            | EngineError::Timeout { .. }
             | EngineError::Unavailable { .. }
             | EngineError::Bug { .. }
             | EngineError::Validation { kind: ValidationKind::Corruption, .. } => Fault::Outage,

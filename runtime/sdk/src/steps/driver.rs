@@ -9,6 +9,7 @@ use super::turns::Turns;
 use crate::worker::{HandlerError, IntoOutcome, category, with_raised};
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::{EngineError, EngineResult, Task};
+use leasehold_core::error::ValidationKind;
 use leasehold_core::steps::{EntryKind, NewEntry, StepsWritten, WriteOutcome};
 use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, HandlerContext, HandlerOutcome};
@@ -20,8 +21,8 @@ use std::time::Duration;
 /// The time for which a task is given back if this worker cannot run its steps.
 const GIVE_BACK_MS: u64 = 5_000;
 
-/// The pause before a write is sent again to a full store.
-const FULL_STORE_PAUSE: Duration = Duration::from_secs(1);
+/// The pause before a write is sent again to a full or broken store.
+const STORE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Calls the handler of a run.
 type Start = Box<dyn FnOnce(Arc<Shared>) -> BoxFuture<'static, HandlerOutcome> + Send>;
@@ -216,7 +217,10 @@ impl Driver<'_> {
 
     fn refused(&self, write: Write, error: &EngineError) -> ControlFlow<Stop> {
         let context = &self.run.context;
-        if context.is_lease_lost() || matches!(context.engine().fault(error), Fault::Outage | Fault::Caller) {
+        if context.is_lease_lost()
+            || is_breakdown(error)
+            || matches!(context.engine().fault(error), Fault::Outage | Fault::Caller)
+        {
             return Break(self.leave(error));
         }
         let failure = match error.code() {
@@ -247,13 +251,26 @@ impl Drop for Driver<'_> {
     }
 }
 
-/// Sends a write, and again while the store is full. The fleet renews the lease meanwhile.
+/// Returns true for a lasting fault of the store or the engine. It says nothing about a step, so it must not fail one.
+fn is_breakdown(error: &EngineError) -> bool {
+    match error.root() {
+        EngineError::Transport { .. } => !error.is_retryable(),
+        EngineError::Bug { .. } | EngineError::Validation { kind: ValidationKind::Corruption, .. } => true,
+        _ => false,
+    }
+}
+
+/// Sends a write, and again while the store is full or broken. The fleet renews the lease meanwhile.
 async fn send(run: &Shared, write: &Write) -> EngineResult<StepsWritten> {
     let (context, seen) = (&run.context, run.state().journal.length);
     loop {
         match context.write_steps(seen, write.entries.clone(), write.park.clone()).await {
             Err(EngineError::ResourceExhausted { pool: "store", .. }) if !context.token().is_cancelled() => {
-                context.engine().clock().sleep(FULL_STORE_PAUSE).await;
+                context.engine().clock().sleep(STORE_PAUSE).await;
+            }
+            Err(error) if is_breakdown(&error) && !context.token().is_cancelled() && !context.is_lease_lost() => {
+                tracing::warn!(execution = %context.execution_id(), %error, "a write to the journal is repeated");
+                context.engine().clock().sleep(STORE_PAUSE).await;
             }
             answer => return answer,
         }

@@ -1,4 +1,4 @@
-//! Holds the statements of `transact`. The SDKs of all languages send the same ones.
+//! Holds the statements of `transact`. The SDKs of all languages use the same tables.
 
 /// Keeps two creations of the tables apart. `IF NOT EXISTS` alone fails in a race on PostgreSQL.
 pub const LOCK_TABLES: &str = "SELECT pg_advisory_xact_lock(7810756276994469748)";

@@ -11,6 +11,7 @@ mod mistakes;
 mod prefetch;
 mod rig;
 mod schedules;
+mod slow_store;
 mod spans;
 mod stage;
 mod steps;

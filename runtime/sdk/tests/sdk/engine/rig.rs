@@ -31,7 +31,11 @@ pub struct Rig {
 
 impl Rig {
     pub async fn start() -> Self {
-        Self::on(MemoryStore::new(), 7, Duration::ZERO).await
+        Self::with(EngineOptions::default()).await
+    }
+
+    pub async fn with(options: EngineOptions) -> Self {
+        Self::on(MemoryStore::new(), 7, Duration::ZERO, options).await
     }
 
     /// Returns a new node on the same store, with nothing in memory.
@@ -42,16 +46,17 @@ impl Rig {
     /// As [`Self::restarted`], so long after the start of the first node.
     pub async fn restarted_after(self, time: Duration) -> Self {
         self.engine.shutdown().await;
-        Self::on(self.backend.store().clone(), self.engine.env().entropy.next_u64(), time).await
+        let env = self.engine.env();
+        Self::on(self.backend.store().clone(), env.entropy.next_u64(), time, env.options.clone()).await
     }
 
-    async fn on(store: MemoryStore, seed: u64, time: Duration) -> Self {
+    async fn on(store: MemoryStore, seed: u64, time: Duration, options: EngineOptions) -> Self {
         let clock = Arc::new(ManualClock::new(TimestampMs(1_700_000_000_000).plus(time.as_millis() as u64)));
         let faults = FaultPlan::new();
         let backend = Arc::new(MemoryBackend::with_faults(store, clock.clone(), faults.clone()).exclusively());
         let options = EngineOptions {
             partitions: PartitionConfig { num_flow_partitions: 4, ..PartitionConfig::default() },
-            ..EngineOptions::default()
+            ..options
         };
         let env = Env::new(backend.clone(), clock.clone(), Arc::new(SeededEntropy::new(seed)), options);
         let engine = EngineHandle::start(env).await.unwrap();
