@@ -1,4 +1,6 @@
-//! Checks budgets and quota policies. The rules hold after every commit, also while intents are under way.
+//! Checks budgets and quota policies.
+//!
+//! All rules but [`AWAITS_AUDIT`] hold after every commit, also while intents are under way.
 
 use crate::sim::kept;
 use leasehold_backend::{Backend, PAGE_MAX};
@@ -9,6 +11,9 @@ use leasehold_core::record::limits::{
 };
 use leasehold_core::record::{Kinded, Named, Record};
 use std::sync::Arc;
+
+/// The one rule that a fault may break for a while: a waiter has got a slot, and its waking is lost.
+pub const AWAITS_AUDIT: &str = "the audit of a slot restores its waiter";
 
 /// Reads all records of a kind in a family of partitions.
 pub async fn all<T: Named>(backend: &dyn Backend, config: PartitionConfig, family: PartitionFamily) -> Vec<Arc<T>> {
@@ -82,13 +87,9 @@ pub async fn check(backend: &dyn Backend, config: PartitionConfig) -> Vec<String
         );
         if let Some(waiter) = execution.waiter() {
             let sent = intents.iter().any(|intent| intent.effects.contains(&Effect::Wait(waiter)));
-            // Its waking was lost after it had got a slot. The audit of that slot makes it a waiter again.
-            let awaits_audit = slot.is_some_and(|slot| slot.ticket > waiter.turn);
-            ensure(
-                sent || awaits_audit || waiters.contains(&Arc::new(waiter)),
-                "a limit learns of its waiter",
-                &waiter,
-            );
+            let has_slot = slot.is_some_and(|slot| slot.ticket > waiter.turn);
+            let rule = if has_slot { AWAITS_AUDIT } else { "a limit learns of its waiter" };
+            ensure(sent || waiters.contains(&Arc::new(waiter)), rule, &waiter);
         }
     }
     found

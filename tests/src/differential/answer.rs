@@ -36,7 +36,14 @@ pub fn describe(result: &EngineResult<Reply>, tag: BackendTag) -> String {
         // Executions that fail at one instant in several partitions are named in the order of their commits.
         Ok(Reply::ListErrors(page)) => {
             let mut page = page.clone();
-            let named: Vec<_> = page.items.iter_mut().map(|group| group.execution_ids.drain(..).count()).collect();
+            let named: Vec<_> = page.items.iter().map(|group| group.execution_ids.len()).collect();
+            for group in &mut page.items {
+                group.execution_ids.sort_unstable();
+                // Beyond five failures, that order also decides which ones are named.
+                if group.failed + group.retried > 5 {
+                    group.execution_ids.clear();
+                }
+            }
             format!("{page:?} {named:?}")
         }
         Ok(Reply::PollTasks(tasks)) => format!("{tasks:?}"),

@@ -97,6 +97,12 @@ async fn leases(store: &dyn Backend) -> usize {
     count
 }
 
+/// Ends the faults, and lets the time of two audits of slots pass.
+async fn let_audits_run(world: &mut World) {
+    world.calm().await;
+    world.advance(25_000).await;
+}
+
 /// Plays the act with so many executions, and returns the violations.
 pub(super) async fn play(mut world: World, seed: u64, count: u64) -> Vec<String> {
     let dice = Dice::new(seed ^ 0x11a1);
@@ -111,7 +117,14 @@ pub(super) async fn play(mut world: World, seed: u64, count: u64) -> Vec<String>
         }
         if step < 2 * count && dice.one_in(count.min(300)) {
             world.kill().await;
-            found.extend(checker::limits::check(&store, PARTITION_CONFIG).await);
+            let mut broken = checker::limits::check(&store, PARTITION_CONFIG).await;
+            if !broken.is_empty() && broken.iter().all(|rule| rule.starts_with(checker::limits::AWAITS_AUDIT)) {
+                polls.drain(..).for_each(|poll| poll.abort());
+                let_audits_run(&mut world).await;
+                broken = checker::limits::check(&store, PARTITION_CONFIG).await;
+                world.disturb(seed);
+            }
+            found.extend(broken);
         }
         if world.engine().is_none() {
             polls.drain(..).for_each(|poll| poll.abort());
@@ -137,8 +150,7 @@ pub(super) async fn play(mut world: World, seed: u64, count: u64) -> Vec<String>
             }
         }
     }
-    world.calm().await;
-    world.advance(25_000).await;
+    let_audits_run(&mut world).await;
     let quota = all::<Quota>(&store, PARTITION_CONFIG, PartitionFamily::Quota).await.remove(0);
     let budgets = all::<Budget>(&store, PARTITION_CONFIG, PartitionFamily::Budget).await;
     let meter = budgets.iter().find(|budget| budget.id == METER).expect("it was created");
