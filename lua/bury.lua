@@ -19,7 +19,7 @@ local function bury(keys, args)
     return 0
   end
   put_node(nodes, args[1], expires_at, true)
-  redis.call('HDEL', keys[4], args[1])
+  redis.call('HDEL', keys[2], args[1])
   return 1
 end
 

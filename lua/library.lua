@@ -65,11 +65,19 @@ end
 
 -- The functions about nodes share their keys:
 --   1    the store's description
---   2    the nodes of format 3, 3 the nodes of format 4
---   4    the cards, 5 the settings
+--   2    the cards
+--   3, 4, 5  the nodes of the format with that number
+--   6    the settings
+local OLDEST_FORMAT, NEWEST_FORMAT = 3, 5
+
+-- Returns the store's format. A store without a description has the newest.
+local function format_of(keys)
+  return ({ ['3'] = 3, ['4'] = 4 })[redis.call('HGET', keys[1], 'schema')] or NEWEST_FORMAT
+end
+
 -- Returns the key that holds the nodes now.
 local function nodes_key(keys)
-  return redis.call('HGET', keys[1], 'schema') == '3' and keys[2] or keys[3]
+  return keys[format_of(keys)]
 end
 
 -- A node's entry: when its lease lapses, and whether it was buried.

@@ -9,7 +9,7 @@
 
 local function publish_card(keys, args)
   if is_unburied(nodes_key(keys), args[1]) then
-    redis.call('HSET', keys[4], args[1], args[2])
+    redis.call('HSET', keys[2], args[1], args[2])
   end
   return 1
 end

@@ -1,7 +1,7 @@
 -- Adds a live node and forgets those long dead. An identity that was used
 -- before stays as it is, so that nobody comes back from the dead.
 --
--- Before the switch, a node also gets an entry among those of format 4. Older
+-- Before the switch, a node also gets an entry under each later format. Older
 -- programs write none there, which is how `switch` tells the two apart. The
 -- entry is that of a dead node, in case an older program forgets the real one.
 --
@@ -14,24 +14,26 @@
 --   1
 
 local function register(keys, args)
-  local now, nodes = clock(args[2]), nodes_key(keys)
+  local now, format = clock(args[2]), format_of(keys)
+  local nodes = keys[format]
   if not redis.call('HGET', nodes, args[1]) then
-    if nodes ~= keys[3] then
-      put_node(keys[3], args[1], now, true)
+    for later = format + 1, NEWEST_FORMAT do
+      put_node(keys[later], args[1], now, true)
     end
     put_node(nodes, args[1], now + tonumber(args[3]), false)
   end
   for _, node in ipairs(redis.call('HKEYS', nodes)) do
     local expires_at, dead = node_entry(nodes, node)
     if dead and expires_at < now - tonumber(args[4]) then
-      redis.call('HDEL', nodes, node)
-      redis.call('HDEL', keys[3], node)
+      for each = format, NEWEST_FORMAT do
+        redis.call('HDEL', keys[each], node)
+      end
     end
   end
   -- Older programs bury a node without removing its card.
-  for _, node in ipairs(redis.call('HKEYS', keys[4])) do
+  for _, node in ipairs(redis.call('HKEYS', keys[2])) do
     if not is_unburied(nodes, node) then
-      redis.call('HDEL', keys[4], node)
+      redis.call('HDEL', keys[2], node)
     end
   end
   return 1

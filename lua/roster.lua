@@ -9,13 +9,13 @@
 --   entry, and its card or nothing.
 
 local function roster(keys, args)
-  local found = { decimal(clock(args[1])), redis.call('HGET', keys[5], 'wishes') }
+  local found = { decimal(clock(args[1])), redis.call('HGET', keys[6], 'wishes') }
   local nodes = redis.call('HGETALL', nodes_key(keys))
   for at = 1, #nodes, 2 do
     if string.sub(nodes[at + 1], -2) ~= ' 1' then
       found[#found + 1] = nodes[at]
       found[#found + 1] = nodes[at + 1]
-      found[#found + 1] = redis.call('HGET', keys[4], nodes[at])
+      found[#found + 1] = redis.call('HGET', keys[2], nodes[at])
     end
   end
   return found

@@ -1,7 +1,7 @@
 //! Keeps the store's format as this node knows it (ADR 0042).
 //!
-//! A node that serves beside older programs must write only format 3. It reads the store's format after each heartbeat
-//! and after each takeover, until that is the newest.
+//! A node that serves beside older programs must write only what they know. It reads the store's format after each
+//! heartbeat and after each takeover, until that is the newest.
 
 use super::Env;
 use leasehold_backend::StoreResult;
@@ -42,8 +42,9 @@ impl Env {
     /// A node outside a cluster always switches. A member does so only if the store has lost an earlier switch.
     pub(crate) async fn open_format(&self) -> StoreResult<()> {
         let mut stored = self.backend.format().await?;
-        if stored < FORMAT && (self.cluster.is_none() || stored < self.format.get()) {
-            upgrade::switch(&*self.backend, &*self.clock).await?;
+        let least = if self.cluster.is_none() { FORMAT } else { self.format.get() };
+        if stored < least {
+            upgrade::switch_if_below(least, &*self.backend, &*self.clock).await?;
             stored = self.backend.format().await?;
         }
         self.format.raise(stored);

@@ -113,11 +113,17 @@ impl MemoryStore {
     /// The same store, as if a program of format 3 had set it up.
     #[must_use]
     pub fn before_switch(self) -> Self {
-        self.with(|data| (data.born_format, data.format) = (FORMAT_BEFORE_SWITCH, FORMAT_BEFORE_SWITCH));
+        self.of_format(FORMAT_BEFORE_SWITCH)
+    }
+
+    /// The same store, as if a program of this format had set it up.
+    #[must_use]
+    pub fn of_format(self, format: u32) -> Self {
+        self.with(|data| (data.born_format, data.format) = (format, format));
         self
     }
 
-    /// Registers a node as a program of format 3 does. Returns false if the store bars that program.
+    /// Registers a node as an older program does. Returns false if the store bars that program.
     pub fn register_older(&self, node: NodeId, expires_at: TimestampMs) -> bool {
         self.with(|data| {
             let is_admitted = data.format < FORMAT;
@@ -180,7 +186,7 @@ impl Data {
         }
     }
 
-    /// Switches to format 4, unless an older node is not gone. Returns the older nodes in that case.
+    /// Switches to the newest format, unless an older node is not gone. Returns the older nodes in that case.
     pub fn switch_format(&mut self, gone: &[NodeRow], now: TimestampMs) -> Vec<NodeRow> {
         let older = self.nodes.older();
         if older.iter().any(|row| !gone.contains(row)) {

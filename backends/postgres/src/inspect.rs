@@ -10,7 +10,7 @@ use crate::errors;
 use crate::ownership;
 use crate::pool::Transaction;
 use crate::read::Column;
-use crate::schema::{MARK, MIGRATIONS, UNCONVERTED, WITH_KEPT, WITH_LEASES};
+use crate::schema::{MARK, MIGRATIONS, UNCONVERTED, WITH_KEPT, WITH_LEASES, format_of};
 use crate::wire::Purpose;
 use crate::{PostgresBackend, PostgresOptions};
 use leasehold_backend::upgrade::Remaining;
@@ -178,9 +178,15 @@ impl Report {
         self.server.obstacle().or_else(|| self.contents.obstacle(&self.schema, config))
     }
 
-    /// Returns true if this program can serve the store as it is, and only the switch to format 4 remains.
+    /// Returns true if this program can serve the store as it is, and only the switch of its format remains.
     pub fn awaits_switch(&self) -> bool {
-        self.upgrade.is_some() && matches!(self.contents, Contents::Store { version: WITH_LEASES, .. })
+        self.pending_switch().is_some()
+    }
+
+    /// Returns the present format and the remaining work of a store that [awaits its switch](Self::awaits_switch).
+    pub fn pending_switch(&self) -> Option<(u32, &Remaining)> {
+        let Contents::Store { version: version @ WITH_LEASES.., .. } = self.contents else { return None };
+        Some((format_of(version.cast_signed()), self.upgrade.as_ref()?))
     }
 }
 
@@ -332,7 +338,7 @@ async fn remaining(
     now: TimestampMs,
 ) -> StoreResult<Remaining> {
     let nodes = match version {
-        WITH_LEASES.. => ownership::of_format_3(store, transaction).await?,
+        WITH_LEASES.. => ownership::of_older_programs(store, transaction).await?,
         _ => ownership::nodes_in(store, transaction, version).await?,
     };
     let mut remaining = Remaining { nodes, partitions: 0 };

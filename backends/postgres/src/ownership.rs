@@ -7,7 +7,7 @@ use crate::binds::Binds;
 use crate::lease::{self, now_ms};
 use crate::pool::Transaction;
 use crate::read::Column;
-use crate::schema::{MIGRATIONS, WITH_LEASES};
+use crate::schema::{MIGRATIONS, SWITCHED, WITH_LEASES};
 use crate::write::number;
 use crate::{PostgresBackend, errors};
 use async_trait::async_trait;
@@ -43,9 +43,10 @@ const NODES: &str = "SELECT n.node, coalesce(l.expires_at, n.expires_at), n.dead
 /// All nodes of a schema before [`WITH_LEASES`].
 const OLDER_NODES: &str = "SELECT node, expires_at, dead FROM @nodes ORDER BY node";
 
-/// The unburied nodes of programs that do not know format 4.
-const OF_FORMAT_3: &str = "SELECT n.node, coalesce(l.expires_at, n.expires_at), n.dead \
-    FROM @nodes AS n LEFT JOIN @leases AS l ON l.node = n.node WHERE NOT n.dead AND n.program < 10 ORDER BY n.node";
+/// The unburied nodes of programs that do not know the newest format.
+const OF_OLDER_PROGRAMS: &str = "SELECT n.node, coalesce(l.expires_at, n.expires_at), n.dead \
+    FROM @nodes AS n LEFT JOIN @leases AS l ON l.node = n.node \
+    WHERE NOT n.dead AND n.program < ?::int8 ORDER BY n.node";
 
 /// Keeps other takeovers away until the end of the transaction. The server ends it if the node freezes for a second.
 const ONE_AT_A_TIME: &str =
@@ -205,12 +206,14 @@ pub(crate) async fn nodes_in(
     transaction.run(store.texts().get(statement), Binds::default()).await?.iter().map(node_row).collect()
 }
 
-/// Returns the unburied nodes of programs that do not know format 4.
-pub(crate) async fn of_format_3(
+/// Returns the unburied nodes of programs that do not know the newest format.
+pub(crate) async fn of_older_programs(
     store: &PostgresBackend,
     transaction: &mut Transaction<'_>,
 ) -> StoreResult<Vec<NodeRow>> {
-    transaction.run(store.texts().get(OF_FORMAT_3), Binds::default()).await?.iter().map(node_row).collect()
+    let mut binds = Binds::default();
+    binds.int(SWITCHED.into());
+    transaction.run(store.texts().get(OF_OLDER_PROGRAMS), binds).await?.iter().map(node_row).collect()
 }
 
 /// A row of [`NODES`].

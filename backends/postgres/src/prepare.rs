@@ -6,7 +6,7 @@ use crate::errors;
 use crate::inspect::{self, Contents};
 use crate::pool::Transaction;
 use crate::read::Column;
-use crate::schema::{MARK, MIGRATIONS, WITH_LEASES};
+use crate::schema::{MARK, MIGRATIONS, WITH_LEASES, format_of};
 use leasehold_backend::{StoreError, StoreIdentity, StoreResult, SystemClock, upgrade};
 use leasehold_core::partition::PartitionConfig;
 use uuid::Uuid;
@@ -65,11 +65,7 @@ pub(crate) async fn prepare(store: &PostgresBackend, config: &PartitionConfig) -
 async fn born_format(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<u32> {
     let rows = transaction.run(store.texts().get(BORN), Binds::default()).await?;
     let Some(row) = rows.first() else { return Err(errors::corrupt("migrations", "first", "version", "no answer")) };
-    Ok(match Column::of(row, "migrations", &"first").small_int(0, "version")? {
-        ..=7 => 2,
-        8 | 9 => 3,
-        10.. => 4,
-    })
+    Column::of(row, "migrations", &"first").small_int(0, "version").map(format_of)
 }
 
 async fn create(store: &PostgresBackend, transaction: &mut Transaction<'_>) -> StoreResult<()> {

@@ -12,6 +12,7 @@ pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/0008_format_3.sql"),
     include_str!("../migrations/0009_cluster.sql"),
     include_str!("../migrations/0010_format_4.sql"),
+    include_str!("../migrations/0011_format_5.sql"),
 ];
 
 /// Returns the version that shuts out the programs of a store, or `None` if they need not stop for this one.
@@ -30,8 +31,18 @@ pub(crate) const WITH_KEPT: u32 = 3;
 /// The first version with the table of leases. It is the oldest that this program serves.
 pub(crate) const WITH_LEASES: u32 = 9;
 
-/// The first version of format 4.
-pub(crate) const SWITCHED: u32 = 10;
+/// The first version of the newest format.
+pub(crate) const SWITCHED: u32 = 11;
+
+/// Returns the format of a version. Formats 1 and 2 both count as 2.
+pub(crate) const fn format_of(version: i32) -> u32 {
+    match version {
+        ..=7 => 2,
+        8 | 9 => 3,
+        10 => 4,
+        11.. => 5,
+    }
+}
 
 /// Lists the partitions that hold waitpoints or signals of format 1.
 pub(crate) const UNCONVERTED: &str = "SELECT p.partition FROM @partitions AS p WHERE (SELECT 1 FROM @kept AS k \

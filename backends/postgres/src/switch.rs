@@ -1,4 +1,4 @@
-//! Switches a serving store to format 4.
+//! Switches a serving store to the newest format.
 //!
 //! One transaction locks `nodes` against writers, looks for older nodes and bars their program. A registration
 //! therefore either comes first and is seen, or comes later and is refused. Commits wait for that transaction,
@@ -6,9 +6,9 @@
 
 use crate::binds::Binds;
 use crate::read::Column;
-use crate::schema::SWITCHED;
+use crate::schema::{SWITCHED, format_of};
 use crate::{PostgresBackend, errors, inspect, ownership};
-use leasehold_backend::upgrade::{FORMAT, FORMAT_BEFORE_SWITCH};
+use leasehold_backend::upgrade::FORMAT_BEFORE_SWITCH;
 use leasehold_backend::{Clock as _, NodeRow, StoreError, StoreResult, SystemClock};
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ pub(crate) async fn format(store: &PostgresBackend) -> StoreResult<u32> {
     let rows = store.own_again(inspect::VERSION, Binds::default).await?;
     let row = rows.first().ok_or_else(|| errors::corrupt("migrations", "newest", "version", "no answer"))?;
     let version = Column::of(row, "migrations", &"newest").small_int(0, "version")?;
-    Ok(if version >= SWITCHED.cast_signed() { FORMAT } else { FORMAT_BEFORE_SWITCH })
+    Ok(format_of(version).max(FORMAT_BEFORE_SWITCH))
 }
 
 /// Switches the store, or returns the older nodes if one of them is not gone.
@@ -34,7 +34,7 @@ pub(crate) async fn switch(store: &PostgresBackend, gone: &[NodeRow]) -> StoreRe
     loop {
         let mut transaction = store.ownership_transaction().await?;
         // The first look locks nothing, so that waiting never disturbs a live node.
-        let mut older = ownership::of_format_3(store, &mut transaction).await?;
+        let mut older = ownership::of_older_programs(store, &mut transaction).await?;
         if !hold_back(&older) {
             match transaction.run_plain(&store.texts().get(LOCK)).await {
                 Err(StoreError::Busy { message: cause }) => {
@@ -45,7 +45,7 @@ pub(crate) async fn switch(store: &PostgresBackend, gone: &[NodeRow]) -> StoreRe
                 }
                 locked => locked?,
             };
-            older = ownership::of_format_3(store, &mut transaction).await?;
+            older = ownership::of_older_programs(store, &mut transaction).await?;
         }
         if hold_back(&older) {
             return transaction.commit().await.map(|()| older);

@@ -20,7 +20,7 @@ use redis::Value;
 use uuid::Uuid;
 
 /// The version of the key layout.
-pub const SCHEMA_VERSION: u32 = 4;
+pub const SCHEMA_VERSION: u32 = 5;
 
 /// The fields of the store's description.
 pub(crate) const FIELDS: [&str; 5] = ["schema", "store_id", "flow_partitions", "budget_partitions", "quota_partitions"];
@@ -145,10 +145,15 @@ impl Report {
             .or_else(|| self.contents.obstacle(&self.prefix, config))
     }
 
-    /// Returns true if this program can serve the store as it is, and only the switch to format 4 remains.
+    /// Returns true if this program can serve the store as it is, and only the switch of its format remains.
     pub fn awaits_switch(&self) -> bool {
-        self.upgrade.as_ref().is_some_and(|upgrade| upgrade.partitions == 0)
-            && matches!(self.contents, Contents::Store { version: FORMAT_BEFORE_SWITCH, .. })
+        self.pending_switch().is_some()
+    }
+
+    /// Returns the present format and the remaining work of a store that [awaits its switch](Self::awaits_switch).
+    pub fn pending_switch(&self) -> Option<(u32, &Remaining)> {
+        let Contents::Store { version: version @ FORMAT_BEFORE_SWITCH.., .. } = self.contents else { return None };
+        Some((version, self.upgrade.as_ref().filter(|upgrade| upgrade.partitions == 0)?))
     }
 }
 
@@ -200,7 +205,7 @@ async fn report(store: &RedisBackend, config: &PartitionConfig, keys: bool) -> S
         }
         let mut nodes = holdings.insert(found?).nodes.clone();
         nodes.retain(|row| version < SCHEMA_VERSION && row.lives_at(told));
-        if version == FORMAT_BEFORE_SWITCH {
+        if (FORMAT_BEFORE_SWITCH..SCHEMA_VERSION).contains(&version) {
             let newer = nodes::of_format(store, SCHEMA_VERSION).await?;
             nodes.retain(|row| newer.iter().all(|other| other.node != row.node));
         }

@@ -126,11 +126,12 @@ impl Ownership for RedisBackend {
 
 /// Reads the nodes of a format without a function.
 pub(crate) async fn of_format(store: &RedisBackend, format: u32) -> StoreResult<Vec<NodeRow>> {
-    let [first, second, third] = store.keys.older_nodes();
+    let [first, second, third, fourth] = store.keys.older_nodes();
     let key = match format {
         1 => first,
         2 => second,
         3 => third,
+        4 => fourth,
         _ => store.keys.nodes(),
     };
     node_rows(read(store, redis::cmd("HGETALL").arg(key).clone()).await?)

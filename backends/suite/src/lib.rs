@@ -47,13 +47,13 @@ pub trait Place: Sized {
     fn open(&self, clock: &Arc<ManualClock>) -> impl Future<Output = Arc<Self::Store>>;
 }
 
-/// A place whose store can be shared with a program of format 3.
+/// A place whose store can be shared with an older program.
 pub trait Older: Place {
-    /// Returns a fresh store, as that program sets it up.
-    fn of_format_3() -> impl Future<Output = Self>;
+    /// Returns a fresh store, as a program of format 3 or 4 sets it up.
+    fn of_format(format: u32) -> impl Future<Output = Self>;
 
     /// Writes what that program writes to register a node. Returns false if the store refuses it.
-    fn register_older(&self, row: &NodeRow) -> impl Future<Output = bool>;
+    fn register_older(&self, format: u32, row: &NodeRow) -> impl Future<Output = bool>;
 }
 
 /// A place whose tables another program can write.
@@ -190,7 +190,7 @@ macro_rules! with_membership {
             heartbeats_may_come_from_runtimes_that_end_or_stall,
         );
         $crate::tests_at!($place, switch:
-            a_store_of_format_3_is_served_and_stays_open_to_older_programs,
+            a_store_of_an_older_format_is_served_and_stays_open_to_older_programs,
             an_older_node_holds_the_switch_back_until_it_is_buried,
             the_switch_buries_a_lapsed_older_node_and_spares_the_new_ones,
             an_older_node_that_races_with_the_switch_is_seen_or_refused,

@@ -1,4 +1,4 @@
-//! Tests the switch from format 3 to format 4 beside live nodes.
+//! Tests the switch from formats 3 and 4 to format 5 beside live nodes.
 
 use crate::ownership::other_node;
 use crate::{Engine, Older, START, TTL_MS, engine_node};
@@ -6,89 +6,103 @@ use leasehold_backend::prelude::*;
 use leasehold_backend::{Clock, NodeRow, upgrade};
 use leasehold_core::partition::PartitionConfig;
 
+const OLDER_FORMATS: [u32; 2] = [3, 4];
+
 fn older_row() -> NodeRow {
     NodeRow { node: other_node(), expires_at: START.plus(TTL_MS / 2), dead: false }
 }
 
-pub async fn a_store_of_format_3_is_served_and_stays_open_to_older_programs<P: Older>() {
-    let place = P::of_format_3().await;
-    let mut engine = Engine::at(&place).await;
-    engine.created([1]).await;
-    engine.store.prepare(&PartitionConfig::default()).await.unwrap();
-    assert_eq!(engine.store.format().await.unwrap(), 3);
-    assert!(place.register_older(&older_row()).await);
-    assert!(engine.store.nodes().await.unwrap().contains(&older_row()));
+pub async fn a_store_of_an_older_format_is_served_and_stays_open_to_older_programs<P: Older>() {
+    for format in OLDER_FORMATS {
+        let place = P::of_format(format).await;
+        let mut engine = Engine::at(&place).await;
+        engine.created([1]).await;
+        engine.store.prepare(&PartitionConfig::default()).await.unwrap();
+        assert_eq!(engine.store.format().await.unwrap(), format);
+        assert!(place.register_older(format, &older_row()).await);
+        assert!(engine.store.nodes().await.unwrap().contains(&older_row()));
+    }
 }
 
 pub async fn an_older_node_holds_the_switch_back_until_it_is_buried<P: Older>() {
-    let place = P::of_format_3().await;
-    let engine = Engine::at(&place).await;
-    let (store, older) = (&engine.store, older_row());
-    assert!(place.register_older(&older).await);
-    // It has renewed its lease since a look that found it gone.
-    let earlier = NodeRow { expires_at: START, ..older_row() };
-    for gone in [&[][..], &[earlier]] {
-        assert_eq!(store.switch_format(gone).await.unwrap(), [older_row()]);
-        assert_eq!(store.format().await.unwrap(), 3);
+    for format in OLDER_FORMATS {
+        let place = P::of_format(format).await;
+        let engine = Engine::at(&place).await;
+        let (store, older) = (&engine.store, older_row());
+        assert!(place.register_older(format, &older).await);
+        // It has renewed its lease since a look that found it gone.
+        let earlier = NodeRow { expires_at: START, ..older_row() };
+        for gone in [&[][..], &[earlier]] {
+            assert_eq!(store.switch_format(gone).await.unwrap(), [older_row()]);
+            assert_eq!(store.format().await.unwrap(), format);
+        }
+        assert!(store.bury_node(older.node, true).await.unwrap());
+        assert_eq!(store.switch_format(&[]).await.unwrap(), []);
+        assert_eq!(store.format().await.unwrap(), 5);
     }
-    assert!(store.bury_node(older.node, true).await.unwrap());
-    assert_eq!(store.switch_format(&[]).await.unwrap(), []);
-    assert_eq!(store.format().await.unwrap(), 4);
 }
 
 pub async fn the_switch_buries_a_lapsed_older_node_and_spares_the_new_ones<P: Older>() {
-    let place = P::of_format_3().await;
-    let mut engine = Engine::at(&place).await;
-    let (store, id) = (engine.store.clone(), engine.created([1]).await[0]);
-    let (calls, left) = (store.membership().unwrap(), engine.neighbour(2, &[]).await.node);
-    assert!(store.bury_node(left, true).await.unwrap());
-    assert!(place.register_older(&older_row()).await);
-    for node in [engine.node, other_node()] {
-        calls.publish_card(node, b"card").await.unwrap();
+    for format in OLDER_FORMATS {
+        let place = P::of_format(format).await;
+        let mut engine = Engine::at(&place).await;
+        let (store, id) = (engine.store.clone(), engine.created([1]).await[0]);
+        let (calls, left) = (store.membership().unwrap(), engine.neighbour(2, &[]).await.node);
+        assert!(store.bury_node(left, true).await.unwrap());
+        assert!(place.register_older(format, &older_row()).await);
+        for node in [engine.node, other_node()] {
+            calls.publish_card(node, b"card").await.unwrap();
+        }
+        engine.clock.advance(TTL_MS / 2);
+        let (mut roster, owners) = (calls.roster().await.unwrap(), calls.owners().await.unwrap());
+
+        let tool = place.open(&engine.clock).await;
+        tool.prepare(&PartitionConfig::default()).await.unwrap();
+        upgrade::switch(&*tool, &*engine.clock).await.unwrap();
+
+        assert_eq!(store.format().await.unwrap(), 5);
+        roster.members.retain(|member| member.row.node == engine.node);
+        assert_eq!((calls.roster().await.unwrap(), calls.owners().await.unwrap()), (roster, owners));
+        assert!(store.nodes().await.unwrap().contains(&NodeRow { dead: true, ..older_row() }));
+        assert_eq!(store.heartbeat_node(left, TTL_MS).await.unwrap(), None);
+        assert_eq!(store.heartbeat_node(engine.node, TTL_MS).await.unwrap(), Some(engine.clock.now()));
+        assert!(engine.exists(id).await);
+        engine.created([1]).await;
+        engine.neighbour(3, &[9]).await.created([9]).await;
+        for program in OLDER_FORMATS {
+            assert!(!place.register_older(program, &NodeRow { node: engine_node(78), ..older_row() }).await);
+        }
     }
-    engine.clock.advance(TTL_MS / 2);
-    let (mut roster, owners) = (calls.roster().await.unwrap(), calls.owners().await.unwrap());
-
-    let tool = place.open(&engine.clock).await;
-    tool.prepare(&PartitionConfig::default()).await.unwrap();
-    upgrade::switch(&*tool, &*engine.clock).await.unwrap();
-
-    assert_eq!(store.format().await.unwrap(), 4);
-    roster.members.retain(|member| member.row.node == engine.node);
-    assert_eq!((calls.roster().await.unwrap(), calls.owners().await.unwrap()), (roster, owners));
-    assert!(store.nodes().await.unwrap().contains(&NodeRow { dead: true, ..older_row() }));
-    assert_eq!(store.heartbeat_node(left, TTL_MS).await.unwrap(), None);
-    assert_eq!(store.heartbeat_node(engine.node, TTL_MS).await.unwrap(), Some(engine.clock.now()));
-    assert!(engine.exists(id).await);
-    engine.created([1]).await;
-    engine.neighbour(3, &[9]).await.created([9]).await;
-    assert!(!place.register_older(&NodeRow { node: engine_node(78), ..older_row() }).await);
 }
 
 pub async fn an_older_node_that_races_with_the_switch_is_seen_or_refused<P: Older>() {
-    for round in 0..8 {
-        let place = P::of_format_3().await;
-        let store = Engine::at(&place).await.store;
-        // The switch takes several round trips, so each round starts the registration later.
-        let register = async {
-            for _ in 0..round {
-                store.ping().await.unwrap();
-            }
-            place.register_older(&older_row()).await
-        };
-        let (is_registered, waits_for) = futures::join!(register, store.switch_format(&[]));
-        let expected = if is_registered { (vec![older_row()], 3) } else { (Vec::new(), 4) };
-        assert_eq!((waits_for.unwrap(), store.format().await.unwrap()), expected);
+    for format in OLDER_FORMATS {
+        for round in 0..8 {
+            let place = P::of_format(format).await;
+            let store = Engine::at(&place).await.store;
+            // The switch takes several round trips, so each round starts the registration later.
+            let register = async {
+                for _ in 0..round {
+                    store.ping().await.unwrap();
+                }
+                place.register_older(format, &older_row()).await
+            };
+            let (is_registered, waits_for) = futures::join!(register, store.switch_format(&[]));
+            let expected = if is_registered { (vec![older_row()], format) } else { (Vec::new(), 5) };
+            assert_eq!((waits_for.unwrap(), store.format().await.unwrap()), expected);
+        }
     }
 }
 
 pub async fn switches_may_run_at_once_and_be_repeated<P: Older>() {
-    let place = P::of_format_3().await;
-    let (first, mut second) = (Engine::at(&place).await, Engine::with(&place, 2, &[9]).await);
-    for _ in 0..2 {
-        let (one, two) = futures::join!(first.store.switch_format(&[]), second.store.switch_format(&[]));
-        assert_eq!((one.unwrap(), two.unwrap()), (Vec::new(), Vec::new()));
-        assert_eq!(first.store.format().await.unwrap(), 4);
-        second.created([9]).await;
+    for format in OLDER_FORMATS {
+        let place = P::of_format(format).await;
+        let (first, mut second) = (Engine::at(&place).await, Engine::with(&place, 2, &[9]).await);
+        for _ in 0..2 {
+            let (one, two) = futures::join!(first.store.switch_format(&[]), second.store.switch_format(&[]));
+            assert_eq!((one.unwrap(), two.unwrap()), (Vec::new(), Vec::new()));
+            assert_eq!(first.store.format().await.unwrap(), 5);
+            second.created([9]).await;
+        }
     }
 }

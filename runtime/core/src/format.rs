@@ -2,7 +2,7 @@
 
 /// The format that a store has at present. It only rises.
 ///
-/// Under format 3, nodes of an older program may serve the same store.
+/// Under any but the newest, nodes of an older program may serve the same store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Format(u32);
 
@@ -11,11 +11,18 @@ impl Format {
     pub const THREE: Self = Self(3);
     /// The format that adds them.
     pub const FOUR: Self = Self(4);
+    /// The format of version 0.3.0.
+    pub const FIVE: Self = Self(5);
     /// The newest format that this build writes.
-    pub const NEWEST: Self = Self::FOUR;
+    pub const NEWEST: Self = Self::FIVE;
 
     /// Wraps the number that a store reports.
     pub const fn new(number: u32) -> Self {
         Self(number)
+    }
+
+    /// Returns its number.
+    pub const fn number(self) -> u32 {
+        self.0
     }
 }

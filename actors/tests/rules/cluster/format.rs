@@ -1,10 +1,10 @@
-//! Nodes serve format 3 until the store is switched, and then all follow.
+//! Nodes serve an older format until the store is switched, and then all follow.
 
 use super::{Cluster, LEASE_MS, SETTLE_MS};
 use crate::deferred::label;
 use crate::fixture::{Fixture, START, settle, spawn};
 use crate::steps;
-use leasehold_backend::{Lifecycle as _, upgrade};
+use leasehold_backend::{Lifecycle as _, Ownership as _, upgrade};
 use leasehold_contract::{AppendFrame, ListSteps, Maintenance as _, ReplaySteps, SendMessage, Streams as _};
 use leasehold_core::command::limits::Admitted;
 use leasehold_core::command::{Defer, Operation};
@@ -17,7 +17,11 @@ use uuid::Uuid;
 const OLDER: NodeId = NodeId::from_uuid(Uuid::from_u128(1));
 
 async fn before_switch(count: usize) -> Cluster {
-    let mut cluster = Cluster { store: MemoryStore::new().before_switch(), ..Cluster::new() };
+    of_format(3, count).await
+}
+
+async fn of_format(format: u32, count: usize) -> Cluster {
+    let mut cluster = Cluster { store: MemoryStore::new().of_format(format), ..Cluster::new() };
     for _ in 0..count {
         cluster.join(|_| {}).await;
     }
@@ -34,29 +38,34 @@ async fn switch(cluster: &Cluster) {
 }
 
 #[tokio::test]
-async fn members_of_a_new_store_have_format_4_from_their_start() {
+async fn members_of_a_new_store_have_format_5_from_their_start() {
     let mut cluster = Cluster::new();
     cluster.join(|_| {}).await;
-    assert_eq!(formats(&cluster), [4]);
+    assert_eq!(formats(&cluster), [5]);
 }
 
 #[tokio::test]
 async fn members_never_switch_and_follow_a_switch_with_their_next_heartbeat() {
-    let cluster = before_switch(3).await;
-    cluster.engine(0).prepare().await.unwrap();
-    cluster.pass(LEASE_MS).await;
-    assert_eq!((formats(&cluster), cluster.nodes[0].store_view().format().await.unwrap()), (vec![3; 3], 3));
-    let lives = || cluster.nodes.iter().map(|node| node.engine.identity()).collect::<Vec<_>>();
-    let before = (lives(), cluster.served());
-    cluster.create(0, 1).await;
-    let task = cluster.nodes[1].claim().await;
+    for format in [3, 4] {
+        let cluster = of_format(format, 3).await;
+        cluster.engine(0).prepare().await.unwrap();
+        cluster.pass(LEASE_MS).await;
+        assert_eq!(
+            (formats(&cluster), cluster.nodes[0].store_view().format().await.unwrap()),
+            (vec![format; 3], format)
+        );
+        let lives = || cluster.nodes.iter().map(|node| node.engine.identity()).collect::<Vec<_>>();
+        let before = (lives(), cluster.served());
+        cluster.create(0, 1).await;
+        let task = cluster.nodes[1].claim().await;
 
-    switch(&cluster).await;
-    cluster.create(2, 0).await;
-    cluster.pass(LEASE_MS / 3).await;
-    assert_eq!(formats(&cluster), [4; 3]);
-    cluster.complete(2, &task).await.unwrap();
-    assert_eq!((lives(), cluster.served()), before);
+        switch(&cluster).await;
+        cluster.create(2, 0).await;
+        cluster.pass(LEASE_MS / 3).await;
+        assert_eq!(formats(&cluster), [5; 3]);
+        cluster.complete(2, &task).await.unwrap();
+        assert_eq!((lives(), cluster.served()), before);
+    }
 }
 
 #[tokio::test]
@@ -65,10 +74,10 @@ async fn a_member_that_is_given_a_partition_knows_the_format_before_its_heartbea
     cluster.nodes[1].plan.next_heartbeat(HeartbeatFault::Busy);
     switch(&cluster).await;
     cluster.pass(LEASE_MS / 3).await;
-    assert_eq!(formats(&cluster), [4, 3]);
+    assert_eq!(formats(&cluster), [5, 3]);
     cluster.nodes[1].plan.next_heartbeat(HeartbeatFault::Busy);
     cluster.leave(0).await;
-    assert_eq!(formats(&cluster), [4, 4]);
+    assert_eq!(formats(&cluster), [5, 5]);
 }
 
 #[tokio::test]
@@ -78,7 +87,7 @@ async fn a_member_repeats_a_switch_that_the_store_has_lost() {
     cluster.nodes[0].plan.next_heartbeat(HeartbeatFault::Lost);
     cluster.pass(LEASE_MS).await;
     assert!(!store.register_older(OLDER, START));
-    assert_eq!(formats(&cluster), [4]);
+    assert_eq!(formats(&cluster), [5]);
     cluster.create(0, 0).await;
 }
 
@@ -93,7 +102,7 @@ async fn a_node_outside_a_cluster_waits_for_older_nodes_and_switches() {
     settle().await;
     assert_eq!((starting.is_finished(), view.format().await.unwrap()), (false, 3));
     clock.advance(5000);
-    assert_eq!(starting.await.unwrap().env().format.get(), 4);
+    assert_eq!(starting.await.unwrap().env().format.get(), 5);
     assert!(!store.register_older(OLDER, START));
 }
 
@@ -108,7 +117,7 @@ async fn timers_and_commands_in_intents_wait_for_the_switch() {
     let inside = Admitted { execution_id: here, ticket: None, command: timer.clone().into_command() };
     assert_eq!(engine.router().submit(inside).await.unwrap_err().code(), "unavailable");
     // The other node would take it, but an older program would not, so it is not sent.
-    cluster.engine(1).env().format.raise(4);
+    cluster.engine(1).env().format.raise(5);
     assert_eq!(engine.router().submit(Defer::new(there.home())).await.unwrap_err().code(), "unavailable");
     assert_eq!(node.count_of(here.home(), KeptKind::Timer), 0);
 
@@ -125,10 +134,10 @@ async fn an_intent_waits_for_a_member_that_has_not_seen_the_switch() {
     let (here, there) = (cluster.id_at(0).home(), cluster.create(0, 1).await);
     let node = &cluster.nodes[0];
     switch(&cluster).await;
-    node.engine.env().format.raise(4);
+    node.engine.env().format.raise(5);
     node.engine.router().submit(Defer::new(here).send(label(there, "a"))).await.unwrap();
     settle().await;
-    assert_eq!(formats(&cluster), [4, 3]);
+    assert_eq!(formats(&cluster), [5, 3]);
     assert_eq!((node.label_of(there).await, node.count_of(here, KeptKind::Intent)), (None, 1));
     cluster.pass(LEASE_MS / 3 + 1000).await;
     assert_eq!((node.label_of(there).await, node.count_of(here, KeptKind::Intent)), (Some("a".into()), 0));
@@ -200,4 +209,33 @@ async fn keys_wait_for_the_switch_and_until_then_only_the_log_has_the_audit() {
     cluster.pass(LEASE_MS / 3).await;
     engine.create_api_key(create).await.unwrap();
     assert_eq!(engine.begin_audit(&call).await, Ok(Some(c::AuditId(1))));
+}
+
+#[tokio::test]
+async fn format_4_serves_steps_schedules_and_timers() {
+    use leasehold_contract::{CatchUp, Controls as _};
+    let cluster = of_format(4, 2).await;
+    let (there, engine) = (cluster.create(0, 1).await, cluster.engine(0));
+    let task = steps::claim(&cluster.nodes[0]).await;
+    engine.write_steps(steps::write(&task, 0, steps::result(1), None)).await.unwrap();
+    engine.put_schedule(crate::schedules::every(5, CatchUp::All)).await.unwrap();
+    let timer = Defer::new(cluster.id_at(0).home()).set(Timer::new(AT_ONCE, b"a", label(there, "a")));
+    engine.router().submit(timer).await.unwrap();
+    cluster.pass(500).await;
+    assert_eq!((cluster.nodes[0].label_of(there).await.as_deref(), formats(&cluster)), (Some("a"), vec![4, 4]));
+}
+
+#[tokio::test]
+async fn a_member_goes_on_once_an_older_node_has_repeated_a_lost_switch_to_format_4() {
+    let cluster = of_format(4, 1).await;
+    let store = cluster.store.clone().of_format(3);
+    assert!(store.register_older(OLDER, START.plus(200_000)));
+    cluster.nodes[0].plan.next_heartbeat(HeartbeatFault::Lost);
+    cluster.pass(LEASE_MS).await;
+    let view = cluster.nodes[0].store_view();
+    let members = async || view.nodes().await.unwrap().iter().filter(|row| row.node != OLDER).count();
+    assert_eq!(members().await, 1, "no new life begins under format 3");
+    drop(store.of_format(4));
+    cluster.pass(LEASE_MS).await;
+    assert_eq!((members().await, view.format().await.unwrap()), (2, 4));
 }

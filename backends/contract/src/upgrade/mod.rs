@@ -1,4 +1,4 @@
-//! Upgrades a store: [`run`] converts formats 1 and 2, and [`switch`] takes format 3 to format 4.
+//! Upgrades a store: [`run`] converts formats 1 and 2, and [`switch`] takes format 3 or 4 to format 5.
 //!
 //! # Model
 //!
@@ -26,9 +26,9 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// The format of a new store, and of one that is switched.
-pub const FORMAT: u32 = 4;
+pub const FORMAT: u32 = 5;
 
-/// The format that this program serves beside older ones, until the [`switch`].
+/// The oldest format that this program serves beside older ones, until the [`switch`].
 pub const FORMAT_BEFORE_SWITCH: u32 = 3;
 
 /// Records in one turn. The largest has 64 KiB.
@@ -107,11 +107,13 @@ pub trait Upgrade: Backend {
 
 /// Waits until no node of an older program lives, and gives a prepared store [`FORMAT`]. Idempotent.
 pub async fn switch(store: &dyn Backend, clock: &dyn Clock) -> StoreResult<()> {
-    if store.format().await? >= FORMAT {
-        return Ok(());
-    }
+    switch_if_below(FORMAT, store, clock).await
+}
+
+/// [`switch`], unless the store has at least this format, or gets it from an older program during the wait.
+pub async fn switch_if_below(least: u32, store: &dyn Backend, clock: &dyn Clock) -> StoreResult<()> {
     let mut older = OlderNodes::default();
-    loop {
+    while store.format().await? < least {
         let unburied = store.switch_format(&older.gone).await?;
         if unburied.is_empty() {
             let format = store.format().await?;
@@ -120,6 +122,7 @@ pub async fn switch(store: &dyn Backend, clock: &dyn Clock) -> StoreResult<()> {
         }
         older.wait(unburied, store, clock).await?;
     }
+    Ok(())
 }
 
 /// Runs or resumes the conversion, and logs its progress.

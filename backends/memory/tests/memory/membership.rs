@@ -23,11 +23,11 @@ impl Place for Shared {
 }
 
 impl Older for Shared {
-    fn of_format_3() -> impl Future<Output = Self> {
-        std::future::ready(Self(MemoryStore::new().before_switch()))
+    fn of_format(format: u32) -> impl Future<Output = Self> {
+        std::future::ready(Self(MemoryStore::new().of_format(format)))
     }
 
-    fn register_older(&self, row: &NodeRow) -> impl Future<Output = bool> {
+    fn register_older(&self, _format: u32, row: &NodeRow) -> impl Future<Output = bool> {
         std::future::ready(self.0.register_older(row.node, row.expires_at))
     }
 }

@@ -8,29 +8,35 @@ use leasehold_core::command::CreateExecution;
 use leasehold_core::partition::PartitionConfig;
 use sqlx::{AssertSqlSafe, Executor};
 
-/// Returns the statement with which a program of schema 9 registers a node.
-fn registration(row: &NodeRow) -> AssertSqlSafe<String> {
+/// Returns the statement with which a program of format 3 or 4 registers a node.
+fn registration(format: u32, row: &NodeRow) -> AssertSqlSafe<String> {
+    let program = if format == 3 { 9 } else { 10 };
     AssertSqlSafe(format!(
         "WITH added AS (INSERT INTO nodes (node, expires_at, dead, commit_seq, fence, time, format, program) \
-            VALUES ('{}', {}, false, 0, 0, 0, 3, 9) RETURNING node, expires_at) \
+            VALUES ('{}', {}, false, 0, 0, 0, 3, {program}) RETURNING node, expires_at) \
         INSERT INTO leases (node, expires_at) SELECT node, expires_at FROM added",
         row.node, row.expires_at.0
     ))
 }
 
 impl Older for Place {
-    async fn of_format_3() -> Self {
+    async fn of_format(format: u32) -> Self {
         let place = Self::fresh();
         let store = place.open(&ManualClock::new(START).into()).await.unwrap();
         store.prepare(&PartitionConfig::default()).await.unwrap();
         store.close().await;
-        let back = "DROP FUNCTION refuse_older_program CASCADE; DELETE FROM migrations WHERE version > 9";
-        place.raw().await.execute(back).await.unwrap();
+        let back = "DROP FUNCTION refuse_older_program CASCADE; DELETE FROM migrations WHERE version > 10";
+        let rest = match format {
+            3 => "DELETE FROM migrations WHERE version = 10",
+            _ => include_str!("../../migrations/0010_format_4.sql"),
+        };
+        place.execute(back).await;
+        place.execute(rest).await;
         place
     }
 
-    async fn register_older(&self, row: &NodeRow) -> bool {
-        let refusal = self.raw().await.execute(registration(row)).await.err();
+    async fn register_older(&self, format: u32, row: &NodeRow) -> bool {
+        let refusal = self.raw().await.execute(registration(format, row)).await.err();
         refusal.inspect(|error| assert!(error.to_string().contains("needs_a_newer_program"), "{error}")).is_none()
     }
 }
@@ -59,21 +65,23 @@ leasehold_backend_suite::with_membership!(Place);
 
 #[tokio::test]
 async fn the_switch_does_not_wait_for_a_backup() {
-    let place = Place::of_format_3().await;
-    let (engine, mut backup) = (Engine::at(&place).await, place.raw().await);
-    backup.execute("BEGIN; LOCK TABLE nodes, leases, migrations IN ACCESS SHARE MODE").await.unwrap();
-    assert_eq!(engine.store.switch_format(&[]).await.unwrap(), []);
-    assert_eq!(engine.store.prepare(&PartitionConfig::default()).await.unwrap().born_format, 3);
+    for format in [3, 4] {
+        let place = Place::of_format(format).await;
+        let (engine, mut backup) = (Engine::at(&place).await, place.raw().await);
+        backup.execute("BEGIN; LOCK TABLE nodes, leases, migrations IN ACCESS SHARE MODE").await.unwrap();
+        assert_eq!(engine.store.switch_format(&[]).await.unwrap(), []);
+        assert_eq!(engine.store.prepare(&PartitionConfig::default()).await.unwrap().born_format, format);
+    }
 }
 
 #[tokio::test]
 async fn the_switch_lets_commits_pass_while_it_waits_for_a_registration_and_then_sees_it() {
-    let place = Place::of_format_3().await;
+    let place = Place::of_format(4).await;
     let (mut engine, tool) = (Engine::at(&place).await, Engine::with(&place, 2, &[]).await);
     let row = NodeRow { node: uuid::Uuid::from_u128(1).into(), expires_at: START.plus(TTL_MS), dead: false };
     let mut older = place.raw().await;
     older.execute("BEGIN").await.unwrap();
-    older.execute(registration(&row)).await.unwrap();
+    older.execute(registration(4, &row)).await.unwrap();
     let others = async {
         let waiting = "SELECT 1 FROM pg_locks WHERE relation = 'nodes'::regclass AND NOT granted";
         while older.fetch_optional(waiting).await.unwrap().is_none() {}

@@ -26,19 +26,20 @@ macro_rules! suite_on {
             }
 
             impl Older for Prefix {
-                async fn of_format_3() -> Self {
+                async fn of_format(format: u32) -> Self {
                     let place = Self::fresh();
                     let store = place.open(&ManualClock::new(START).into()).await;
                     store.prepare(&PartitionConfig::default()).await.unwrap();
                     let mut raw = Raw::to(&place.0, "s").await;
-                    raw.run::<()>(redis::cmd("HSET").arg(raw.system_key("meta")).arg("schema").arg(3)).await;
+                    raw.run::<()>(redis::cmd("HSET").arg(raw.system_key("meta")).arg("schema").arg(format)).await;
                     place
                 }
 
-                async fn register_older(&self, row: &NodeRow) -> bool {
+                async fn register_older(&self, format: u32, row: &NodeRow) -> bool {
                     let mut raw = Raw::to(&self.0, "s").await;
                     let mut put = redis::cmd("HSET");
-                    put.arg(raw.system_key("members")).arg(row.node.to_string()).arg(format!("{} 0", row.expires_at.0));
+                    put.arg(raw.system_key(if format == 3 { "members" } else { "leases" }));
+                    put.arg(row.node.to_string()).arg(format!("{} 0", row.expires_at.0));
                     raw.refusal(&put).await.inspect(|error| assert_eq!(error.code(), Some("WRONGTYPE"))).is_none()
                 }
             }

@@ -4,6 +4,7 @@ use super::{Decide, Duplicates, text};
 use crate::capability::CapabilitySet;
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
+use crate::format::Format;
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::policy::ExecutionPolicy;
 use crate::record::{
@@ -112,9 +113,10 @@ impl CreateExecution {
         self.duplicates().is_ok_and(Duplicates::changes_holder)
     }
 
-    /// Returns true if its policy has a member that programs of format 3 would ignore.
-    pub(super) fn needs_format_4(&self) -> bool {
-        self.changes_holder() || self.extras().is_ok_and(|extras| !extras.extensions.is_empty())
+    /// Returns the first format whose programs obey every member of its policy. Its rule refuses an invalid policy.
+    pub(super) fn first_format(&self) -> Format {
+        let of_key = if self.changes_holder() { Format::FOUR } else { Format::THREE };
+        self.extras().map_or(of_key, |extras| of_key.max(extras.extensions.first_format()))
     }
 
     fn duplicates(&self) -> Result<Duplicates, EngineError> {

@@ -2,8 +2,8 @@
 
 macro_rules! commands {
     (
-        executions { $($name:ident => $outcome:ty, $wire:literal;)+ }
-        steps { $($step:ident => $result:ty, $row:literal;)* }
+        executions { $($name:ident => $outcome:ty, $wire:literal, $since:ident;)+ }
+        steps { $($step:ident => $result:ty, $row:literal, $step_since:ident;)* }
     ) => {
         /// Every operation, with its arguments.
         #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
@@ -38,6 +38,20 @@ macro_rules! commands {
                     $(Self::$step(_) => const { named($row) },)*
                     Self::Flow(command) => command.row(),
                     Self::Keyring(command) => named(command.name()),
+                }
+            }
+
+            /// The first format of each variant, by its stored name.
+            const FORMATS: &'static [(&'static str, Format)] =
+                &[$((stringify!($name), Format::$since),)+ $((stringify!($step), Format::$step_since),)*];
+
+            /// Returns the first format of its variant, whatever the arguments are.
+            const fn variant_format(&self) -> Format {
+                match self {
+                    $(Self::$name(_) => Format::$since,)+
+                    $(Self::$step(_) => Format::$step_since,)*
+                    Self::Flow(command) => command.variant_format(),
+                    Self::Keyring(_) => Format::THREE,
                 }
             }
 

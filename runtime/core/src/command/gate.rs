@@ -1,43 +1,40 @@
 //! Refuses whatever the format in force cannot hold.
 //!
-//! Under format 3, older programs share the store. They cannot read a tag, a newer kind of record or a command in an
-//! intent, and they do not know newer commands.
+//! Until a store has the newest format, older programs may share it. They cannot read a newer kind of record, effect
+//! or command, and would keep a newer tag without obeying it. So each of these has a first format.
 
-use super::Command;
 use super::flow::FlowCommand;
-use crate::decision::Change;
+use super::{Command, CreateExecution};
 use crate::error::EngineError;
 use crate::format::Format;
+use crate::record::{Effect, Extensions, Record, RecordKey, StoredCommand, Timer};
 use crate::view::View;
-
-fn refusal(command: &Command) -> EngineError {
-    needs_four(command.name())
-}
-
-fn needs_four(op: &'static str) -> EngineError {
-    let error = EngineError::Unavailable { op };
-    error.with_context("it needs format 4 of the store; upgrade all nodes, then run `leasehold migrate`")
-}
-
-/// Returns true for a command on keys. An older program would create an execution and ignore those of its policy.
-fn uses_keys(command: &Command) -> bool {
-    match command {
-        Command::AdjustKey(_) => true,
-        Command::CreateExecution(create) => create.needs_format_4(),
-        Command::Admit(admit) => admit.create().is_ok_and(super::CreateExecution::needs_format_4),
-        Command::Flow(FlowCommand::BuildFlow(build)) => build.nodes.iter().any(|node| node.create.needs_format_4()),
-        _ => false,
-    }
-}
+use serde::de::IgnoredAny;
+use std::collections::BTreeMap;
 
 impl Format {
-    /// Refuses an operation under an older format than 4, before it reads or sends anything.
+    /// Refuses an operation that needs a newer format, before it reads or sends anything.
+    ///
+    /// # Errors
+    ///
+    /// `unavailable`.
+    pub fn require(self, needed: Self, op: &'static str) -> Result<(), EngineError> {
+        if self >= needed {
+            return Ok(());
+        }
+        Err(EngineError::Unavailable { op }.with_context(format!(
+            "it needs format {} of the store; upgrade all nodes, then run `leasehold migrate`",
+            needed.number()
+        )))
+    }
+
+    /// [`Self::require`] for format 4.
     ///
     /// # Errors
     ///
     /// `unavailable`.
     pub fn require_four(self, op: &'static str) -> Result<(), EngineError> {
-        if self < Self::FOUR { Err(needs_four(op)) } else { Ok(()) }
+        self.require(Self::FOUR, op)
     }
 }
 
@@ -48,40 +45,76 @@ impl Command {
     ///
     /// `unavailable`.
     pub fn check_format(&self, format: Format) -> Result<(), EngineError> {
-        let is_new = matches!(self, Self::Defer(_) | Self::RunDeferred(_));
-        let is_new = is_new || matches!(self, Self::GiveBack(_) | Self::SettleDelivery(_) | Self::FreeSlot(_));
-        let is_new = is_new || matches!(self, Self::SetResetCalendar(_));
-        let is_new = is_new || matches!(self, Self::StoreSchedule(_) | Self::ChangeSchedule(_) | Self::DeclareSet(_));
-        let is_new = is_new || matches!(self, Self::FireSchedule(_) | Self::TriggerRun(_) | Self::BackfillRuns(_));
-        let is_new =
-            is_new || matches!(self, Self::StoreApiKey(_) | Self::ChangeApiKey(_) | Self::SeedSigningSecret(_));
-        let is_new = is_new || matches!(self, Self::BeginAudit(_) | Self::EndAudit(_) | Self::TrimAudit(_));
-        let is_new = is_new || matches!(self, Self::ChangeRetention(change) if change.keep_failed_ms.is_some());
-        let is_new = is_new
-            || matches!(
-                self,
-                Self::CountAmounts(_) | Self::TieLease(_) | Self::EndReservations(_) | Self::StopLimit(_)
-            );
-        let is_new = is_new
-            || matches!(
-                self,
-                Self::AppendSteps(_) | Self::SendMessage(_) | Self::ReplaySteps(_) | Self::AdvanceJournal(_)
-            );
-        if format < Format::FOUR && (is_new || uses_keys(self)) { Err(refusal(self)) } else { Ok(()) }
+        if format >= Format::NEWEST { Ok(()) } else { format.require(of_command(self), self.name()) }
     }
 }
 
 /// Refuses a decision that stores or sends what the format lacks.
 pub(super) fn check_changes(command: &Command, view: &View<'_>) -> Result<(), EngineError> {
     let (set, format) = (view.staged_set(), view.format());
-    let is_new = |change: &Change| {
-        change.new.as_ref().is_some_and(|record| {
-            change.key.attributes().is_some_and(|attributes| attributes.since > format)
-                || record.extensions().is_some_and(|extensions| !extensions.is_empty())
-        })
-    };
-    if format < Format::FOUR && (!set.sends.is_empty() || set.changes.iter().any(is_new)) {
-        return Err(refusal(command));
+    if format >= Format::NEWEST {
+        return Ok(());
     }
-    Ok(())
+    let stored = set.changes.iter().filter_map(|change| Some(of_record(&change.key, change.new.as_ref()?)));
+    format.require(newest(stored.chain(set.sends.iter().map(of_stored))), command.name())
+}
+
+fn newest(formats: impl IntoIterator<Item = Format>) -> Format {
+    formats.into_iter().fold(Format::THREE, Format::max)
+}
+
+/// Includes the arguments, because an older program would create an execution and ignore a part of its policy.
+fn of_command(command: &Command) -> Format {
+    command.variant_format().max(match command {
+        Command::CreateExecution(create) => create.first_format(),
+        Command::Admit(admit) => newest(admit.create().map(CreateExecution::first_format)),
+        Command::Flow(FlowCommand::BuildFlow(build)) => {
+            newest(build.nodes.iter().map(|node| node.create.first_format()))
+        }
+        Command::ChangeRetention(change) if change.keep_failed_ms.is_some() => Format::FOUR,
+        Command::ApplyEffects(apply) => newest(apply.effects.iter().map(of_effect)),
+        Command::Defer(defer) => {
+            newest(defer.timers.iter().map(|timer| &timer.command).chain(&defer.sends).map(of_stored))
+        }
+        Command::RunDeferred(run) => of_command(&run.command),
+        _ => Format::THREE,
+    })
+}
+
+fn of_record(key: &RecordKey, record: &Record) -> Format {
+    let kind = key.attributes().map(|attributes| attributes.since);
+    let tags = record.extensions().map(Extensions::first_format);
+    let command = record.named::<Timer>().map(|timer| of_stored(&timer.command));
+    newest([kind, tags, command].into_iter().flatten())
+}
+
+fn of_effect(effect: &Effect) -> Format {
+    match effect {
+        Effect::Wait(_)
+        | Effect::Leave(_)
+        | Effect::Release(..)
+        | Effect::RollBack(..)
+        | Effect::Revoke(..)
+        | Effect::Doubt(..)
+        | Effect::Forget(..)
+        | Effect::Refund(..)
+        | Effect::Stop(_) => Format::THREE,
+        Effect::Command(command) => of_stored(command),
+    }
+}
+
+/// Reads only the name of the variant, because the core does not compile the decoder of all commands.
+fn of_stored(command: &StoredCommand) -> Format {
+    fn variant<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> Option<(&'a str, T)> {
+        rmp_serde::from_slice::<BTreeMap<&str, T>>(bytes).ok()?.pop_first()
+    }
+    let listed = || match variant::<IgnoredAny>(command.bytes())?.0 {
+        "Flow" => {
+            let (_, inner) = variant::<BTreeMap<&str, IgnoredAny>>(command.bytes())?;
+            FlowCommand::FORMATS.iter().find(|(name, _)| inner.contains_key(name))
+        }
+        outer => Command::FORMATS.iter().find(|(name, _)| *name == outer),
+    };
+    // Format 3 stores no command at all.
+    listed().map_or(Format::NEWEST, |(_, since)| Format::FOUR.max(*since))
 }

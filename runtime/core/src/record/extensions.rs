@@ -4,6 +4,7 @@
 
 use crate::encoding;
 use crate::error::EngineError;
+use crate::format::Format;
 use crate::tail::Tail;
 use std::collections::BTreeMap;
 
@@ -11,6 +12,14 @@ use std::collections::BTreeMap;
 pub trait Extension: bincode::Encode + bincode::Decode<()> {
     /// Its number. It is unique among all kinds of records, and is never used again for another value.
     const TAG: u16;
+}
+
+/// Returns the first format that may hold a tag. The lists of released formats are closed.
+const fn first_format(tag: u16) -> Format {
+    match tag {
+        1..=3 | 10 | 20..=26 | 30..=32 | 50 | 60 | 61 | 75 | 80..=83 => Format::FOUR,
+        _ => Format::FIVE,
+    }
 }
 
 /// The tagged fields of a record. It is the record's last field, and takes no stored byte while it is empty.
@@ -59,6 +68,11 @@ impl Extensions {
     /// Returns true if no tag is set.
     pub fn is_empty(&self) -> bool {
         self.0.get().is_none()
+    }
+
+    /// Returns the first format that may hold all its tags.
+    pub fn first_format(&self) -> Format {
+        self.0.get().and_then(|tags| tags.keys().copied().map(first_format).max()).unwrap_or(Format::THREE)
     }
 
     /// Returns about the bytes that it takes in memory.

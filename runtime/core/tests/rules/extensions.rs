@@ -71,12 +71,16 @@ impl World {
         assert_eq!(hex(&bytes_of(&self.reload(key))), hex(&bytes_of(&before)) + "e101fb60ea05046b657074");
     }
 
-    /// Checks that format 3 refuses a command that writes the tagged record, and that format 4 keeps the tag.
+    /// Checks that older formats refuse a command that writes the tagged record, and that the newest keeps the tag.
     fn keeps_tag(&mut self, key: &RecordKey, operation: impl Operation + Clone) {
         let before = self.reload(key);
-        let older = self.clone().in_format_3().decide(&operation.clone().into_command());
-        assert!(older.changes.is_empty());
-        refused(older.outcome, "unavailable");
+        for format in [Format::THREE, Format::FOUR] {
+            let mut world = self.clone();
+            world.format = format;
+            let older = world.decide(&operation.clone().into_command());
+            assert!(older.changes.is_empty());
+            refused(older.outcome, "unavailable");
+        }
         self.run(operation).unwrap();
         let after = self.reload(key);
         assert_ne!(after, before, "the command changes the record");
@@ -183,4 +187,15 @@ fn the_kinds_of_format_3_are_these() {
     let old = KeptKind::NAMED.iter().filter(|kind| kind.attributes().since <= Format::THREE);
     let bytes: Vec<_> = old.map(|kind| kind.byte()).collect();
     assert_eq!(bytes, [48, 49, 50, 51, 56, 64, 65, 80, 81, 82, 88, 89, 90, 96, 97, 98, 99, 100, 101, 102, 103, 104]);
+}
+
+#[test]
+fn a_record_needs_the_format_of_its_newest_tag() {
+    let mut extensions = Extensions::default();
+    assert_eq!(extensions.first_format(), Format::THREE);
+    extensions.set(&Count::<83>(1)).unwrap();
+    assert_eq!(extensions.first_format(), Format::FOUR);
+    // Format 4 has left this number free.
+    extensions.set(&Count::<4>(1)).unwrap();
+    assert_eq!(extensions.first_format(), Format::FIVE);
 }

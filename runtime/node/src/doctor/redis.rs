@@ -19,7 +19,7 @@ pub fn findings(report: &Report, config: &PartitionConfig) -> Vec<Finding> {
     }
     findings.extend(report.functions.iter().map(functions));
     findings.push(schema(report, config));
-    findings.extend(report.upgrade.as_ref().filter(|_| report.awaits_switch()).map(switch::finding));
+    findings.extend(report.pending_switch().map(switch::finding));
     findings.push(clock(report.clock));
     let now = report.clock.store;
     findings.extend(report.holdings.iter().flat_map(|holdings| ownership::findings(holdings, now)));

@@ -82,7 +82,7 @@ async fn why_names_a_buried_node_and_points_at_the_store_once_all_leases_have_la
     let nodes = balanced(&store, 2).await;
     let end_lease = |label: &str| {
         let node = nodes.iter().find(|node| node["label"] == label).unwrap()["node"].as_str().unwrap();
-        server.command(&["HSET", "leasehold:{s}:leases", node, "1 0"]).unwrap();
+        server.command(&["HSET", "leasehold:{s}:leases5", node, "1 0"]).unwrap();
     };
     let says = |why: &serde_json::Value, kind: &str, words: &str| {
         let mut reasons = why["reasons"].as_array().unwrap().iter();
@@ -119,6 +119,8 @@ async fn an_embedded_node_whose_clock_is_an_hour_ahead_logs_it_and_takes_its_sha
     let (server, store) = valkey();
     let a = Member::start(&store, "a").await;
     let log = tempfile::NamedTempFile::new().unwrap();
+    // With a single subscriber, `tracing` lets the thread of another test turn a call site off.
+    let _second = tracing::Dispatch::new(tracing::subscriber::NoSubscriber::new());
     let _logging =
         tracing::subscriber::set_default(tracing_subscriber::fmt().with_writer(log.reopen().unwrap()).finish());
     let partitions = PartitionConfig { num_flow_partitions: 4, num_budget_partitions: 2, num_quota_partitions: 1 };

@@ -8,13 +8,18 @@ use tokio::time::timeout;
 
 const OLDER: &str = "00000000-0000-4000-8000-000000000001";
 
-/// Starts two nodes on a store of format 3. `register` and `bury` write what an older program writes.
-async fn switches(store: &Configured, register: impl Fn() -> bool, bury: impl Fn()) {
+/// Starts two nodes on a store of an older format. `register` and `bury` write what an older program writes.
+async fn switches(store: &Configured, format: u32, register: impl Fn() -> bool, bury: impl Fn()) {
     let mut members = [Member::start(store, "a").await, Member::start(store, "b").await];
     let before = balanced(store, 2).await;
     let made = members[0].create_everywhere().await;
-    assert!(store.done(&["cluster"]).await.contains("has format 3 and waits for its switch to 4"));
-    assert_found(&store.diagnosis("format", &[]).await, "warning", "no node of an older program lives");
+    let waits = format!("has format {format} and waits for its switch to 5");
+    assert!(store.done(&["cluster"]).await.contains(&waits));
+    assert_found(
+        &store.diagnosis("format", &[]).await,
+        "warning",
+        &format!("{waits}; no node of an older program lives"),
+    );
 
     assert!(register());
     assert_found(&store.diagnosis("format", &[]).await, "warning", &format!("older program: {OLDER}"));
@@ -22,13 +27,13 @@ async fn switches(store: &Configured, register: impl Fn() -> bool, bury: impl Fn
     let mut notes = BufReader::new(migrate.stderr.take().unwrap()).lines();
     let note = timeout(PATIENCE, notes.next_line()).await.unwrap().unwrap().unwrap();
     assert!(note.contains(&format!("waits for node {OLDER}")), "{note}");
-    assert_eq!(steer(store, &[]).await["format"], 3);
+    assert_eq!(steer(store, &[]).await["format"], format);
 
     bury();
     assert!(timeout(PATIENCE, migrate.wait()).await.unwrap().unwrap().success());
     assert!(!register());
     for member in &mut members {
-        member.logged("the store has format 4").await;
+        member.logged("the store has format 5").await;
         member.create_everywhere().await;
         for id in &made {
             assert_eq!(member.status(&format!("/v1/executions/{id}")).await, 200);
@@ -42,25 +47,30 @@ async fn switches(store: &Configured, register: impl Fn() -> bool, bury: impl Fn
 
 #[tokio::test]
 async fn a_cluster_on_postgres_serves_through_the_switch() {
-    let (server, store) = postgres();
-    store.done(&["migrate"]).await;
-    let sql = |text: &str| server.sql(&format!("SET search_path TO leasehold; {text}"));
-    sql("DROP FUNCTION refuse_older_program CASCADE; DELETE FROM migrations WHERE version > 9").unwrap();
-    let register = format!(
-        "INSERT INTO nodes (node, expires_at, dead, commit_seq, fence, time, format, program) \
-        VALUES ('{OLDER}', extract(epoch FROM now()) * 1000 + 200000, false, 0, 0, 0, 3, 9); \
-        INSERT INTO leases SELECT node, expires_at FROM nodes WHERE program = 9"
-    );
-    let bury = format!("DELETE FROM leases WHERE node = '{OLDER}'; DELETE FROM nodes WHERE node = '{OLDER}'");
-    switches(&store, || sql(&register).is_ok(), || drop(sql(&bury).unwrap())).await;
+    for (format, program) in [(3, 9), (4, 10)] {
+        let (server, store) = postgres();
+        store.done(&["migrate"]).await;
+        let sql = |text: &str| server.sql(&format!("SET search_path TO leasehold; {text}"));
+        sql(&format!("DROP FUNCTION refuse_older_program CASCADE; DELETE FROM migrations WHERE version > {program}"))
+            .unwrap();
+        let register = format!(
+            "INSERT INTO nodes (node, expires_at, dead, commit_seq, fence, time, format, program) \
+            VALUES ('{OLDER}', extract(epoch FROM now()) * 1000 + 200000, false, 0, 0, 0, 3, {program}); \
+            INSERT INTO leases SELECT node, expires_at FROM nodes WHERE program = {program}"
+        );
+        let bury = format!("DELETE FROM leases WHERE node = '{OLDER}'; DELETE FROM nodes WHERE node = '{OLDER}'");
+        switches(&store, format, || sql(&register).is_ok(), || drop(sql(&bury).unwrap())).await;
+    }
 }
 
 #[tokio::test]
 async fn a_cluster_on_valkey_serves_through_the_switch() {
-    let (server, store) = valkey();
-    store.done(&["migrate"]).await;
-    server.command(&["HSET", "leasehold:{s}:meta", "schema", "3"]).unwrap();
-    let expires_at = SystemClock::default().now().plus(200_000).0;
-    let put = |dead: u8| server.command(&["HSET", "leasehold:{s}:members", OLDER, &format!("{expires_at} {dead}")]);
-    switches(&store, || put(0).is_ok(), || drop(put(1).unwrap())).await;
+    for (format, nodes) in [(3, "leasehold:{s}:members"), (4, "leasehold:{s}:leases")] {
+        let (server, store) = valkey();
+        store.done(&["migrate"]).await;
+        server.command(&["HSET", "leasehold:{s}:meta", "schema", &format.to_string()]).unwrap();
+        let expires_at = SystemClock::default().now().plus(200_000).0;
+        let put = |dead: u8| server.command(&["HSET", nodes, OLDER, &format!("{expires_at} {dead}")]);
+        switches(&store, format, || put(0).is_ok(), || drop(put(1).unwrap())).await;
+    }
 }
