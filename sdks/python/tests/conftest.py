@@ -6,8 +6,13 @@ import sys
 import threading
 from contextlib import ExitStack, contextmanager
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import urlsplit
+from uuid import uuid4
 
+import django
+import psycopg
 import pytest
+from django.conf import settings as django_settings
 
 from leasehold.testing import find_binary
 
@@ -99,3 +104,28 @@ def mock_server():
     for server in servers:
         server.shutdown()
         server.server_close()
+
+
+@pytest.fixture(scope="session")
+def postgres():
+    """The address of a new database, which Django knows too."""
+    server, name = os.environ["LEASEHOLD_TEST_POSTGRES"], f"python_{uuid4().hex}"
+    with psycopg.connect(server, autocommit=True) as admin:
+        admin.execute(f"CREATE DATABASE {name}")
+        url = urlsplit(server)._replace(scheme="postgresql", path=f"/{name}")
+        with psycopg.connect(url.geturl()) as connection:
+            connection.execute("CREATE TABLE seats (name text)")
+        place = {"NAME": name, "USER": url.username, "PASSWORD": url.password, "HOST": url.hostname, "PORT": url.port}
+        django_settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", **place}})
+        django.setup()
+        yield url.geturl()
+        admin.execute(f"DROP DATABASE {name} WITH (FORCE)")
+
+
+def seats(url, name):
+    with psycopg.connect(url) as connection:
+        return connection.execute("SELECT count(*) FROM seats WHERE name = %s", [name]).fetchone()[0]
+
+
+def alchemy(url, driver):
+    return url.replace("postgresql", f"postgresql+{driver}", 1)

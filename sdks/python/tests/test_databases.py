@@ -2,13 +2,11 @@
 
 import asyncio
 import inspect
-import os
 import sqlite3
 import threading
 from contextlib import AsyncExitStack, closing, suppress
 from datetime import timedelta
 from functools import partial
-from urllib.parse import urlsplit
 from uuid import uuid4
 
 import asyncpg
@@ -17,8 +15,7 @@ import psycopg
 import psycopg_pool
 import pytest
 import sqlalchemy
-from conftest import PATIENCE, serve
-from django.conf import settings
+from conftest import PATIENCE, alchemy, seats, serve
 from django.db import connections
 from django.db.transaction import atomic
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
@@ -28,31 +25,6 @@ from leasehold import AsyncClient, Client, Debounce, ExecutionFailed, Worker
 from leasehold._sql import Sql
 from leasehold.testing import Engine
 from leasehold.transact import acreate_tables, create_tables, prune
-
-
-@pytest.fixture(scope="module")
-def postgres():
-    """The address of a new database, which Django knows too."""
-    server, name = os.environ["LEASEHOLD_TEST_POSTGRES"], f"python_{uuid4().hex}"
-    with psycopg.connect(server, autocommit=True) as admin:
-        admin.execute(f"CREATE DATABASE {name}")
-        url = urlsplit(server)._replace(scheme="postgresql", path=f"/{name}")
-        with psycopg.connect(url.geturl()) as connection:
-            connection.execute("CREATE TABLE seats (name text)")
-        place = {"NAME": name, "USER": url.username, "PASSWORD": url.password, "HOST": url.hostname, "PORT": url.port}
-        settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.postgresql", **place}})
-        django.setup()
-        yield url.geturl()
-        admin.execute(f"DROP DATABASE {name} WITH (FORCE)")
-
-
-def seats(url, name):
-    with psycopg.connect(url) as connection:
-        return connection.execute("SELECT count(*) FROM seats WHERE name = %s", [name]).fetchone()[0]
-
-
-def alchemy(url, driver):
-    return url.replace("postgresql", f"postgresql+{driver}", 1)
 
 
 def result_of(run):
@@ -136,6 +108,24 @@ def test_a_submit_within_sqlite_carries_its_options(tmp_path):
         assert run.result() == ["größe", {"shop.order": "1"}, 1]
 
 
+@pytest.mark.parametrize("begin", ["BEGIN", "SAVEPOINT own"])
+def test_a_submit_within_sqlite_may_be_the_first_statement_beside_other_writers(tmp_path, begin):
+    def write_between(_):
+        with suppress(sqlite3.OperationalError):  # The submit has the lock.
+            other.execute("INSERT INTO users VALUES (1)")
+
+    connect = partial(sqlite3.connect, tmp_path / "store.db", timeout=PATIENCE, isolation_level=None)
+    with Engine(db=tmp_path / "store.db") as engine, closing(connect()) as own, closing(connect(timeout=0)) as other:
+        own.execute("CREATE TABLE users (name)")
+        own.execute(begin)
+        own.set_trace_callback(write_between)
+        run = engine.client.submit("t", within=own)
+        own.commit()
+        engine.stub("t", lambda: 7)
+        engine.start(Worker())
+        assert run.result() == 7
+
+
 def insert(name):
     """Returns a body for any library. Its first try fails after the insert."""
     tries = []
@@ -178,6 +168,8 @@ def test_transact_commits_once_through_every_library(leasehold, postgres, tmp_pa
         leasehold.stub("thread", in_thread)
         leasehold.stub("loop", on_loop)
         leasehold.start(Worker())
+        with pool.connection() as shared:
+            shared.execute("DROP TABLE IF EXISTS leasehold_steps, leasehold_fences")
         with pytest.raises(AssertionError, match="lacks the tables of transact"):
             leasehold.client.submit("thread").result()
         asyncio.run(acreate_tables(partial(asyncpg.connect, postgres)))

@@ -30,6 +30,8 @@ async def create(connection: Any, schema: str | None, requests: list[Request], b
     if not re.fullmatch(r"\w{1,63}", schema := schema or "leasehold", re.ASCII):
         raise ValueError(f"schema: {schema!r} is not the name of a store's schema")
     prefix = f'"{schema}".' if sql.dialect == "postgresql" else ""
+    if not prefix:
+        await _lock(sql)
     if not (await sql.has_table(f"{prefix}inbox") and await sql.has_table(f"{prefix}meta")):
         place = f"in the schema {schema}" if prefix else "in its file"
         raise ValueError(f"this database holds no store of Leasehold {place}; {ELSEWHERE}")
@@ -44,6 +46,15 @@ async def create(connection: Any, schema: str | None, requests: list[Request], b
         await sql.rows(insert, partition, id if prefix else id.bytes, row)
         ids.append(f"fp{partition}-{id}")
     return ids
+
+
+async def _lock(sql: Sql) -> None:
+    """Takes SQLite's write lock. A transaction that has read first cannot wait for it, and fails."""
+    try:
+        await sql.rows("DELETE FROM inbox WHERE 0")
+    except Exception as error:
+        if "no such table" not in str(error):  # The caller reports that one.
+            raise
 
 
 def partition_of(namespace: str, key: str, count: int) -> int:

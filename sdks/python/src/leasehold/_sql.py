@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 import inspect
 from collections.abc import AsyncIterator, Iterator
-from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
 from typing import Any
 
 LIBRARIES = ("psycopg", "psycopg_pool", "asyncpg", "sqlalchemy", "django", "sqlite3")
@@ -58,6 +58,13 @@ class Sql:
             self.handle,
             {"asyncpg": "${}", "sqlalchemy": ":p{}", "sqlite3": "?"}.get(self._library or "", "%s"),
         )
+        options = {}
+        if self._library == "psycopg":  # A cursor inherits the connection's forms of rows and of parameters.
+            from psycopg.rows import tuple_row
+
+            options["row_factory"] = tuple_row
+            if any(kind.__name__.endswith("RawCursor") for kind in handle.cursor_factory.__mro__):
+                mark = "${}"
         statement = first + "".join(mark.format(number) + part for number, part in enumerate(parts, 1))
         if self._library == "asyncpg":
             return [tuple(row) for row in await handle.fetch(statement, *parameters)]
@@ -67,7 +74,7 @@ class Sql:
             named = {f"p{number}": parameter for number, parameter in enumerate(parameters, 1)}
             result = await _settled(handle.execute(text(statement), named))
             return [tuple(row) for row in result] if result.returns_rows else []
-        cursor = handle.cursor()
+        cursor = handle.cursor(**options)
         try:
             await _settled(cursor.execute(statement, parameters))
             rows = await _settled(cursor.fetchall()) if cursor.description else []
@@ -101,7 +108,15 @@ async def transaction(database: Any) -> AsyncIterator[Sql]:
         if callable(database) and _library(database) is None:
             database = await _settled(database())
             stack.push_async_callback(lambda opened: _settled(opened.close()), database)
+            if _library(database) == "sqlite3" and getattr(database, "autocommit", None) is False:
+                # That mode keeps a transaction open at all times. -1 is sqlite3.LEGACY_TRANSACTION_CONTROL.
+                database.autocommit = -1
+                database.commit()
         match _library(database):
+            case "django" if hasattr(database, "alias"):
+                from django.db import connections
+
+                database = connections[database.alias]  # The given one may belong to another thread.
             case "psycopg_pool":
                 database = await _enter(stack, database.connection())
             case "asyncpg" if hasattr(database, "acquire"):
@@ -128,18 +143,60 @@ def _immediate(connection: Any) -> Iterator[None]:
             connection.execute("ROLLBACK")
 
 
+@contextmanager
+def _atomic(connection: Any) -> Iterator[None]:
+    from django.db.transaction import atomic
+
+    connection.close_if_unusable_or_obsolete()
+    is_manual = not connection.get_autocommit()  # `atomic` then only sets a savepoint.
+    try:
+        with atomic(using=connection.alias):
+            yield
+        if is_manual:
+            connection.commit()
+            connection.run_and_clear_commit_hooks()
+    except BaseException:
+        if is_manual:
+            connection.close()  # Rolls back, also where the connection is broken.
+        raise
+
+
+@contextmanager
+def _alchemy(handle: Any) -> Iterator[None]:
+    """Begins a transaction on a connection or session of SQLAlchemy, and turns its autocommit off meanwhile."""
+    is_session = hasattr(handle, "get_bind")
+    with handle.begin():
+        connection = handle.connection() if is_session else handle
+        dialect, driver = connection.dialect, connection.connection.dbapi_connection
+        if not (driver.isolation_level is None if dialect.name == "sqlite" else getattr(driver, "autocommit", False)):
+            yield
+            return
+    with ExitStack() as stack:
+        if connection.closed:  # A session returns its connection at the commit, before the mode could be restored.
+            stack.callback(setattr, handle, "bind", handle.bind)
+            connection = handle.bind = stack.enter_context(connection.engine.connect())
+            driver = connection.connection.dbapi_connection
+        dialect.set_isolation_level(driver, connection.get_isolation_level())
+        stack.callback(lambda: connection.invalidated or dialect.set_isolation_level(driver, "AUTOCOMMIT"))
+        with handle.begin():
+            yield
+
+
 async def _begin(stack: AsyncExitStack, sql: Sql) -> None:
     if sql.is_in_transaction():
-        raise TypeError("the connection is in a transaction already; give transact a pool or an idle one")
+        raise TypeError(
+            "the connection is in a transaction already; give transact a pool, or a function that opens one"
+        )
     match _library(handle := sql.handle):
         case "sqlite3":
             stack.enter_context(_immediate(handle))
         case "django":
-            from django.db.transaction import atomic
-
-            handle.close_if_unusable_or_obsolete()
-            stack.enter_context(atomic(using=handle.alias))
+            stack.enter_context(_atomic(handle))
+        case "sqlalchemy" if hasattr(handle, "run_sync"):
+            inner = ExitStack()
+            await handle.run_sync(lambda blocking: inner.enter_context(_alchemy(blocking)))
+            stack.push_async_exit(lambda *raised: handle.run_sync(lambda _: inner.__exit__(*raised)))
         case "sqlalchemy":
-            await _enter(stack, handle.begin())
+            stack.enter_context(_alchemy(handle))
         case _:
             await _enter(stack, handle.transaction())

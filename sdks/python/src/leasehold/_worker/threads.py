@@ -18,6 +18,7 @@ from queue import Empty, SimpleQueue
 from types import FrameType
 from typing import Any, TypeVar
 
+from .. import _django
 from ..errors import Interrupted
 
 T = TypeVar("T")
@@ -95,9 +96,16 @@ def _job(function: Callable[[], T]) -> tuple[Job, asyncio.Future[Callable[[], T]
 
 async def in_thread(function: Callable[[], T], *, is_fresh: bool = False) -> T:
     """Runs a function in a thread. A cancellation makes its calls raise `Interrupted`, and waits for its end."""
+
+    def released() -> T:
+        try:
+            return function()
+        finally:
+            _django.release(is_last=is_fresh)
+
     own = Guest()
     token = guest.set(own)
-    job, done = _job(function)
+    job, done = _job(released)
     guest.reset(token)
     (_start if is_fresh else _hand_over)(job)
     try:

@@ -7,9 +7,10 @@ from collections.abc import Callable, Coroutine, Iterable, Mapping
 from types import UnionType
 from typing import Any, Generic, NoReturn, TypeVar, Unpack, overload
 
+from .. import _django
 from .._blocking import blocking
 from .._values import When
-from .._worker.threads import guest, on_loop
+from .._worker.threads import guest, on_loop, users_line
 from ..errors import Interrupted
 from ..task import In, Options, Out, Task
 from .api import Name, Spawned, Steps
@@ -40,6 +41,13 @@ class _OnLoop:
             return on_loop(run.loop, counted())
         except Interrupted:
             work.close()  # It may not have begun.
+            if _django.is_in_atomic():
+                run.lease.log.error(
+                    "a run of %s ends inside Django's atomic%s. That rolls back the writes of its stored steps, "
+                    "which do not run again; remove atomic, and write with steps.transact",
+                    run.lease.id,
+                    users_line(),
+                )
             raise
 
 

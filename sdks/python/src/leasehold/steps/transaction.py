@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import random
 import time
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from typing import Any, TypeVar
 
 from .._io import drive
@@ -13,16 +15,28 @@ from .._sql import Sql, is_async, transaction
 from .._values import Encoded
 from .._worker.outcome import GIVE_BACK
 from .._worker.threads import in_thread, invoke, is_called_from_thread
-from ..errors import Permanent
+from ..errors import Delay, Permanent
+from .proof import NoTransaction, PostgresProof, Proof, SqliteProof
 from .run import Misuse, Run
 from .tries import Halt, Step, storable
 
 T = TypeVar("T")
 
-FENCE = (
-    "INSERT INTO leasehold_fences (execution, epoch) VALUES (?, ?) ON CONFLICT (execution) "
-    "DO UPDATE SET epoch = excluded.epoch WHERE leasehold_fences.epoch <= excluded.epoch RETURNING epoch"
-)
+CONFLICTS = {"40001", "40P01"}
+"""PostgreSQL's codes for a failure of serialization and for a deadlock."""
+
+CONFLICTS_MAX = 100
+"""The repeats after which a conflict counts as a failed try, so that one that never passes is seen."""
+
+
+def _states(error: BaseException) -> set[str | None]:
+    """Returns the SQLSTATE of an error, which a library may have wrapped."""
+    return {getattr(cause, name, None) for cause in (error, error.__cause__) for name in ("sqlstate", "pgcode")}
+
+
+def _ended_by_body() -> Permanent:
+    """Returns a final error, because a retry would repeat what such a body has committed."""
+    return Permanent("the body of transact must not commit or roll back", category="step_refused")
 
 
 class Transaction:
@@ -30,17 +44,27 @@ class Transaction:
         if returns is bytes:
             raise TypeError("transact stores JSON, so it cannot return bytes")
         self._lease, self._database, self._body, self._returns = run.lease, database, body, returns
-        self._execution = f"{run.lease.task['execution_id']}@{run.lease.task['created_at']}"
-        self._is_committing = False
+        self._is_stopping, self._is_committing = run.is_stopping, False
+        self._in_doubt: Proof | None = None
+        """The transaction of a body that may have committed it."""
 
     async def tried(self, step: Step) -> Encoded:
-        self._is_committing = False
-        try:
-            return await self._beside_database(lambda: self._commit(step))
-        except Exception:
-            if self._is_committing and (value := await self._look_again(step)):
-                return value
-            raise
+        conflicts = 0
+        while True:
+            self._is_committing, self._in_doubt = False, None
+            try:
+                return await self._beside_database(lambda: self._commit(step))
+            except (Exception, SystemExit) as error:
+                if self._in_doubt and await self._has_committed(self._in_doubt, step):
+                    raise _ended_by_body() from error
+                is_conflict = _states(error) & CONFLICTS and not isinstance(error, Permanent | Delay)
+                if not is_conflict or (conflicts := conflicts + 1) > CONFLICTS_MAX:
+                    if self._is_committing and (value := await self._look_again(step)):
+                        return value
+                    raise
+            await asyncio.sleep(random.uniform(0, min(0.005 * 2**conflicts, 1)))
+            if self._is_stopping():
+                raise Halt(GIVE_BACK)
 
     async def _beside_database(self, work: Callable[[], Coroutine[Any, Any, T]]) -> T:
         """Runs statements on the event loop, or for a blocking library in one thread."""
@@ -51,58 +75,75 @@ class Transaction:
             return result
         return await in_thread(lambda: drive(work()))
 
+    def _proof(self, sql: Sql, step: Step) -> Proof:
+        return (SqliteProof if sql.dialect == "sqlite" else PostgresProof)(sql, self._lease.task, step.key())
+
     async def _commit(self, step: Step) -> Encoded:
         async with transaction(self._database) as sql:
-            if not (value := await self._fence(sql, step)):
-                value = storable(await self._call_body(sql), self._returns)
-                insert = "INSERT INTO leasehold_steps (key, execution, value) VALUES (?, ?, ?)"
-                await sql.rows(insert, step.key(), self._execution, value.data.decode())
+            proof = self._proof(sql, step)
+            if not (value := await self._fence(proof, step)):
+                value = storable(await self._call_body(proof), self._returns)
+                await proof.store(value.data.decode())
             self._is_committing = True
         return value
 
-    async def _call_body(self, sql: Sql) -> object:
-        # A retry would repeat what such a body has committed.
-        committed = Permanent("the body of transact must not commit or roll back", category="step_refused")
+    async def _call_body(self, proof: Proof) -> object:
+        await proof.mark()
+        self._in_doubt = proof
         try:
-            if inspect.isawaitable(result := self._body(sql.handle)):
+            if inspect.isawaitable(result := self._body(proof.sql.handle)):
                 result = await result
         except Exception as error:
-            if "closed transaction" in str(error):  # SQLAlchemy refuses a statement after the body's own commit.
-                raise committed from error
+            is_intact = None
+            with suppress(Exception):  # A failed transaction gives no answer, so the doubt stays.
+                is_intact = await proof.is_intact()
+            if is_intact:
+                self._in_doubt = None
+            elif is_intact is False and proof.sql.dialect != "sqlite":  # SQLite rolls back by itself at some errors.
+                raise _ended_by_body() from error
             raise
-        if not sql.is_in_transaction():
-            raise committed
+        if not (proof.sql.is_in_transaction() and await proof.is_intact()):
+            raise _ended_by_body()
+        self._in_doubt = None
         if self._lease.reason == "shutdown":  # The body may have obeyed, and left half its work undone.
             raise Halt(GIVE_BACK)
         return result
 
-    async def _fence(self, sql: Sql, step: Step) -> Encoded | None:
+    async def _fence(self, proof: Proof, step: Step) -> Encoded | None:
         """Shuts out earlier leases, and returns the value that one of them has committed."""
-        task = self._lease.task
-        if sql.dialect == "postgresql":
-            limit = "SELECT set_config('idle_in_transaction_session_timeout', ?, true)"
-            await sql.rows(limit, str(min(task["lease_ttl_ms"], 2**31 - 1)))
         try:
-            if not await sql.rows(FENCE, self._execution, task["lease_epoch"]):
+            if not await proof.fence():
                 raise Halt(GIVE_BACK)
-            select = "SELECT value FROM leasehold_steps WHERE execution = ? AND key = ?"
-            rows = await sql.rows(select, self._execution, step.key())
+            value = await proof.find()
+        except NoTransaction:
+            remedy = "give transact one without autocommit"
+            raise Halt(Misuse(f'step "{step.name}": the connection begins no transaction; {remedy}')) from None
         except Exception as error:
-            states = {getattr(cause, "sqlstate", None) for cause in (error, error.__cause__)}
-            if "42P01" in states or "no such table" in str(error):
+            if "42P01" in _states(error) or "no such table" in str(error):
                 remedy = "call leasehold.transact.create_tables once"
                 raise Halt(Misuse(f'step "{step.name}": the database lacks the tables of transact; {remedy}')) from None
             raise
-        if not rows and self._lease.reason:
+        if value is None and self._lease.reason:
             raise Halt(GIVE_BACK)
-        return Encoded(rows[0][0].encode()) if rows else None
+        return None if value is None else Encoded(value.encode())
+
+    async def _has_committed(self, proof: Proof, step: Step) -> bool:
+        async def look() -> bool:
+            async with transaction(self._database) as sql:
+                return await proof.has_committed(sql)
+
+        try:
+            return await self._beside_database(look)
+        except Exception as error:
+            self._lease.log.warning("the failed try of step %r is assumed to be rolled back: %s", step.name, error)
+            return False
 
     async def _look_again(self, step: Step) -> Encoded | None:
         """Finds out if a commit without an answer took effect. The fence waits for one that is still under way."""
 
         async def look() -> Encoded | None:
             async with transaction(self._database) as sql:
-                return await self._fence(sql, step)
+                return await self._fence(self._proof(sql, step), step)
 
         end = time.monotonic() + self._lease.task["lease_ttl_ms"] / 1000
         while time.monotonic() < end:
