@@ -4,7 +4,7 @@ import queue
 import subprocess
 import sys
 import threading
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import urlsplit
 from uuid import uuid4
@@ -12,6 +12,7 @@ from uuid import uuid4
 import django
 import psycopg
 import pytest
+import urllib3
 from django.conf import settings as django_settings
 
 from leasehold.testing import find_binary
@@ -87,9 +88,10 @@ def mock_server():
             def do_GET(self):
                 body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
                 status, content = answer(self.path, json.loads(body or "null"))
-                self.send_response(status)
-                self.end_headers()
-                self.wfile.write(content if isinstance(content, bytes) else json.dumps(content).encode())
+                with suppress(ConnectionError):  # A worker that stops hangs up on its poll.
+                    self.send_response(status)
+                    self.end_headers()
+                    self.wfile.write(content if isinstance(content, bytes) else json.dumps(content).encode())
 
             do_POST = do_PUT = do_GET
 
@@ -104,6 +106,15 @@ def mock_server():
     for server in servers:
         server.shutdown()
         server.server_close()
+
+
+def forward(url, path, body):
+    """Lets a mock server pass a request on to a real one."""
+    try:
+        response = urllib3.request("GET" if body is None else "POST", url + path, json=body, retries=False)
+    except urllib3.exceptions.HTTPError:
+        return 502, b""
+    return response.status, response.data
 
 
 @pytest.fixture(scope="session")

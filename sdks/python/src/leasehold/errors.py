@@ -12,6 +12,9 @@ if TYPE_CHECKING:
 class LeaseholdError(Exception):
     """The base of the errors of a call."""
 
+    _lease_call: str | None = None
+    """The operation, if the worker made the call for a task. A handler's own clients set none."""
+
     def __reduce__(self) -> tuple[Any, ...]:
         # The default calls __init__ with the message alone, which breaks process pools.
         return type(self).__new__, (type(self), *self.args), self.__dict__

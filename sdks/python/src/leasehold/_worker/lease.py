@@ -27,8 +27,15 @@ class LeaseLost(asyncio.CancelledError):
     """A call found that the lease has ended. It unwinds a handler as a cancellation does."""
 
 
-def is_full_store(error: LeaseholdError) -> bool:
+def _is_full_store(error: LeaseholdError) -> bool:
     return isinstance(error, Refused) and (error.envelope.get("facts") or {}).get("subject") == "store"
+
+
+def is_for_content(error: BaseException) -> bool:
+    """Returns true if a call is refused for what it holds, and not for the state of the server or of the key."""
+    if not isinstance(error, Refused) or is_outage(error) or error.code == "unavailable":
+        return False
+    return error.status not in (401, 403) or error.code in ("namespace_refused", "lane_refused", "limit_refused")
 
 
 class Lease:
@@ -44,6 +51,8 @@ class Lease:
         self.is_ending = False
         """True while a call of our own may end the lease. A refused renewal then interrupts nothing."""
         self.writes = 0
+        self.awaits_room: Callable[[], bool] = lambda: False
+        """Returns true while calls wait for a full store, which must fail no step."""
         self._claimed = time.monotonic()
         self._frames: deque[tuple[Json, int]] = deque()
         self._appends = 0
@@ -84,7 +93,7 @@ class Lease:
         return await self.repeat(operation, {"execution_id": self.id, "handle": self.handle, **(arguments or {})}, size)
 
     async def repeat(self, operation: str, arguments: Json, size: int = 0) -> Any:
-        """Repeats a call during an outage, while the lease lasts. A full store refuses at once."""
+        """Repeats a call during an outage, while the lease lasts."""
         pause = 0.02
         while True:
             # One try follows the loss. If an earlier try has ended the lease, the server recognises this one.
@@ -101,7 +110,8 @@ class Lease:
                 ):
                     self.lose(error.details)
                     raise LeaseLost from None
-                if is_last or not is_outage(error) or is_full_store(error):
+                if is_last or not is_outage(error) or (_is_full_store(error) and not self.awaits_room()):
+                    error._lease_call = operation
                     raise
             await asyncio.sleep(random.uniform(pause / 2, pause))
             pause = min(pause * 2, 1)

@@ -5,9 +5,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from .._transport import is_outage
 from .._values import Json, present
-from .._worker.lease import LeaseLost, is_full_store
+from .._worker.lease import LeaseLost, is_for_content
 from .._worker.outcome import GIVE_BACK, failed, later
 from ..errors import LeaseholdError, Permanent, Refused, Transient
 from .cache import catch_up, read
@@ -194,21 +193,17 @@ class _Driver:
         lease.writes += 1
         members = [entry.json() for entry in entries]
         write = present(sequence=lease.writes, seen=self._journal.length, entries=members, park=park)
-        while True:
-            try:
-                return dict(await lease.call("write_steps", write, sum(entry.size + 300 for entry in entries)))
-            except Refused as refusal:
-                if not is_full_store(refusal) or lease.reason or self._run.is_stopping():
-                    raise
-            await asyncio.sleep(1)
+        return dict(await lease.call("write_steps", write, sum(entry.size + 300 for entry in entries)))
 
     def _refused(self, entries: list[Entry], refusal: Refused) -> Ending | None:
         """Narrows a refused write down to one entry, and fails the step of that entry."""
         run = self._run
-        if is_outage(refusal) or refusal.status in (401, 403):
-            raise refusal
         if refusal.code == "unavailable":
             return later(self._lease, str(refusal))
+        # Only a child or an undo needs a further scope.
+        submits = any(entry.members.keys() & {"child", "undo"} for entry in entries)
+        if not is_for_content(refusal) and not (submits and refusal.code == "scope_missing"):
+            raise refusal
         if refusal.code == "retention_limit_exceeded":
             reason = f"the journal is full; shorten it with steps.restart: {refusal}"
             return failed(Permanent(reason, category="step_refused"))

@@ -125,6 +125,7 @@ class Run:
     def start(self, handler: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         task = self._handler = asyncio.create_task(handler)
         self.lease.on_interrupt = self.close
+        self.lease.awaits_room = lambda: not (self.is_over or self.is_stopping())
         if self.lease.reason:
             self.close()
         return task

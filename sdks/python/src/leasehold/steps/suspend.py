@@ -7,8 +7,10 @@ from uuid import uuid4
 
 from .._transport import is_outage
 from .._values import Encoded, Json
+from .._worker.lease import is_for_content
+from .._worker.outcome import later
 from .._worker.threads import invoke
-from ..errors import Permanent, Refused, Transient
+from ..errors import LeaseholdError, Permanent, Refused, Transient
 from ..wait import Resumed, Wait, Waitpoint, outcome_of
 from .run import Need, Parked, Run
 from .tries import Halt, Step, Tries, storable
@@ -38,9 +40,11 @@ class Suspension:
             run.bodies.add(self)
             try:
                 task["suspension"] = await self._read()
+            except LeaseholdError as error:
+                run.end(later(self._lease, f"its suspension cannot be read: {error}"))
             finally:
                 run.end_body(self)
-        self._known = outcome_of(task["suspension"], step.key())
+        self._known = outcome_of(task.get("suspension"), step.key())
 
         def alone() -> Need | None:
             is_allowed, run.may_suspend = run.may_suspend, False
@@ -60,6 +64,8 @@ class Suspension:
         try:
             outcome = self._known or outcome_of(await self._suspend(step.key()), step.key())
         except Refused as refusal:
+            if refusal._lease_call and not is_for_content(refusal):
+                raise
             kind = Transient if is_outage(refusal) or refusal.status in (401, 403) else Permanent
             raise kind(str(refusal), category="wait_refused") from None
         if outcome is None:

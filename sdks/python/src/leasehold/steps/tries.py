@@ -13,8 +13,9 @@ from typing import Any, TypedDict
 
 from .. import _tracing
 from .._values import Duration, Encoded, Misfit, decode, encode, ms, present
-from .._worker.outcome import GIVE_BACK, failed
-from ..errors import Permanent, Transient
+from .._worker.lease import is_for_content
+from .._worker.outcome import GIVE_BACK, failed, later
+from ..errors import LeaseholdError, Permanent, Transient
 from ..task import Backoff, Child, categories, check_options, policy_of
 from .run import VALUE_BYTES_MAX, Ending, Entry, Misuse, Need, Rerun, Run, current_body, error_entry, other_kind
 
@@ -148,6 +149,11 @@ class Tries:
 
     def _error(self, step: Step, error: BaseException) -> Entry | Ending:
         run, options = self._run, self._options
+        if isinstance(error, LeaseholdError) and error._lease_call:
+            if not is_for_content(error):
+                return later(run.lease, f"{error._lease_call} has failed in step {step.name!r}: {error}")
+            if error._lease_call == "append_frame":
+                error = Permanent(f"its frames are refused: {error}", category="step_refused")
         report = failed(error, run.lease.now())
         if report.operation != "fail":
             return report  # A budget without room delays the whole execution.
