@@ -1,5 +1,7 @@
 import asyncio
+import inspect
 import os
+import shutil
 import signal
 import threading
 from contextlib import asynccontextmanager, contextmanager
@@ -7,7 +9,7 @@ from pathlib import Path
 from uuid import uuid4
 
 import pytest
-from conftest import PATIENCE
+from conftest import PATIENCE, forward
 from fastapi import FastAPI
 
 from leasehold import AsyncClient, Client, Delay, ExecutionFailed, Worker
@@ -138,6 +140,69 @@ def test_a_dead_keeper_is_replaced_and_ends_with_its_worker_despite_a_fork(lease
     with open(tmp_path / "pipe", "w"):  # The forked child lives until this closes.
         program.process.kill()
         program.end()
+
+
+POOLS = """
+import multiprocessing, time, leasehold
+worker, forks = leasehold.Worker(), multiprocessing.get_context("fork")
+
+@worker.on("thread")
+def end_children():
+    child = forks.Process(target=time.sleep, args=[30])
+    child.start()
+    child.terminate()
+    child.join()
+    assert child.exitcode == -15
+    with forks.Pool(2) as pool:
+        pool.apply_async(time.sleep, [600])
+        return pool.map(abs, [-1, -2])
+
+@worker.on("loop")
+async def on_loop():
+    return end_children()
+"""
+
+
+def test_a_handler_can_terminate_its_forked_children(leasehold, python):
+    program = python("-m", "leasehold", "work", work=POOLS)
+    assert [Client().submit(kind).result(PATIENCE) for kind in ("thread", "loop")] == [[1, 2]] * 2
+    program.process.terminate()
+    assert program.end() == 0
+
+
+OUTLASTS = """
+import asyncio, os, shutil, sys
+exec(sys.argv[2])
+import leasehold
+worker = leasehold.Worker(lease=6, slots=1, lanes=[sys.argv[1]])
+
+@worker.on("long")
+async def outlast_the_lease(ctx):
+    await asyncio.sleep(0 if ctx.attempt else 9)
+    return ctx.attempt
+
+worker.run()
+"""
+
+
+def test_a_worker_that_can_poll_keeps_its_lease(leasehold, python, mock_server, tmp_path):
+    archive = shutil.make_archive(tmp_path / "app", "zip", Path(inspect.getfile(Worker)).parents[1], "leasehold")
+    proxy = mock_server(lambda path, body: (403, b"") if path == "/v1/batch" else forward(leasehold.url, path, body))
+    # The program's setup, and the cause that its log must name.
+    cases = {
+        "zipped": (f"sys.path.insert(0, {archive!r})", None),
+        "frozen": ("sys.frozen, sys.executable = True, shutil.which('false')", "no separate interpreter"),
+        "embedded": ("sys.executable = shutil.which('false')", "has ended with 1"),
+        "refused": (f"os.environ['LEASEHOLD_URL'] = {proxy!r}", "answered with 403"),
+    }
+    programs = {lane: python("-c", OUTLASTS, lane, setup) for lane, (setup, _) in cases.items()}
+    runs = {lane: Client().submit("long", lane=lane) for lane in cases}
+    assert {lane: run.result(PATIENCE) for lane, run in runs.items()} == dict.fromkeys(cases, 0)
+    for lane, (_, cause) in cases.items():
+        programs[lane].process.kill()
+        programs[lane].end()
+        log = "".join(programs[lane].seen)
+        assert log.count(f"{cause}); the worker renews") == 1 if cause else "has ended" not in log
 
 
 def test_importing_opens_nothing_and_a_wrong_target_is_one_sentence(python):

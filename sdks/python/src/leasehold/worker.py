@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import logging
-import signal
-import threading
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import asynccontextmanager
 from typing import Any, TypeVar
@@ -15,6 +13,7 @@ from ._transport import Transport
 from ._values import Duration, ms
 from ._worker.handler import Handler, Middleware
 from ._worker.service import Service
+from ._worker.signals import stopping
 from .errors import LeaseholdError
 from .schedule import Schedule
 from .task import Task, lanes_of, listed
@@ -111,21 +110,11 @@ class Worker:
 
     def run(self) -> None:
         """Works until SIGTERM, SIGINT or `stop`. An error that no repeat mends ends the program with its message."""
-
-        def stop(number: int, _: object) -> None:
-            self.stop()
-            if number == signal.SIGINT:  # A second Ctrl-C ends the process at once.
-                signal.signal(number, signal.SIG_DFL)
-
-        numbers = (signal.SIGTERM, signal.SIGINT) if threading.current_thread() is threading.main_thread() else ()
-        before = {number: signal.signal(number, stop) for number in numbers}
         try:
-            asyncio.run(self.serve())
+            with stopping(self.stop):
+                asyncio.run(self.serve())
         except (LeaseholdError, ValueError) as error:
             raise SystemExit(f"leasehold: {error}") from error
-        finally:
-            for number, handler in before.items():
-                signal.signal(number, handler)
 
     async def serve(self) -> None:
         """Works on the running event loop until `stop`, or until it is cancelled. It leaves signals alone."""

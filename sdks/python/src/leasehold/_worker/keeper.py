@@ -1,9 +1,13 @@
-"""Starts the process that renews leases, and tells it which ones the worker holds."""
+"""Starts the process that renews leases, and tells it which ones the worker holds.
+
+That process lacks the application's setup, such as its certificates. While it fails, the worker renews by itself.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import faulthandler
+import inspect
 import json
 import logging
 import os
@@ -11,11 +15,14 @@ import signal
 import subprocess
 import sys
 import threading
+import time
 from contextlib import suppress
-from weakref import WeakSet
+from weakref import WeakKeyDictionary, WeakSet
 
 from .._transport import Servers
+from ..errors import LeaseholdError, Refused
 from . import keeper_process
+from .batch import Batcher
 from .lease import Lease
 
 _running: WeakSet[subprocess.Popen[bytes]] = WeakSet()
@@ -32,6 +39,19 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_drop_pipes)
 
 
+def _script() -> list[str]:
+    """Returns the command that runs the keeper. Raises `OSError` if there is none."""
+    if getattr(sys, "frozen", False) or not sys.executable:
+        raise OSError("the program has no separate interpreter")
+    path = keeper_process.__file__  # In a zipapp this is no file.
+    return [
+        sys.executable,
+        "-I",
+        "-S",
+        *([path] if os.path.isfile(path) else ["-c", inspect.getsource(keeper_process)]),
+    ]
+
+
 class Keeper:
     def __init__(self, servers: Servers, lease: float, blocked_max: float, log: logging.Logger) -> None:
         self.held: dict[str, Lease] = {}
@@ -41,13 +61,23 @@ class Keeper:
         can_signal = hasattr(signal, "SIGURG") and signal.getsignal(signal.SIGURG) in (signal.SIG_DFL, None)
         if can_signal:
             faulthandler.register(signal.SIGURG, file=2)
-        script = [sys.executable, "-I", "-S", keeper_process.__file__]
-        self._command = [*script, str(lease), str(blocked_max), str(can_signal)]
+            os.register_at_fork(after_in_child=lambda: faulthandler.unregister(signal.SIGURG))
+        self._lease, self._arguments = lease, [str(lease), str(blocked_max), str(can_signal)]
         self._unsent: list[str] = []
+        self._process: subprocess.Popen[bytes] | None = None
+        self._lapses: WeakKeyDictionary[Lease, float] = WeakKeyDictionary()
+        """The time at which each lease counts as lost, unless a renewal succeeds first."""
+        self._failure = self._logged = ""
+        """The cause for which the process does not renew, and the last one in the log."""
         self._start()
 
     def _start(self) -> None:
-        self._process = subprocess.Popen(self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+        try:
+            command = [*_script(), *self._arguments]
+            self._process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+        except OSError as error:
+            self._failure = f"it cannot start: {error}"
+            return
         _running.add(self._process)
         self._reader = threading.Thread(target=self._read, args=[self._process], name="leasehold-keeper", daemon=True)
         self._reader.start()
@@ -58,19 +88,58 @@ class Keeper:
         assert process.stdout
         with process.stdout, suppress(RuntimeError):  # The loop may have closed.
             for line in process.stdout:
-                lease_id, refusal = line.decode().split(" ", 1)
-                self._loop.call_soon_threadsafe(self._lose, lease_id, refusal)
+                word, _, rest = line.decode().strip().partition(" ")
+                self._loop.call_soon_threadsafe(self._learn, word, rest)
         process.wait()
 
-    def _lose(self, lease_id: str, refusal: str) -> None:
-        if lease := self.held.get(lease_id):
-            lease.lose(json.loads(refusal).get("details") or {})
+    def _learn(self, word: str, rest: str) -> None:
+        if word == "!":
+            self._failure = rest
+        elif lease := self.held.get(word):
+            lease.lose(json.loads(rest).get("details") or {})
+
+    async def stand_in(self, batcher: Batcher) -> None:
+        """Renews over the worker's connection while the process fails."""
+        renewals: dict[Lease, asyncio.Task[None]] = {}
+        async with asyncio.TaskGroup() as group:
+            while True:
+                await asyncio.sleep(min(3, self._lease / 6))
+                renewals = {lease: task for lease, task in renewals.items() if not task.done()}
+                if not self._failure:
+                    continue
+                self._write()
+                for lease in [lease for lease in self.held.values() if not lease.is_lost]:
+                    if lease in self._lapses and self._lapses[lease] < time.monotonic():
+                        lease.lose({})
+                    elif lease not in renewals:
+                        renewals[lease] = group.create_task(self._renew(lease, batcher))
+
+    async def _renew(self, lease: Lease, batcher: Batcher) -> None:
+        if not self._process:  # A process notices the lapse by itself.
+            self._lapses.setdefault(lease, time.monotonic() + self._lease * 5 / 6)
+        try:
+            await batcher.call("renew", lambda: {"execution_id": lease.id, "handle": lease.handle})
+        except LeaseholdError as error:
+            lease.log.debug("%s is not renewed: %s", lease.id, error)  # The polls report an outage.
+            if isinstance(error, Refused) and error.code in keeper_process.LEASE_LOST:
+                lease.lose(error.details)
+            return
+        self._lapses.pop(lease, None)
+        if lease.lease_id in self.held:
+            self._announce(lease)  # Keeps the process from reporting a lapse.
+        if self._failure not in ("", self._logged):
+            self._logged = self._failure
+            consequence = "the worker renews them itself, and loses them if a handler blocks its event loop"
+            self._log.warning("the keeper of leases fails (%s); %s", self._failure, consequence)
+
+    def _announce(self, lease: Lease) -> None:
+        self._unsent.append(f"+ {lease.lease_id} {lease.id} {lease.handle}")
 
     def hold(self, leases: list[Lease]) -> None:
         """Returns once the pipe has the leases, so that a handler may block at once."""
         for lease in leases:
             self.held[lease.lease_id] = lease
-            self._unsent.append(f"+ {lease.lease_id} {lease.id} {lease.handle}")
+            self._announce(lease)
         self._write()
 
     def drop(self, lease: Lease) -> None:
@@ -80,21 +149,25 @@ class Keeper:
 
     def tick(self) -> None:
         """Shows that the event loop runs, and replaces a keeper that has died."""
-        if self._process.poll() is not None:
-            self._log.warning("the keeper of leases has ended with %s; starting another", self._process.returncode)
+        if self._process and (code := self._process.poll()) is not None:
             self.close()
-            self._start()
+            before, self._failure = self._failure, f"it has ended with {code}"
+            # Two equal exits without a renewal between them show that it cannot run here. A kill shows nothing.
+            if code < 0 or before != self._failure:
+                self._log.warning("the keeper of leases has ended with %s; starting another", code)
+                self._start()
         self._write()
 
     def _write(self) -> None:
-        assert self._process.stdin
         data, self._unsent = memoryview("\n".join([*self._unsent, "t\n"]).encode()), []
         with suppress(BrokenPipeError):  # The next tick starts another.
-            while data:
+            while data and self._process and self._process.stdin:
                 data = data[self._process.stdin.write(data) :]
 
     def close(self) -> None:
-        assert self._process.stdin
-        self._process.stdin.close()
-        self._process.kill()
-        self._process.wait()
+        if process := self._process:
+            assert process.stdin
+            self._process = None
+            process.stdin.close()
+            process.kill()
+            process.wait()

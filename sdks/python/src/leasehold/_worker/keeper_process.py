@@ -1,7 +1,8 @@
 """Renews the leases of its parent. It runs as a script on the standard library alone.
 
     input    the settings as JSON, then `+ LEASE EXECUTION HANDLE`, `- LEASE`, and `t` as a sign of life
-    output   `LEASE ANSWER` for each lost lease, where ANSWER is the refusal as JSON
+    output   `LEASE ANSWER` for each lost lease, where ANSWER is the refusal as JSON;
+             `! CAUSE` when requests begin to fail, and `!` when they begin to succeed
 
 It imports little before its first renewal, so it starts quickly.
 """
@@ -31,6 +32,7 @@ class Keeper:
         self.renewed: dict[str, float] = {}
         self.heard = time.monotonic()
         self.preferred = 0
+        self.failure: str | None = None
 
     def listen(self) -> None:
         try:
@@ -74,6 +76,11 @@ class Keeper:
         if self.held.pop(lease, None):
             print(lease, answer, flush=True)
 
+    def report(self, failure: str) -> None:
+        if failure != self.failure:
+            self.failure = failure
+            print("!", failure, flush=True)
+
     def renew(self, batch: list[tuple[str, tuple[str, str]]]) -> bool:
         """Returns false if a lease needs another try."""
         import json
@@ -91,7 +98,7 @@ class Keeper:
         return is_done and bool(items)
 
     def post(self, items: list[Any]) -> list[Any]:
-        """Returns the answers, or none if this address fails. The parent's polls report the outage."""
+        """Returns the answers, or none if this address fails. The parent then tries its own connection."""
         import http.client
         import json
         import ssl
@@ -105,8 +112,13 @@ class Keeper:
                 context = ssl.create_default_context(cafile=settings["ca_file"])
                 connection = http.client.HTTPSConnection(url.netloc, timeout=timeout, context=context)
             connection.request("POST", f"{url.path}/v1/batch", json.dumps({"items": items}), settings["headers"])
-            return list(json.load(connection.getresponse())["items"])
-        except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError):
+            if (response := connection.getresponse()).status != 200:
+                raise OSError(f"POST /v1/batch is answered with {response.status}")
+            answers = list(json.load(response)["items"])
+            self.report("")
+            return answers
+        except (OSError, http.client.HTTPException, ValueError, KeyError, TypeError) as error:
+            self.report(ascii(str(error) or type(error).__name__)[1:-1])
             self.preferred = (self.preferred + 1) % len(settings["urls"])
             return []
         finally:

@@ -72,7 +72,7 @@ class Service:
         worker = self._worker
         self._transport.io()  # Imports aiohttp, which must not count as a blocked loop.
         self._keeper = Keeper(self._transport.servers(), worker._lease_ms / 1000, worker._blocked_max, self._log)
-        chores = [self._chore(self._tick())]
+        chores = [self._chore(self._tick()), self._chore(self._keeper.stand_in(self._batcher))]
         try:
             pause = await self._declare()
             polling = self._chore(self._poll())
