@@ -12,7 +12,7 @@ import pytest
 from conftest import PATIENCE
 from pydantic import BaseModel, Field
 
-from leasehold import ExecutionFailed, Interrupted, Permanent, StepFailed, Task, Wait, Worker
+from leasehold import Delay, ExecutionFailed, Interrupted, Permanent, StepFailed, Task, Wait, Worker
 
 
 def start(leasehold, handler, payload=None, **options):
@@ -219,3 +219,45 @@ def test_many_children_wake_their_parent_once(leasehold):
 
     leasehold.stub(square, child)
     assert (start(leasehold, handler).result(), len(runs)) == (sum(n * n for n in range(200)), 2)
+
+
+def test_a_sleep_for_the_time_left_wakes_and_every_overdue_wait_ends(leasehold):
+    due, delays = leasehold.now() + timedelta(hours=1), [Delay(-1)]
+
+    def handler(steps):
+        if delays:
+            raise delays.pop()
+        steps.sleep("until", due - leasehold.now())
+        steps.sleep("late", -5)
+        assert steps.receive("paid", "paid", timeout=timedelta(seconds=-1)) is None
+        for number, timeout in enumerate([-5, due - timedelta(days=1)]):
+            assert steps.wait(("vote", number), Wait.approval(timeout=timeout)).is_timed_out
+        child = steps.spawn("child", "unserved", lane="other", deadline=-5, timeout=-5)
+        with pytest.raises(StepFailed):
+            child.result()
+        return child.id()
+
+    assert leasehold.client.execution(start(leasehold, handler).result()).wait() == "expired"
+
+
+@pytest.mark.parametrize("change", ["arguments", "no timeout"])
+def test_stored_steps_keep_their_outcomes_under_other_arguments(leasehold, change):
+    async def handler(steps):
+        when = datetime(2030, 1, 1) if deployed == "arguments" else 60
+        await steps.sleep("nap", when)
+        outcomes = [
+            await steps.run("charge", lambda _: 7, backoff=when),
+            await steps.receive("paid", "paid", timeout=None if deployed == "no timeout" else when),
+            (await steps.wait("vote", Wait.approval(timeout=when))).how,
+        ]
+        await steps.receive("go", "go")
+        with pytest.raises(ValueError, match="has no zone"):
+            await steps.sleep("new", datetime(2030, 1, 1))
+        return outcomes
+
+    deployed = None
+    run = start(leasehold, handler)
+    leasehold.advance(timedelta(hours=1))
+    deployed = change
+    run.send("go")
+    assert run.result() == [7, None, "timed_out"]

@@ -34,10 +34,19 @@ def ms(duration: Duration, option: str) -> int:
     return math.ceil(round(seconds * 1000, 3))
 
 
+def is_negative(when: object) -> bool:
+    return when < timedelta() if isinstance(when, timedelta) else isinstance(when, int | float) and when < 0
+
+
+def wait_ms(duration: Duration, option: str) -> int:
+    """Returns the length of a wait. A negative one, such as the time left after a due date, is over at once."""
+    return 0 if is_negative(duration) else ms(duration, option)
+
+
 def instant(when: When, option: str, now: int = 0) -> int:
     """Returns milliseconds since 1970. A duration counts from `now`."""
     if not isinstance(when, datetime):
-        return now + ms(when, option)
+        return now + wait_ms(when, option)
     if when.utcoffset() is None:
         raise ValueError(f"{option}: the time {when} has no zone; give it one, as in datetime.now(UTC)")
     return (when - EPOCH) // timedelta(milliseconds=1)

@@ -16,7 +16,7 @@ from uuid import uuid4
 from ._blocking import blocking
 from ._io import drive
 from ._transport import DEADLINE, OUTAGE_MAX, PATIENCE, WAIT_MAX, is_outage
-from ._values import Duration, Json, Misfit, decode, encode, ms, present
+from ._values import Duration, Json, Misfit, decode, encode, ms, present, wait_ms
 from .errors import ExecutionFailed, LeaseholdError, Refused, StillRunning
 from .flow import Member
 from .task import Out
@@ -46,7 +46,7 @@ class StreamItem:
 
 
 def _end_of(timeout: Duration | None) -> float:
-    return math.inf if timeout is None else time.monotonic() + ms(timeout, "timeout") / 1000
+    return math.inf if timeout is None else time.monotonic() + wait_ms(timeout, "timeout") / 1000
 
 
 def _first_seq(entries: list[Json], wanted: str) -> int | None:

@@ -10,7 +10,7 @@ from difflib import get_close_matches
 from typing import Any, Generic, TypedDict, TypeVar, Unpack, overload
 from uuid import UUID
 
-from ._values import Duration, Encoded, Json, Misfit, When, encode, instant, ms, present
+from ._values import Duration, Encoded, Json, Misfit, When, encode, instant, is_negative, ms, present
 
 In = TypeVar("In")
 Out = TypeVar("Out")
@@ -121,7 +121,12 @@ class Child:
     """A task with its payload, such as the undo of a step."""
 
     def __init__(self, task: Task[In, Any] | str, payload: In | None = None, **options: Unpack[Options]) -> None:
-        self._request = Request.of(task, payload, options)
+        self._request = Request.of(task, payload, child_options(options))
+
+
+def child_options(options: Mapping[str, Any]) -> Json:
+    """Turns a time limit that has run out into 1 ms, because 0 means no limit."""
+    return {**options, **{name: 0.001 for name in ("timeout", "deadline") if is_negative(options.get(name))}}
 
 
 def as_task(task: Task[In, Out] | str) -> Task[In, Out]:

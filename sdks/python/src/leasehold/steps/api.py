@@ -11,9 +11,9 @@ from .._values import Encoded, Misfit, When, decode
 from .._worker.outcome import failed
 from .._worker.threads import invoke
 from ..errors import Permanent, StepFailed
-from ..task import In, Options, Out, Request, Task, as_task, check_options
+from ..task import In, Options, Out, Request, Task, as_task, child_options
 from ..wait import Resumed, Wait
-from .choice import Branch, Choice, Won, begin_sleep, child_result, slept, timer
+from .choice import Branch, Choice, Won, child_result, has_timed_out, new_sleeps, slept, timer
 from .run import VALUE_BYTES_MAX, Entry, Misuse, Need, Restart, Run, other_kind
 from .suspend import Suspension
 from .transaction import Transaction
@@ -65,10 +65,17 @@ class Steps:
     def __init__(self, run: Run, prefix: str = "") -> None:
         self._run, self._prefix = run, prefix
 
+    def _full(self, name: Name) -> str:
+        return self._prefix + ("/".join(map(str, name)) if isinstance(name, tuple) else name)
+
     def _claim(self, name: Name) -> str:
-        full = self._prefix + ("/".join(map(str, name)) if isinstance(name, tuple) else name)
-        self._run.claim(full)
+        self._run.claim(full := self._full(name))
         return full
+
+    def _check_body(self, name: Name, body: object) -> None:
+        record = self._run.journal.records.get(self._full(name))
+        if not callable(body) and (not record or record.kind == "backoff"):
+            raise TypeError(f"the body of a step is a function, not {type(body).__name__}; write lambda step: ...")
 
     def scope(self, id: object) -> Steps:
         """Returns steps whose names begin with `id` and a slash."""
@@ -94,7 +101,7 @@ class Steps:
 
         Every run gets the stored form: of the type `returns`, or else plain JSON.
         """
-        _check_body(body)
+        self._check_body(name, body)
 
         async def tried(step: Step) -> Encoded:
             return storable(await invoke(body, step), returns)
@@ -134,14 +141,16 @@ class Steps:
 
         See `leasehold.transact` for the databases and their two tables.
         """
-        _check_body(body)
+        self._check_body(name, body)
         transaction = Transaction(self._run, database, body, returns)
         return await Tries(self._run, self._claim(name), returns, options).outcome(transaction.tried)
 
     async def sleep(self, name: Name, when: When) -> None:
         """Sleeps for a duration or until a time. The run holds no slot meanwhile."""
-        run, branch, full = self._run, timer(when), self._claim(name)
-        await run.until(full, lambda: begin_sleep(run, full, branch))
+        run, full = self._run, self._full(name)
+        entries = new_sleeps(run.journal, {full: timer(when)})
+        run.claim(full)
+        await run.until(full, lambda: run.write(*entries) if entries else None)
         await run.until(full, lambda: slept(run.journal, full))
 
     def spawn(
@@ -158,13 +167,12 @@ class Steps:
         An end of this execution without success cancels the child, unless it is `detached`.
         """
         run, task, full = self._run, as_task(task), self._claim(name)
-        check_options(options, Options)
         record = run.journal.records.get(full)
         if record and record.kind != "child" and isinstance(error := other_kind(full, record), Misuse):
             run.misuse(full, error)
         elif not record and not run.ending:
             try:
-                request = Request.of(task, payload, options)
+                request = Request.of(task, payload, child_options(options))
                 if (size := len(request.payload.data)) > VALUE_BYTES_MAX:
                     raise ValueError(f"payload_too_large: the payload has {size} bytes; pass a reference")
                 child = request.body() | ({"detached": True} if detached else {})
@@ -215,6 +223,8 @@ class Steps:
 
         A message that does not fit `returns` is taken too, and raises `StepFailed`.
         """
+        if timeout is None and has_timed_out(self._run.journal, self._full(name)):
+            timeout = 0  # Earlier code had one, and the stored outcome stays.
         branches = {"message": self.message(topic, returns)} | ({} if timeout is None else {"timeout": timer(timeout)})
         return (await self.first(name, branches)).value
 
@@ -258,8 +268,3 @@ class Steps:
         except Permanent as error:
             await self._run.halt(failed(error))
         await self._run.halt(ending)
-
-
-def _check_body(body: object) -> None:
-    if not callable(body):
-        raise TypeError(f"the body of a step is a function, not {type(body).__name__}; write lambda step: ...")

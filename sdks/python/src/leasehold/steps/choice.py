@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any, NamedTuple
 
-from .._values import Json, Misfit, When, decode, encode, instant, ms
+from .._values import Json, Misfit, When, decode, encode, instant, wait_ms
 from ..errors import StepFailed
 from .journal import Journal
 from .run import NAME_BYTES_MAX, Entry, Misuse, Need, Run, Source, other_kind
@@ -31,17 +31,21 @@ class Branch:
     name: str = ""
     """The topic, or the step of the child."""
     returns: Any = Any
-    time: Json | None = None
+    when: When = 0
 
 
 def timer(when: When) -> Branch:
-    time = {"wake_at": instant(when, "sleep")} if isinstance(when, datetime) else {"sleep_ms": ms(when, "sleep")}
-    return Branch("sleep", time=time)
+    return Branch("sleep", when=when)
 
 
-def begin_sleep(run: Run, name: str, branch: Branch) -> None:
-    if name not in run.journal.records:
-        run.write(Entry({"kind": "sleep", "name": name, **(branch.time or {})}))
+def new_sleeps(journal: Journal, timers: Mapping[str, Branch]) -> list[Entry]:
+    """Returns the entries of the timers that are not stored yet. Only their times are checked."""
+    new = {name: branch.when for name, branch in timers.items() if name not in journal.records}
+    return [Entry({"kind": "sleep", "name": name, **_time(when)}) for name, when in new.items()]
+
+
+def _time(when: When) -> Json:
+    return {"wake_at": instant(when, "sleep")} if isinstance(when, datetime) else {"sleep_ms": wait_ms(when, "sleep")}
 
 
 def slept(journal: Journal, name: str) -> Need | None:
@@ -49,6 +53,12 @@ def slept(journal: Journal, name: str) -> Need | None:
     if record and record.kind != "sleep":
         raise other_kind(name, record)
     return None if record and record.ended_by else Need.one("sleep", name)
+
+
+def has_timed_out(journal: Journal, name: str) -> bool:
+    """Returns true if the `receive` of this name is stored with its timeout."""
+    record = journal.records.get(name)
+    return bool(record and record.value == b'"timeout"' and journal.ended_by(f"{name}/timeout"))
 
 
 def child_result(journal: Journal, name: str) -> bytes | Need | None:
@@ -70,7 +80,8 @@ class Choice:
             label: (branch.kind, f"{name}/{label}" if branch.kind == "sleep" else branch.name)
             for label, branch in branches.items()
         }
-        self._is_chosen = self._are_timers_set = False
+        self._is_chosen = False
+        self._sleeps = [] if name in run.journal.records else new_sleeps(run.journal, self._timers)
         for timer in self._timers:
             run.claim(timer)
         if not branches or not all(isinstance(label, str) for label in branches):
@@ -96,10 +107,8 @@ class Choice:
         self._is_chosen = self._is_chosen or self._choose()
         if self._is_chosen:
             return Need("write", name)
-        if not self._are_timers_set:
-            self._are_timers_set = True
-            for timer, branch in self._timers.items():
-                begin_sleep(run, timer, branch)
+        while self._sleeps:
+            run.write(self._sleeps.pop(0))
         return Need("any", None, list(self._sources.values()))
 
     def _choose(self) -> bool:

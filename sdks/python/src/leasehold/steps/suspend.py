@@ -29,7 +29,6 @@ class Suspension:
         self._known: Json | None = None
 
     async def outcome(self) -> Resumed:
-        self._wait._suspension(self._name, 0)  # Refuses a time without a zone.
         resumed: Resumed = await Tries(self._run, self._name, Resumed, {}).outcome(self._try, self._prepare)
         return resumed
 
@@ -45,6 +44,8 @@ class Suspension:
             finally:
                 run.end_body(self)
         self._known = outcome_of(task.get("suspension"), step.key())
+        if not (self._known or run.ending):
+            self._wait._suspension(self._name, 0)  # Refuses a time without a zone.
 
         def alone() -> Need | None:
             is_allowed, run.may_suspend = run.may_suspend, False
@@ -86,7 +87,7 @@ class Suspension:
         await lease.flush()
         lease.is_ending = True
         try:
-            suspended = (await lease.call("suspend", request)).get("Suspended")
+            suspended = (await self._send(request)).get("Suspended")
         except BaseException:
             lease.is_ending = False
             if lease.is_lost:
@@ -103,6 +104,18 @@ class Suspension:
             resume = {"execution_id": lease.id, "trigger_type": "auto_resume", "resume_delay_ms": UNTOLD_PAUSE_MS}
             await lease.repeat("resume_execution", resume)
         raise Halt(Parked())
+
+    async def _send(self, request: Json) -> Json:
+        """Makes a timeout that has passed due at once. The server refuses one in the past."""
+        lead = 0
+        while True:
+            try:
+                return dict(await self._lease.call("suspend", request))
+            except Refused as refusal:
+                if "timeout_at_in_past" not in str(refusal):
+                    raise
+            request["timeout_at"] = (await self._lease.repeat("server_time_ms", {}))["server_time_ms"] + lead
+            lead = 2 * lead + 1000  # The request itself may be slow.
 
     async def _tell_first(self, fresh: Json) -> Json:
         lease = self._lease

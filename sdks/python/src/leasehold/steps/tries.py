@@ -73,8 +73,6 @@ class Tries:
     """One call of a step that has a body."""
 
     def __init__(self, run: Run, name: str, returns: Any, options: StepOptions) -> None:
-        if options:
-            policy_of(check_options(options, StepOptions))  # Refuses a wrong value before the body runs.
         self._run, self._name, self._returns, self._options = run, name, returns, present(**options)
         self._queued: tuple[int | None, Need] | None = None
         """The `seq` of the name's entry before the queued one, and the need until that changes."""
@@ -85,6 +83,8 @@ class Tries:
         """Returns the stored result. `prepare` comes before each try, and may wait."""
         run = self._run
         while isinstance(found := await run.until(self._name, self._next), Step):
+            if self._options:
+                policy_of(check_options(self._options, StepOptions))  # Refuses a wrong value before the body runs.
             if prepare:
                 await prepare(found)
             await self._try(found, body)
