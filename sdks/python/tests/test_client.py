@@ -208,3 +208,35 @@ def test_flows_schedules_and_limits_work_on_asyncio(leasehold):
 
     leasehold.start(worker)
     asyncio.run(main(leasehold.async_client))
+
+
+def test_a_key_that_swallows_other_work_is_logged_or_refused(leasehold, mock_server, caplog):
+    submit = leasehold.client.submit
+    first, again = (submit("order", 1, idempotency_key="A-1") for _ in range(2))
+    submit("cart", 1, singleton="ann"), submit("cart", 2, singleton="ann")
+    removed = Client(mock_server(lambda *_: (200, {"Duplicate": {"id": "e", "differs": ["unknown"]}})))
+    unknown = removed.submit("order", idempotency_key="A-1")
+    assert not caplog.messages
+    refund = submit("refund", 1, idempotency_key="A-1")
+    other = asyncio.run(AsyncClient().submit("order", 2, idempotency_key="A-1"))
+    assert [first.id in message for message in caplog.messages] == [True, True]
+    assert [run.differs for run in (again, unknown, refund, other)] == [[], ["unknown"], ["kind"], ["payload"]]
+    assert submit("order", 1, idempotency_key="A-1", refuse_different=True).id == first.id
+    with pytest.raises(Refused) as refused:
+        submit("refund", 1, idempotency_key="A-1", refuse_different=True)
+    assert refused.value.code == "idempotency_conflict"
+    with pytest.raises(ValueError, match="refuse_different cannot hold"):
+        submit("refund", 1, idempotency_key="A-1", refuse_different=True, within=object())
+
+
+def test_many_payloads_need_a_key_each(leasehold):
+    many = leasehold.client.submit_many
+    for keys in {"idempotency_key": "k"}, *({"idempotency_keys": one} for one in ([7, "7"], [7], [7, None], "ab")):
+        with pytest.raises(ValueError, match="idempotency_keys"):
+            many(double, [1, 2], **keys)
+    assert leasehold.client.call("search_executions")["items"] == []
+    assert len({run.id for run in many(double, [1, 1], idempotency_key="k")}) == 1
+    many(double, [1], idempotency_keys=["a"])
+    runs = many(double, [1, 2], idempotency_keys=["a", "b"], refuse_different=True)
+    leasehold.start(worker)
+    assert [(run.is_duplicate, run.result()) for run in runs] == [(True, 2), (False, 4)]

@@ -112,6 +112,7 @@ def _check(request: Request, body: Json) -> None:
 
     policy, tags, priority = body.get("policy", {}), body.get("tags", {}), body.get("priority", 0)
     require("policy" not in request.options, "within cannot check a raw policy; use the named options")
+    require("refuse_different" not in body, f"within sees no duplicate, so refuse_different cannot hold; {ELSEWHERE}")
     text("kind", body["execution_kind"])
     text("namespace", body.get("namespace", "default"))
     text("the key", body.get("idempotency_key", "none"))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from typing import Any, Literal, Self, Unpack
@@ -18,13 +19,31 @@ from ._values import Duration, Json, encode, ms, present
 from .execution import AsyncExecution, AsyncFlowRun, BlockingCalls, Execution, FlowRun
 from .flow import Flow
 from .schedule import Schedule
-from .task import In, Out, Request, SubmitOptions, Task, as_task, limit_id
+from .task import In, Out, Request, SubmitOptions, Task, as_task, limit_id, listed
 from .wait import Waitpoint
 
 REPEAT_WINDOW_MS = 600_000
 """The life of the random key that makes any submit safe to repeat."""
 
 _NOT_JSON = ("get_execution_result", "backup", "metrics")
+
+log = logging.getLogger("leasehold")
+
+
+def _requests(task: Task[Any, Any], payloads: Iterable[Any], options: Mapping[str, Any], keys: Any) -> list[Request]:
+    """Gives each payload its key. Refuses keys under which a payload would be dropped."""
+    requests = [Request.of(task, payload, options, SubmitOptions) for payload in payloads]
+    if keys is not None:
+        if len(keys := listed(keys)) != len(requests) or None in keys or options.get("idempotency_key") is not None:
+            raise ValueError(f"idempotency_keys: give one for each of the {len(requests)} payloads, and no other key")
+        for request, key in zip(requests, keys, strict=True):
+            request.options["idempotency_key"] = key
+    firsts: dict[str, Request] = {}
+    for request in requests:
+        key = request.options.get("idempotency_key")
+        if key is not None and firsts.setdefault(str(key), request).payload != request.payload:
+            raise ValueError(f"the key {key!r} stands for differing payloads; give each its own in idempotency_keys")
+    return requests
 
 
 class AsyncClient:
@@ -56,16 +75,21 @@ class AsyncClient:
         return (await self._submit(task, [payload], options))[0]
 
     async def submit_many(
-        self, task: Task[In, Out] | str, payloads: Iterable[In], **options: Unpack[SubmitOptions]
+        self,
+        task: Task[In, Out] | str,
+        payloads: Iterable[In],
+        *,
+        idempotency_keys: Iterable[str | int | UUID] | None = None,
+        **options: Unpack[SubmitOptions],
     ) -> list[AsyncExecution[Out]]:
         """Creates an execution for each payload, in few requests. After an error, some of them may exist."""
-        return await self._submit(task, payloads, options)
+        return await self._submit(task, payloads, options, idempotency_keys)
 
     async def _submit(
-        self, task: Task[Any, Out] | str, payloads: Iterable[Any], options: Mapping[str, Any]
+        self, task: Task[Any, Out] | str, payloads: Iterable[Any], options: Mapping[str, Any], keys: Any = None
     ) -> list[AsyncExecution[Out]]:
         task, options = as_task(task), {**self._namespace, **options}
-        requests = [Request.of(task, payload, options, SubmitOptions) for payload in payloads]
+        requests = _requests(task, payloads, options, keys)
         is_within, now = options.get("within") is not None, time.time_ns() // 1_000_000
         if requests and requests[0].needs_now and not is_within:
             now = (await self.call("server_time_ms"))["server_time_ms"]
@@ -86,12 +110,20 @@ class AsyncClient:
         io = self._transport.io()
         outbox = self._outboxes.get(io) or self._outboxes.setdefault(io, Outbox(self._transport))
         creates = [Create(body, len(request.payload.data)) for request, body in zip(requests, bodies, strict=True)]
-        return [
-            AsyncExecution(self, created["id"], task.output, is_duplicate=is_keyed and outcome == "Duplicate")
-            for answer in await outbox.send(creates)
-            for outcome, created in answer.items()
-            if outcome in ("Created", "Duplicate")
-        ]
+        executions = []
+        for request, answer in zip(requests, await outbox.send(creates), strict=True):
+            found, is_duplicate = answer.get("Created") or answer["Duplicate"], is_keyed and "Duplicate" in answer
+            executions.append(execution := AsyncExecution(self, found["id"], task.output, is_duplicate=is_duplicate))
+            execution.differs = found.get("differs", []) if is_duplicate else []
+            if "idempotency_key" in request.options and execution.differs not in ([], ["unknown"]):
+                log.warning(
+                    "the submit of %r has created nothing: its idempotency key stands for %s, which differs in %s; "
+                    "give other work another key, or pass refuse_different=True",
+                    task.kind,
+                    execution.id,
+                    ", ".join(execution.differs),
+                )
+        return executions
 
     def execution(self, id: str, task: Task[Any, Out] | None = None) -> AsyncExecution[Out]:
         """Returns the handle of a known execution. `task` gives its result a type."""
@@ -230,10 +262,16 @@ class Client(BlockingCalls):
         return Execution(self._await(self._async.submit(task, payload, **options)))
 
     def submit_many(
-        self, task: Task[In, Out] | str, payloads: Iterable[In], **options: Unpack[SubmitOptions]
+        self,
+        task: Task[In, Out] | str,
+        payloads: Iterable[In],
+        *,
+        idempotency_keys: Iterable[str | int | UUID] | None = None,
+        **options: Unpack[SubmitOptions],
     ) -> list[Execution[Out]]:
         """Creates an execution for each payload, in few requests. After an error, some of them may exist."""
-        return [Execution(one) for one in self._await(self._async.submit_many(task, payloads, **options))]
+        submitting = self._async.submit_many(task, payloads, idempotency_keys=idempotency_keys, **options)
+        return [Execution(one) for one in self._await(submitting)]
 
     def execution(self, id: str, task: Task[Any, Out] | None = None) -> Execution[Out]:
         """Returns the handle of a known execution. `task` gives its result a type."""

@@ -65,10 +65,15 @@ def _first_seq(entries: list[Json], wanted: str) -> int | None:
 
 
 class AsyncExecution(Generic[Out]):
-    """An execution. `is_duplicate` is true if its submit found it under a key."""
+    """An execution. `is_duplicate` is true if its submit found it under a key.
+
+    `differs` then lists which of `kind`, `payload`, `lane` and `policy` were not those of the submit.
+    It is `["unknown"]` if the execution has been removed.
+    """
 
     def __init__(self, client: AsyncClient, id: str, output: Any = Any, *, is_duplicate: bool = False) -> None:
         self.id, self.is_duplicate = id, is_duplicate
+        self.differs: list[str] = []
         self._client, self._output = client, output
         self._is_in_inbox = False
 
@@ -263,7 +268,7 @@ class Execution(BlockingCalls, Generic[Out]):
 
     def __init__(self, execution: AsyncExecution[Out]) -> None:
         self._async: AsyncExecution[Out] = execution
-        self.id, self.is_duplicate = execution.id, execution.is_duplicate
+        self.id, self.is_duplicate, self.differs = execution.id, execution.is_duplicate, execution.differs
 
     def __repr__(self) -> str:
         return repr(self._async)

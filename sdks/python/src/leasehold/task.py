@@ -78,6 +78,8 @@ class SubmitOptions(Options, total=False):
     namespace: str
     delay: When
     idempotency_key: str | int | UUID
+    refuse_different: bool
+    """Raises `Refused` if the key stands for an execution of another kind, payload, lane or policy."""
     singleton: str | int | UUID
     replacing: str | int | UUID
     debounce: Debounce
@@ -172,6 +174,7 @@ class Request:
             priority=options.get("priority"),
             tags=dict(options["tags"]) if "tags" in options else None,
             idempotency_key=key,
+            refuse_different=options.get("refuse_different") or None,
             delay_until=None if delay is None else instant(delay, "delay", now),
             execution_deadline_at=instant(deadline, "deadline") if isinstance(deadline, datetime) else None,
             policy=policy or None,
