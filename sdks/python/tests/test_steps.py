@@ -261,3 +261,17 @@ def test_stored_steps_keep_their_outcomes_under_other_arguments(leasehold, chang
     deployed = change
     run.send("go")
     assert run.result() == [7, None, "timed_out"]
+
+
+def test_a_default_tells_a_timeout_from_a_message_without_a_value(leasehold, caplog):
+    def handler(steps):
+        steps.receive("unclear", "confirmed", timeout=3600)
+        steps.receive("endless", "confirmed")
+        return [steps.receive(name, "confirmed", timeout=3600, default="lapsed") for name in ("sent", "unsent")]
+
+    run = start(leasehold, handler)
+    for _ in range(3):
+        run.send("confirmed")
+    assert run.result() == [None, "lapsed"]
+    (warning,) = [message for message in caplog.messages if "reads as its timeout" in message]
+    assert f"'unclear' of {run.id} at {__file__}:" in warning

@@ -9,7 +9,7 @@ from typing import Any, Generic, NoReturn, TypeVar, Unpack, overload
 
 from .._values import Encoded, Misfit, When, decode
 from .._worker.outcome import failed
-from .._worker.threads import invoke
+from .._worker.threads import invoke, users_line
 from ..errors import Permanent, StepFailed
 from ..task import In, Options, Out, Request, Task, as_task, child_options
 from ..wait import Resumed, Wait
@@ -20,6 +20,7 @@ from .transaction import Transaction
 from .tries import Step, StepOptions, Tries, storable
 
 T = TypeVar("T")
+D = TypeVar("D")
 
 Name = str | tuple[object, ...]
 """A text, or a text with ids: `("page", 7)` is `page/7`. Each name is used once in a run."""
@@ -217,16 +218,30 @@ class Steps:
     @overload
     async def receive(self, name: Name, topic: str, *, returns: type[T], timeout: When) -> T | None: ...
     @overload
-    async def receive(self, name: Name, topic: str, *, returns: Any = ..., timeout: When | None = None) -> Any: ...
-    async def receive(self, name: Name, topic: str, *, returns: Any = Any, timeout: When | None = None) -> Any:
-        """Takes the oldest untaken message of a topic, or returns `None` after the timeout.
+    async def receive(self, name: Name, topic: str, *, returns: type[T], timeout: When, default: D) -> T | D: ...
+    @overload
+    async def receive(
+        self, name: Name, topic: str, *, returns: Any = ..., timeout: When | None = None, default: Any = None
+    ) -> Any: ...
+    async def receive(
+        self, name: Name, topic: str, *, returns: Any = Any, timeout: When | None = None, default: Any = None
+    ) -> Any:
+        """Takes the oldest untaken message of a topic, or returns `default` after the timeout.
 
         A message that does not fit `returns` is taken too, and raises `StepFailed`.
         """
-        if timeout is None and has_timed_out(self._run.journal, self._full(name)):
+        run, full = self._run, self._full(name)
+        is_new = full not in run.journal.records
+        if timeout is None and has_timed_out(run.journal, full):
             timeout = 0  # Earlier code had one, and the stored outcome stays.
         branches = {"message": self.message(topic, returns)} | ({} if timeout is None else {"timeout": timer(timeout)})
-        return (await self.first(name, branches)).value
+        won = await self.first(name, branches)
+        if won.name == "timeout":
+            return default
+        if is_new and timeout is not None and won.value is None and default is None:
+            fault = "has taken a message without a value, which reads as its timeout; give receive a default"
+            run.lease.log.warning("step %r of %s%s %s", full, run.lease.id, users_line(), fault)
+        return won.value
 
     async def first(self, name: Name, branches: Mapping[str, Branch | Spawned[Any]]) -> Won:
         """Waits for the first of several messages, timers and children, and stores the choice."""

@@ -19,6 +19,7 @@ from .run import Run
 from .tries import Step, StepOptions
 
 T = TypeVar("T")
+D = TypeVar("D")
 
 
 class _OnLoop:
@@ -144,7 +145,11 @@ class SyncSteps(_OnLoop):
     @overload
     def receive(self, name: Name, topic: str, *, returns: type[T], timeout: When) -> T | None: ...
     @overload
-    def receive(self, name: Name, topic: str, *, returns: Any = ..., timeout: When | None = None) -> Any: ...
+    def receive(self, name: Name, topic: str, *, returns: type[T], timeout: When, default: D) -> T | D: ...
+    @overload
+    def receive(
+        self, name: Name, topic: str, *, returns: Any = ..., timeout: When | None = None, default: Any = None
+    ) -> Any: ...
     def receive(self, name: Name, topic: str, **options: Any) -> Any:
         return self._await(self._async.receive(name, topic, **options))
 
