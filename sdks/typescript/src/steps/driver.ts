@@ -37,9 +37,10 @@ export async function drive(
   let state: State, stop: Stop;
   do {
     state = new State(lease, journal, testing?.rerun ?? false);
-    void observe(state, start(new Steps(state)));
+    void observe(state, () => start(new Steps(state)));
     stop = await driver.advance(state);
   } while (stop.type === "rerun");
+  if (["complete", "fail", "restart"].includes(stop.type)) state.rejections.close();
   let outcome: Outcome;
   if (stop.type === "misuse") {
     lease.log.error(`Steps are misused, so the execution waits for new code: ${stop.reason}`);
@@ -56,10 +57,13 @@ export async function drive(
   return outcome;
 }
 
-/** Makes the end of the handler the end of the run. */
-async function observe(state: State, handler: Promise<Encoded>): Promise<void> {
+/** Makes the end of the handler, or an unhandled rejection, the end of the run. */
+async function observe(state: State, handler: () => Promise<Encoded>): Promise<void> {
   try {
-    state.end({ type: "complete", result: await handler });
+    const result = await new Promise<Encoded>((resolve, reject) => {
+      state.rejections.guard(handler, reject).then(resolve, reject);
+    });
+    state.end({ type: "complete", result });
   } catch (error) {
     if (state.stop) return;
     const outcome = outcomeOf(state.lease, error);

@@ -3,7 +3,6 @@ import type { AsyncLocalStorage } from "node:async_hooks";
 import { decode, type Encoded, fitted, type Schema, sizeOf } from "../core/codec.js";
 import { messageOf, StepFailed } from "../core/errors.js";
 import { builtin } from "../core/node.js";
-import { optional } from "../core/time.js";
 import type { Failure, Step } from "./journal.js";
 import type { Body, Need, State, Stop, Waiter } from "./state.js";
 
@@ -96,10 +95,11 @@ export class Site {
 
   /** Returns the promise that the handler gets for this call's work. */
   watch<T>(work: Promise<T>): Promise<T> {
-    void optional(work);
+    work.catch((error: unknown) => this.#isAwaited || this.state.rejections.hold(work, error));
     return new Watched(() => {
       this.checkPlace();
       this.#isAwaited = true;
+      this.state.rejections.release(work);
       if (this.#waiter) this.state.block(this.#waiter, true);
       return work;
     });

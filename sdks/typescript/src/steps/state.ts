@@ -4,6 +4,7 @@ import { type Encoded, fitted } from "../core/codec.js";
 import { deferred } from "../core/time.js";
 import type { Lease } from "../worker/lease.js";
 import type { Outcome } from "../worker/outcome.js";
+import { Rejections } from "../worker/rejections.js";
 import type { Entry, Journal } from "./journal.js";
 
 /** An entry that is to be written. */
@@ -50,6 +51,7 @@ export class State {
   /** The messages that this run has chosen. */
   readonly taking = new Set<number>();
   readonly bodies = new Set<Body>();
+  readonly rejections: Rejections;
   queue: NewEntry[] = [];
   /** The number of queued entries that are sent one by one, to find the one that the server refuses. */
   suspects = 0;
@@ -75,7 +77,9 @@ export class State {
     readonly journal: Journal,
     /** For tests: the handler runs anew after each body. */
     readonly reruns: boolean,
-  ) {}
+  ) {
+    this.rejections = new Rejections(lease);
+  }
 
   /** True if a branch awaits something that this run cannot bring about. */
   get isWaiting(): boolean {

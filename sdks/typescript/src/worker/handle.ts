@@ -8,7 +8,8 @@ import { drive, type Testing } from "../steps/driver.js";
 import { Steps } from "../steps/steps.js";
 import { Context } from "./context.js";
 import type { Lease } from "./lease.js";
-import { failure, LEAVE, type Outcome, outcomeOf, postpone } from "./outcome.js";
+import { failure, LEAVE, type Outcome, outcomeOf, postpone, report } from "./outcome.js";
+import { Rejections } from "./rejections.js";
 
 export type Handler<In, Out> = (payload: In, steps: Steps, ctx: Context) => Out | Promise<Out>;
 
@@ -76,11 +77,28 @@ async function dispatch(lease: Lease, deployment: Deployment, cache: Cache): Pro
     const isYoung = lease.now() - created_at < UNKNOWN_AGE_MS;
     return isYoung ? postpone(lease, lacks) : failure(lacks, "runtime_no_handler", true);
   }
+  return runPlain(lease, () => invoke(lease, registration, deployment.middleware, NO_STEPS));
+}
+
+/** Runs a handler without steps. It may never return after an unhandled rejection, so that is reported at once. */
+async function runPlain(lease: Lease, handler: () => Promise<Encoded>): Promise<Outcome> {
+  const rejections = new Rejections(lease);
+  let outcome: Outcome, reported: Promise<Outcome> | undefined;
+  const fail = async (error: unknown) => {
+    const failed = outcomeOf(lease, error);
+    await lease.frames.settle();
+    await report(lease, failed);
+    lease.lose("lease_lost");
+    return failed;
+  };
   try {
-    return { type: "complete", result: await invoke(lease, registration, deployment.middleware, NO_STEPS) };
+    const result = await rejections.guard(handler, (error) => void (lease.reason ?? (reported ??= fail(error))));
+    outcome = { type: "complete", result };
   } catch (error) {
-    return outcomeOf(lease, error);
+    outcome = outcomeOf(lease, error);
   }
+  rejections.close();
+  return reported ?? outcome;
 }
 
 async function invoke(

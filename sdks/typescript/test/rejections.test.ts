@@ -1,0 +1,43 @@
+// Unhandled rejections. The worker has its own process, because the test runner listens for them.
+import { Client } from "leasehold";
+import { expect, test } from "vitest";
+import { engine, node, until } from "./rig.js";
+
+async function application(env = {}) {
+  const { url } = await engine();
+  const app = node(["test/fixtures/rejections.js"], { LEASEHOLD_URL: url, ...env });
+  const result = async (kind: string, options = {}) => {
+    const run = await new Client({ url }).submit(kind, null, options);
+    const hangUp = new AbortController();
+    void app.closed.then(() => hangUp.abort(new Error(`The worker has ended: ${app.stderr}`)));
+    return run.result({ signal: hangUp.signal });
+  };
+  return { app, result };
+}
+
+test("a failed branch ends nothing, and is logged only if it is never awaited", async () => {
+  const { app, result } = await application();
+  expect([await result("late"), await app.line(), await result("never")]).toEqual(["sold out", "flight", "done"]);
+  const logged = () => app.stderr.match(/(?<=without awaiting a failure: step ")\w+/g)?.sort();
+  await until(() => expect(logged()).toEqual(["boat", "car"]));
+  expect(app.stderr).not.toContain("Warning");
+});
+
+test("another rejection fails its run alone, and one of no run ends the process", async () => {
+  const { app, result } = await application();
+  await expect(result("stray")).rejects.toMatchObject({ category: "RangeError" });
+  await result("stray", { retries: 1, backoff: { milliseconds: 1 } });
+  await expect(result("plain")).rejects.toMatchObject({ category: "RangeError" });
+  for (const effect of ["charge", "charge", "ship", "stopped"]) expect(await app.line()).toBe(effect);
+  app.child.stdin.write("x");
+  expect([await app.closed, app.stderr]).toEqual([1, expect.stringContaining("Error: of no run")]);
+});
+
+test.for([
+  { env: { LISTENS: "1" }, lines: ["no metrics", "charge", "ship"] },
+  { env: { NODE_OPTIONS: "--unhandled-rejections=warn" }, lines: ["charge", "ship"] },
+])("an application that tolerates rejections by $env completes its run", async ({ env, lines }) => {
+  const { app, result } = await application(env);
+  await result("stray");
+  for (const line of lines) expect(await app.line()).toBe(line);
+});
