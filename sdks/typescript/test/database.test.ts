@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { Client, createTables, type Database, Permanent, postgres, prune, type Query, sqlite } from "leasehold";
 import Sqlite from "libsql";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { database, engine, folder, serve, signal, worker } from "./rig.js";
+import { database, engine, folder, serve, signal, until, worker } from "./rig.js";
 
 function open(file: string) {
   const db = new Sqlite(file, { timeout: 60_000 });
@@ -18,6 +18,10 @@ async function application(dialect: string) {
   const sql = (text: string) => db.transaction(async (query) => query(text, []));
   await sql("CREATE TABLE seats (name TEXT)");
   return { db, sql, seats: async () => (await sql("SELECT name FROM seats ORDER BY name")).map((row) => row.name) };
+}
+
+function startingWith(db: Database<Query>, statement: string): Database<Query> {
+  return { ...db, transaction: (work) => db.transaction(async (tx) => (await tx(statement, []), work(tx, tx))) };
 }
 
 describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
@@ -95,6 +99,60 @@ describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
     expect(await seats()).toEqual(["stale", "successor"]);
   });
 
+  test("a body that ends its transaction runs once, and has a result only if its changes have committed", async () => {
+    const [e, { db, seats }] = [await engine(), await application(dialect)];
+    await createTables(db);
+    const w = worker().on("book", (script, steps) =>
+      steps.transact("book", db, async (query, { retryCount }) => {
+        for (const line of script as string[]) {
+          if (line !== "throw") await query(line.length > 1 ? line : `INSERT INTO seats VALUES ('${line}')`, []);
+          else if (retryCount < 2) throw new Error("full");
+        }
+      }),
+    );
+    await e.start(w);
+    const scripts = [
+      ["failed", "a", "COMMIT", "throw"],
+      ["failed", "b", "ROLLBACK"],
+      ["failed", "c", "ROLLBACK", "BEGIN"],
+      ["failed", "ROLLBACK", "d", "throw"],
+      ["failed", "e", "COMMIT", "BEGIN", "SELECT missing"],
+      ["completed", "f", "COMMIT"],
+      ["completed", "g", "COMMIT", "BEGIN", "h"],
+      ["completed", "i", "SAVEPOINT own", "j", "ROLLBACK TO own", "throw"],
+    ];
+    const runs = await Promise.all(scripts.map(([, ...script]) => e.client.submit("book", script)));
+    for (const [at, run] of runs.entries()) expect(await run.wait(), String(scripts[at])).toBe(scripts[at]![0]);
+    await runs[0]!.replay();
+    await expect(runs[0]!.result()).rejects.toThrow("an earlier try has committed");
+    expect(await seats()).toEqual([..."adefghi"]);
+    expect(w.lines.filter((line) => line.includes("has committed before its result"))).toHaveLength(2);
+  });
+
+  test("an adapter without a transaction is misuse, and so are missing tables behind a wrapped error", async () => {
+    const { db, seats } = await application(dialect);
+    const book = async (transaction: Database<Query>["transaction"]) => {
+      const e = await engine();
+      const body = async (query: Query) => void (await query("INSERT INTO seats VALUES ('a')", []));
+      await e.start(worker().on("book", (_, steps) => steps.transact("book", { ...db, transaction }, body)));
+      return (await e.client.submit("book")).result().finally(() => e.stop());
+    };
+    const wrapped =
+      (query: Query): Query =>
+      async (sql, parameters) => {
+        try {
+          return await query(sql, parameters);
+        } catch (cause) {
+          throw new Error("Failed query", { cause });
+        }
+      };
+    await expect(book((work) => db.transaction((tx) => work(tx, wrapped(tx))))).rejects.toThrow("call createTables");
+    await createTables(db);
+    const autocommit = book((work) => startingWith(db, "COMMIT").transaction(work));
+    await expect(autocommit).rejects.toThrow("opens no transaction");
+    expect(await seats()).toEqual([]);
+  });
+
   test("missing tables are misuse, and a step in the body rolls it back", async () => {
     const [first, second, { db, seats }] = [await engine(), await engine(), await application(dialect)];
     const w = worker().on("book", (_, steps) =>
@@ -111,6 +169,86 @@ describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
     await expect((await second.client.submit("book")).result()).rejects.toThrow("in the body of another step");
     expect(await seats()).toEqual([]);
   });
+});
+
+test("under SERIALIZABLE, unrelated steps do not conflict, and a real conflict uses no retry", async () => {
+  const [e, { db, sql, seats }] = [await engine(), await application("postgres")];
+  await createTables(db);
+  const strict = startingWith(db, "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE");
+  let [bodies, allBegun] = [0, signal()];
+  const w = worker().on("book", (statement, steps) => {
+    const body = async (query: Query) => {
+      if (++bodies === 4) allBegun.resolve();
+      await allBegun;
+      await query(statement as string, []);
+    };
+    return steps.transact("book", strict, body, { retries: 0 });
+  });
+  await e.start(w);
+  const fourTimes = async (statement: string) => {
+    [bodies, allBegun] = [0, signal()];
+    for (const run of await Promise.all([1, 2, 3, 4].map(() => e.client.submit("book", statement)))) await run.result();
+  };
+  await fourTimes("INSERT INTO seats VALUES ('a')");
+  expect(bodies).toBe(4);
+  await fourTimes("UPDATE seats SET name = name || '+'");
+  expect(await seats()).toEqual(Array(4).fill("a++++"));
+  await sql("DELETE FROM seats");
+  await fourTimes("INSERT INTO seats SELECT count(*) FROM seats");
+  expect(await seats()).toEqual([..."0123"]);
+});
+
+test("a body may change the search path, and no statement returns a column of the type void", async () => {
+  const [e, { pool }, VOID] = [await engine(), await database(), 2278];
+  await pool.query('CREATE SCHEMA "Our app"; CREATE SCHEMA tenant; CREATE TABLE tenant.seats (name TEXT)');
+  const db: Database<Query> = {
+    dialect: "postgres",
+    transaction: (work) =>
+      postgres(pool).transaction(async (client, query) => {
+        await query('SET LOCAL search_path = "Our app"', []);
+        return work(query, async (sql, parameters) => {
+          const { rows, fields } = await client.query<Record<string, unknown>>(sql, parameters);
+          expect(fields.map((field) => field.dataTypeID)).not.toContain(VOID);
+          return rows;
+        });
+      }),
+  };
+  await createTables(db);
+  const body = async (query: Query) => {
+    await query("SET LOCAL search_path = tenant", []);
+    return (await query("INSERT INTO seats VALUES ('a') RETURNING name", [])).length;
+  };
+  await e.start(worker().on("book", (_, steps) => steps.transact("book", db, body)));
+  await (await e.client.submit("book")).result();
+  const { rows } = await pool.query('SELECT name, value FROM tenant.seats, "Our app".leasehold_steps');
+  expect(rows).toEqual([{ name: "a", value: "1" }]);
+});
+
+test("a role without UPDATE on the table of steps commits", async () => {
+  const [e, { db, sql, seats }] = [await engine(), await application("postgres")];
+  await createTables(db);
+  // A predefined role, because a new one would outlive the database.
+  await sql("GRANT SELECT, INSERT ON seats, leasehold_steps TO pg_monitor");
+  await sql("GRANT ALL ON leasehold_fences TO pg_monitor");
+  const limited = startingWith(db, "SET LOCAL ROLE pg_monitor");
+  const body = async (query: Query) => void (await query("INSERT INTO seats VALUES ('a')", []));
+  await e.start(worker().on("book", (_, steps) => steps.transact("book", limited, body)));
+  expect([await (await e.client.submit("book")).wait(), await seats()]).toEqual(["completed", ["a"]]);
+});
+
+test("a create may be the first statement of a transaction on SQLite, beside another writer", async () => {
+  const file = join(folder(), "store.db");
+  const [e, own, other] = [await engine({ db: file }), sqlite(open(file)), open(file)];
+  other.exec("CREATE TABLE seats (name TEXT); PRAGMA busy_timeout = 0");
+  const query: Query = async (sql, parameters) => {
+    const rows = await own.query(sql, parameters);
+    expect(() => other.exec("INSERT INTO seats VALUES ('a')")).toThrow("database is locked");
+    return rows;
+  };
+  await own.query("BEGIN", []);
+  const run = await e.client.submit("ship", 1, { within: { dialect: "sqlite", query } });
+  await own.query("COMMIT", []);
+  await until(() => run.status());
 });
 
 test("a connection that PostgreSQL ends in a body is a failed try, and is not used again", async () => {

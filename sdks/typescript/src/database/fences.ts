@@ -1,7 +1,7 @@
 // The two tables in the application's database by which a step's transaction commits at most once.
 import type { Client } from "../client/client.js";
 import { isRefused } from "../core/errors.js";
-import { type Database, type Dialect, inDialect, type Query } from "./drivers.js";
+import { type Database, inDialect } from "./drivers.js";
 
 const DAY_MS = 86_400_000;
 
@@ -9,45 +9,14 @@ const DAY_MS = 86_400_000;
 export async function createTables(db: Database<unknown>): Promise<void> {
   await db.transaction(async (_, query) => {
     const run = inDialect(db.dialect, query);
-    // Two creates at once would collide.
-    if (db.dialect === "postgres") await run("SELECT pg_advisory_xact_lock(7810756276994469748)");
+    // Two creates at once would collide. The function returns `void`, which Prisma cannot read.
+    if (db.dialect === "postgres") await run("SELECT 1 AS locked FROM pg_advisory_xact_lock(7810756276994469748)");
     await run(
       "CREATE TABLE IF NOT EXISTS leasehold_fences (execution TEXT NOT NULL PRIMARY KEY, epoch BIGINT NOT NULL)",
     );
     await run(`CREATE TABLE IF NOT EXISTS leasehold_steps
       (key TEXT NOT NULL, execution TEXT NOT NULL, value TEXT NOT NULL, PRIMARY KEY (execution, key))`);
   });
-}
-
-export interface Fence {
-  /** The id, `@` and the time of creation, because an id may return. */
-  execution: string;
-  epoch: number;
-  leaseMs: number;
-  key: string;
-}
-
-/** Raises the execution's fence, and reads the step's value. Returns none if a later lease has been here. */
-export async function enter(dialect: Dialect, query: Query, fence: Fence): Promise<{ value?: string } | undefined> {
-  const run = inDialect(dialect, query);
-  if (dialect === "postgres") {
-    const limit = String(Math.min(fence.leaseMs, 2 ** 31 - 1));
-    await run("SELECT set_config('idle_in_transaction_session_timeout', $1, true)", limit);
-  }
-  const raise = `INSERT INTO leasehold_fences (execution, epoch) VALUES ($1, $2) ON CONFLICT (execution)
-    DO UPDATE SET epoch = excluded.epoch WHERE leasehold_fences.epoch <= excluded.epoch RETURNING epoch`;
-  if ((await run(raise, fence.execution, fence.epoch)).length === 0) return undefined;
-  const [row] = await run(
-    "SELECT value FROM leasehold_steps WHERE execution = $1 AND key = $2",
-    fence.execution,
-    fence.key,
-  );
-  return { value: row?.value as string | undefined };
-}
-
-export async function record(dialect: Dialect, query: Query, fence: Fence, value: string): Promise<void> {
-  const insert = "INSERT INTO leasehold_steps (key, execution, value) VALUES ($1, $2, $3)";
-  await inDialect(dialect, query)(insert, fence.key, fence.execution, value);
 }
 
 /** Deletes the rows of executions that completed a day ago or were removed. Returns the number of those executions. */

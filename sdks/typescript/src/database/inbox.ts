@@ -3,6 +3,7 @@ import type { Create } from "../client/submit.js";
 import { encode, fromBase64, sizeOf, utf8 } from "../core/codec.js";
 import { LeaseholdError, messageOf } from "../core/errors.js";
 import { inDialect, type Transaction } from "./drivers.js";
+import { isCausedBy } from "./proof.js";
 
 /** A create with its defaults, and with its payload and policy as they are stored. */
 export interface InboxCreate extends Omit<Create, "payload" | "policy"> {
@@ -23,7 +24,13 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
   if (!/^[a-z_][a-z0-9_]{0,62}$/.test(schema)) throw new TypeError(`${JSON.stringify(schema)} is no schema of a store`);
   check(create);
   const [run, prefix] = [inDialect(dialect, query), dialect === "postgres" ? `"${schema}".` : ""];
-  const [meta] = await run(`SELECT flow_partitions FROM ${prefix}meta`).catch((cause: unknown) => {
+  const readMeta = async () => {
+    // Takes the write lock first: on SQLite, a reader cannot become a writer after another's write.
+    if (dialect === "sqlite") await run("DELETE FROM inbox WHERE 0");
+    return run(`SELECT flow_partitions FROM ${prefix}meta`);
+  };
+  const [meta] = await readMeta().catch((cause: unknown) => {
+    if (isCausedBy(cause, /database is locked/)) throw cause;
     const remedy = "within needs the database and schema of the server's store, so elsewhere submit after the commit";
     throw new LeaseholdError(`The store cannot be read (${messageOf(cause)}); ${remedy}.`, { cause });
   });

@@ -10,7 +10,7 @@ import { type Branch, cause, Choice, sleep, type Won } from "./choice.js";
 import { encodeValue, resultEntry, run, type RunOptions, type Step } from "./run.js";
 import { Site } from "./site.js";
 import type { State } from "./state.js";
-import { transact } from "./transact.js";
+import { Transact } from "./transact.js";
 import { type Resumed, type Wait, waitFor } from "./wait.js";
 
 /** A text, or a text and ids: `["page", 7]` is `page/7`. A run may use each name once. */
@@ -69,7 +69,7 @@ export class Steps {
     options: RunOptions<T> = {},
   ) {
     const site = this.#site(name).claim();
-    return site.watch(run(site, options, (next) => transact(site, next, db, body, options)));
+    return site.watch(run(site, options, (next) => new Transact(site, next, db, body, options).commit()));
   }
 
   /** Sleeps for a time or until a time, on the server's clock. */

@@ -1,74 +1,127 @@
 // Runs a step in the application's transaction. Its changes and the proof of its result commit together.
 import { decode } from "../core/codec.js";
 import { messageOf, Permanent } from "../core/errors.js";
-import { pause } from "../core/time.js";
+import { backoffMs, pause } from "../core/time.js";
 import type { Database, Query } from "../database/drivers.js";
-import { enter, type Fence, record } from "../database/fences.js";
+import { isCausedBy, isMark, Proof } from "../database/proof.js";
 import { keyOf } from "./cache.js";
 import { encodeValue, resultEntry, type RunOptions, type Step, type Try } from "./run.js";
 import { RENAME, type Site } from "./site.js";
 import type { NewEntry } from "./state.js";
 
-export async function transact<Tx, T>(
-  site: Site,
-  { step, body }: Try,
-  db: Database<Tx>,
-  work: (tx: Tx, step: Step) => unknown,
-  options: RunOptions<T>,
-): Promise<NewEntry> {
-  const { lease } = site.state;
-  const { lease_epoch: epoch, lease_ttl_ms: leaseMs } = lease.task;
-  const fence: Fence = { execution: keyOf(lease), epoch, leaseMs, key: step.key() };
-  const misuse = (reason: string): never => {
-    site.misuse(reason);
-    throw new Error(reason);
-  };
-  if (typeof db?.transaction !== "function") misuse("give it postgres(pool) or sqlite(db)");
+/** The conflicts in a row that count as one failed try, so that a body that always reports one ends. */
+const CONFLICTS_MAX = 100;
 
-  /** Raises the fence, and returns the value that an earlier try has committed. */
-  const begin = async (query: Query) => {
-    const entered = await enter(db.dialect, query, fence).catch((error: unknown) => {
-      const isMissing = /42P01|no such table/.test(`${(error as { code?: string }).code} ${messageOf(error)}`);
-      if (isMissing) misuse("the database lacks the tables of transact; call createTables once");
-      throw error;
-    });
-    if (!entered) lease.cancel("lease_lost");
-    if (entered?.value === undefined) lease.signal.throwIfAborted();
-    return entered?.value;
-  };
-  const adopt = async (value: string) => {
-    await decode(value, options.returns, "its row").catch((error: unknown) => misuse(`${messageOf(error)}; ${RENAME}`));
-    return resultEntry(site, value, options);
-  };
+const RULE = "the body of transact must not commit or roll back; use a savepoint for an inner transaction";
 
-  let isCommitting = false;
-  try {
-    return await db.transaction(async (tx, query) => {
-      const found = await begin(query);
-      let entry = found === undefined ? undefined : await adopt(found);
-      if (!entry) {
-        // A body that calls a step never ends, and would hold the transaction.
-        const abandoned = new Promise((_, reject) => (body.abandon = () => reject(new Error("steps are misused"))));
-        const call = async () => await work(tx, step);
-        const value = encodeValue(await Promise.race([abandoned, call()])) ?? "null";
-        lease.signal.throwIfAborted();
-        if (typeof value !== "string") throw new Permanent("the value is no JSON", { category: "step_refused" });
-        entry = await resultEntry(site, value, options);
-        await record(db.dialect, query, fence, value);
+const refused = (reason: string) => new Permanent(reason, { category: "step_refused" });
+
+const isConflict = (error: unknown) =>
+  !(error instanceof Permanent) && isCausedBy(error, /^(40001|40P01)$|could not serialize access/);
+
+/** One try of `steps.transact`. */
+export class Transact<Tx, T> {
+  constructor(
+    private readonly site: Site,
+    private readonly next: Try,
+    private readonly db: Database<Tx>,
+    private readonly work: (tx: Tx, step: Step) => unknown,
+    private readonly options: RunOptions<T>,
+  ) {}
+
+  /** Returns the step's `result`, once its changes have committed. */
+  async commit(): Promise<NewEntry> {
+    if (typeof this.db?.transaction !== "function") this.#misuse("give it postgres(pool) or sqlite(db)");
+    const { lease } = this.site.state;
+    for (let conflicts = 1; ; await pause(backoffMs(conflicts++), lease.signal)) {
+      let entry: NewEntry | undefined;
+      try {
+        return await this.db.transaction(async (tx, query) => {
+          const { proof, found } = await this.#enter(query, "claim");
+          return (entry = await (found === undefined ? this.#apply(tx, proof) : this.#adopt(found)));
+        });
+      } catch (error) {
+        if (entry && !isConflict(error)) return this.#lookAgain(error);
+        if (!isConflict(error) || conflicts === CONFLICTS_MAX || lease.reason) throw error;
       }
-      isCommitting = true;
-      return entry;
-    });
-  } catch (error) {
-    if (!isCommitting) throw error;
-    // The commit may have landed. The fence waits for one that is in flight.
+    }
+  }
+
+  /** Raises the fence, and finds the value that an earlier try has committed. */
+  async #enter(query: Query, find: "claim" | "read"): Promise<{ proof: Proof; found?: string }> {
+    const { lease } = this.site.state;
+    const { lease_epoch: epoch, lease_ttl_ms: leaseMs } = lease.task;
+    const fence = { execution: keyOf(lease), epoch, leaseMs, key: this.next.step.key() };
+    const proof = new Proof(this.db.dialect, query, fence);
+    if (!(await proof.begin()))
+      this.#misuse("its database opens no transaction; run BEGIN and all queries on one connection");
+    let found: string | undefined;
+    try {
+      if (await proof.raiseFence()) found = await proof[find]();
+      else lease.cancel("lease_lost");
+    } catch (error) {
+      if (!isCausedBy(error, /42P01|no such table/)) throw error;
+      this.#misuse("the database lacks the tables of transact; call createTables once");
+    }
+    if (found === undefined) lease.signal.throwIfAborted();
+    return { proof, found };
+  }
+
+  /** Runs the body, and records its value. */
+  async #apply(tx: Tx, proof: Proof): Promise<NewEntry> {
+    const { lease } = this.site.state;
+    const value = encodeValue(await this.#callBody(tx, proof)) ?? "null";
+    lease.signal.throwIfAborted();
+    if (typeof value !== "string") throw refused("the value is no JSON");
+    if (!(await proof.isInTransaction())) {
+      if (await proof.isRolledBack()) throw refused(`its changes were rolled back: ${RULE}`);
+      lease.log.warn(`The step ${JSON.stringify(this.site.name)} has committed before its result: ${RULE}.`);
+    }
+    const entry = await resultEntry(this.site, value, this.options);
+    await proof.record(value);
+    return entry;
+  }
+
+  async #callBody(tx: Tx, proof: Proof): Promise<unknown> {
+    const { step, body } = this.next;
+    // A body that calls a step never ends, and would hold the transaction.
+    const abandoned = new Promise((_, reject) => (body.abandon = () => reject(new Error("steps are misused"))));
+    const call = async () => await this.work(tx, step);
+    try {
+      return await Promise.race([abandoned, call()]);
+    } catch (error) {
+      // SQLite may roll back by itself after these errors.
+      if (error instanceof Permanent || isCausedBy(error, /disk is full|disk I\/O error/)) throw error;
+      // An aborted transaction or a broken connection cannot answer. After a commit, the next try finds the mark.
+      if (await proof.isInTransaction().catch(() => true)) throw error;
+      throw refused(`${RULE}. A retry could repeat changes, so this error is final: ${messageOf(error)}`);
+    }
+  }
+
+  async #adopt(value: string): Promise<NewEntry> {
+    if (isMark(value)) throw refused(`an earlier try has committed without a result: ${RULE}, and ${RENAME}`);
+    await decode(value, this.options.returns, "its row").catch((error) =>
+      this.#misuse(`${messageOf(error)}; ${RENAME}`),
+    );
+    return resultEntry(this.site, value, this.options);
+  }
+
+  /** Finds out if a commit without an answer has landed. The fence waits for one that is in flight. */
+  async #lookAgain(error: unknown): Promise<NewEntry> {
+    const { lease } = this.site.state;
+    const read = async (_: Tx, query: Query) => (await this.#enter(query, "read")).found;
     for (let looks = 0; ; looks++, await pause(1000, lease.signal)) {
-      const look = await db.transaction((_, query) => begin(query)).catch((error: unknown) => ({ error }));
-      if (typeof look === "string") return adopt(look);
+      const look = await this.db.transaction(read).catch((error: unknown) => ({ error }));
+      if (typeof look === "string") return this.#adopt(look);
       // The next run looks again, maybe with a connection that works.
-      if (look && looks * 1000 >= leaseMs) lease.cancel("lease_lost");
-      if (look === undefined || lease.reason || site.state.isMisused) throw error;
+      if (look && looks * 1000 >= lease.task.lease_ttl_ms) lease.cancel("lease_lost");
+      if (look === undefined || lease.reason || this.site.state.isMisused) throw error;
       if (looks === 0) lease.log.warn(`The outcome of a commit is unknown; looking again: ${messageOf(look.error)}`);
     }
+  }
+
+  #misuse(reason: string): never {
+    this.site.misuse(reason);
+    throw new Error(reason);
   }
 }
