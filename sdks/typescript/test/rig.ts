@@ -2,11 +2,12 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { createServer, type RequestListener } from "node:http";
+import { createServer, type IncomingMessage, request, type RequestListener, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
+import { text } from "node:stream/consumers";
 import { fileURLToPath } from "node:url";
 import { Worker, type WorkerOptions } from "leasehold";
 import { type EngineOptions, startEngine } from "leasehold/testing";
@@ -84,6 +85,24 @@ export async function mock(listener: RequestListener): Promise<string> {
   onTestFinished(() => void server.close().closeAllConnections());
   await once(server, "listening");
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** Passes requests on to a server, except those for which `intercept` returns or resolves to a truthy value. */
+export function proxy(
+  url: string,
+  intercept: (incoming: IncomingMessage, response: ServerResponse, body: string) => unknown,
+) {
+  return mock((incoming, response) => {
+    const hangUp = () => response.destroy();
+    const pass = async (body: string) => {
+      if (await intercept(incoming, response, body)) return;
+      const onward = request(url + incoming.url!, { method: incoming.method, headers: incoming.headers, agent: false });
+      onward.on("response", (answer) => answer.pipe(response.writeHead(answer.statusCode!, answer.headers)));
+      onward.on("error", hangUp).end(body);
+      response.on("close", () => onward.destroy());
+    };
+    void text(incoming).then(pass, hangUp);
+  });
 }
 
 /** Creates an empty database on PostgreSQL. */

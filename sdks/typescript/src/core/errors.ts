@@ -121,9 +121,14 @@ export function isOutage(error: unknown): boolean {
   return error.code !== "unavailable" && (error.status >= 500 || error.status === 408 || error.status === 429);
 }
 
-/** Returns true if the server accepts no call of this caller. */
+/** Returns true if the server refuses the caller, or this use of its key. */
 export function isDenied(error: unknown): error is Refused {
   return error instanceof Refused && (error.status === 401 || error.status === 403);
+}
+
+/** Returns true if the server accepts the caller's key, but not for what this call names. */
+export function isBeyondKey(error: unknown): boolean {
+  return isRefused(error, "scope_missing", "namespace_refused", "lane_refused", "limit_refused");
 }
 
 /** Refuses a misspelt option, which would otherwise have no effect. */

@@ -6,9 +6,9 @@
 //   journal  folds entries into the outcome of each name                 journal
 import type { Wire } from "../api/types.js";
 import { type Encoded, toBase64, withValue } from "../core/codec.js";
-import { isDenied, isOutage, isRefused, messageOf, StepFailed } from "../core/errors.js";
-import { nextTurn, pause } from "../core/time.js";
-import { isStoreFull, type Lease } from "../worker/lease.js";
+import { isBeyondKey, isDenied, isOutage, isRefused, messageOf, StepFailed } from "../core/errors.js";
+import { nextTurn } from "../core/time.js";
+import type { Lease } from "../worker/lease.js";
 import { failure, LEAVE, type Outcome, outcomeOf, postpone } from "../worker/outcome.js";
 import { type Cache, nextPage, readEntries } from "./cache.js";
 import type { Entry, Journal } from "./journal.js";
@@ -35,6 +35,7 @@ export async function drive(
 ): Promise<Outcome> {
   const driver = new Driver(lease, cache);
   let state: State, stop: Stop;
+  lease.waitsForRoom = true;
   do {
     state = new State(lease, journal, testing?.rerun ?? false);
     void observe(state, () => start(new Steps(state)));
@@ -53,6 +54,7 @@ export async function drive(
     outcome = stop;
   }
   if (outcome.type !== "complete") cache.put(lease, journal);
+  lease.waitsForRoom = false;
   driver.handOver?.();
   return outcome;
 }
@@ -179,25 +181,20 @@ class Driver {
     this.handOver?.();
   }
 
-  /** Sends a write, and again while the store is full. */
   async #send({ journal }: State, { entries, park }: Write): Promise<Wire["StepsWritten"]> {
     const { handle, id: execution_id } = this.lease.task;
     const list = entries.map(({ value, ...entry }) => withValue(entry, value, "value", "value_base64"));
     const head = { execution_id, handle, sequence: this.#sequence + 1, seen: journal.length, park };
-    for (const body = withValue(head, `[${list.join()}]`, "entries", ""); ; await pause(1000)) {
-      try {
-        const answer = await this.lease.post("write_steps", body);
-        this.#sequence++;
-        return answer as Wire["StepsWritten"];
-      } catch (error) {
-        if (!isStoreFull(error) || this.lease.reason) throw error;
-      }
-    }
+    const answer = await this.lease.post("write_steps", withValue(head, `[${list.join()}]`, "entries", ""));
+    this.#sequence++;
+    return answer as Wire["StepsWritten"];
   }
 
   #refused(state: State, write: Write, error: unknown): Outcome | undefined {
     const reason = messageOf(error);
-    if (this.lease.isLost || isOutage(error) || isDenied(error)) return this.#leave(error);
+    // A key may lack the right to a child or an undo. The next run would repeat the body, and be refused again.
+    const isForContent = isBeyondKey(error) && write.entries.some(({ child, undo }) => child ?? undo);
+    if (this.lease.isLost || isOutage(error) || (isDenied(error) && !isForContent)) return this.#leave(error);
     if (isRefused(error, "unavailable")) return postpone(this.lease, reason);
     if (isRefused(error, "retention_limit_exceeded")) {
       return failure(`the journal is full; shorten it with steps.restart: ${reason}`, "step_refused", true);

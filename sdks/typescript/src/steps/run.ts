@@ -4,7 +4,8 @@ import { messageOf, Permanent, refuseUnknown } from "../core/errors.js";
 import { builtin } from "../core/node.js";
 import { backoffOf, type Child, type Retries, retryPolicy } from "../core/task.js";
 import { inSpan } from "../core/telemetry.js";
-import { type Failure, LEAVE, outcomeOf } from "../worker/outcome.js";
+import { isLockout } from "../worker/lease.js";
+import { type Failure, LEAVE, outcomeOf, postpone } from "../worker/outcome.js";
 import { VALUE_BYTES_MAX } from "./plan.js";
 import { type Checked, inBody, RENAME, type Site, unfit } from "./site.js";
 import type { Body, NewEntry } from "./state.js";
@@ -98,9 +99,11 @@ export async function attempt(
       entry = await inSpan(lease.host.telemetry, "step", options, () => inBody(next.body, () => work(next)));
       // It may have returned early, with half its work.
       if (lease.reason) return site.end(LEAVE);
-    } catch (error) {
+    } catch (thrown) {
+      const error = lease.frames.takeFailure(thrown) ? unstorable(thrown) : thrown;
       const outcome = state.isMisused ? LEAVE : outcomeOf(lease, error);
       if (outcome.type !== "fail") return site.end(outcome);
+      if (isLockout(error)) return site.end(postpone(lease, messageOf(error)));
       lease.log.warn(`A try of the step ${JSON.stringify(name)} has failed: ${outcome.reason}`);
       const sleep_ms = pauseAfter(outcome, policy, next.step.retryCount);
       entry = { kind: "error", name, reason: outcome.reason, category: outcome.category, sleep_ms };
@@ -122,7 +125,8 @@ function pauseAfter({ isPermanent, category }: Failure, policy: Retries, count: 
   return rule.jitter ? Math.floor(Math.random() * (full + 1)) : full;
 }
 
-const unstorable = (error: unknown) => new Permanent(messageOf(error), { category: "step_refused" });
+const unstorable = (error: unknown) =>
+  isLockout(error) ? error : new Permanent(messageOf(error), { category: "step_refused" });
 
 export function encodeValue(value: unknown): Encoded {
   try {
@@ -136,7 +140,9 @@ export function encodeValue(value: unknown): Encoded {
 
 /** Returns the `result` of a value, once the frames before it are durable. Every run must be able to read it. */
 export async function resultEntry<T>(site: Site, value: Encoded, { returns, undo }: RunOptions<T>): Promise<NewEntry> {
-  await site.state.lease.frames.flush();
+  await site.state.lease.frames.flush().catch((error: unknown) => {
+    throw unstorable(error);
+  });
   const entry: NewEntry = { kind: "result", name: site.name, value };
   if (!returns && !undo && typeof value !== "object") return entry;
   try {

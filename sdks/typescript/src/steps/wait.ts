@@ -3,7 +3,7 @@ import type { Wire } from "../api/types.js";
 import { fromBase64, utf8 } from "../core/codec.js";
 import { isOutage, isRefused, messageOf, Permanent, Refused, refuseUnknown, Transient } from "../core/errors.js";
 import { type Duration, timeOf, toMs } from "../core/time.js";
-import type { Lease } from "../worker/lease.js";
+import { isLockout, type Lease } from "../worker/lease.js";
 import { attempt, encodeValue, repeat, resultEntry, type Try } from "./run.js";
 import type { Site } from "./site.js";
 import type { Body } from "./state.js";
@@ -235,6 +235,7 @@ async function announce(lease: Lease, key: string, notify: NonNullable<WaitRules
 }
 
 function refused(error: unknown): never {
+  if (isLockout(error)) throw error;
   const Class = error instanceof Refused && !isOutage(error) ? Permanent : Transient;
   throw new Class(messageOf(error), { category: "wait_refused" });
 }

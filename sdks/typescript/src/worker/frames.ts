@@ -33,6 +33,13 @@ export class Frames {
     return room?.promise ?? Promise.resolve();
   }
 
+  /** Returns true if this is the error of an append. It is then forgotten, so that it fails no further step. */
+  takeFailure(error: unknown): boolean {
+    if (!this.#failure || error !== this.#failure) return false;
+    this.#failure = undefined;
+    return true;
+  }
+
   /** Waits until the frames so far are durable. It throws a failed append once, and later frames may follow. */
   async flush(): Promise<void> {
     await this.#sending;

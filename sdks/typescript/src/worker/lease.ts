@@ -1,7 +1,7 @@
 // One claimed task: its cancellation, and the calls under its lease.
 import type { Connection } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
-import { isOutage, isRefused, Refused } from "../core/errors.js";
+import { isBeyondKey, isDenied, isOutage, isRefused, Refused } from "../core/errors.js";
 import type { Telemetry } from "../core/telemetry.js";
 import { backoffMs, pause } from "../core/time.js";
 import { Frames } from "./frames.js";
@@ -26,9 +26,14 @@ export interface Host {
 const LOST = "stale_lease lease_expired lease_revoked execution_not_active execution_not_found".split(" ");
 export const LOST_CODES = [...LOST, "stale_owner_cannot_append", "stream_closed"];
 
-export function isStoreFull(error: unknown): boolean {
+function isStoreFull(error: unknown): boolean {
   return isRefused(error, "resource_exhausted") && error.details?.subject === "store";
 }
+
+const lockouts = new WeakSet<object>();
+
+/** Returns true if a call under a lease was refused whatever its content, as with a revoked key. */
+export const isLockout = (error: unknown): boolean => error instanceof Refused && lockouts.has(error);
 
 export class Lease {
   reason?: CancelReason;
@@ -37,6 +42,8 @@ export class Lease {
   isLost = false;
   /** True while a call is under way that may end the lease on purpose. */
   isParking = false;
+  /** True while steps run. A call then waits for room in a full store, because its error would fail a step. */
+  waitsForRoom = false;
   /** Set while the task waits for a slot. */
   onCancel?: () => void;
   readonly frames = new Frames(this);
@@ -102,7 +109,8 @@ export class Lease {
         return await call();
       } catch (error) {
         if (error instanceof Refused) this.learn(error);
-        if (isLast || !isOutage(error) || isStoreFull(error)) throw error;
+        if (isDenied(error) && !isBeyondKey(error) && error.code !== "foreign") lockouts.add(error);
+        if (isStoreFull(error) ? !this.waitsForRoom || this.reason : isLast || !isOutage(error)) throw error;
       }
       await pause(backoffMs(failures));
     }
