@@ -6,7 +6,7 @@ import { build } from "esbuild";
 import { Client, task, type Telemetry } from "leasehold";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { engine, folder, node, root, signal, until, worker } from "./rig.js";
+import { engine, folder, node, proxy, root, signal, until, worker } from "./rig.js";
 
 const APP = join(root, "test/fixtures/app.js");
 
@@ -22,6 +22,34 @@ test("in a minified bundle, a handler that blocks the event loop for three lease
   app.child.stdin.write("x");
   expect(await new Client({ url: e.url }).execution(run.id).result()).toBe("done");
   expect((await e.client.call("list_attempts", { execution_id: run.id })).attempts).toHaveLength(1);
+});
+
+test("a worker whose thread cannot reach the server renews by itself, and learns of a cancel", async () => {
+  const check = async (fault: "connection" | "route") => {
+    const [e, starts, end] = [await engine(), [] as unknown[], signal()];
+    const url = await proxy(e.url, ({ headers, url }, response) => {
+      // Only the thread keeps no connection alive.
+      if (fault === "connection") return headers.connection === "close" && response.destroy();
+      return url === "/v1/batch" && response.writeHead(405).end("<html>");
+    });
+    const w = worker({ lease: { seconds: 5 } }).on("long", async (name, _steps, ctx) => {
+      starts.push(name);
+      await Promise.race([end, once(ctx.signal, "abort")]);
+      if (ctx.reason) end.resolve();
+    });
+    await Object.assign(e, { url }).start(w);
+    const client = new Client({ url });
+    const [kept, cancelled] = await Promise.all([client.submit("long", "a"), client.submit("long", "b")]);
+    await until(() => expect(starts).toHaveLength(2));
+    const begun = performance.now();
+    await until(() => expect(performance.now() - begun).toBeGreaterThan(6000));
+    expect((await kept.status()).public_state).toBe("active");
+    await cancelled.cancel();
+    await kept.result();
+    expect(starts.sort()).toEqual(["a", "b"]);
+    expect(w.lines.filter((line) => /renews leases.*(socket hang up|<html>)/.test(line))).toHaveLength(1);
+  };
+  await Promise.all([check("connection"), check("route")]);
 });
 
 test("SIGTERM cancels a handler, gives its task back without a retry, and ends the process", async () => {

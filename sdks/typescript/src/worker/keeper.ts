@@ -1,6 +1,7 @@
 // Renews all leases from a thread, so that a handler that blocks the event loop keeps its lease.
+// The thread lacks the application's setup of TLS and DNS, so the worker's own connection stands in where it fails.
 import type { Worker as Thread } from "node:worker_threads";
-import { messageOf } from "../core/errors.js";
+import { messageOf, Refused } from "../core/errors.js";
 import { builtin } from "../core/node.js";
 import { type Host, type Lease, LOST_CODES } from "./lease.js";
 import { stderr } from "./log.js";
@@ -9,21 +10,26 @@ import { stderr } from "./log.js";
 const SOURCE = `
 const load = process.getBuiltinModule;
 const { parentPort, workerData } = load("node:worker_threads");
-const { urls, headers, ca, leaseMs, blockedMaxMs, lostCodes, logsToStderr } = workerData;
+const { urls, headers, authorities, leaseMs, blockedMaxMs, lostCodes, logsToStderr } = workerData;
+// Each address is tried with this thread's CAs first, because the worker's list lacks those of OpenSSL's own store.
+const routes = authorities.flatMap((ca) => urls.map((url) => [url, ca]));
 const leases = new Map();
+const periodMs = Math.min(3000, leaseMs / 3);
 let [tickedAt, isReported, preferred] = [performance.now(), false, 0];
 
-parentPort.on("message", ({ add, drop }) => {
+parentPort.on("message", ({ add = [], drop = [], helped }) => {
   [tickedAt, isReported] = [performance.now(), false];
   for (const [key, id, kind, handle] of add) leases.set(key, { key, id, kind, handle, renewedAt: tickedAt });
   for (const key of drop) leases.delete(key);
+  const lease = leases.get(helped?.key);
+  if (lease) lease.renewedAt = lease.helpedAt = Math.max(lease.renewedAt, helped.at);
 });
 
-function lose({ key }, refusal) {
-  if (leases.delete(key)) parentPort.postMessage({ key, refusal });
+function lose({ key }, refusal, cause) {
+  if (leases.delete(key)) parentPort.postMessage({ key, refusal, cause });
 }
 
-function post(url, body) {
+function post(url, ca, body) {
   return new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(Math.max(leaseMs / 6, 1000));
     const options = { method: "POST", headers, ca, signal, agent: false };
@@ -36,15 +42,20 @@ function post(url, body) {
 async function renew(some) {
   const [index, sentAt] = [preferred, performance.now()];
   const items = some.map(({ id, handle }) => ({ renew: { execution_id: id, handle } }));
-  const answer = await post(urls[index] + "/v1/batch", JSON.stringify({ items })).catch(() => null);
+  const [url, ca] = routes[index];
+  const answer = await post(url + "/v1/batch", ca, JSON.stringify({ items })).catch((error) => error);
+  const cause = answer?.message || answer?.code || "the answer has no renewal";
   const open = some.filter((lease, at) => {
     const item = answer?.items?.[at];
     if (item?.outcome === "renewed") lease.renewedAt = sentAt;
     else if (lostCodes.includes(item?.answer.code)) lose(lease, item.answer);
-    else if (performance.now() - lease.renewedAt > leaseMs) lose(lease, { code: "lease_expired" });
-    else return true;
+    else if (performance.now() - lease.renewedAt > leaseMs) lose(lease, { code: "lease_expired" }, cause);
+    else return !(performance.now() - lease.helpedAt < periodMs / 2);
   });
-  if (open.length > 0) preferred = (index + 1) % urls.length;
+  if (open.length > 0) {
+    preferred = (index + 1) % routes.length;
+    parentPort.postMessage({ open: open.map(({ key }) => key), at: performance.now(), cause });
+  }
   return open.length === 0;
 }
 
@@ -63,18 +74,26 @@ async function round() {
   if (blockedMs > blockedMaxMs) for (const lease of all) lose(lease, { code: "lease_expired" });
   else while (all.length > 0) batches.push(renew(all.splice(0, 256)));
   const isDone = (await Promise.all(batches)).every(Boolean);
-  const periodMs = Math.min(3000, leaseMs / 3);
   setTimeout(round, isDone ? Math.max(0, begun + periodMs - performance.now()) : periodMs / 10);
 }
 
 round();
 `;
 
-type Note = { key: number; refusal: Parameters<Lease["learn"]>[0] } | { warning: string };
+type Note = { key: number; refusal: Parameters<Lease["learn"]>[0]; cause?: string } | { warning: string } | Unrenewed;
+
+/** Leases that the thread has failed to renew. `at` is on its own clock. */
+interface Unrenewed {
+  open: number[];
+  at: number;
+  cause: string;
+}
 
 export class Keeper {
   readonly #leases = new Map<number, Lease>();
   readonly #keys = new Map<Lease, number>();
+  readonly #renewing = new Set<number>();
+  readonly #loggedCauses = new Set<string>();
   #count = 0;
   #dropped: number[] = [];
   #thread?: Thread;
@@ -119,10 +138,40 @@ export class Keeper {
     this.add([]);
   }
 
+  /** Renews a lease over the worker's own connection. */
+  async #renew(key: number, { at, cause }: Unrenewed): Promise<void> {
+    const lease = this.#leases.get(key);
+    if (!lease || this.#renewing.has(key)) return;
+    const { id, handle } = lease.task;
+    this.#renewing.add(key);
+    try {
+      await this.host.outbox.add({ operation: "renew", id, body: () => JSON.stringify({ execution_id: id, handle }) });
+    } catch (error) {
+      // The thread sends the lease again, and its lapse is logged.
+      if (error instanceof Refused && this.#leases.has(key)) lease.learn(error);
+      return;
+    } finally {
+      this.#renewing.delete(key);
+    }
+    this.#thread?.postMessage({ helped: { key, at } });
+    if (this.#loggedCauses.has(cause)) return;
+    this.#loggedCauses.add(cause);
+    const effect = "While that lasts, the event loop renews them, and a handler that blocks it may lose its lease";
+    this.host.logger.warn(`The thread that renews leases cannot reach the server (${cause}). ${effect}.`);
+  }
+
   #spawn(): Thread {
     const { connection, logger } = this.host;
     const { urls, headers, ca } = connection.settings;
-    const workerData = { urls, headers, ca, ...this.times, lostCodes: LOST_CODES, logsToStderr: logger === stderr };
+    const authorities = [ca, ca ?? defaultAuthorities(urls)];
+    const workerData = {
+      urls,
+      headers,
+      authorities,
+      ...this.times,
+      lostCodes: LOST_CODES,
+      logsToStderr: logger === stderr,
+    };
     // Without the application's flags and variables, the thread runs none of its loaders.
     const thread = new (builtin("node:worker_threads").Worker)(SOURCE, {
       eval: true,
@@ -131,14 +180,23 @@ export class Keeper {
       env: {},
     });
     thread.on("message", (note: Note) => {
-      if ("warning" in note) logger.warn(note.warning);
-      else this.#leases.get(note.key)?.learn(note.refusal);
+      if ("warning" in note) return logger.warn(note.warning);
+      if ("open" in note) return note.open.forEach((key) => void this.#renew(key, note));
+      const lease = this.#leases.get(note.key);
+      if (note.cause) lease?.log.warn(`The lease has lapsed, because no renewal has succeeded: ${note.cause}`);
+      lease?.learn(note.refusal);
     });
     thread.on("error", (error) => logger.error(`The thread that renews leases has failed: ${messageOf(error)}`));
     thread.on("exit", () => (this.#thread = undefined));
     thread.postMessage({ add: [...this.#leases].map(entry), drop: [] });
     return (this.#thread = thread);
   }
+}
+
+/** Returns the CAs that this thread trusts, where Node can list them. `--use-system-ca` may hold for one thread only. */
+function defaultAuthorities(urls: string[]): string[] | undefined {
+  if (!urls.some((url) => url.startsWith("https:"))) return undefined;
+  return (builtin("node:tls") as { getCACertificates?(): string[] }).getCACertificates?.();
 }
 
 function entry([key, { task }]: [number, Lease]) {

@@ -5,7 +5,7 @@ import type { Reply } from "../api/transport.js";
 import type { Wire } from "../api/types.js";
 
 export interface Outgoing extends Item {
-  operation: "complete" | "fail" | "write_steps" | "poll_tasks";
+  operation: "complete" | "fail" | "write_steps" | "renew" | "poll_tasks";
   /** The execution, or for a poll the worker. */
   id: string;
 }
