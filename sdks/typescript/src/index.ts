@@ -25,6 +25,7 @@ export {
   Transient,
   Unreachable,
 } from "./core/errors.js";
+export type { Logger } from "./core/log.js";
 export { type Backoff, type Child, child, type Policy, type Task, task } from "./core/task.js";
 export type { Telemetry } from "./core/telemetry.js";
 export type { Duration } from "./core/time.js";
@@ -38,5 +39,4 @@ export { type Resumed, type Signal, Wait, type Waitpoint, type WaitRules } from 
 export type { Amounts, Context, Reservation } from "./worker/context.js";
 export type { Handler, Middleware } from "./worker/handle.js";
 export type { CancelReason } from "./worker/lease.js";
-export type { Logger } from "./worker/log.js";
 export { Worker, type WorkerOptions } from "./worker/worker.js";

@@ -28,11 +28,17 @@ export async function engine(options?: EngineOptions) {
   return started;
 }
 
-/** A worker that logs into `lines`. */
-export function worker(options?: WorkerOptions) {
+/** A logger that writes into `lines`. */
+export function recorder() {
   const lines: string[] = [];
   const log = (line: string) => void lines.push(line);
-  const made = new Worker("test", { logger: { info: log, warn: log, error: log }, ...options });
+  return { lines, logger: { info: log, warn: log, error: log } };
+}
+
+/** A worker that logs into `lines`. */
+export function worker(options?: WorkerOptions) {
+  const { lines, logger } = recorder();
+  const made = new Worker("test", { logger, ...options });
   onTestFinished(() => made.stop({ grace: { seconds: 0 } }));
   return Object.assign(made, { lines });
 }

@@ -8,6 +8,8 @@ const ITEMS_MAX = 256;
 const LENGTH_MAX = 400_000;
 
 export interface Item {
+  /** Calls with the same key reach the server in their order: only one request at a time holds any of them. */
+  key?: string;
   /** Returns the JSON of the call. It is read when the batch leaves. */
   body(): string;
 }
@@ -23,29 +25,54 @@ export interface Sender<T, Answer> {
   many(calls: Ready<T>[]): Promise<(Answer | Error)[]>;
 }
 
+/** Returns a function that starts work once the earlier work of its key has ended. Work without a key starts at once. */
+export function serializer(): <T>(key: string | undefined, work: () => Promise<T>) => Promise<T> {
+  const last = new Map<string, Promise<unknown>>();
+  return (key, work) => {
+    if (key === undefined) return work();
+    const done = last.get(key)?.then(work, work) ?? work();
+    const forget = () => last.get(key) === done && last.delete(key);
+    last.set(key, done);
+    done.then(forget, forget);
+    return done;
+  };
+}
+
 export class Batcher<T extends Item, Answer> {
   #queue: [T, Deferred<Answer>][] = [];
+  /** The keys of the requests under way, each with the later calls that wait for it. */
+  readonly #held = new Map<string | undefined, [T, Deferred<Answer>][]>();
 
   constructor(private readonly sender: Sender<T, Answer>) {}
 
   add(item: T): Promise<Answer> {
     const answer = deferred<Answer>();
-    if (this.#queue.push([item, answer]) === 1) void nextTurn().then(() => this.#flush());
+    if (this.#queue.push([item, answer]) === 1) void nextTurn().then(() => this.#flush(this.#queue.splice(0)));
     return answer.promise;
   }
 
-  #flush(): void {
+  #flush(calls: [T, Deferred<Answer>][]): void {
     let [batch, length] = [[] as (Ready<T> & Deferred<Answer>)[], 0];
-    for (const [item, answer] of this.#queue.splice(0)) {
+    for (const [item, answer] of calls) {
       const body = item.body();
       if (batch.length === ITEMS_MAX || (batch.length > 0 && length + body.length > LENGTH_MAX)) {
-        void this.#send(batch);
+        void this.#sendHolding(batch);
         [batch, length] = [[], 0];
       }
+      if (this.#held.get(item.key)?.push([item, answer])) continue;
       batch.push({ item, body, ...answer });
       length += body.length;
     }
-    void this.#send(batch);
+    if (batch.length > 0) void this.#sendHolding(batch);
+  }
+
+  async #sendHolding(calls: (Ready<T> & Deferred<Answer>)[]): Promise<void> {
+    const keys = [...new Set(calls.flatMap(({ item }) => item.key ?? []))];
+    for (const key of keys) this.#held.set(key, []);
+    await this.#send(calls);
+    const later = keys.flatMap((key) => this.#held.get(key)!);
+    for (const key of keys) this.#held.delete(key);
+    this.#flush(later);
   }
 
   async #send(calls: (Ready<T> & Deferred<Answer>)[]): Promise<void> {
@@ -60,6 +87,9 @@ export class Batcher<T extends Item, Answer> {
       if (isOutage(error) || isDenied(error)) return calls.forEach((call) => call.reject(error));
       // One malformed call has the whole batch refused. Sent alone, it fails alone.
     }
-    for (const call of calls) this.sender.one(call).then(call.resolve, call.reject);
+    const inOrder = serializer();
+    await Promise.all(
+      calls.map((call) => inOrder(call.item.key, () => this.sender.one(call)).then(call.resolve, call.reject)),
+    );
   }
 }

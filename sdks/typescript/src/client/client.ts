@@ -3,6 +3,7 @@ import { Connection, type ConnectionOptions } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
 import { encode, toBase64 } from "../core/codec.js";
 import { Refused, refuseUnknown } from "../core/errors.js";
+import { type Logger, stderr } from "../core/log.js";
 import { type TaskLike, toTask } from "../core/task.js";
 import { type Telemetry, traceContext } from "../core/telemetry.js";
 import { type Duration, toMs } from "../core/time.js";
@@ -12,13 +13,15 @@ import type { Waitpoint } from "../steps/wait.js";
 import { Execution, type Link } from "./execution.js";
 import { Flow } from "./flow.js";
 import type { Schedule } from "./schedule.js";
-import { type CreateOptions, creator, toCreate } from "./submit.js";
+import { type CreateOptions, creator, toDraft } from "./submit.js";
 
 export interface ClientOptions extends ConnectionOptions {
   /** The tenant of its executions, flows and schedules. */
   namespace?: string;
   /** The module `@opentelemetry/api`. A submit then carries the active span. */
   telemetry?: Telemetry;
+  /** Gets its warnings. The default writes to standard error. */
+  logger?: Logger;
 }
 
 export interface SubmitOptions extends CreateOptions {
@@ -56,9 +59,9 @@ export class Client {
 
   constructor(options: ClientOptions = {}) {
     if (typeof options !== "object") throw new TypeError("A client takes options, as new Client({ url })");
-    const { namespace, telemetry, url, token, caFile, fetch, ...rest } = options;
+    const { namespace, telemetry, url, token, caFile, fetch, logger = stderr, ...rest } = options;
     refuseUnknown(rest, "A client");
-    this[link] = { connection: new Connection({ url, token, caFile, fetch }) };
+    this[link] = { connection: new Connection({ url, token, caFile, fetch }), logger };
     this.#namespace = namespace;
     this.#telemetry = telemetry;
     this.#create = creator(this[link].connection);
@@ -75,14 +78,25 @@ export class Client {
     if (within && (rest.policy ?? toTask(task).policy.policy)) {
       throw new TypeError("within cannot check the option policy; use the other options");
     }
+    if (within && rest.refuseDifferent)
+      throw new TypeError("within cannot compare a duplicate; leave refuseDifferent out");
     const trace_context = traceContext(this.#telemetry);
     // A transaction must not wait for the server, which may be down.
     const now = within ? () => Promise.resolve(Date.now()) : this[link].connection.now;
-    const create = await toCreate(task, payload, rest, now);
+    const { create, ready } = toDraft(task, payload, rest, now);
     create.namespace = this.#namespace;
     if (trace_context) create.policy = { ...create.policy, trace_context };
-    const { id, duplicate } = within ? { id: await createWithin(within, create) } : await this.#create(create);
-    return new Execution(this[link], id, toTask(task).output, duplicate);
+    if (within) return this.execution(await ready.then(() => createWithin(within, create)), task);
+    const { id, differs } = await this.#create({ create, ready });
+    // The other kinds of key exist for submits that differ.
+    const isPlain = rest.idempotencyKey !== undefined && (create.policy?.on_duplicate ?? "keep") === "keep";
+    if (isPlain && differs?.some((part) => part !== "unknown")) {
+      this[link].logger.warn(
+        `No ${create.execution_kind} was created: the key ${JSON.stringify(rest.idempotencyKey)} stands for ${id}, ` +
+          `which differs in ${differs.join(", ")}. Give other work another key, or set refuseDifferent.`,
+      );
+    }
+    return new Execution(this[link], id, toTask(task).output, differs !== undefined, differs);
   }
 
   /** Returns the handle of a known execution. The task gives its result a type. */

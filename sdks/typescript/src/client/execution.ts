@@ -3,12 +3,14 @@ import { type Connection, segment } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import { decode, encode, type Schema, toBase64 } from "../core/codec.js";
 import { ExecutionFailed, isOutage, isRefused, StillRunning } from "../core/errors.js";
+import type { Logger } from "../core/log.js";
 import { backoffMs, type Duration, pause, toMs } from "../core/time.js";
 import { follow, type FollowItem, type FollowOptions } from "./follow.js";
 
 /** What handles share with their client. */
 export interface Link {
   connection: Connection;
+  logger: Logger;
   /** Set in tests. It skips time until an execution has ended, or throws with the reason why it does not. */
   skip?: (id: string, timeoutMs: number | undefined) => Promise<void>;
 }
@@ -42,6 +44,8 @@ export class Execution<Out = unknown> {
     output?: Schema<Out>,
     /** True if the submit has created nothing, because its key names this execution. */
     readonly duplicate = false,
+    /** Where a duplicate departs from this execution: `kind`, `payload`, `lane`, `policy`, or after its removal `unknown`. */
+    readonly differs: readonly string[] = [],
   ) {
     this.#link = link;
     this.#output = output;

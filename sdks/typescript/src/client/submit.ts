@@ -1,17 +1,19 @@
 // Turns a submit into a create, and sends concurrent ones together.
-import { Batcher } from "../api/batch.js";
+import { Batcher, type Item, serializer } from "../api/batch.js";
 import { type Connection, jsonOf, refusal, route } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import { utf8 } from "../core/codec.js";
 import { isOutage, refuseUnknown } from "../core/errors.js";
 import { type Policy, type Request, request, type TaskLike } from "../core/task.js";
-import { type Duration, timeOf, toMs } from "../core/time.js";
+import { type Duration, optional, timeOf, toMs } from "../core/time.js";
 
 export interface CreateOptions extends Policy {
   /** Starts it after this time, or at this time. */
   delay?: Duration | Date;
-  /** A second submit with this key creates nothing, and returns the first execution. */
+  /** A second submit with this key creates nothing, and returns the first execution. All kinds share the keys. */
   idempotencyKey?: string;
+  /** Throws a `Refused` with the code `idempotency_conflict` if the key stands for an execution that differs. */
+  refuseDifferent?: boolean;
   /** Creates nothing while an execution of this kind and key is open. */
   singleton?: string;
   /** Cancels the open execution of this kind and key. */
@@ -25,7 +27,14 @@ export interface CreateOptions extends Policy {
 export interface Create extends Request {
   namespace?: string;
   idempotency_key?: string;
+  refuse_different?: true;
   delay_until?: number;
+}
+
+/** A create whose key is known at once. It has its time and its lane when `ready` resolves. */
+export interface Draft {
+  create: Create;
+  ready: Promise<void>;
 }
 
 /** Returns the lanes among which `fairBy` chooses: for `mail` and 16, `mail.0` to `mail.15`. */
@@ -39,19 +48,15 @@ export async function fairLane(lane: string, key: string, count: number): Promis
   return fairLanes(lane, count)[digest.getUint32(0) % count]!;
 }
 
-export async function toCreate(
-  task: TaskLike,
-  payload: unknown,
-  options: CreateOptions,
-  now: () => Promise<number>,
-): Promise<Create> {
-  const { delay, idempotencyKey, singleton, replacing, debounce, fairBy, ...policy } = options;
+export function toDraft(task: TaskLike, payload: unknown, options: CreateOptions, now: () => Promise<number>): Draft {
+  const { delay, idempotencyKey, refuseDifferent, singleton, replacing, debounce, fairBy, ...policy } = options;
   const create: Create = request(task, payload, policy);
   const keys = Object.entries({ idempotencyKey, singleton, replacing, debounce: debounce && (debounce.key ?? "") });
   const [chosen, other] = keys.filter(([, key]) => key !== undefined);
   if (chosen && other) throw new TypeError(`Give either ${chosen[0]} or ${other[0]}`);
   if (chosen && (typeof chosen[1] !== "string" || !chosen[1])) throw new TypeError(`${chosen[0]} needs a text as key`);
   create.idempotency_key = idempotencyKey;
+  if (refuseDifferent && chosen) create.refuse_different = true;
   if (chosen && idempotencyKey === undefined) {
     // A namespace has one set of keys. This one lasts as long as its execution.
     create.idempotency_key = `${create.execution_kind}:${chosen[1]}`;
@@ -63,39 +68,45 @@ export async function toCreate(
     refuseUnknown(rest, "debounce");
     if (delay) throw new TypeError("Give either delay or debounce");
     create.policy = { ...create.policy, on_duplicate: "debounce", debounce_max_ms: toMs(atMost, "debounce.atMost") };
-    create.delay_until = await timeOf(wait ?? {}, "debounce.wait", now);
   }
-  if (delay !== undefined) create.delay_until = await timeOf(delay, "delay", now);
-  if (fairBy) create.lane_id = await fairLane(create.lane_id ?? "default", fairBy.key, fairBy.lanes);
-  return create;
+  const finish = async () => {
+    if (debounce) create.delay_until = await timeOf(debounce.wait ?? {}, "debounce.wait", now);
+    if (delay !== undefined) create.delay_until = await timeOf(delay, "delay", now);
+    if (fairBy) create.lane_id = await fairLane(create.lane_id ?? "default", fairBy.key, fairBy.lanes);
+  };
+  return { create, ready: optional(finish()) };
 }
 
-/** Returns a function that sends a create. Each has a key, so it may be repeated. */
-export function creator(connection: Connection): (create: Create) => Promise<{ id: string; duplicate: boolean }> {
+/** Returns a function that sends a create. Each has a key, so it may be repeated. Only a duplicate has `differs`. */
+export function creator(connection: Connection): (draft: Draft) => Promise<{ id: string; differs?: string[] }> {
   type Created = Wire["CreateExecutionAnswer"];
   const one = (body: string) => connection.send({ ...route("create_execution", {}), body }, jsonOf<Created>);
-  const batcher = new Batcher<{ body: () => string }, Created>({
+  const batcher = new Batcher<Item, Created>({
     one: ({ body }) => one(body),
     async many(calls) {
       const body = `{"executions":[${calls.map((call) => call.body).join()}]}`;
       const items = await connection.send({ ...route("create_executions", {}), body }, jsonOf<Wire["CreatedItem"][]>);
+      const inOrder = serializer();
       const outcomes = items.map(async (item, at) => {
         if (!("Error" in item)) return item;
         const error = refusal(connection.settings.urls.join(), item.Error);
-        return isOutage(error) ? one(calls[at]!.body).catch((error: Error) => error) : error;
+        const call = calls[at]!;
+        return isOutage(error) ? inOrder(call.item.key, () => one(call.body)).catch((error: Error) => error) : error;
       });
       return Promise.all(outcomes);
     },
   });
-  return async (create) => {
-    const hasKey = create.idempotency_key !== undefined;
-    const random = !hasKey && {
+  const inCallOrder = serializer();
+  return async ({ create, ready }) => {
+    const key = create.idempotency_key;
+    const random = key === undefined && {
       idempotency_key: crypto.randomUUID(),
       policy: { dedup_window_ms: 600_000, ...create.policy },
     };
+    await inCallOrder(key, () => ready);
     const body = JSON.stringify({ ...create, ...random });
-    const answer = await batcher.add({ body: () => body });
-    if ("Created" in answer) return { id: answer.Created.id, duplicate: false };
-    return { id: answer.Duplicate.id, duplicate: hasKey };
+    const answer = await batcher.add({ key, body: () => body });
+    if ("Created" in answer) return { id: answer.Created.id };
+    return { id: answer.Duplicate.id, differs: random ? undefined : (answer.Duplicate.differs ?? []) };
   };
 }

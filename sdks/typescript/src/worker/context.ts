@@ -1,9 +1,9 @@
 // What a handler knows of its task, and what it may do beside steps.
 import type { Wire } from "../api/types.js";
 import { Delay, Permanent } from "../core/errors.js";
+import type { Logger } from "../core/log.js";
 import { type Duration, optional, toMs } from "../core/time.js";
 import type { CancelReason, Lease } from "./lease.js";
-import type { Logger } from "./log.js";
 
 /** Whole amounts by dimension, such as `{ tokens: 350 }`. */
 export type Amounts = Record<string, number>;

@@ -2,9 +2,9 @@
 // The thread lacks the application's setup of TLS and DNS, so the worker's own connection stands in where it fails.
 import type { Worker as Thread } from "node:worker_threads";
 import { messageOf, Refused } from "../core/errors.js";
+import { stderr } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import { type Host, type Lease, LOST_CODES } from "./lease.js";
-import { stderr } from "./log.js";
 
 /** The thread's code. It is a text, so that no bundler can lose or alter it. Each message from the worker is a tick. */
 const SOURCE = `

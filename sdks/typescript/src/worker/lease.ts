@@ -2,10 +2,10 @@
 import type { Connection } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
 import { isBeyondKey, isDenied, isOutage, isRefused, Refused } from "../core/errors.js";
+import { type Logger, prefixed } from "../core/log.js";
 import type { Telemetry } from "../core/telemetry.js";
 import { backoffMs, pause } from "../core/time.js";
 import { Frames } from "./frames.js";
-import { type Logger, prefixed } from "./log.js";
 import type { Outbox, Outgoing } from "./outbox.js";
 
 export type Assignment = Wire["AssignmentView"];

@@ -3,6 +3,7 @@ import { Connection, type ConnectionOptions, route } from "../api/connection.js"
 import type { Wire } from "../api/types.js";
 import type { Schedule } from "../client/schedule.js";
 import { isOutage, isRefused, LeaseholdError, messageOf } from "../core/errors.js";
+import type { Logger } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import type { Telemetry } from "../core/telemetry.js";
 import { backoffMs, type Deferred, deferred, nextTurn, optional, pause, within } from "../core/time.js";
@@ -10,7 +11,6 @@ import { Cache } from "../steps/cache.js";
 import { type Deployment, handle } from "./handle.js";
 import { Keeper } from "./keeper.js";
 import { type Assignment, type Host, Lease } from "./lease.js";
-import type { Logger } from "./log.js";
 import { type Outbox, outbox, withValueTexts } from "./outbox.js";
 import { type Outcome, outcomeOf, report } from "./outcome.js";
 import { Presence } from "./presence.js";

@@ -3,8 +3,8 @@ import { type Connection, VERSION } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import type { Schedule } from "../client/schedule.js";
 import { isDenied, isOutage, isRefused, messageOf, Refused } from "../core/errors.js";
+import type { Logger } from "../core/log.js";
 import { pause } from "../core/time.js";
-import type { Logger } from "./log.js";
 
 const REGISTER_MS = 10_000;
 const DECLARE_MS = 60_000;

@@ -2,11 +2,11 @@
 import type { ConnectionOptions } from "../api/connection.js";
 import type { Schedule } from "../client/schedule.js";
 import { LeaseholdError, messageOf, refuseUnknown } from "../core/errors.js";
+import { type Logger, stderr } from "../core/log.js";
 import { type Task, toTask } from "../core/task.js";
 import type { Telemetry } from "../core/telemetry.js";
 import { type Duration, toMs } from "../core/time.js";
 import type { Handler, Middleware, Registration } from "./handle.js";
-import { type Logger, stderr } from "./log.js";
 import { type Plan, Pool } from "./pool.js";
 
 export interface WorkerOptions extends Omit<ConnectionOptions, "fetch"> {

@@ -1,4 +1,4 @@
-// The log of a worker.
+// The log of a worker or a client.
 
 /** The methods that `console`, pino and winston share. */
 export interface Logger {
