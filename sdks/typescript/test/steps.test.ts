@@ -14,6 +14,34 @@ test("a sleep of 30 days waits for no real time", async () => {
   expect(Math.floor((+(await e.now()) - +before) / 86_400_000)).toBe(30);
 });
 
+test("a wait or a child whose time is used up is due at once", async () => {
+  const [e, left] = [await engine(), { minutes: -30 }];
+  const w = worker().on("overdue", async (_, steps) => [
+    await steps.sleep("sleep", left),
+    await steps.receive("receive", "topic", { timeout: left }),
+    (await steps.wait("duration", Wait.approval({ timeout: left }))).how,
+    (await steps.wait("time", Wait.approval({ timeout: new Date("2020-01-01") }))).how,
+    await steps
+      .call("child", "idle", null, { lane: "unserved", timeout: left, deadline: left })
+      .catch((error: StepFailed) => error.category),
+  ]);
+  await e.start(w);
+  expect(await (await e.client.submit("overdue")).result()).toEqual([null, null, "timed_out", "timed_out", "expired"]);
+});
+
+test("a stored step does not check its options again", async () => {
+  const e = await engine();
+  let [hours, charges] = [1, 0];
+  const w = worker().on("shrinking", async (_, steps) => {
+    await steps.run("charge", () => ++charges, { backoff: { hours } });
+    await steps.wait("vote", Wait.approval({ timeout: { hours } }));
+    hours = NaN;
+    await steps.sleep("park", { hours: 1 });
+  });
+  await e.start(w);
+  expect([await (await e.client.submit("shrinking")).wait(), charges]).toEqual(["completed", 1]);
+});
+
 test("a step gives the same value on every run, and its type is never rewritten", async () => {
   interface User {
     name: string;

@@ -2,7 +2,7 @@
 import type { Wire } from "../api/types.js";
 import { checkSize, encode, type Schema, sizeOf, toBase64 } from "./codec.js";
 import { refuseUnknown } from "./errors.js";
-import { type Duration, toMs } from "./time.js";
+import { type Duration, ifNegative, toMs } from "./time.js";
 
 /** A fixed pause, or one that grows. By default it doubles from a second to a minute. */
 export type Backoff = Duration | { initial: Duration; max?: Duration; multiplier?: number; jitter?: boolean };
@@ -87,7 +87,12 @@ export interface Child {
 
 /** Names the execution that undoes a step. */
 export function child<Sent>(task: TaskLike<Sent>, payload: NoInfer<Sent>, policy: Policy = {}): Child {
-  return { request: request(task, payload, policy) };
+  return { request: request(task, payload, childPolicy(policy)) };
+}
+
+/** Gives a child whose time is used up 1 ms, because 0 means no limit. */
+export function childPolicy(policy: Policy): Policy {
+  return { ...policy, timeout: ifNegative(policy.timeout, 1), deadline: ifNegative(policy.deadline, 1) };
 }
 
 export function withoutUndefined<T extends object>(members: T): T {

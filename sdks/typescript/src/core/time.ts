@@ -5,15 +5,28 @@ const UNITS = { milliseconds: 1, seconds: 1000, minutes: 60_000, hours: 3_600_00
 /** A length of time, such as `{ minutes: 30 }`. Its parts add up, and a day has 24 hours. */
 export type Duration = { readonly [Unit in keyof typeof UNITS]?: number };
 
+/** Returns NaN for all that is no duration. */
+function sumMs(duration: unknown): number {
+  const parts = Object.entries(Object(duration) as Record<string, number>);
+  const terms = parts.map(([unit, count]) => (count ?? 0) * UNITS[unit as keyof Duration]);
+  return terms.length > 0 ? terms.reduce((sum, term) => sum + term, 0) : NaN;
+}
+
+/** Replaces a negative duration, as the time that is left until a moment becomes once that has passed. */
+export function ifNegative<T>(duration: T, milliseconds: number): T | Duration {
+  return sumMs(duration) < 0 ? { milliseconds } : duration;
+}
+
+/** Returns true for a time since 1970 that was surely meant in seconds. */
+export const isInSeconds = (time: number): boolean => time >= 1e9 && time < 1e11;
+
 /** Returns whole milliseconds, rounded up. `field` names the duration in an error. */
 export function toMs(duration: Duration, field: string): number;
 export function toMs(duration: Duration | undefined, field: string): number | undefined;
 export function toMs(duration: Duration | undefined, field: string): number | undefined {
   if (duration === undefined) return undefined;
-  const parts = Object.entries(Object(duration) as Record<string, number>);
-  const terms = parts.map(([unit, count]) => (count ?? 0) * UNITS[unit as keyof Duration]);
-  const total = terms.reduce((sum, term) => sum + term, 0);
-  if (parts.length === 0 || !(total >= 0 && total <= Number.MAX_SAFE_INTEGER)) {
+  const total = sumMs(duration);
+  if (!(total >= 0 && total <= Number.MAX_SAFE_INTEGER)) {
     throw new TypeError(
       `${field} must be a duration of 0 or more in ${Object.keys(UNITS).join(", ")}, as { seconds: 5 }`,
     );

@@ -1,7 +1,7 @@
 // Spawns children and waits for their results.
 import type { Encoded, Schema } from "../core/codec.js";
 import { messageOf, StepFailed } from "../core/errors.js";
-import { type Policy, request, type TaskLike, toTask } from "../core/task.js";
+import { childPolicy, type Policy, request, type TaskLike, toTask } from "../core/task.js";
 import { type Branch, cause } from "./choice.js";
 import type { Journal } from "./journal.js";
 import { type Checked, failed, Misuse, Site, unfit, Watched } from "./site.js";
@@ -34,7 +34,7 @@ export function spawn<Out>(
   if (!stored && !state.stop) {
     const { detached, ...policy } = options;
     try {
-      state.push({ kind: "spawn", name, child: { ...request(task, payload, policy), detached } });
+      state.push({ kind: "spawn", name, child: { ...request(task, payload, childPolicy(policy)), detached } });
     } catch (error) {
       state.push(refusalEntry(state.lease, name, messageOf(error)));
     }

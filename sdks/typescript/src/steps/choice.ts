@@ -1,7 +1,7 @@
 // Waits for a time, for a message, or for the first of several branches.
 import { decode, type Encoded, fitted, type Schema } from "../core/codec.js";
 import { messageOf, StepFailed } from "../core/errors.js";
-import { type Duration, epochMs, toMs } from "../core/time.js";
+import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
 import { CHILD_REMEDY, resultOf } from "./children.js";
 import type { Journal, Step } from "./journal.js";
 import { type Checked, isName, Misuse, RENAME, type Site, unfit } from "./site.js";
@@ -23,12 +23,12 @@ export type Won<Branches> = {
 }[keyof Branches];
 
 function sleepEntry({ state }: Site, name: string, when: Duration | Date): NewEntry {
-  const time =
-    when instanceof Date ? { wake_at: epochMs(when, "the time") } : { sleep_ms: toMs(when ?? {}, "a sleep") };
-  // Such a time was surely meant in seconds, and the sleep would be over at once.
-  const isInSeconds = time.wake_at !== undefined && time.wake_at >= 1e9 && time.wake_at < 1e11;
-  if (isInSeconds) return refusalEntry(state.lease, name, `the time: ${time.wake_at} is in seconds; give milliseconds`);
-  return { kind: "sleep", name, ...time };
+  if (!(when instanceof Date)) return { kind: "sleep", name, sleep_ms: toMs(ifNegative(when ?? {}, 0), "a sleep") };
+  const wake_at = epochMs(when, "the time");
+  // Such a sleep would be over at once.
+  if (isInSeconds(wake_at))
+    return refusalEntry(state.lease, name, `the time: ${wake_at} is in seconds; give milliseconds`);
+  return { kind: "sleep", name, wake_at };
 }
 
 export function sleep(site: Site, when: Duration | Date): Promise<void> {

@@ -50,8 +50,10 @@ interface Queued {
 /** Returns the stored outcome of a step. Without one, `work` makes its `result` entry. */
 export function run<T>(site: Site, options: RunOptions<T>, work: (next: Try) => Promise<NewEntry>): Promise<T> {
   const { returns, undo, retries, backoff, retryOn, ...rest } = options;
-  refuseUnknown(rest, "A step");
-  retryPolicy(options);
+  if (!site.hasEnded) {
+    refuseUnknown(rest, "A step");
+    retryPolicy(options);
+  }
   return repeat(site, returns, (next) => attempt(site, next, options, work));
 }
 

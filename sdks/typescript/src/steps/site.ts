@@ -76,6 +76,12 @@ export class Site {
     readonly caller: Error,
   ) {}
 
+  /** True if the step's outcome is stored. Its arguments then have no effect, and are not checked. */
+  get hasEnded(): boolean {
+    const kind = this.state.journal.steps.get(this.name)?.kind;
+    return kind === "result" || kind === "failed";
+  }
+
   /** Reserves a name for this call. */
   claim(name = this.name): this {
     this.state.failed = [];

@@ -120,7 +120,7 @@ export class Steps {
   ): Promise<T | undefined>;
   receive<T>(name: StepName, topic: string, options: { returns?: Schema<T>; timeout?: Duration | Date } = {}) {
     const [site, { returns, timeout, ...rest }] = [this.#site(name).claim(), options];
-    refuseUnknown(rest, "receive");
+    if (!site.hasEnded) refuseUnknown(rest, "receive");
     const branches = {
       message: this.message(topic, returns),
       ...(timeout !== undefined && { timeout: this.timer(timeout) }),

@@ -2,7 +2,7 @@
 import type { Wire } from "../api/types.js";
 import { fromBase64, utf8 } from "../core/codec.js";
 import { isOutage, isRefused, messageOf, Permanent, Refused, refuseUnknown, Transient } from "../core/errors.js";
-import { type Duration, timeOf, toMs } from "../core/time.js";
+import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
 import { isLockout, type Lease } from "../worker/lease.js";
 import { attempt, encodeValue, repeat, resultEntry, type Try } from "./run.js";
 import type { Site } from "./site.js";
@@ -37,7 +37,6 @@ export interface Wait {
 function wait(reason: string, rules: WaitRules = {}, count?: Wait["count"]): Wait {
   const { timeout, onTimeout, named, notify, ...rest } = rules;
   refuseUnknown(rest, "A wait");
-  if (!(timeout instanceof Date)) toMs(timeout, "timeout");
   return { reason, count, rules };
 }
 
@@ -93,6 +92,8 @@ interface Kept {
 export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
   const { state, name } = site;
   const { lease } = state;
+  const { timeout } = wait.rules;
+  if (!site.hasEnded && !(timeout instanceof Date)) toMs(ifNegative(timeout, 0), "timeout");
   const once = async (first: Try) => {
     const pointer = first.step.key();
     const last = lease.task.suspension ? Promise.resolve(lease.task.suspension) : lastSuspension(lease);
@@ -172,6 +173,13 @@ function conditionOf({ reason, count, rules }: Wait, step: string): Wire["Condit
   return { composite: { kind: "count", n: count.n, count_kind, matcher, waitpoints: [...(count.keys ?? [step])] } };
 }
 
+/** The server refuses a time that is long past. Only one in the wrong unit is left to that refusal. */
+function timeoutAt(timeout: Duration | Date, now: number): number {
+  if (!(timeout instanceof Date)) return now + toMs(ifNegative(timeout, 0), "timeout");
+  const time = epochMs(timeout, "timeout");
+  return isInSeconds(time) ? time : Math.max(time, now);
+}
+
 /** Suspends the execution and ends the run. If earlier signals satisfy the wait, it returns the suspension instead. */
 async function suspend(
   { state, name }: Site,
@@ -181,7 +189,7 @@ async function suspend(
   const [{ lease }, { handle, id: executionId }] = [state, state.lease.task];
   const { timeout, onTimeout = "resume", notify } = wait.rules;
   const keys = wait.count?.keys ?? [name];
-  const timeout_at = timeout && (await timeOf(timeout, "timeout", () => lease.repeat(lease.host.connection.now)));
+  const timeout_at = timeout && timeoutAt(timeout, await lease.repeat(lease.host.connection.now));
   // A lone waitpoint can be announced before the suspension, so nobody waits for an answer that nobody was asked for.
   const pending = notify && keys.length === 1 ? await announce(lease, keys[0]!, notify) : undefined;
   const fresh = keys.map((waitpoint_key) => ({ fresh: { waitpoint_key, waitpoint_id: crypto.randomUUID() } }));
