@@ -1,8 +1,8 @@
 // What is particular to steps in JavaScript. The shared scenarios cover their rules.
-import { bytes, type Json, StepFailed, StillRunning, task, Wait, type Waitpoint } from "leasehold";
+import { bytes, Client, type Json, StepFailed, StillRunning, task, Wait, type Waitpoint } from "leasehold";
 import { expect, expectTypeOf, test } from "vitest";
 import { z } from "zod";
-import { engine, worker } from "./rig.js";
+import { engine, recorder, worker } from "./rig.js";
 
 test("a sleep of 30 days waits for no real time", async () => {
   const e = await engine();
@@ -78,6 +78,27 @@ test("a value that JSON would lose fails its step", async () => {
     'step_refused: the value is no JSON: "ratio" is NaN',
     expect.stringMatching(/step_refused: .*BigInt/),
   ]);
+});
+
+test("a value whose content JSON drops is stored with a warning", async () => {
+  const [e, { lines, logger }] = [await engine(), recorder()];
+  const error = Object.assign(new Error("no file"), { code: "ENOENT" });
+  const sound = [{}, [], null, new Date(0), new URL("a:b"), new (class Empty {})()];
+  const values: unknown[] = [new Response("text"), { tries: [{ error }] }, { at: new Date(NaN) }, sound];
+  const w = worker().on("lossy", async (_, steps) => {
+    for (const [at, value] of values.entries()) await steps.run(["value", at], () => value);
+    return new Error("returned");
+  });
+  await e.start(w);
+  expect(await (await e.client.submit("lossy")).result()).toEqual({});
+  expect(w.lines).toEqual([
+    expect.stringMatching(/step value\/0.* Response in the value/),
+    expect.stringContaining('Error in "tries.0.error" of the value'),
+    expect.stringContaining('invalid Date in "at"'),
+    expect.stringContaining("Error in the result"),
+  ]);
+  await new Client({ url: e.url, logger }).submit("upload", { file: new ArrayBuffer(1) });
+  expect(lines).toEqual([expect.stringContaining('ArrayBuffer in "file" of the payload')]);
 });
 
 test("parallel steps are found by name, in whatever order a run calls them", async () => {

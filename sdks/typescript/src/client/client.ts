@@ -83,7 +83,7 @@ export class Client {
     const trace_context = traceContext(this.#telemetry);
     // A transaction must not wait for the server, which may be down.
     const now = within ? () => Promise.resolve(Date.now()) : this[link].connection.now;
-    const { create, ready } = toDraft(task, payload, rest, now);
+    const { create, ready } = toDraft(task, payload, rest, now, this[link].logger);
     create.namespace = this.#namespace;
     if (trace_context) create.policy = { ...create.policy, trace_context };
     if (within) return this.execution(await ready.then(() => createWithin(within, create)), task);
@@ -106,7 +106,7 @@ export class Client {
 
   /** Answers a wait, with a waitpoint that its `notify` was given. */
   async signal(to: Waitpoint, name: string, value?: unknown, { by }: { by?: string } = {}): Promise<void> {
-    const encoded = encode(value, "the signal's value");
+    const encoded = encode(value, "the signal's value", this[link].logger);
     const content = typeof encoded === "object" ? { payload: toBase64(encoded) } : { payload_json: value };
     const target = { execution_id: to.executionId, waitpoint_id: to.id, waitpoint_token: to.token };
     const signal = { signal_name: name, source_identity: by, idempotency_key: crypto.randomUUID(), ...content };

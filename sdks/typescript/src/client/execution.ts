@@ -142,7 +142,7 @@ export class Execution<Out = unknown> {
 
   /** Sends a message for `steps.receive`. It may arrive before the handler asks for it. */
   async send(topic: string, value: unknown = null, options: { idempotencyKey?: string } = {}): Promise<void> {
-    const encoded = encode(value, "the message");
+    const encoded = encode(value, "the message", this.#link.logger);
     const content = typeof encoded === "object" ? { value_base64: toBase64(encoded) } : { value };
     const idempotency_key = options.idempotencyKey ?? crypto.randomUUID();
     await this.#api.call("send_message", { ...this.#args, topic, ...content, idempotency_key }, { repeatable: true });

@@ -4,6 +4,7 @@ import { type Connection, jsonOf, refusal, route } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import { utf8 } from "../core/codec.js";
 import { isOutage, refuseUnknown } from "../core/errors.js";
+import type { Logger } from "../core/log.js";
 import { type Policy, type Request, request, type TaskLike } from "../core/task.js";
 import { type Duration, optional, timeOf, toMs } from "../core/time.js";
 
@@ -48,9 +49,15 @@ export async function fairLane(lane: string, key: string, count: number): Promis
   return fairLanes(lane, count)[digest.getUint32(0) % count]!;
 }
 
-export function toDraft(task: TaskLike, payload: unknown, options: CreateOptions, now: () => Promise<number>): Draft {
+export function toDraft(
+  task: TaskLike,
+  payload: unknown,
+  options: CreateOptions,
+  now: () => Promise<number>,
+  log: Logger,
+): Draft {
   const { delay, idempotencyKey, refuseDifferent, singleton, replacing, debounce, fairBy, ...policy } = options;
-  const create: Create = request(task, payload, policy);
+  const create: Create = request(task, payload, policy, log);
   const keys = Object.entries({ idempotencyKey, singleton, replacing, debounce: debounce && (debounce.key ?? "") });
   const [chosen, other] = keys.filter(([, key]) => key !== undefined);
   if (chosen && other) throw new TypeError(`Give either ${chosen[0]} or ${other[0]}`);

@@ -1,5 +1,6 @@
 // Turns values into their stored form and back.
 import { messageOf } from "./errors.js";
+import { type Logger, stderr } from "./log.js";
 
 /** A [Standard Schema](https://standardschema.dev), as Zod, Valibot and ArkType make. */
 export interface Schema<Output = unknown, Input = unknown> {
@@ -76,13 +77,36 @@ function refuseLoss(key: string, value: unknown): unknown {
   return value;
 }
 
-export function encode(value: unknown, subject: string): Encoded {
+/** Finds the first object whose content JSON drops, such as an `Error` or a `Response`. The value has no cycle. */
+function findLoss(value: unknown): { path: (string | number)[]; type: string } | undefined {
+  if (typeof value !== "object" || value === null) return undefined;
+  if (value instanceof Date && Number.isNaN(value.getTime())) return { path: [], type: "invalid Date" };
+  if (typeof (value as Partial<Date>).toJSON === "function") return undefined;
+  const type = Object.prototype.toString.call(value).slice(8, -1);
+  if (type !== "Object" && type !== "Array") {
+    const isLost = type === "Error" ? !Object.keys(value).includes("message") : JSON.stringify(value) === "{}";
+    if (isLost) return { path: [], type };
+  }
+  for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
+    const loss = findLoss((value as Record<string, unknown>)[key]);
+    if (loss) return { ...loss, path: [key, ...loss.path] };
+  }
+  return undefined;
+}
+
+export function encode(value: unknown, subject: string, log: Logger = stderr): Encoded {
   if (value === undefined) return undefined;
   if (value instanceof Uint8Array) return new Uint8Array(value);
   try {
     const text = JSON.stringify(value) as string | undefined;
     if (text === undefined) throw new TypeError(`it is a ${typeof value}`);
-    return /null|\{\}/.test(text) ? JSON.stringify(value, refuseLoss) : text;
+    if (/null|\{\}/.test(text)) JSON.stringify(value, refuseLoss);
+    const loss = findLoss(value);
+    if (loss) {
+      const place = loss.path.length > 0 ? `"${loss.path.join(".")}" of ${subject}` : subject;
+      log.warn(`JSON drops the content of the ${loss.type} in ${place}; pass the fields that you need instead.`);
+    }
+    return text;
   } catch (cause) {
     throw new TypeError(`${subject} is no JSON: ${messageOf(cause)}`, { cause });
   }

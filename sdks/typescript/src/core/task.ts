@@ -2,6 +2,7 @@
 import type { Wire } from "../api/types.js";
 import { checkSize, encode, type Schema, sizeOf, toBase64 } from "./codec.js";
 import { refuseUnknown } from "./errors.js";
+import type { Logger } from "./log.js";
 import { type Duration, ifNegative, toMs } from "./time.js";
 
 /** A fixed pause, or one that grows. By default it doubles from a second to a minute. */
@@ -130,13 +131,13 @@ export function backoffOf(backoff: Backoff) {
 }
 
 /** Builds the request for one execution. The options win over the task's policy, and the payload is copied. */
-export function request(given: TaskLike, payload: unknown, options: Policy): Request {
+export function request(given: TaskLike, payload: unknown, options: Policy, log?: Logger): Request {
   const task = toTask(given);
   const all = { ...task.policy, ...withoutUndefined(options) };
   const { lane, priority, tags, retries, backoff, retryOn, timeout, deadline, ...more } = all;
   const { retention, budgets, quota, quotaKey, requires, policy, ...rest } = more;
   refuseUnknown(rest, `The task ${task.kind}`);
-  const encoded = encode(payload, "the payload");
+  const encoded = encode(payload, "the payload", log);
   checkSize("the payload", sizeOf(encoded), 1 << 20);
   const named = withoutUndefined({
     retry_policy: retryPolicy(all),

@@ -34,7 +34,11 @@ export function spawn<Out>(
   if (!stored && !state.stop) {
     const { detached, ...policy } = options;
     try {
-      state.push({ kind: "spawn", name, child: { ...request(task, payload, childPolicy(policy)), detached } });
+      state.push({
+        kind: "spawn",
+        name,
+        child: { ...request(task, payload, childPolicy(policy), site.log), detached },
+      });
     } catch (error) {
       state.push(refusalEntry(state.lease, name, messageOf(error)));
     }

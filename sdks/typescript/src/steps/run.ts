@@ -130,9 +130,9 @@ function pauseAfter({ isPermanent, category }: Failure, policy: Retries, count: 
 const unstorable = (error: unknown) =>
   isLockout(error) ? error : new Permanent(messageOf(error), { category: "step_refused" });
 
-export function encodeValue(value: unknown): Encoded {
+export function encodeValue(site: Site, value: unknown): Encoded {
   try {
-    const encoded = encode(value, "the value");
+    const encoded = encode(value, "the value", site.log);
     checkSize("the value", sizeOf(encoded), VALUE_BYTES_MAX);
     return encoded;
   } catch (error) {

@@ -2,6 +2,7 @@
 import type { AsyncLocalStorage } from "node:async_hooks";
 import { decode, type Encoded, fitted, type Schema, sizeOf } from "../core/codec.js";
 import { messageOf, StepFailed } from "../core/errors.js";
+import { type Logger, prefixed } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import type { Failure, Step } from "./journal.js";
 import type { Body, Need, State, Stop, Waiter } from "./state.js";
@@ -75,6 +76,10 @@ export class Site {
     /** Its last frame is the call. */
     readonly caller: Error,
   ) {}
+
+  get log(): Logger {
+    return prefixed(this.state.lease.log, `step ${this.name}`);
+  }
 
   /** True if the step's outcome is stored. Its arguments then have no effect, and are not checked. */
   get hasEnded(): boolean {

@@ -45,7 +45,7 @@ export class Steps {
     const site = this.#site(name).claim();
     if (typeof body !== "function") site.misuse("its body must be a function, as in () => work()");
     return site.watch(
-      run(site, options, async ({ step }) => resultEntry(site, encodeValue(await body(step)), options)),
+      run(site, options, async ({ step }) => resultEntry(site, encodeValue(site, await body(step)), options)),
     );
   }
 
@@ -167,7 +167,7 @@ export class Steps {
   restart(value: unknown = null): Promise<never> {
     const site = this.#site("restart");
     try {
-      return site.end({ type: "restart", value: encodeValue(value) });
+      return site.end({ type: "restart", value: encodeValue(site, value) });
     } catch (error) {
       return site.end(outcomeOf(this.#state.lease, error));
     }

@@ -70,7 +70,7 @@ export class Transact<Tx, T> {
   /** Runs the body, and records its value. */
   async #apply(tx: Tx, proof: Proof): Promise<NewEntry> {
     const { lease } = this.site.state;
-    const value = encodeValue(await this.#callBody(tx, proof)) ?? "null";
+    const value = encodeValue(this.site, await this.#callBody(tx, proof)) ?? "null";
     lease.signal.throwIfAborted();
     if (typeof value !== "string") throw refused("the value is no JSON");
     if (!(await proof.isInTransaction())) {

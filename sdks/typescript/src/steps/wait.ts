@@ -113,7 +113,7 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
     return attempt(site, { ...first, body }, {}, async () => {
       const kept = keep(await (isKnown ? last : suspend(site, wait, pointer)), pointer);
       if (!kept) throw new Transient("the signals that ended the wait are gone", { category: "wait_refused" });
-      return resultEntry(site, encodeValue(kept), {});
+      return resultEntry(site, encodeValue(site, kept), {});
     });
   };
   const kept = await repeat<Kept | null>(site, undefined, once);

@@ -18,7 +18,7 @@ export class Frames {
 
   /** Resolves once the frame has room in the buffer. */
   add(data: unknown, mode?: Wire["StreamMode"]): Promise<void> {
-    const content = typeof data === "string" ? data.toWellFormed() : (encode(data, "the frame") ?? "");
+    const content = typeof data === "string" ? data.toWellFormed() : (encode(data, "the frame", this.lease.log) ?? "");
     const size = sizeOf(content);
     checkSize("the frame", size, FRAME_BYTES_MAX);
     if (this.lease.isLost) return Promise.reject(this.lease.signal.reason as Error);

@@ -119,7 +119,7 @@ async function invoke(
   if (lease.reason) throw lease.signal.reason;
   await lease.frames.flush();
   try {
-    const result = encode(value, "the result");
+    const result = encode(value, "the result", lease.log);
     checkSize("the result", sizeOf(result), 1 << 20);
     if (task.output) await decode(result, task.output, "the result");
     return result;
