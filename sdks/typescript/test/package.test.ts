@@ -4,7 +4,7 @@ import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from "nod
 import { join } from "node:path";
 import { runInNewContext } from "node:vm";
 import { build } from "esbuild";
-import type * as leasehold from "leasehold";
+import * as leasehold from "leasehold";
 import { startEngine } from "leasehold/testing";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { VERSION } from "../src/api/connection.js";
@@ -54,6 +54,23 @@ test("the client runs in a minified bundle without Node", async () => {
   const [run, texts] = [await new Client({ url: e.url }).submit("echo", "größe"), [] as string[]];
   for await (const item of run.follow()) texts.push(item.text);
   expect([texts.join(""), await run.result()]).toEqual(["größe", "größe"]);
+});
+
+test("the errors of another copy of the package keep their meaning", async () => {
+  const options = { bundle: true, minify: true, write: false, globalName: "errors" } as const;
+  const { outputFiles } = await build({ entryPoints: [join(root, "dist/core/errors.js")], ...options });
+  const other = runInNewContext(`${outputFiles[0]!.text}; errors`) as typeof leasehold;
+  const e = await engine();
+  let [runs, charges] = [0, 0];
+  const w = worker().on("pay", async (_, steps) => {
+    if (runs++ === 0) throw new other.Delay(await e.now());
+    const charge = steps.run("charge", () => Promise.reject(new other.Permanent(`declined ${++charges}`)));
+    return charge.catch((error: unknown) => error instanceof other.StepFailed && error.reason);
+  });
+  await e.start(w);
+  expect(await (await e.client.submit("pay")).result()).toBe("declined 1");
+  class Declined extends leasehold.Permanent {}
+  expect([new Declined(""), new other.Permanent("")].map((error) => error instanceof Declined)).toEqual([true, false]);
 });
 
 test("the launcher names a missing package, and otherwise passes arguments, signals and the exit code on", async () => {

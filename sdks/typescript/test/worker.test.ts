@@ -183,6 +183,22 @@ test("a failure names its class or its field, and only a transient one is retrie
   }
 });
 
+test("a category that retryOn lacks is logged, for a step and for a task", async () => {
+  class t extends Error {}
+  const [e, policy] = [await engine(), { retryOn: ["RateLimited"] }];
+  const call = task("call", policy);
+  const w = worker().on(call, async (_, steps) => {
+    await Promise.allSettled([steps.run("api", () => Promise.reject(new t()), policy)]);
+    throw new RangeError();
+  });
+  await e.start(w);
+  expect(await (await e.client.submit(call)).wait()).toBe("failed");
+  expect(w.lines.filter((line) => line.includes("retryOn lacks"))).toEqual([
+    expect.stringMatching(/step api.*"t".*RateLimited/),
+    expect.stringContaining('"RangeError"'),
+  ]);
+});
+
 test("frames that nobody awaits are stored in order, before the result", async () => {
   const [e, tokens] = [await engine(), Array.from({ length: 700 }, (_, at) => `${at} ${"é".repeat(at)}`)];
   await e.start(worker().on("talk", (_payload, _steps, { emit }) => tokens.forEach((token) => void emit(token))));

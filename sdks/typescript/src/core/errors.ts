@@ -52,6 +52,17 @@ export class StillRunning extends LeaseholdError {
   override name = "StillRunning";
 }
 
+/** Lets `instanceof` accept the same class from another copy of this package. A subclass keeps the usual check. */
+function share(Class: { prototype: object }, name: string): void {
+  const mark = Symbol.for(`leasehold.${name}`);
+  Object.defineProperty(Class.prototype, mark, { value: true });
+  Object.defineProperty(Class, Symbol.hasInstance, {
+    value(this: unknown, value: unknown) {
+      return this === Class ? mark in Object(value) : Function.prototype[Symbol.hasInstance].call(this, value);
+    },
+  });
+}
+
 export interface FailureOptions extends ErrorOptions {
   /** The word that `retryOn` and the search go by. The default is `handler_error`. */
   category?: string;
@@ -59,6 +70,10 @@ export interface FailureOptions extends ErrorOptions {
 
 /** Fails an attempt or a step under a category of your choice. It may be retried, as any other error. */
 export class Transient extends Error {
+  static {
+    share(this, "Transient");
+  }
+
   override name = "Transient";
   readonly category: string;
 
@@ -70,6 +85,10 @@ export class Transient extends Error {
 
 /** Fails an execution or a step without a retry. */
 export class Permanent extends Error {
+  static {
+    share(this, "Permanent");
+  }
+
   override name = "Permanent";
   readonly category: string;
 
@@ -81,6 +100,10 @@ export class Permanent extends Error {
 
 /** Runs the handler again at a later time. That uses no retry. */
 export class Delay extends Error {
+  static {
+    share(this, "Delay");
+  }
+
   override name = "Delay";
 
   constructor(readonly until: Date) {
@@ -90,6 +113,10 @@ export class Delay extends Error {
 
 /** The final error of a step or a child. Uncaught, it fails the execution for good, and a replay runs that step again. */
 export class StepFailed extends Permanent {
+  static {
+    share(this, "StepFailed");
+  }
+
   override name = "StepFailed";
 
   constructor(

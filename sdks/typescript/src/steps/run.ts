@@ -5,7 +5,7 @@ import { builtin } from "../core/node.js";
 import { backoffOf, type Child, type Retries, retryPolicy } from "../core/task.js";
 import { inSpan } from "../core/telemetry.js";
 import { isLockout } from "../worker/lease.js";
-import { type Failure, LEAVE, outcomeOf, postpone } from "../worker/outcome.js";
+import { checkRetryOn, LEAVE, outcomeOf, postpone } from "../worker/outcome.js";
 import { VALUE_BYTES_MAX } from "./plan.js";
 import { type Checked, inBody, RENAME, type Site, unfit } from "./site.js";
 import type { Body, NewEntry } from "./state.js";
@@ -107,7 +107,8 @@ export async function attempt(
       if (outcome.type !== "fail") return site.end(outcome);
       if (isLockout(error)) return site.end(postpone(lease, messageOf(error)));
       lease.log.warn(`A try of the step ${JSON.stringify(name)} has failed: ${outcome.reason}`);
-      const sleep_ms = pauseAfter(outcome, policy, next.step.retryCount);
+      const mayRetry = checkRetryOn(site.log, outcome, policy.retryOn);
+      const sleep_ms = mayRetry ? pauseAfter(policy, next.step.retryCount) : undefined;
       entry = { kind: "error", name, reason: outcome.reason, category: outcome.category, sleep_ms };
     }
     state.push({ ...entry, took_ms: Math.round(performance.now() - begun) });
@@ -118,9 +119,9 @@ export async function attempt(
 }
 
 /** Returns the backoff after a failed try, or none if it is the last. */
-function pauseAfter({ isPermanent, category }: Failure, policy: Retries, count: number): number | undefined {
-  const { retries = 3, retryOn = [], backoff = { initial: { seconds: 1 } } } = policy;
-  if (isPermanent || count >= retries || (retryOn.length > 0 && !retryOn.includes(category))) return undefined;
+function pauseAfter(policy: Retries, count: number): number | undefined {
+  const { retries = 3, backoff = { initial: { seconds: 1 } } } = policy;
+  if (count >= retries) return undefined;
   const rule = backoffOf(backoff);
   if (rule.type === "fixed") return rule.delay_ms;
   const full = Math.floor(Math.min(rule.initial_delay_ms * rule.multiplier ** count || 0, rule.max_delay_ms));

@@ -8,7 +8,7 @@ import { drive, type Testing } from "../steps/driver.js";
 import { Steps } from "../steps/steps.js";
 import { Context } from "./context.js";
 import type { Lease } from "./lease.js";
-import { failure, LEAVE, type Outcome, outcomeOf, postpone, report } from "./outcome.js";
+import { checkRetryOn, failure, LEAVE, type Outcome, outcomeOf, postpone, report } from "./outcome.js";
 import { Rejections } from "./rejections.js";
 
 export type Handler<In, Out> = (payload: In, steps: Steps, ctx: Context) => Out | Promise<Out>;
@@ -45,7 +45,10 @@ export function handle(lease: Lease, deployment: Deployment, cache: Cache): Prom
   const options = () => ({ root: true, attributes, links: linksTo(trace_context) });
   return inSpan(lease.host.telemetry, "run", options, async (fail) => {
     const outcome = await dispatch(lease, deployment, cache);
-    if (outcome.type === "fail") fail?.(outcome.reason);
+    if (outcome.type === "fail") {
+      fail?.(outcome.reason);
+      checkRetryOn(lease.log, outcome, deployment.handlers.get(kind)?.task.policy.retryOn);
+    }
     return outcome;
   });
 }

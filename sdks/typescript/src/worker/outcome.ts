@@ -1,6 +1,7 @@
 // The ways in which a run ends, and their reports.
 import { type Encoded, fitted, sizeOf, withValue } from "../core/codec.js";
 import { Delay, isDenied, isOutage, messageOf, Permanent, Transient } from "../core/errors.js";
+import type { Logger } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import type { Lease } from "./lease.js";
 
@@ -34,6 +35,18 @@ export function outcomeOf(lease: Lease, error: unknown): Outcome {
     return failure(error.message, error.category, error instanceof Permanent);
   }
   return failure(describe(error), classOf(error), false);
+}
+
+/** Returns true if a failure may be retried. It logs a category that `retryOn` lacks: a minifier may have renamed it. */
+export function checkRetryOn(
+  log: Logger,
+  { isPermanent, category }: Failure,
+  retryOn: readonly string[] = [],
+): boolean {
+  if (isPermanent) return false;
+  if (retryOn.length === 0 || retryOn.includes(category)) return true;
+  log.warn(`retryOn lacks the category ${JSON.stringify(category)} of this error; it has ${retryOn.join(", ")}.`);
+  return false;
 }
 
 const isError = (value: unknown): value is Error =>
