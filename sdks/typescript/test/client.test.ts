@@ -1,10 +1,12 @@
+import { once } from "node:events";
 import { readFileSync } from "node:fs";
+import { connect } from "node:net";
 import { Client, fairLanes, schedule, StillRunning, task, Unreachable } from "leasehold";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import { fairLane } from "../src/client/submit.js";
 import { encodeRow, type InboxCreate, partitionOf } from "../src/database/inbox.js";
 import { stepKey } from "../src/steps/run.js";
-import { engine, mock, serve, until, worker } from "./rig.js";
+import { engine, mock, node, serve, until, worker } from "./rig.js";
 
 /** A client that sends by `fetch`, and the requests that it has sent. */
 function spied(url: string) {
@@ -57,6 +59,26 @@ test("a wrong address gets one sentence with the remedy", async () => {
   const w = worker({ url: e.url }).on("job", () => {});
   await w.start();
   await until(() => expect(w.lines).toEqual([expect.stringMatching(/LEASEHOLD_URL.* keeps trying/)]));
+});
+
+test("an address has 5 s for the connection and its handshake", async () => {
+  const frozen = async () => {
+    const code = `const server = net.createServer().listen({ host: "127.0.0.1", port: 0, backlog: 1 }, () => {
+      fs.writeSync(1, server.address().port + "\\n");
+      fs.readSync(0, Buffer.alloc(1));
+    })`;
+    return Number(await node(["-e", code]).line());
+  };
+  const [full, silent, live] = await Promise.all([frozen(), frozen(), mock((_, response) => response.end("{}"))]);
+  // The system ignores further connections once the backlog is full.
+  const sockets = [1, 2, 3].map(() => connect(full, "127.0.0.1"));
+  onTestFinished(() => sockets.forEach((socket) => socket.destroy()));
+  await once(sockets[0]!, "connect");
+  const replay = (url: string) => new Client({ url }).execution("x").replay();
+  await Promise.all([
+    expect(replay(`http://127.0.0.1:${full}`)).rejects.toThrow("no answer within 5 s"),
+    replay(`https://127.0.0.1:${silent},${live}`),
+  ]);
 });
 
 test("a wrong token ends a call and a worker at once", async () => {

@@ -1,5 +1,6 @@
 // Sends one request: by `node:http`, which takes far less CPU, or else by `fetch`.
-import type { Agent, IncomingMessage } from "node:http";
+import type { Agent, ClientRequest, IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
 import { builtin } from "../core/node.js";
 
 export interface Exchange {
@@ -30,6 +31,9 @@ export function diagnose(error: unknown): { cause: string; wasSent: boolean; isT
   const isUnconnected = /^(connect|getaddrinfo)$/.test(inner.syscall ?? "") || inner.code === "UND_ERR_CONNECT_TIMEOUT";
   return { cause: inner.message.trim(), wasSent: !isTls && !isUnconnected, isTls };
 }
+
+/** The time for a connection and its TLS handshake, after the name is resolved. */
+const CONNECT_MS = 5000;
 
 const late = (ms: number) => new DOMException(`no answer within ${ms / 1000} s`, "TimeoutError");
 
@@ -73,8 +77,20 @@ export function nodeTransport(ca: string | undefined): Transport {
         const syscall = request.socket?.connecting ? "connect" : undefined;
         (answer ?? request).destroy(Object.assign(late(timeoutMs), { syscall }));
       });
+      request.on("socket", (socket) => socket.connecting && limitConnect(request, socket));
       request.on("error", reject).end(body);
     });
+}
+
+function limitConnect(request: ClientRequest, socket: Socket): void {
+  let [isResolved, ticks] = [builtin("node:net").isIP(request.host) !== 0, 0];
+  // A handler may block the event loop for longer than the limit. That counts as one tick.
+  const timer = setInterval(() => {
+    if (isResolved && ++ticks === 10) request.destroy(Object.assign(late(CONNECT_MS), { syscall: "connect" }));
+  }, CONNECT_MS / 10);
+  const stop = () => clearInterval(timer);
+  socket.once("lookup", () => (isResolved = true)).once("close", stop);
+  socket.once(request.protocol === "https:" ? "secureConnect" : "connect", stop);
 }
 
 function readAll(response: IncomingMessage): Promise<Uint8Array> {
