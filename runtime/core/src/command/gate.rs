@@ -104,6 +104,7 @@ fn of_effect(effect: &Effect) -> Format {
 }
 
 /// Reads only the name of the variant, because the core does not compile the decoder of all commands.
+#[expect(clippy::zero_sized_map_values, reason = "a variant is stored as a map")]
 fn of_stored(command: &StoredCommand) -> Format {
     fn variant<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> Option<(&'a str, T)> {
         rmp_serde::from_slice::<BTreeMap<&str, T>>(bytes).ok()?.pop_first()

@@ -39,7 +39,7 @@ impl Found {
                 LeaseFact::Expired => _ = self.leases.entry(lease_epoch.0).and_modify(|lapsed| *lapsed = Some(at)),
                 LeaseFact::Released { reason } if reason == "completed" => _ = self.completed.insert(lease_epoch.0),
                 LeaseFact::Released { reason } if reason.starts_with("failed_") => {
-                    _ = self.failed.insert(lease_epoch.0)
+                    _ = self.failed.insert(lease_epoch.0);
                 }
                 _ => {}
             },

@@ -26,8 +26,8 @@ pub struct Place {
 pub fn server() -> String {
     std::env::var("LEASEHOLD_TEST_POSTGRES").unwrap_or_else(|_| {
         panic!(
-            "LEASEHOLD_TEST_POSTGRES is not set: these tests need a private PostgreSQL server. Run `cargo xtask test --all`, \
-             which installs and starts one."
+            "LEASEHOLD_TEST_POSTGRES is not set: these tests need a private PostgreSQL server. \
+             Run `cargo xtask test --all`, which installs and starts one."
         )
     })
 }
