@@ -3,13 +3,24 @@ import { defineConfig } from "eslint/config";
 import ts from "typescript-eslint";
 
 export default defineConfig(
-  { ignores: ["dist", "src/api/schema.ts", "test/docs"] },
+  { ignores: ["dist", "src/api/schema.ts", "test/docs", "interop"] },
   js.configs.recommended,
   {
     files: ["**/*.ts"],
     extends: [ts.configs.recommendedTypeChecked],
     languageOptions: { parserOptions: { projectService: true } },
     rules: { "@typescript-eslint/no-unused-vars": ["error", { ignoreRestSiblings: true, argsIgnorePattern: "^_" }] },
+  },
+  {
+    files: ["src/**/*.ts"],
+    rules: {
+      "no-restricted-globals": [
+        "error",
+        ...["setTimeout", "clearTimeout", "setInterval", "clearInterval", "setImmediate", "performance"].map(
+          (name) => ({ name, message: "Import it from core/timers.js, which a test cannot fake." }),
+        ),
+      ],
+    },
   },
   {
     files: ["**/*.js"],

@@ -43,6 +43,40 @@ test("require loads it, and constructing opens nothing", async () => {
   expect([await script.closed, script.stderr, requests]).toEqual([0, "", 0]);
 });
 
+test("Node and a bundler load one copy for require and import", async () => {
+  const [cwd, contents] = [
+    project(),
+    'import("leasehold").then((it) => console.log(it.task === require("leasehold").task))',
+  ];
+  await build({ stdin: { contents, resolveDir: cwd }, bundle: true, platform: "node", outfile: join(cwd, "all.js") });
+  for (const args of [["-e", contents], ["all.js"]]) expect(await node(args, {}, cwd).line()).toBe("true");
+});
+
+test("a loader without ESM runs a worker and the kit, which finds its binary", async () => {
+  const cwd = project();
+  const bin = join(cwd, `node_modules/@leasehold/${process.platform}-${process.arch}/bin`);
+  mkdirSync(bin, { recursive: true });
+  symlinkSync(required("LEASEHOLD_BINARY"), join(bin, "leasehold"));
+  const code = `const { Worker } = require("leasehold"); require("leasehold/browser");
+    require("leasehold/testing").startEngine().then(async (engine) => {
+      await engine.start(new Worker("w").on("t", (_, steps) => steps.run("s", () => "done")));
+      console.log(await (await engine.client.submit("t")).result());
+      await engine.stop();
+    });`;
+  const script = node(["--no-experimental-require-module", "-e", code], {}, cwd);
+  expect([await script.line(), await script.closed]).toEqual(["done", 0]);
+});
+
+test("fake timers stall neither a submit, nor a worker, nor a timeout", async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const e = await engine();
+  const run = await new leasehold.Client({ url: e.url }).submit("nap");
+  await expect(run.result({ timeout: { milliseconds: 20 } })).rejects.toThrow(leasehold.StillRunning);
+  await e.start(worker().on("nap", (_, steps) => steps.sleep("nap", { days: 1 }).then(() => "awake")));
+  expect([await e.client.execution(run.id).result(), vi.getTimerCount()]).toEqual(["awake", 0]);
+});
+
 test("the client runs in a minified bundle without Node", async () => {
   const options = { bundle: true, minify: true, write: false, globalName: "leasehold" } as const;
   const { outputFiles } = await build({ entryPoints: [join(root, "dist/index.js")], platform: "browser", ...options });

@@ -1,7 +1,10 @@
 // Sends one request: by `node:http`, which takes far less CPU, or else by `fetch`.
 import type { Agent, ClientRequest, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
+import type { ConnectionOptions } from "node:tls";
 import { builtin } from "../core/node.js";
+import { clearInterval, clearTimeout, setInterval, setTimeout } from "../core/timers.js";
+import { forwarded, type ForwardProxy, proxyRefusal, tunnel } from "./proxy.js";
 
 export interface Exchange {
   url: string;
@@ -23,10 +26,10 @@ export type Transport = (exchange: Exchange) => Promise<Reply>;
 
 /** Returns the innermost cause, such as "connect ECONNREFUSED", and whether the request may have arrived. */
 export function diagnose(error: unknown): { cause: string; wasSent: boolean; isTls: boolean } {
-  let inner = error as NodeJS.ErrnoException;
-  while (inner.cause instanceof Error || inner instanceof AggregateError) {
-    inner = (inner instanceof AggregateError ? inner.errors[0] : inner.cause) as Error;
-  }
+  const inner = error as NodeJS.ErrnoException;
+  // In Jest, Node's own errors are no instances of the global `Error`.
+  const next = ((inner as Partial<AggregateError>).errors?.[0] ?? inner.cause) as Error | undefined;
+  if (typeof next?.message === "string") return diagnose(next);
   const isTls = /CERT|SSL|TLS|SIGNATURE|EPROTO/.test(inner.code ?? "");
   const isUnconnected = /^(connect|getaddrinfo)$/.test(inner.syscall ?? "") || inner.code === "UND_ERR_CONNECT_TIMEOUT";
   return { cause: inner.message.trim(), wasSent: !isTls && !isUnconnected, isTls };
@@ -36,6 +39,9 @@ export function diagnose(error: unknown): { cause: string; wasSent: boolean; isT
 const CONNECT_MS = 5000;
 
 const late = (ms: number) => new DOMException(`no answer within ${ms / 1000} s`, "TimeoutError");
+
+/** Marks an error after which the server cannot have the request. */
+const unsent = (error: Error) => Object.assign(error, { syscall: "connect" });
 
 export function fetchTransport(send: typeof fetch): Transport {
   return async ({ url, timeoutMs, signal, ...init }) => {
@@ -61,36 +67,59 @@ export function fetchTransport(send: typeof fetch): Transport {
   };
 }
 
-export function nodeTransport(ca: string | undefined): Transport {
+export function nodeTransport(ca: string | undefined, proxy?: ForwardProxy): Transport {
   const agents = new Map<unknown, Agent>();
-  return ({ url, body, timeoutMs, ...options }) =>
+  return ({ url, body, timeoutMs, ...given }) =>
     new Promise((resolve, reject) => {
-      const http = url.startsWith("https:") ? builtin("node:https") : builtin("node:http");
-      // A node that stops gives notice for longer than an idle connection is kept.
-      if (!agents.has(http)) agents.set(http, new http.Agent({ keepAlive: true, timeout: 3000, ca }));
+      const isSecure = url.startsWith("https:");
+      const http = isSecure ? builtin("node:https") : builtin("node:http");
+      if (!agents.has(http)) {
+        // A node that stops gives notice for longer than an idle connection is kept.
+        const agent = new http.Agent({ keepAlive: true, timeout: 3000, ca });
+        agents.set(http, proxy && isSecure ? Object.assign(agent, { createConnection: connectVia(proxy) }) : agent);
+      }
+      const options = proxy && !isSecure ? { ...given, ...forwarded(proxy, url, given.headers) } : given;
       let answer: IncomingMessage | undefined;
       const request = http.request(url, { ...options, agent: agents.get(http), timeout: timeoutMs }, (response) => {
+        if (proxy && response.statusCode === 407) return void request.destroy(unsent(proxyRefusal(407)));
         answer = response;
         resolve({ status: response.statusCode ?? 0, chunks: response, bytes: () => readAll(response) });
       });
       request.on("timeout", () => {
-        const syscall = request.socket?.connecting ? "connect" : undefined;
-        (answer ?? request).destroy(Object.assign(late(timeoutMs), { syscall }));
+        (answer ?? request).destroy(request.socket?.connecting ? unsent(late(timeoutMs)) : late(timeoutMs));
       });
       request.on("socket", (socket) => socket.connecting && limitConnect(request, socket));
       request.on("error", reject).end(body);
     });
 }
 
+/** Returns an agent's `createConnection`. */
+function connectVia(proxy: ForwardProxy) {
+  return (target: ConnectionOptions, done: (error: Error | null, socket?: Socket) => void): void => {
+    const limit = new AbortController();
+    const stop = startConnectTimer((error) => limit.abort(error));
+    const opened = tunnel(proxy, target, limit.signal).finally(stop);
+    opened.then(
+      (socket) => done(null, socket),
+      (error: Error) => done(unsent(error)),
+    );
+  };
+}
+
 function limitConnect(request: ClientRequest, socket: Socket): void {
-  let [isResolved, ticks] = [builtin("node:net").isIP(request.host) !== 0, 0];
-  // A handler may block the event loop for longer than the limit. That counts as one tick.
-  const timer = setInterval(() => {
-    if (isResolved && ++ticks === 10) request.destroy(Object.assign(late(CONNECT_MS), { syscall: "connect" }));
-  }, CONNECT_MS / 10);
-  const stop = () => clearInterval(timer);
-  socket.once("lookup", () => (isResolved = true)).once("close", stop);
-  socket.once(request.protocol === "https:" ? "secureConnect" : "connect", stop);
+  const start = () => {
+    const stop = startConnectTimer((error) => request.destroy(error));
+    socket.once("close", stop).once(request.protocol === "https:" ? "secureConnect" : "connect", stop);
+  };
+  if (builtin("node:net").isIP(request.host)) start();
+  else socket.once("lookup", () => socket.destroyed || start());
+}
+
+/** Returns the function that stops it. A handler may block the event loop for long, which counts as one tick. */
+function startConnectTimer(fail: (error: Error) => void): () => void {
+  let ticks = 0;
+  const timer = setInterval(() => ++ticks === 10 && fail(unsent(late(CONNECT_MS))), CONNECT_MS / 10);
+  return () => clearInterval(timer);
 }
 
 function readAll(response: IncomingMessage): Promise<Uint8Array> {

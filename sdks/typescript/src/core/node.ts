@@ -3,8 +3,9 @@ import { LeaseholdError } from "./errors.js";
 
 const host = (globalThis as { process?: Partial<NodeJS.Process> }).process;
 
-/** False at the edge. Cloudflare imitates Node, and is known by its `WebSocketPair`. */
-export const isNode = host?.getBuiltinModule !== undefined && !("WebSocketPair" in globalThis);
+/** False at the edge. Cloudflare and Next.js imitate Node there, and each is known by a global. */
+export const isNode =
+  host?.getBuiltinModule !== undefined && !("WebSocketPair" in globalThis || "EdgeRuntime" in globalThis);
 
 export const builtin = ((id: string) => {
   if (!host?.getBuiltinModule) throw new LeaseholdError("A worker needs Node 20.19 or later.");

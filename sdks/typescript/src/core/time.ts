@@ -1,4 +1,5 @@
 // Durations, times and pauses.
+import { clearTimeout, setImmediate, setTimeout } from "./timers.js";
 
 const UNITS = { milliseconds: 1, seconds: 1000, minutes: 60_000, hours: 3_600_000, days: 86_400_000 };
 
