@@ -19,7 +19,9 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
   const { dialect, query, schema = "leasehold" } = transaction;
   if (!query || !["postgres", "sqlite"].includes(dialect)) {
     const remedy = "on another database, submit after the commit";
-    throw new TypeError(`within takes postgres(client), not a pool, or sqlite(db); ${remedy}`);
+    throw new TypeError(
+      `within takes an open transaction, not a pool: as postgres(client), fromPrisma(tx) or sqlite(db); ${remedy}`,
+    );
   }
   if (!/^[a-z_][a-z0-9_]{0,62}$/.test(schema)) throw new TypeError(`${JSON.stringify(schema)} is no schema of a store`);
   check(create);
@@ -27,7 +29,8 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
   const readMeta = async () => {
     // Takes the write lock first: on SQLite, a reader cannot become a writer after another's write.
     if (dialect === "sqlite") await run("DELETE FROM inbox WHERE 0");
-    return run(`SELECT flow_partitions FROM ${prefix}meta`);
+    // The alias is one word, because a driver may be set to convert names to camel case.
+    return run(`SELECT flow_partitions AS count FROM ${prefix}meta`);
   };
   const [meta] = await readMeta().catch((cause: unknown) => {
     if (isCausedBy(cause, /database is locked/)) throw cause;
@@ -37,7 +40,7 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
   const uuid = crypto.randomUUID();
   const id = Uint8Array.from(uuid.match(/[0-9a-f]{2}/g)!, (pair) => parseInt(pair, 16));
   const { namespace = "default", idempotency_key: key } = create;
-  const count = Number(meta?.flow_partitions);
+  const count = Number(meta?.count);
   const partition = key === undefined ? crc16(id) % count : partitionOf(namespace, key, count);
   const json = encode(create.payload, "the payload") as string | undefined;
   const row = encodeRow(partition, id, {

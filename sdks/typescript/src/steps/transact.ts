@@ -16,8 +16,10 @@ const RULE = "the body of transact must not commit or roll back; use a savepoint
 
 const refused = (reason: string) => new Permanent(reason, { category: "step_refused" });
 
-const isConflict = (error: unknown) =>
-  !(error instanceof Permanent) && isCausedBy(error, /^(40001|40P01)$|could not serialize access/);
+/** The codes and messages of PostgreSQL, and those that Prisma puts in their place. */
+const CONFLICT = /^(40001|40P01|P2034|TransactionWriteConflict)$|could not serialize access|Code: `(40001|40P01)`/;
+
+const isConflict = (error: unknown) => !(error instanceof Permanent) && isCausedBy(error, CONFLICT);
 
 /** One try of `steps.transact`. */
 export class Transact<Tx, T> {
@@ -31,7 +33,11 @@ export class Transact<Tx, T> {
 
   /** Returns the step's `result`, once its changes have committed. */
   async commit(): Promise<NewEntry> {
-    if (typeof this.db?.transaction !== "function") this.#misuse("give it postgres(pool) or sqlite(db)");
+    if (typeof this.db?.transaction !== "function") {
+      this.#misuse(
+        "give it postgres(pool) or sqlite(db), or an ORM's client, as fromPrisma(client); not a transaction",
+      );
+    }
     const { lease } = this.site.state;
     for (let conflicts = 1; ; await pause(backoffMs(conflicts++), lease.signal)) {
       let entry: NewEntry | undefined;
