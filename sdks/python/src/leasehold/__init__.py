@@ -24,7 +24,7 @@ from .steps.api import Spawned, Steps
 from .steps.blocking import SyncSpawned, SyncSteps
 from .steps.choice import Branch, Won
 from .steps.tries import Step
-from .task import Backoff, Child, Debounce, Options, SubmitOptions, Task
+from .task import Backoff, Child, Debounce, Options, StepDefaults, SubmitOptions, Task
 from .wait import Resumed, Signal, Wait, Waitpoint
 from .worker import Worker
 
@@ -57,6 +57,7 @@ __all__ = [
     "Signal",
     "Spawned",
     "Step",
+    "StepDefaults",
     "StepFailed",
     "Steps",
     "StillRunning",

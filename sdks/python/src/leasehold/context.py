@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import inspect
 import logging
-from collections.abc import AsyncIterator, Coroutine, Iterator, Mapping
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterator, Mapping
+from contextlib import asynccontextmanager, contextmanager, nullcontext, suppress
 from datetime import datetime
 from typing import Any, TypeVar
 from uuid import UUID, uuid4
 
 from ._blocking import blocking
 from ._values import Duration, Json, encode, ms, present
-from ._worker.lease import Lease, Reason
+from ._worker.lease import Lease, LeaseLost, Reason
 from ._worker.threads import on_loop
 from .errors import BudgetExceeded, Delay
 from .task import limit_id
@@ -31,16 +32,29 @@ class _Facts:
         self.attempt: int = task["attempt_index"]
         """Counts from 0. Retries, reclaims and replays raise it."""
         self.retry_count: int = task["retry_count"]
+        self._hooks: list[Callable[[], object]] = []
+
+    def on_run_end(self, hook: Callable[[], object]) -> None:
+        """Calls `hook` when this run ends, also by a park, where the handler runs. The newest hook comes first."""
+        self._hooks.append(hook)
+
+    async def _end_run(self) -> None:
+        while self._hooks:
+            try:
+                if inspect.isawaitable(result := self._hooks.pop()()):
+                    await result
+            except Exception:
+                self.log.exception("a hook at the end of a run of %s has failed", self.id)
 
     @property
     def reason(self) -> Reason | None:
-        """The cause for which this run must end, if it must."""
-        return self._lease.reason
+        """The cause for which this run must end, if it must. A shielded body sees it after the grace."""
+        return None if self._lease.is_shielded else self._lease.reason
 
     @property
     def cancelled(self) -> bool:
         """True once this run must end. Whatever the handler then returns is dropped."""
-        return self._lease.reason is not None
+        return self.reason is not None
 
     @property
     def log(self) -> logging.LoggerAdapter[logging.Logger]:
@@ -72,8 +86,10 @@ class Context(_Facts):
 
     async def progress(self, percent: float | None = None, message: str | None = None) -> None:
         """Stores the progress, which `Execution.status` shows."""
-        self._lease.check()
-        await self._lease.call("progress", present(percent=percent and round(percent), message=message))
+        lease = self._lease
+        with lease.hold(), suppress(LeaseLost) if lease.is_shielded else nullcontext():
+            lease.check()
+            await lease.call("progress", present(percent=percent and round(percent), message=message))
 
     async def spend(self, budget: str | UUID, /, **amounts: int) -> None:
         """Counts amounts such as `tokens=350`, also after a cancellation. Raises `BudgetExceeded`."""
@@ -118,7 +134,10 @@ class Reserved:
 
 
 async def _count(lease: Lease, operation: str, budget: str, key: str, amounts: Mapping[str, int], **more: int) -> None:
-    answer = await lease.call(operation, {"budget_id": budget, "idempotency_key": key, "dimensions": amounts, **more})
+    with lease.hold():
+        answer = await lease.call(
+            operation, {"budget_id": budget, "idempotency_key": key, "dimensions": amounts, **more}
+        )
     for warning in answer.get("warnings") or ():
         lease.log.warning("%s: %s", lease.id, warning)
     if (retry_at := answer.get("retry_at")) is not None:

@@ -75,10 +75,13 @@ class StepFailed(Permanent):
         self.name, self.reason = name, reason
         self.others: Sequence[StepFailed] = ()
         self._choice: Sequence[str] = ()
+        self._tries = 0
 
     def __str__(self) -> str:
         more = f" and {len(self.others)} more" if self.others else ""
-        return f'step "{self.name}"{more} failed: {self.reason}'
+        tries = f" (after {self._tries} tries; the task's retries do not apply to steps)" if self._tries > 1 else ""
+        head, newline, trace = self.reason.partition("\n")
+        return f'step "{self.name}"{more} failed: {head}{tries}{newline}{trace}'
 
     def _names(self) -> list[str]:
         """Returns the steps that a replay must run again, with those of a choice that this failure decided."""

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from difflib import get_close_matches
-from typing import Any, Generic, TypedDict, TypeVar, Unpack, overload
+from typing import Any, Generic, Literal, TypedDict, TypeVar, Unpack, overload
 from uuid import UUID
 
 from ._values import Duration, Encoded, Json, Misfit, When, encode, instant, is_negative, ms, present
@@ -54,7 +54,7 @@ class Options(TypedDict, total=False):
     backoff: Backoff | Duration
     """A duration is a fixed pause."""
     retry_on: Sequence[str | type[BaseException]]
-    """The categories or exact classes that are retried. The default is all."""
+    """The categories that are retried, or classes with their subclasses. The default is all."""
     timeout: Duration
     """The limit of one run of the handler."""
     deadline: When
@@ -89,6 +89,36 @@ class SubmitOptions(Options, total=False):
     """The store's schema on PostgreSQL, for `within`."""
 
 
+class StepDefaults(TypedDict, total=False):
+    """The options of `run` and `transact` that a task or a worker can set for all its steps."""
+
+    retries: int
+    """The tries after the first. The default is 3."""
+    backoff: Backoff | Duration
+    retry_on: Sequence[str | type[BaseException]]
+    timeout: Duration
+    """The limit of one try, which then fails as `step_timeout`. 0 means none."""
+
+
+OnBug = Literal["fail", "park"]
+
+
+class TaskOptions(Options, total=False):
+    """The options of `Task`. These two override those of the worker."""
+
+    step_defaults: StepDefaults
+    on_bug: OnBug
+    """With `park`, an unexpected exception between steps waits for new code once the retries are spent."""
+
+
+def handling(step_defaults: StepDefaults | None, on_bug: OnBug | None) -> tuple[Json, OnBug | None]:
+    """Checks the options that a task and a worker share."""
+    if on_bug not in (None, "fail", "park"):
+        raise ValueError(f'on_bug: {on_bug!r}; give "fail" or "park"')
+    policy_of(check_options(step_defaults or {}, StepDefaults))
+    return present(**step_defaults or {}), on_bug
+
+
 class Task(Generic[In, Out]):
     """A kind of work with the types of its payload and result, and its options.
 
@@ -96,24 +126,26 @@ class Task(Generic[In, Out]):
     """
 
     @overload
-    def __init__(self, kind: str, input: type[In], output: type[Out], **options: Unpack[Options]) -> None: ...
+    def __init__(self, kind: str, input: type[In], output: type[Out], **options: Unpack[TaskOptions]) -> None: ...
     @overload
     def __init__(
-        self: Task[In, Any], kind: str, input: type[In], output: Any = ..., **options: Unpack[Options]
+        self: Task[In, Any], kind: str, input: type[In], output: Any = ..., **options: Unpack[TaskOptions]
     ) -> None: ...
     @overload
     def __init__(
-        self: Task[Any, Out], kind: str, input: Any, output: type[Out], **options: Unpack[Options]
+        self: Task[Any, Out], kind: str, input: Any, output: type[Out], **options: Unpack[TaskOptions]
     ) -> None: ...
     @overload
     def __init__(
-        self: Task[Any, Any], kind: str, input: Any = ..., output: Any = ..., **options: Unpack[Options]
+        self: Task[Any, Any], kind: str, input: Any = ..., output: Any = ..., **options: Unpack[TaskOptions]
     ) -> None: ...
-    def __init__(self, kind: str, input: Any = Any, output: Any = Any, **options: Unpack[Options]) -> None:
+    def __init__(self, kind: str, input: Any = Any, output: Any = Any, **options: Unpack[TaskOptions]) -> None:
         if not isinstance(kind, str):
             raise TypeError(f"{kind!r} is no task; give a Task, or its kind as text")
-        policy_of(check_options(options, Options))
-        self.kind, self.input, self.output, self.options = kind, input, output, options
+        policy_of(check_options(options, TaskOptions))
+        self.step_defaults, self.on_bug = handling(options.pop("step_defaults", None), options.pop("on_bug", None))
+        self.kind, self.input, self.output = kind, input, output
+        self.options: Options = options
 
     def __repr__(self) -> str:
         return f"Task({self.kind!r})"
@@ -223,6 +255,13 @@ def listed(given: Any) -> list[Any]:
 
 def categories(retry_on: Sequence[str | type[BaseException]]) -> list[str]:
     return [category if isinstance(category, str) else category.__name__ for category in listed(retry_on)]
+
+
+def retried_as(error: BaseException, category: str, retry_on: Sequence[str | type[BaseException]]) -> str | None:
+    """Returns the category under which `retry_on` retries an error, if it does."""
+    if not retry_on or category in categories(retry_on):
+        return category
+    return next((one.__name__ for one in listed(retry_on) if isinstance(one, type) and isinstance(error, one)), None)
 
 
 def policy_of(options: Mapping[str, Any]) -> Json:

@@ -85,7 +85,8 @@ class Engine:
 
         async def serve() -> None:
             service = Service(worker, Transport(AsyncIo, self.url, "", None))
-            service.attempts.reruns, service.attempts.on_misuse = rerun, self._faults.append
+            settings = service.attempts.settings
+            settings.reruns, settings.skips_time, settings.on_misuse = rerun, True, self._faults.append
             await service.run(lambda: ready.set_result(service))
 
         def run() -> None:

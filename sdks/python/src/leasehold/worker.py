@@ -16,7 +16,7 @@ from ._worker.service import Service
 from ._worker.signals import stopping
 from .errors import LeaseholdError
 from .schedule import Schedule
-from .task import Task, lanes_of, listed
+from .task import OnBug, StepDefaults, Task, handling, lanes_of, listed
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 Wrapper = TypeVar("Wrapper", bound=Middleware)
@@ -28,6 +28,7 @@ class Worker:
     `url`, `token` and `ca_file` are those of `Client`. The default `lanes` are those of its tasks.
     It claims up to `prefetch` further tasks, which wait for a slot.
     At a stop, handlers have `grace` to end. A worker that is blocked keeps its leases for `blocked_max`.
+    `step_defaults` and `on_bug` apply where a task has none of its own.
     """
 
     def __init__(
@@ -47,6 +48,8 @@ class Worker:
         journal_cache: int = 64 << 20,
         version: str | None = None,
         logger: logging.Logger | None = None,
+        step_defaults: StepDefaults | None = None,
+        on_bug: OnBug | None = None,
     ) -> None:
         if type(slots) is not int or not 1 <= slots <= 65_536:
             raise ValueError(f"slots: {slots!r}; give 1 to 65536")
@@ -55,7 +58,7 @@ class Worker:
         if min(ms(lease, "lease"), ms(blocked_max, "blocked_max")) < 100:
             raise ValueError("lease and blocked_max must be at least 0.1 s")
         self.name, self._slots, self._version, self._journal_cache = name, slots, version, journal_cache
-        self._prefetch = prefetch
+        self._prefetch, self._handling = prefetch, handling(step_defaults, on_bug)
         self._transport = Transport(AsyncIo, url, token, ca_file)
         self._lanes = None if lanes is None else listed(lanes)
         self._capabilities = listed(capabilities)
@@ -106,7 +109,7 @@ class Worker:
 
     def _offered(self) -> list[str]:
         takes_steps = any(handler.takes_steps for handler in self._handlers.values())
-        return [*self._capabilities, *["leasehold.steps"] * takes_steps]
+        return [*self._capabilities, *["leasehold.steps", "leasehold.steps.2"] * takes_steps]
 
     def run(self) -> None:
         """Works until SIGTERM, SIGINT or `stop`. An error that no repeat mends ends the program with its message."""

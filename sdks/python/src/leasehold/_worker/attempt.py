@@ -8,14 +8,18 @@ from dataclasses import dataclass, field
 
 from .. import _tracing
 from .._transport import is_outage
+from .._values import Json
 from ..errors import LeaseholdError, Permanent, Refused, Transient
 from ..steps.cache import Cache
 from ..steps.driver import drive
+from ..steps.entries import Misuse, Rerun
 from ..steps.journal import Journal
-from ..steps.run import Misuse, Rerun, Run
+from ..steps.run import Run, Settings
+from ..task import OnBug, retried_as
 from .handler import Handler, Middleware, Undecodable
 from .lease import Lease, LeaseLost
-from .outcome import GIVE_BACK, Report, completed, failed, later, raised_steps
+from .linger import let_go
+from .outcome import GIVE_BACK, Report, completed, decisive, failed, later, leaves, raised_steps
 from .slots import Turn
 
 UNKNOWN_KIND_AGE_MS = 600_000
@@ -32,10 +36,9 @@ class Attempts:
     handlers: Mapping[str, Handler]
     middleware: Sequence[Middleware]
     cache: Cache
-    is_stopping: Callable[[], bool]
-    reruns: bool = False
-    on_misuse: Callable[[str], object] | None = None
-    """Set by a test. Misuse then fails the execution instead of parking it."""
+    settings: Settings
+    step_defaults: Json
+    on_bug: OnBug | None
     _returns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(RETURNS_MAX))
 
     async def run(self, lease: Lease, turn: Turn, free_slot: Callable[[], None], *, is_late: bool) -> None:
@@ -46,7 +49,7 @@ class Attempts:
             if has_slot and lease.now() > lease.task["lease_expires_at"]:
                 # After a pause of this process, other workers may have all prefetched tasks.
                 await lease.call("renew")
-            if has_slot and not self.is_stopping():
+            if has_slot and not self.settings.is_stopping():
                 report = await self._outcome(lease)
                 free_slot()
                 if report and not lease.is_lost:
@@ -61,6 +64,8 @@ class Attempts:
             lease.log.warning("%s cannot be reported, so its lease lapses: %s", lease.id, error)
         finally:
             free_slot()
+        if lease.lingers:
+            await let_go(lease, self.settings.grace)
 
     async def _outcome(self, lease: Lease) -> Report | None:
         kind, steps = lease.task["execution_kind"], lease.task.get("steps")
@@ -83,18 +88,37 @@ class Attempts:
             if lease.now() - lease.task["created_at"] < UNKNOWN_KIND_AGE_MS:
                 return later(lease, reason)
             return failed(Transient(reason, category="runtime_no_handler"))
-        task = asyncio.create_task(self._handle(lease, handler, None))
-        lease.on_interrupt = task.cancel
-        await asyncio.wait([task])
+        return await self._without_steps(lease, handler)
+
+    async def _without_steps(self, lease: Lease, handler: Handler) -> Report:
+        task, ended = asyncio.create_task(self._handle(lease, handler, None)), asyncio.Event()
+
+        def interrupt() -> None:
+            lease.outlast(task)
+            task.cancel()
+            ended.set()
+
+        lease.on_interrupt = interrupt
+        task.add_done_callback(lambda _: ended.set())
+        await ended.wait()
+        if lease.lingers:
+            await let_go(lease, self.settings.grace)
+        if not task.done():
+            await asyncio.wait([task])
         return GIVE_BACK if lease.reason or task.cancelled() else task.result()
 
     async def _with_steps(self, lease: Lease, handler: Handler, journal: Journal) -> Report | None:
         ending = None
         try:
             while ending is None or isinstance(ending, Rerun):
-                run = Run(lease, journal, self.is_stopping, reruns=self.reruns)
+                run = Run(lease, journal, self.settings, self.step_defaults | handler.task.step_defaults)
                 task = run.start(self._handle(lease, handler, run))
-                ending = await drive(run, self.on_misuse)
+                ending = await drive(run)
+                has_failed = isinstance(ending, Report) and ending.operation == "fail"
+                # A failure starts the undos too, and a thread may have outlasted its step's timeout.
+                if lease.lingers or run.late or run.queue or (has_failed and journal.has_undos()):
+                    lease.outlast(task)
+                    await let_go(lease, self.settings.grace, run)
                 if lease.reason != "parked":
                     await asyncio.wait([task])
         finally:
@@ -120,13 +144,31 @@ class Attempts:
             if report.operation == "fail":
                 trace = None if isinstance(error, Permanent | Transient) else error
                 lease.log.warning("%s (%s) has failed: %s", lease.id, handler.kind, error, exc_info=trace)
-            if run and isinstance(error, Undecodable) and run.journal.is_begun:
-                run.end(Misuse(f"the handler's arguments no longer fit: {error}"))
-            elif run and report.operation == "fail":
-                run.forget_failed(raised_steps(error))
+                category = report.arguments["failure_category"]
+                # The server compares names, so a subclass fails under the class that retry_on lists.
+                retried = retried_as(decisive(error), category, handler.options.get("retry_on", ()))
+                if retried and report.arguments["failure_class"] == "transient":
+                    report.arguments["failure_category"] = retried
+                if run and isinstance(error, Undecodable) and run.journal.is_begun:
+                    run.end(Misuse(f"the handler's arguments no longer fit: {error}"))
+                elif run and self._parks(run, handler, error, is_retried=retried is not None):
+                    run.end(Misuse(f"the handler has a bug: {report.arguments['failure_reason']}"))
+                elif run:
+                    run.outcomes.fail(raised_steps(error))
         if run:
             run.end(report)
         return report
+
+    def _parks(self, run: Run, handler: Handler, error: BaseException, *, is_retried: bool) -> bool:
+        """Returns true if an unexpected exception would fail the execution for good, and is to wait for new code."""
+        lease = run.lease
+        retries = lease.terms.get("max_retries") if lease.terms else handler.options.get("retries")
+        return (
+            (handler.task.on_bug or self.on_bug) == "park"
+            and bool(run.journal.is_begun or run.queue or run.late)
+            and not any(isinstance(leaf, Permanent | Transient) for leaf in leaves(error))
+            and not (is_retried and lease.task["retry_count"] < (retries or 0))
+        )
 
     async def _report(self, lease: Lease, report: Report) -> None:
         lease.is_ending = True

@@ -9,13 +9,14 @@ from contextlib import AbstractAsyncContextManager, AbstractContextManager, Asyn
 from functools import cached_property
 from typing import Any, get_type_hints
 
+from .._io import drive
 from .._values import Misfit, decode
 from ..context import Context, SyncContext
 from ..errors import Permanent
 from ..steps.api import Steps
 from ..steps.blocking import SyncSteps
 from ..steps.run import Run
-from ..task import Task
+from ..task import Task, as_task
 from .lease import Lease
 from .threads import in_thread
 
@@ -29,8 +30,8 @@ class Undecodable(Permanent):
 class Handler:
     def __init__(self, task: Task[Any, Any] | str, function: Callable[..., Any]) -> None:
         self._task, self.function = task, function
-        self.kind = task if isinstance(task, str) else task.kind
-        self.options = {} if isinstance(task, str) else task.options
+        self.task = as_task(task)
+        self.kind, self.options = self.task.kind, self.task.options
         if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
             raise TypeError(f"the handler of {self.kind!r} yields; return its result, and stream with ctx.emit")
         self.is_async = any(
@@ -81,9 +82,10 @@ class Handler:
                 payload, SyncSteps(steps) if steps else None, SyncContext(ctx), run, middleware
             )
         positional, named = self._arguments(payload, steps, ctx)
-        if not middleware:
+        if not middleware and not self._takes_ctx:
             return await self.function(*positional, **named)
         async with AsyncExitStack() as stack:
+            stack.push_async_callback(ctx._end_run)
             for manager in (wrap(ctx) for wrap in middleware):
                 if isinstance(manager, AbstractContextManager):
                     stack.enter_context(manager)
@@ -99,12 +101,14 @@ class Handler:
 
         def call() -> Any:
             with ExitStack() as stack:
+                stack.callback(lambda: drive(ctx._end_run()))
                 for manager in managers:
                     if isinstance(manager, AbstractContextManager):
                         stack.enter_context(manager)
                 return self.function(*positional, **named)
 
         async with AsyncExitStack() as stack:
+            stack.push_async_callback(ctx._end_run)  # A middleware may fail before the thread starts.
             for manager in managers:
                 if not isinstance(manager, AbstractContextManager):
                     await stack.enter_async_context(manager)

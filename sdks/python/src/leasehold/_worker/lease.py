@@ -8,11 +8,16 @@ import random
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
+from contextlib import AbstractContextManager, nullcontext, suppress
+from contextvars import Context, ContextVar
+from dataclasses import dataclass
 from typing import Any, Literal
 
+from .._once import Once
 from .._transport import is_outage
 from .._values import Json
 from ..errors import LeaseholdError, Refused
+from ..steps.awaits import thread_of
 from .batch import Batcher
 from .keeper_process import LEASE_LOST
 
@@ -27,6 +32,16 @@ class LeaseLost(asyncio.CancelledError):
     """A call found that the lease has ended. It unwinds a handler as a cancellation does."""
 
 
+@dataclass(slots=True)
+class Shield:
+    """While it is on, a body does not see the end of its run."""
+
+    is_on: bool
+
+
+shield: ContextVar[Shield | None] = ContextVar("shield", default=None)
+
+
 def _is_full_store(error: LeaseholdError) -> bool:
     return isinstance(error, Refused) and (error.envelope.get("facts") or {}).get("subject") == "store"
 
@@ -39,15 +54,24 @@ def is_for_content(error: BaseException) -> bool:
 
 
 class Lease:
-    def __init__(self, task: Json, batcher: Batcher, log: logging.Logger) -> None:
-        self.task, self._batcher, self._log = task, batcher, log
+    def __init__(self, task: Json, batcher: Batcher, log: logging.Logger, warned: Once) -> None:
+        self.task, self._batcher, self._log, self._warned = task, batcher, log, warned
+        self.terms: Json = task.get("terms") or {}
+        """The limits of the execution. An older server sends none."""
+        self.has_steps_2 = ((task.get("steps") or {}).get("version") or 1) >= 2
         self.id: str = task["id"]
         self.lease_id: str = task["lease_id"]
         self.handle: str = task["handle"]
         self.claimed_at: int = task["lease_expires_at"] - task["lease_ttl_ms"]
         self.reason: Reason | None = None
         self.on_interrupt: Callable[[], object] = lambda: None
+        self.hold: Callable[[], AbstractContextManager[None]] = nullcontext
+        """Keeps the run from parking during a call of `ctx`."""
         self.is_lost = False
+        self.lingers = False
+        """True from a cancellation or an expiry until the worker lets go. Undos and successors wait for that."""
+        self.work: set[asyncio.Future[Any]] = set()
+        """The tasks and threads that may still cause effects after the handler's end."""
         self.is_ending = False
         """True while a call of our own may end the lease. A refused renewal then interrupts nothing."""
         self.writes = 0
@@ -63,6 +87,25 @@ class Lease:
         fields = {"execution_id": self.id, "kind": self.task["execution_kind"], "attempt": self.task["attempt_index"]}
         return logging.LoggerAdapter(self._log, fields)
 
+    def warn_once(self, key: object, text: str, *arguments: object) -> None:
+        """Logs a warning once for this kind and key. Its first `%s` is the execution."""
+        if self._warned.is_new((self.task["execution_kind"], text, key)):
+            self.log.warning(text, self.id, *arguments)
+
+    def outlast(self, task: asyncio.Task[Any]) -> None:
+        """Counts a task as `work` until it ends, and so the thread that it awaits, which no cancellation stops."""
+        ends: list[asyncio.Future[Any]] = [task]
+        if thread := thread_of(task):
+            ends.append(asyncio.gather(asyncio.wrap_future(thread), return_exceptions=True))
+        for end in ends:
+            self.work.add(end)
+            end.add_done_callback(self.work.discard)
+
+    @property
+    def is_shielded(self) -> bool:
+        """True in a body that goes on after the end of its run."""
+        return (own := shield.get()) is not None and own.is_on and self.reason != "shutdown"
+
     def now(self) -> int:
         """Estimates the server's time, which may be far from this machine's."""
         return self.claimed_at + int((time.monotonic() - self._claimed) * 1000)
@@ -73,6 +116,7 @@ class Lease:
             self.on_interrupt()
 
     def lose(self, details: Mapping[str, Any]) -> None:
+        self.lingers |= not self.is_lost and details.get("terminal_outcome") in ("cancelled", "expired")
         self.is_lost = True
         if not self.is_ending:
             match details.get("terminal_outcome"), details.get("lifecycle_phase"):
@@ -86,7 +130,7 @@ class Lease:
     def check(self) -> None:
         """Ends a handler that goes on after its run."""
         if self.reason:
-            raise asyncio.CancelledError
+            raise LeaseLost
 
     async def call(self, operation: str, arguments: Json | None = None, size: int = 0) -> Any:
         """Makes a call that the handle proves."""
@@ -108,6 +152,9 @@ class Lease:
                     "stale_owner_cannot_append",
                     "stream_closed",
                 ):
+                    if error.code not in LEASE_LOST and not self.is_lost:
+                        with suppress(LeaseholdError):  # Only the refusal of a renewal names the execution's end.
+                            await self.call("renew")
                     self.lose(error.details)
                     raise LeaseLost from None
                 if is_last or not is_outage(error) or (_is_full_store(error) and not self.awaits_room()):
@@ -121,10 +168,13 @@ class Lease:
         if size > FRAME_BYTES_MAX:
             raise ValueError(f"the frame has {size} bytes, at most {FRAME_BYTES_MAX}; emit it in parts")
         while len(self._frames) >= FRAMES_MAX or (self._appending and self._appending.done()):
-            await self.flush()
+            with self.hold():
+                await self.flush()
+        if self.reason and self.is_shielded:
+            return  # The stream has closed.
         self.check()
         self._frames.append((frame, size))
-        self._appending = self._appending or asyncio.create_task(self._append_all())
+        self._appending = self._appending or asyncio.create_task(self._append_all(), context=Context())
 
     async def flush(self) -> None:
         """Waits until the frames that are buffered now are durable."""

@@ -52,8 +52,7 @@ def completed(value: Any, declared: Any) -> Report:
 
 def failed(error: BaseException, now: int = 0) -> Report:
     """Returns a `fail`, or a `delay` for `Delay`."""
-    # A TaskGroup wraps the errors of its branches.
-    error = min(leaves(error), key=lambda leaf: not isinstance(leaf, Permanent))
+    error = decisive(error)
     if isinstance(error, Delay):
         try:
             return Report("delay", {"delay_until": instant(error.when, "Delay", now)})
@@ -69,6 +68,11 @@ def failed(error: BaseException, now: int = 0) -> Report:
         "failure_class": "permanent" if isinstance(error, Permanent) else "transient",
     }
     return Report("fail", failure, REASON_BYTES_MAX)
+
+
+def decisive(error: BaseException) -> BaseException:
+    """Returns the error that counts among those that a TaskGroup has wrapped."""
+    return min(leaves(error), key=lambda leaf: not isinstance(leaf, Permanent))
 
 
 def leaves(error: BaseException) -> list[BaseException]:

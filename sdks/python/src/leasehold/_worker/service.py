@@ -11,10 +11,12 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
+from .._once import Once
 from .._transport import Transport, is_outage
 from .._values import Json, present
 from ..errors import LeaseholdError, Refused
 from ..steps.cache import Cache
+from ..steps.run import Settings
 from .attempt import Attempts
 from .batch import Batcher
 from .keeper import Keeper
@@ -45,7 +47,9 @@ class Service:
             raise ValueError(f"the worker {worker.name!r} has no handler; add one with @worker.on(task)")
         self._worker, self._transport, self._log = worker, transport, worker._log
         self.is_stopping = self._hangs_up = False
-        self.attempts = Attempts(worker._handlers, worker._middleware, Cache(worker._journal_cache), self._stops)
+        cache, settings = Cache(worker._journal_cache), Settings(self._stops, worker._grace)
+        self.attempts = Attempts(worker._handlers, worker._middleware, cache, settings, *worker._handling)
+        self._warned = Once()
         self._grace = worker._grace
         self._loop = asyncio.get_running_loop()
         self._batcher = Batcher(transport)
@@ -172,7 +176,7 @@ class Service:
             self._begin(answer["tasks"], is_late=time.monotonic() - sent > lease_ms / 3000)
 
     def _begin(self, tasks: list[Json], *, is_late: bool) -> None:
-        leases = [Lease(task, self._batcher, self._log) for task in tasks]
+        leases = [Lease(task, self._batcher, self._log, self._warned) for task in tasks]
         if leases:
             self._keeper.hold(leases)
         for lease, turn in zip(leases, self._slots.enter(leases), strict=True):

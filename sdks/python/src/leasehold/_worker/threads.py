@@ -37,7 +37,7 @@ class Guest:
 
 
 guest: ContextVar[Guest | None] = ContextVar("guest", default=None)
-_caller: ContextVar[tuple[int, SimpleQueue[Any]] | None] = ContextVar("caller", default=None)
+_caller: ContextVar[tuple[int, SimpleQueue[Any] | None] | None] = ContextVar("caller", default=None)
 
 _idle: dict[SimpleQueue[Job], None] = {}
 
@@ -152,12 +152,22 @@ def is_called_from_thread() -> bool:
     return _caller.get() is not None
 
 
+def detach(*, has_own_thread: bool) -> None:
+    """Spares the functions that this context invokes the interruption of the calling thread."""
+    if caller := _caller.get():
+        guest.set(Guest())
+        if has_own_thread:
+            _caller.set((caller[0], None))
+
+
 async def invoke(function: Callable[..., Any], *arguments: Any) -> Any:
     """Calls a user's function where its handler runs, and awaits its result if that is awaitable."""
-    if caller := _caller.get():
+    if (caller := _caller.get()) and caller[1]:
         job, done = _job(lambda: function(*arguments))
         caller[1].put(job)
         value = (await done)()
+    elif caller:
+        value = await in_thread(lambda: function(*arguments))
     else:
         value = function(*arguments)
     return await value if inspect.isawaitable(value) else value

@@ -3,8 +3,11 @@
 ```text
 api, blocking             check the journal, queue entries and state their needs
 tries, choice, suspend    the rules of each kind of step
-run                       holds the queue and the needs of one run
-driver                    sends one write at a time, and parks
+body                      runs a body that has a time limit, or is shielded
+outcomes, order           deliver outcomes in the journal's order, and record the steps that are given up
+branches, awaits          know the handler's tasks and threads, and what they await
+run, entries              hold the queue and the needs of one run
+driver, parking           send one write at a time, and park
 journal, cache            fold entries into the outcome of each name, and keep that between runs
 ```
 """

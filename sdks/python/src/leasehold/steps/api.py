@@ -3,21 +3,25 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
+from contextlib import AbstractContextManager
+from functools import partial
 from types import UnionType
 from typing import Any, Generic, NoReturn, TypeVar, Unpack, overload
 
-from .._values import Encoded, Misfit, When, decode
+from .._values import Encoded, Misfit, When, decode, fitted, present
 from .._worker.outcome import failed
 from .._worker.threads import invoke, users_line
 from ..errors import Permanent, StepFailed
 from ..task import In, Options, Out, Request, Task, as_task, child_options
 from ..wait import Resumed, Wait
-from .choice import Branch, Choice, Won, child_result, has_timed_out, new_sleeps, slept, timer
-from .run import VALUE_BYTES_MAX, Entry, Misuse, Need, Restart, Run, other_kind
+from .choice import Branch, Choice, Won, child_result, close, has_timed_out, new_sleeps, slept, timer
+from .entries import NAME_BYTES_MAX, VALUE_BYTES_MAX, Entry, Misuse, Need, Restart, other_kind
+from .run import Run
 from .suspend import Suspension
 from .transaction import Transaction
-from .tries import Step, StepOptions, Tries, storable
+from .tries import RENAME, Step, StepOptions, Tries, storable
 
 T = TypeVar("T")
 D = TypeVar("D")
@@ -33,6 +37,12 @@ class Spawned(Generic[Out]):
 
     def __init__(self, run: Run, name: str, output: Any) -> None:
         self._run, self._name, self._output = run, name, output
+        self._awaits = 0
+
+    def _next_await(self) -> str:
+        """Names one await of the child's end, because the handler may give that up and await the child again."""
+        self._awaits += 1
+        return self._name if self._awaits == 1 else fitted(f"{self._name}#{self._awaits}", NAME_BYTES_MAX)
 
     def __await__(self) -> Generator[Any, None, Spawned[Out]]:
         yield from self.id().__await__()
@@ -47,12 +57,22 @@ class Spawned(Generic[Out]):
                 raise other_kind(self._name, record)
             return (record and record.child_id) or Need("write", self._name)
 
-        return await self._run.until(self._name, check)
+        run, name = self._run, self._name
+        try:
+            id = await run.until(name, check)
+        except StepFailed:
+            await self.result()  # Raises the refusal in its turn.
+            raise
+        seq = run.journal.records[name].seq
+        await run.outcomes.turn(name, lambda: (seq, math.inf))
+        return id
 
     async def result(self) -> Out:
         """Waits for the child's result. Raises `StepFailed` for any other end."""
+        run, name = self._run, self._name
+        ended = partial(run.until, name, lambda: child_result(run.journal, name))
         return await self._decode(
-            await self._run.until(self._name, lambda: child_result(self._run.journal, self._name))
+            await run.outcomes.deliver(self._next_await(), ended, lambda: run.journal.place(name))
         )
 
     async def _decode(self, value: bytes | None) -> Out:
@@ -103,11 +123,14 @@ class Steps:
         Every run gets the stored form: of the type `returns`, or else plain JSON.
         """
         self._check_body(name, body)
+        run, full = self._run, self._claim(name)
+        if record := run.plain_result(full):
+            return await run.decode(full, record.value, returns, RENAME)
 
         async def tried(step: Step) -> Encoded:
             return storable(await invoke(body, step), returns)
 
-        return await Tries(self._run, self._claim(name), returns, options).outcome(tried)
+        return await Tries(run, full, returns, run.step_defaults | present(**options)).outcome(tried)
 
     @overload
     async def transact(
@@ -144,7 +167,8 @@ class Steps:
         """
         self._check_body(name, body)
         transaction = Transaction(self._run, database, body, returns)
-        return await Tries(self._run, self._claim(name), returns, options).outcome(transaction.tried)
+        merged = self._run.step_defaults | present(**options)
+        return await Tries(self._run, self._claim(name), returns, merged, is_shielded=True).outcome(transaction.tried)
 
     async def sleep(self, name: Name, when: When) -> None:
         """Sleeps for a duration or until a time. The run holds no slot meanwhile."""
@@ -152,7 +176,8 @@ class Steps:
         entries = new_sleeps(run.journal, {full: timer(when)})
         run.claim(full)
         await run.until(full, lambda: run.write(*entries) if entries else None)
-        await run.until(full, lambda: slept(run.journal, full))
+        ended = partial(run.until, full, lambda: slept(run.journal, full))
+        await run.outcomes.deliver(full, ended, lambda: run.journal.place(full))
 
     def spawn(
         self,
@@ -177,7 +202,8 @@ class Steps:
                 if (size := len(request.payload.data)) > VALUE_BYTES_MAX:
                     raise ValueError(f"payload_too_large: the payload has {size} bytes; pass a reference")
                 child = request.body() | ({"detached": True} if detached else {})
-                run.write(Entry({"kind": "spawn", "name": full, "child": child}, child_size=size))
+                former = run.journal.former_children.get(full) if run.lease.has_steps_2 else None
+                run.write(Entry(present(kind="spawn", name=full, child=child, of=former), child_size=size))
             except ValueError as fault:
                 run.write(run.refuse(full, fault))
         return Spawned(run, full, task.output)
@@ -210,7 +236,13 @@ class Steps:
                 raise failures[0]
             return values
 
-        values = await self._run.until("all", check)
+        if not children:
+            return await self._run.until("all", list)
+        values = await self._run.outcomes.deliver(
+            children[0]._next_await(),
+            lambda: self._run.until("all", check),
+            lambda: max(journal.place(name) for _, name in sources),
+        )
         return [await child._decode(value) for child, value in zip(children, values, strict=True)]
 
     @overload
@@ -242,6 +274,22 @@ class Steps:
             fault = "has taken a message without a value, which reads as its timeout; give receive a default"
             run.lease.log.warning("step %r of %s%s %s", full, run.lease.id, users_line(), fault)
         return won.value
+
+    @overload
+    async def close(self, name: Name, topic: str, *, returns: type[T]) -> list[T]: ...
+    @overload
+    async def close(self, name: Name, topic: str, *, returns: Any = ...) -> list[Any]: ...
+    async def close(self, name: Name, topic: str, *, returns: Any = Any) -> list[Any]:
+        """Returns the untaken messages of a topic, and makes the server refuse later ones."""
+        run, full = self._run, self._claim(name)
+        values = await run.outcomes.deliver(full, lambda: close(run, full, topic), lambda: run.journal.place(full))
+        return [
+            await run.decode(full, value, returns, "give returns a type that fits each message") for value in values
+        ]
+
+    def busy(self) -> AbstractContextManager[None]:
+        """Keeps the run from parking during a `with` block, for long work of a branch that is no step."""
+        return self._run.branches.hold()
 
     async def first(self, name: Name, branches: Mapping[str, Branch | Spawned[Any]]) -> Won:
         """Waits for the first of several messages, timers and children, and stores the choice."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Coroutine, Iterable, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from types import UnionType
 from typing import Any, Generic, NoReturn, TypeVar, Unpack, overload
 
@@ -32,11 +33,11 @@ class _OnLoop:
         async def counted() -> T:
             if not guest.get():
                 run.misuse("", "it is called in a thread that the run cannot see; run branches with steps.gather")
-            run.count_threads(-1)
+            run.branches.count(threads=-1)
             try:
                 return await work
             finally:
-                run.count_threads(1)
+                run.branches.count(threads=1)
 
         try:
             return on_loop(run.loop, counted())
@@ -67,7 +68,7 @@ class SyncSpawned(_OnLoop, Generic[Out]):
 
 
 class SyncSteps(_OnLoop):
-    """The blocking form of `Steps`, which describes each call. A body runs in the thread that calls its step."""
+    """The blocking form of `Steps`, which describes each call. A body without a timeout runs in the calling thread."""
 
     def __init__(self, steps: Steps) -> None:
         super().__init__(steps._run)
@@ -82,6 +83,9 @@ class SyncSteps(_OnLoop):
         async def gathered() -> list[T]:
             # A fresh thread holds no database connection that an earlier handler has left.
             tasks = [asyncio.create_task(self._run.in_thread(branch, is_fresh=True)) for branch in branches]
+            for task in tasks:
+                self._run.branches.add(task)
+                self._run.lease.outlast(task)
             try:
                 return await asyncio.gather(*tasks)
             except Exception:
@@ -152,6 +156,17 @@ class SyncSteps(_OnLoop):
     ) -> Any: ...
     def receive(self, name: Name, topic: str, **options: Any) -> Any:
         return self._await(self._async.receive(name, topic, **options))
+
+    @overload
+    def close(self, name: Name, topic: str, *, returns: type[T]) -> list[T]: ...
+    @overload
+    def close(self, name: Name, topic: str, *, returns: Any = ...) -> list[Any]: ...
+    def close(self, name: Name, topic: str, *, returns: Any = Any) -> list[Any]:
+        return self._await(self._async.close(name, topic, returns=returns))
+
+    def busy(self) -> AbstractContextManager[None]:
+        """Changes nothing, because a thread that is in no step holds the park off anyway."""
+        return nullcontext()
 
     def first(self, name: Name, branches: Mapping[str, Branch | SyncSpawned[Any]]) -> Won:
         causes = {label: one._async if isinstance(one, SyncSpawned) else one for label, one in branches.items()}

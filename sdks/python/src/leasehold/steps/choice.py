@@ -11,9 +11,11 @@ from datetime import datetime
 from typing import Any, NamedTuple
 
 from .._values import Json, Misfit, When, decode, encode, instant, wait_ms
+from .._worker.outcome import later
 from ..errors import StepFailed
-from .journal import Journal
-from .run import NAME_BYTES_MAX, Entry, Misuse, Need, Run, Source, other_kind
+from .entries import NAME_BYTES_MAX, Entry, Misuse, Need, Source, other_kind
+from .journal import Journal, Place
+from .run import Run
 
 
 class Won(NamedTuple):
@@ -31,6 +33,8 @@ class Branch:
     name: str = ""
     """The topic, or the step of the child."""
     returns: Any = Any
+    time: Json | None = None
+    """The time as it is stored. Without it, `when` is read once the timer is new."""
     when: When = 0
 
 
@@ -40,8 +44,8 @@ def timer(when: When) -> Branch:
 
 def new_sleeps(journal: Journal, timers: Mapping[str, Branch]) -> list[Entry]:
     """Returns the entries of the timers that are not stored yet. Only their times are checked."""
-    new = {name: branch.when for name, branch in timers.items() if name not in journal.records}
-    return [Entry({"kind": "sleep", "name": name, **_time(when)}) for name, when in new.items()]
+    new = {name: branch.time or _time(branch.when) for name, branch in timers.items() if name not in journal.records}
+    return [Entry({"kind": "sleep", "name": name, **time}) for name, time in new.items()]
 
 
 def _time(when: When) -> Json:
@@ -80,7 +84,8 @@ class Choice:
             label: (branch.kind, f"{name}/{label}" if branch.kind == "sleep" else branch.name)
             for label, branch in branches.items()
         }
-        self._is_chosen = False
+        self._decider = name
+        """The step whose place is that of the choice."""
         self._sleeps = [] if name in run.journal.records else new_sleeps(run.journal, self._timers)
         for timer in self._timers:
             run.claim(timer)
@@ -90,40 +95,55 @@ class Choice:
             run.misuse(name, f"a topic has 1 to {NAME_BYTES_MAX} bytes")
 
     async def make(self) -> Won:
-        label, value = await self._run.until(self._name, self._check)
+        label, value = await self._run.outcomes.deliver(
+            self._name, self._made, lambda: self._run.journal.place(self._decider)
+        )
         returns = self._branches[label].returns
         return Won(label, await self._run.decode(self._name, value, returns, "keep its type readable"))
 
-    def _check(self) -> tuple[str, bytes | None] | Need:
+    async def _made(self) -> tuple[str, bytes | None]:
+        """Chooses only in its turn, so that the loser of a race takes no message."""
         run, name = self._run, self._name
-        if record := run.journal.records.get(name):
-            if record.kind != "result":
-                raise other_kind(name, record)
-            try:
-                return self._stored(record.value, record.of)
-            except StepFailed as failed:
-                failed._choice = [*self._timers, name]
-                raise
-        self._is_chosen = self._is_chosen or self._choose()
-        if self._is_chosen:
-            return Need("write", name)
+        while name not in run.journal.records:
+            await run.until(name, self._await_branch)
+            await run.outcomes.turn(name, lambda: ended[0] if (ended := self._earliest()) else (0, 0))
+            if ended := self._earliest():
+                self._choose(ended[2], int(ended[0][0]))
+                await run.outcomes.keep_turn(name)
+        return await run.until(name, self._check)
+
+    def _check(self) -> tuple[str, bytes | None] | Need:
+        if not (record := self._run.journal.records.get(self._name)):
+            return Need("write", self._name)
+        if record.kind != "result":
+            raise other_kind(self._name, record)
+        try:
+            return self._stored(record.value, record.of)
+        except StepFailed as failed:
+            failed._choice = [*self._timers, self._name]
+            raise
+
+    def _await_branch(self) -> Need | None:
+        if need := self._run.outcomes.unstored():  # A step that was given up may free a message.
+            return need
+        if self._earliest():
+            return None
         while self._sleeps:
-            run.write(self._sleeps.pop(0))
+            self._run.write(self._sleeps.pop(0))
         return Need("any", None, list(self._sources.values()))
 
-    def _choose(self) -> bool:
-        """Queues the branch whose deciding entry is the earliest. In a tie the earliest timer wins."""
-        run, ended = self._run, list[tuple[int, float, int, str]]()
-        for place, (label, (kind, name)) in enumerate(self._sources.items()):
-            record = None if kind == "message" else run.journal.records.get(name)
-            seq = run.journal.oldest_message(name, run.taking) if kind == "message" else record and record.ended_by
-            if seq:
-                ended.append(
-                    (seq, record.wake_at or 0 if record and record.kind == "sleep" else math.inf, place, label)
-                )
-        if not ended:
-            return False
-        seq, _, _, label = min(ended)
+    def _earliest(self) -> tuple[Place, int, str] | None:
+        """Returns the branch whose deciding entry is the earliest. In a tie the earliest timer wins."""
+        journal, ended = self._run.journal, list[tuple[Place, int, str]]()
+        for index, (label, (kind, name)) in enumerate(self._sources.items()):
+            if kind == "message" and (seq := journal.oldest_message(name, self._run.taking)):
+                ended.append(((seq, math.inf), index, label))
+            elif kind != "message" and journal.ended_by(name):
+                ended.append((journal.place(name), index, label))
+        return min(ended, default=None)
+
+    def _choose(self, label: str, seq: int) -> None:
+        run = self._run
         entry = Entry({"kind": "result", "name": self._name}, encode(label))
         if self._branches[label].kind == "message":
             entry.members["of"] = seq
@@ -134,7 +154,6 @@ class Choice:
                 # A sender's mistake fails this step alone, and the next message can be taken.
                 entry.value = encode({"unreadable": f"the message does not fit: {error}"})
         run.write(entry)
-        return True
 
     def _stored(self, choice: bytes | None, of: int | None) -> tuple[str, bytes | None] | Need:
         journal, label = self._run.journal, None
@@ -146,8 +165,39 @@ class Choice:
             case str(won), ("message", _) if of is not None:
                 return won, journal.messages.get(of, ("", None))[1]
             case str(won), ("spawn", name) if of is None:
+                self._decider = name
                 value = child_result(journal, name)
                 return value if isinstance(value, Need) else (won, value)
             case str(won), ("sleep", name) if of is None and journal.ended_by(name):
+                self._decider = name
                 return slept(journal, name) or (won, None)
         raise Misuse("the stored choice is none of its branches; give the changed step a new name")
+
+
+async def close(run: Run, name: str, topic: str) -> list[bytes | None]:
+    """Closes a topic, and takes each of its untaken messages as the step `name/seq`."""
+    journal = run.journal
+
+    def closed() -> Need | None:
+        if not (record := journal.records.get(name)):
+            return Need("write", name)
+        if record.topic != topic:
+            raise other_kind(name, record)
+        return None
+
+    if name not in journal.records:
+        if not 1 <= len(topic.encode()) <= NAME_BYTES_MAX or len(name.encode()) > NAME_BYTES_MAX - 21:
+            run.misuse(name, f"its topic has 1 to {NAME_BYTES_MAX} bytes, and its name at most {NAME_BYTES_MAX - 21}")
+        elif not run.lease.has_steps_2:
+            run.end(later(run.lease, "the server cannot close a topic; upgrade it, and run `leasehold migrate`"))
+        await run.until(name, lambda: run.write(Entry({"kind": "close", "name": name, "topic": topic})))
+    await run.until(name, closed)
+    await run.outcomes.turn(name, lambda: journal.place(name))
+    if rest := [seq for seq in journal.untaken(topic) if seq not in run.taking]:
+        run.taking.update(rest)
+        for seq in rest:
+            run.write(Entry({"kind": "result", "name": f"{name}/{seq}", "of": seq}))
+        await run.outcomes.keep_turn(f"{name}/{rest[-1]}")
+    taken = [seq for seq in journal.messages if (one := journal.records.get(f"{name}/{seq}")) and one.of == seq]
+    run.named.update(f"{name}/{seq}" for seq in taken)
+    return [journal.messages[seq][1] for seq in taken]

@@ -3,33 +3,34 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
 
 from .._values import Json, present
 from .._worker.lease import LeaseLost, is_for_content
-from .._worker.outcome import GIVE_BACK, failed, later
+from .._worker.outcome import GIVE_BACK, Report, failed, later
 from ..errors import LeaseholdError, Permanent, Refused, Transient
 from .cache import catch_up, read
-from .run import VALUE_BYTES_MAX, Ending, Entry, Misuse, Parked, Restart, Run, error_entry
+from .entries import VALUE_BYTES_MAX, Ending, Entry, Misuse, Parked, Restart, error_entry
+from .parking import Parking
+from .run import Run
 
 ENTRIES_MAX = 256
 SPAWNS_MAX = 96
 AWAITED_MAX = 10
 
-QUIET_TURNS = 16
-"""The turns of the event loop without a call of a step, after which every branch that can run has run."""
+HOLD_PAUSE = 0.1
+"""The seconds between two looks at a branch that holds the park off."""
 
 NEWS_PAUSE = 0.5
 
 
-async def drive(run: Run, on_misuse: Callable[[str], object] | None) -> Ending:
+async def drive(run: Run) -> Ending:
     """Returns a report, `Parked` or `Rerun`. The handler is then unwinding, unless it has ended."""
     driver, lease = _Driver(run), run.lease
     try:
         ending = await driver.advance()
         if isinstance(ending, Misuse):
             lease.log.error("%s misuses steps, and waits for new code: %s", lease.id, ending)
-            if on_misuse:
+            if on_misuse := run.settings.on_misuse:
                 on_misuse(str(ending))
                 return failed(Permanent(str(ending), category="step_misused"))
             entry = error_entry(None, str(ending), "step_misused")
@@ -39,6 +40,11 @@ async def drive(run: Run, on_misuse: Callable[[str], object] | None) -> Ending:
         elif isinstance(ending, Restart):
             entry = Entry({"kind": "forget", "floor": run.journal.next_floor()}, ending.carried)
             ending = await driver.write([entry], None, may_park=True) or GIVE_BACK
+        elif isinstance(ending, Parked):
+            run.outcomes.log_other_path()
+        elif isinstance(ending, Report) and ending.operation == "complete":
+            run.outcomes.log_other_path()
+            run.outcomes.log_leftovers()
         if isinstance(ending, Parked):
             lease.interrupt("parked")
         elif ending is GIVE_BACK:
@@ -49,12 +55,14 @@ async def drive(run: Run, on_misuse: Callable[[str], object] | None) -> Ending:
         return GIVE_BACK if lease.is_lost else later(lease, f"its journal or stream cannot be written: {error}")
     finally:
         driver.drop_news()
+        driver.parking.close()
         run.close()
 
 
 class _Driver:
     def __init__(self, run: Run) -> None:
         self._run, self._lease, self._journal = run, run.lease, run.journal
+        self.parking = Parking(run)
         self._suspects = 0
         """The queued entries that are sent one by one, to find the one that the engine refuses."""
         self._news: asyncio.Task[list[Json] | None] | None = None
@@ -63,29 +71,29 @@ class _Driver:
         run = self._run
         while not (run.is_over and self._lease.is_lost):
             run.changed.clear()
-            is_quiet = run.is_idle and await self._settle()
+            if not run.bodies:
+                for name in list(run.final_errors):
+                    run.write(run.final_errors.pop(name))
+            if run.is_idle:
+                await run.branches.settle(is_thorough=True)
+            is_held = run.is_idle and len(run.queue) <= ENTRIES_MAX and self.parking.is_held()
+            if is_quiet := run.is_idle and not is_held:
+                run.outcomes.flush()
             entries = self._next_entries()
             # The final error of a refused child or sleep ends the wait for it.
-            is_final = any(entry.members["kind"] == "error" and "sleep_ms" not in entry.members for entry in entries)
+            is_final = any(entry.is_final_error for entry in entries)
             park = self._park_or_suspend(len(entries)) if is_quiet and not run.queue and not is_final else None
-            if entries or park:
+            if entries or park or (run.needs_journal and not run.has_journal):
                 self.drop_news()
                 if ending := await self.write(entries, park):
                     return ending
-            elif run.ending and not run.bodies:
-                return run.ending
+            elif run.ending and not (run.bodies or run.late or run.final_errors):
+                run.queue += run.outcomes.forgettings()
+                if not run.queue:
+                    return run.ending
             else:
-                await self._rest()
+                await self._rest(is_held=is_held)
         return GIVE_BACK
-
-    async def _settle(self) -> bool:
-        """Returns true once the event loop has gone round without a move of the handler."""
-        run, quiet = self._run, 0
-        while run.is_idle and quiet < QUIET_TURNS:
-            calls = run.calls
-            await asyncio.sleep(0)
-            quiet = quiet + 1 if run.calls == calls else 0
-        return run.is_idle
 
     def _next_entries(self) -> list[Entry]:
         """Takes as many queued entries as one write holds."""
@@ -126,13 +134,16 @@ class _Driver:
             (timer.wake_at for timer in timers if timer.wake_at is not None and not timer.ended_by), default=None
         )
 
-    async def _rest(self) -> None:
+    async def _rest(self, *, is_held: bool) -> None:
         """Waits until a branch moves. A run that waits but cannot park looks for news meanwhile."""
         run = self._run
-        if not self._news and run.is_waiting and not run.is_idle:
+        if not self._news and run.is_waiting and (is_held or not run.is_idle):
             self._news = asyncio.create_task(self._look())
             self._news.add_done_callback(lambda _: run.changed.set())
+        timer = run.loop.call_later(HOLD_PAUSE, run.changed.set) if is_held else None
         await run.changed.wait()
+        if timer:
+            timer.cancel()
         if (news := self._news) and news.done():
             self._news = None
             if news.cancelled():
@@ -169,10 +180,20 @@ class _Driver:
         except Refused as refusal:
             self._thaw()
             return self._refused(entries, refusal)
+        except (LeaseLost, LeaseholdError):
+            run.queue.extendleft(reversed(entries))  # A lease that lingers can still store them.
+            raise
+        if not run.has_journal:
+            run.has_journal = True
+            run.wake(None)
         # The answer lacks our own values. All its entries that are no news are ours, in order.
         own = (item for item in answer["items"] if item["kind"] not in ("ended", "message", "woke"))
         for item, entry in zip(own, (entry for entry in entries if entry.members["kind"] != "woke"), strict=False):
             item["value"] = entry.value and entry.value.data
+            if "undo" in entry.members:
+                item["undo"] = entry.members["undo"]
+            if item["kind"] == "spawn" and item.get("reason"):
+                lease.log.warning("step %r of %s starts a new child: %s", item["name"], lease.id, item["reason"])
         run.learn(answer["items"])
         if answer["outcome"] != "written":
             return Parked()
@@ -210,7 +231,7 @@ class _Driver:
         if len(entries) > 1:
             self._suspects = len(entries)
             run.queue.extendleft(reversed(entries))
-        elif not entries or not (name := entries[0].members.get("name")):
+        elif not entries or entries[0].members["kind"] == "gave_up" or not (name := entries[0].members.get("name")):
             return failed(Transient(f"a write to the journal is refused: {refusal}", category="step_refused"))
         elif entries[0].members.get("category") == "step_refused":
             run.end(Misuse(f'no entry of step "{name}" can be stored: {refusal}'))

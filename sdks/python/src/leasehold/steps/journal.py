@@ -4,22 +4,28 @@ from __future__ import annotations
 
 import base64
 import heapq
+import math
 from collections import defaultdict
 from collections.abc import Container, Iterable
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from .._values import Json
 
 ENTRY_BYTES = 400
 """The memory of an entry beside its value, roughly."""
 
+TIMED_OUT = "step_timeout"
+
+Place = tuple[float, float]
+"""The place of an outcome: the `seq` that has decided it, and a time that puts the earliest sleep first in a tie."""
+
 
 @dataclass(slots=True)
 class Record:
     """The state of one name."""
 
-    kind: Literal["result", "failed", "backoff", "sleep", "child"]
+    kind: Literal["result", "failed", "backoff", "sleep", "child", "close"]
     seq: int
     errors: int
     ended_by: int | None = None
@@ -30,6 +36,15 @@ class Record:
     of: int | None = None
     wake_at: int | None = None
     child_id: str | None = None
+    has_undo: bool = False
+    topic: str | None = None
+
+
+class GivenUp(NamedTuple):
+    """The mark of a step that stays pending, whatever its record says. One that has timed out keeps that `error`."""
+
+    seq: int
+    error: Record | None
 
 
 def value_of(entry: Json) -> bytes | None:
@@ -47,6 +62,8 @@ class Journal:
         self.length = max(floor - 1, 0)
         self.is_begun = False
         """True once a worker has written to it."""
+        self.rewound_at = 0
+        """The time of the last restart, or replay from a step."""
         self.carried: bytes | None = None
         self.messages: dict[int, tuple[str, bytes | None]] = {}
         self._untaken: dict[str, dict[int, None]] = defaultdict(dict)
@@ -60,6 +77,11 @@ class Journal:
         self.size = sum(ENTRY_BYTES + len(value or b"") for _, value in self.messages.values())
         self.misuses = 0
         """The misuses since a step was last stored."""
+        self.given_up: dict[str, GivenUp] = {}
+        self.former_children: dict[str, int] = {}
+        """The forgotten spawns whose children a new spawn of the same name may adopt."""
+        self._undone: dict[int, tuple[Record, int]] = {}
+        """The results whose undos have started, with the generations of their keys."""
         self._restart = restart
         self._forgotten: dict[str, int] = {}
         self._spawns: dict[int, str] = {}
@@ -90,6 +112,21 @@ class Journal:
     def ended_by(self, name: str) -> int | None:
         return record.ended_by if (record := self.records.get(name)) else None
 
+    def place(self, name: str) -> Place:
+        record = (name in self.given_up and self.given_up[name].error) or self.records.get(name)
+        if not record:
+            return 0, 0
+        return record.of or record.ended_by or record.seq, math.inf if record.wake_at is None else record.wake_at
+
+    def has_undos(self) -> bool:
+        return any(record.has_undo for record in self.records.values())
+
+    def untaken(self, topic: str) -> list[int]:
+        return list(self._untaken.get(topic, ()))
+
+    def untaken_counts(self) -> dict[str, int]:
+        return {topic: len(seqs) for topic, seqs in self._untaken.items() if seqs}
+
     def oldest_message(self, topic: str, chosen: Container[int]) -> int | None:
         return next((seq for seq in self._untaken.get(topic, ()) if seq not in chosen), None)
 
@@ -110,7 +147,7 @@ class Journal:
         seq, name = entry["seq"], entry.get("name")
         match entry["kind"]:
             case "result" if name:
-                self._store(name, Record("result", seq, 0, seq, value, of=entry.get("of")))
+                self._store(name, Record("result", seq, 0, seq, value, of=entry.get("of"), has_undo="undo" in entry))
             case "error" if name and entry.get("wake_at") is None:
                 self._store(name, Record("failed", seq, 1, seq, failure=_failure(entry)))
             case "error" if name:
@@ -122,7 +159,14 @@ class Journal:
             case "spawn" if name and entry.get("undoes") is None:
                 self._store(name, Record("child", seq, 0, child_id=entry["child_id"]))
             case "spawn" if name in self.records and self.records[name].seq == entry.get("undoes"):
-                self._forget(name)  # A step whose undo has started runs again.
+                self._undone[entry["undoes"]] = self.records[name], self.generation(name)
+                self._forget(name)  # The step runs again, unless `kept` follows.
+            case "kept" if name and name not in self.records and entry["undoes"] in self._undone:
+                self.records[name], self._forgotten[name] = self._undone.pop(entry["undoes"])
+            case "gave_up" if name:
+                self._give_up(name, seq)
+            case "close" if name:
+                self._store(name, Record("close", seq, 0, seq, topic=entry["topic"]))
             case "ended":
                 return self._end_child(entry, value)
             case "message":
@@ -130,13 +174,33 @@ class Journal:
                 self._untaken[entry["topic"]][seq] = None
             case "forget" if entry.get("floor") is not None:
                 self._reset(seq)
-                self.is_begun, self.carried = True, value
+                self.is_begun, self.carried, self.rewound_at = True, value, entry["at"]
             case "forget":
-                since = entry.get("from")
-                later = [] if since is None else [name for name, record in self.records.items() if record.seq >= since]
-                for forgotten in (*(entry.get("names") or ()), *later):
+                for forgotten in entry.get("names") or ():
                     self._forget(forgotten)
+                if (lifted := entry.get("of")) is not None:
+                    self.given_up = {name: one for name, one in self.given_up.items() if one.seq != lifted}
+                if (since := entry.get("from")) is not None:
+                    self._forget_from(since)
+                    self.rewound_at = entry["at"]
         return name
+
+    def _give_up(self, name: str, seq: int) -> None:
+        record = self.records.get(name)
+        has_timed_out = record and record.kind == "failed" and record.failure and record.failure[1] == TIMED_OUT
+        self.given_up[name], self.is_begun = GivenUp(seq, record if has_timed_out else None), True
+        if record and record.of is not None:
+            self._forget(name)  # The handler has not seen the message, so another step may take it.
+
+    def _forget_from(self, since: int) -> None:
+        for name in [name for name, record in self.records.items() if record.seq >= since]:
+            self._forget(name)
+        for name, one in self.given_up.items():
+            if one.error and one.error.seq < since:
+                self.records.setdefault(name, one.error)
+        self.given_up = {name: one for name, one in self.given_up.items() if one.seq < since}
+        self.former_children = {name: seq for name, seq in self.former_children.items() if seq < since}
+        self._undone = {seq: undone for seq, undone in self._undone.items() if seq < since}
 
     def _store(self, name: str, record: Record) -> None:
         if before := self.records.get(name):
@@ -155,7 +219,9 @@ class Journal:
         if not (record := self.records.pop(name, None)):
             return
         self._spawns.pop(record.seq, None)
-        if record.kind == "result":
+        if record.kind == "child":
+            self.former_children[name] = record.seq
+        elif record.kind == "result":
             self._forgotten[name] = record.seq
             if record.of in self.messages:
                 topic = self.messages[record.of][0]

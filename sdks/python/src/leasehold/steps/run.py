@@ -4,126 +4,72 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter, deque
-from collections.abc import Callable, Coroutine, Iterator, Sequence
-from contextvars import ContextVar
+from collections.abc import Callable, Coroutine, Iterator
 from dataclasses import dataclass
-from typing import Any, Literal, NoReturn, TypeVar
+from functools import partial
+from typing import Any, NoReturn, TypeVar
 
-from .._values import Encoded, Json, Misfit, decode, fitted
+from .._values import Json, Misfit, decode, fitted
 from .._worker.lease import Lease
-from .._worker.outcome import GIVE_BACK, REASON_BYTES_MAX, Report
+from .._worker.outcome import GIVE_BACK
 from .._worker.threads import in_thread, users_line
-from ..errors import StepFailed
+from .branches import Branches, current_body
+from .entries import CALM, NAME_BYTES_MAX, Ending, Entry, Misuse, Need, error_entry
 from .journal import Journal, Record
+from .order import Order
+from .outcomes import Outcomes
 
 T = TypeVar("T")
 
-NAME_BYTES_MAX = 256
-VALUE_BYTES_MAX = 8 << 20
-FORGET_NAMES_MAX = 256
 
-Source = tuple[str, str]
-"""What can end a wait: `sleep`, `error` or `spawn` with the name of a step, or `message` with a topic."""
+@dataclass
+class Settings:
+    """The worker's settings for all its runs."""
 
-current_body: ContextVar[object | None] = ContextVar("current_body", default=None)
-
-
-@dataclass(frozen=True, slots=True)
-class Need:
-    """The reason why a branch cannot go on.
-
-    `write`: its own entry must become durable. `any`, `all`: its sources must end.
-    `suspension`: it must be the only wait. `calm`: bodies must end, or the run is ending.
-    """
-
-    kind: Literal["write", "any", "all", "suspension", "calm"]
-    watched: str | None = None
-    """The name whose change wakes the branch. Without one, every change does."""
-    sources: Sequence[Source] = ()
-
-    @classmethod
-    def one(cls, kind: str, name: str) -> Need:
-        return cls("any", name, [(kind, name)])
+    is_stopping: Callable[[], bool]
+    grace: float
+    reruns: bool = False
+    skips_time: bool = False
+    """Set by a test, whose clock skips a backoff only if the run parks."""
+    on_misuse: Callable[[str], object] | None = None
+    """Set by a test. Misuse then fails the execution instead of parking it."""
 
 
-CALM = Need("calm")
-
-
-@dataclass(slots=True)
-class Entry:
-    """An entry that is not stored yet."""
-
-    members: Json
-    value: Encoded | None = None
-    child_size: int = 0
-
-    @property
-    def size(self) -> int:
-        return self.child_size + len(self.value.data if self.value else self.members.get("reason", ""))
-
-    def json(self) -> Json:
-        return self.members | self.value.member("value", "value_base64") if self.value else self.members
-
-
-def error_entry(name: str | None, reason: str, category: str) -> Entry:
-    members = {"kind": "error", "reason": fitted(reason, REASON_BYTES_MAX), "category": category}
-    return Entry(members | {"name": name} if name else members)
-
-
-class Misuse(BaseException):
-    """A fault of the handler's code. The run records it and parks; it never reaches the handler."""
-
-
-@dataclass(frozen=True)
-class Restart:
-    carried: Encoded
-
-
-class Rerun:
-    """Runs the handler anew under the same lease, for a test."""
-
-
-class Parked:
-    """The run has given its lease back by a park or a suspension."""
-
-
-Ending = Report | Misuse | Restart | Rerun | Parked
-
-
-def other_kind(name: str, record: Record) -> StepFailed | Misuse:
-    """Answers a call that finds an entry of another kind. A final error fits every call."""
-    if record.kind == "failed" and record.failure:
-        return StepFailed(name, *record.failure)
-    kinds = {"result": "the result of another kind of step", "backoff": "a failed try"}
-    found = kinds.get(record.kind, f"a {record.kind}")
-    return Misuse(f"the journal has {found} under {name!r}; give the changed step a new name")
+def _cancel_once(task: asyncio.Task[Any], _: object) -> None:
+    if not task.cancelling():
+        task.cancel()
 
 
 class Run:
-    def __init__(self, lease: Lease, journal: Journal, is_stopping: Callable[[], bool], *, reruns: bool) -> None:
-        self.lease, self.journal, self.is_stopping, self.reruns = lease, journal, is_stopping, reruns
+    def __init__(self, lease: Lease, journal: Journal, settings: Settings, step_defaults: Json) -> None:
+        self.lease, self.journal, self.settings, self.step_defaults = lease, journal, settings, step_defaults
+        self.is_stopping = settings.is_stopping
         self.queue: deque[Entry] = deque()
+        self.final_errors: dict[str, Entry] = {}
+        """They are queued once no body runs, so that they follow the results of their siblings."""
         self.taking: set[int] = set()
-        """The messages that this run has chosen."""
-        self.bodies: set[object] = set()
-        self.threads = 0
-        """The threads that run the handler's code, and may still call a step."""
-        self.calls = 0
+        """The messages that this run has chosen, until that is stored."""
+        self.bodies: dict[object, asyncio.Task[Any] | None] = {}
+        """The running bodies, with the tasks that await them."""
+        self.late: set[Callable[[], None]] = set()
+        """For each shielded body that nothing awaits any more, the function that cuts it off."""
         self.ending: Ending | None = None
         """Once it is set, no step returns or begins."""
         self.is_frozen = False
         """True during a write that may park. A body that began then would run without a lease."""
         self.is_over = False
         self.may_suspend = False
+        self.has_journal, self.needs_journal = journal.length > 0, False
         self.loop, self.changed = asyncio.get_running_loop(), asyncio.Event()
-        self._named: set[str] = set()
-        self._failed: list[str] = []
-        """The failed steps that the handler has seen since it last called a step."""
+        self.named: set[str] = set()
+        self.branches = Branches(self.changed)
+        self.order, self.outcomes = Order(self), Outcomes(self)
         self._blocked: dict[str | None, dict[asyncio.Future[None], Need]] = {}
         self._counts: Counter[str] = Counter()
 
     def start(self, handler: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
-        task = self._handler = asyncio.create_task(handler)
+        task = self._handler = self.branches.start(handler)
+        self.lease.hold = self.branches.hold
         self.lease.on_interrupt = self.close
         self.lease.awaits_room = lambda: not (self.is_over or self.is_stopping())
         if self.lease.reason:
@@ -139,9 +85,17 @@ class Run:
         """Unwinds the handler and all its branches."""
         if not self.is_over:
             self.is_over = True
-            self.bodies.clear()
             self.end(GIVE_BACK)
+            for task in filter(None, self.bodies.values()):
+                self.lease.outlast(task)
+                # The handler's end does not reach a task that it has merely created.
+                self._handler.add_done_callback(partial(_cancel_once, task))
+            self.bodies.clear()
+            if self.lease.reason == "shutdown":  # The grace is over.
+                for cut_off in list(self.late):
+                    cut_off()
             self._handler.cancel()
+            self.order.close()
             for watched in list(self._blocked):
                 self.wake(watched)
 
@@ -156,13 +110,21 @@ class Run:
     def claim(self, name: str) -> None:
         """Reserves a name for one call."""
         self._check_place(name)
-        self.calls += 1
-        self._failed.clear()
+        self.branches.moves += 1
+        self.outcomes.failed.clear()
         if not 1 <= (size := len(name.encode(errors="replace"))) <= NAME_BYTES_MAX or fitted(name, size) != name:
             self.misuse(name, f"the name has {size} bytes; use 1 to {NAME_BYTES_MAX}, of UTF-8 without NUL")
-        elif name in self._named:
+        elif name in self.named:
             self.misuse(name, 'the name is used twice in one run; add an id, as in ("page", id)')
-        self._named.add(name)
+        self.named.add(name)
+
+    def plain_result(self, name: str) -> Record | None:
+        """Returns a body's stored result if the handler can have it at once, as one without branches does."""
+        if self.has_branches or self.ending or self.is_frozen or name in self.journal.given_up:
+            return None
+        record = self.journal.records.get(name)
+        self.outcomes.last_failure = ()
+        return record if record and record.kind == "result" and record.of is None else None
 
     def _check_place(self, name: str) -> None:
         if self.is_over:
@@ -172,6 +134,7 @@ class Run:
             self.end_body(body)  # That body never ends.
 
     def write(self, entry: Entry) -> None:
+        self.outcomes.flush()
         self.queue.append(entry)
         self.changed.set()
 
@@ -180,24 +143,13 @@ class Run:
         self.lease.log.warning("step %r of %s cannot be stored, and fails: %s", name, self.lease.id, reason)
         return error_entry(name, str(reason), "step_refused")
 
-    def forget_failed(self, raised: list[str]) -> None:
-        """Queues the entries that make a replay run the steps again that have failed the handler."""
-        names = [] if self.ending else sorted({*self._failed, *raised})
-        for at in range(0, len(names), FORGET_NAMES_MAX):
-            self.write(Entry({"kind": "forget", "names": names[at : at + FORGET_NAMES_MAX]}))
-
     async def until(self, name: str, check: Callable[[], T | Need]) -> T:
         """Repeats `check` whenever its need may be met. It may also raise `StepFailed` or `Misuse`."""
         while True:
             self._check_place(name)
-            self.calls += 1
+            self.branches.moves += 1
             try:
                 outcome = CALM if self.ending or self.is_frozen else check()
-            except StepFailed as failed:
-                if not self.bodies:
-                    self._failed += failed._names()
-                    raise
-                outcome = CALM  # Raising it now could cut a sibling short.
             except Misuse as misuse:
                 self.misuse(name, misuse)
                 outcome = CALM
@@ -233,6 +185,7 @@ class Run:
     def wake(self, watched: str | None) -> None:
         """Wakes the branches that watch a name, or those that watch none."""
         waiting = self._blocked.pop(watched, {})
+        self.branches.moves += len(waiting)
         for woken, need in waiting.items():
             self._counts[need.kind] -= 1
             if not woken.done():
@@ -241,30 +194,32 @@ class Run:
 
     def learn(self, entries: list[Json]) -> None:
         before = self.journal.length
+        self.taking.difference_update(entry.get("of") for entry in entries)
         for name in self.journal.extend(entries):
             self.wake(name)
         if self.journal.length > before:
             self.wake(None)
 
     def end_body(self, body: object) -> None:
-        self.bodies.discard(body)
+        self.bodies.pop(body, None)
         if not self.bodies:
+            self.order.advance()
             self.wake(None)
             self.changed.set()
 
-    def count_threads(self, more: int) -> None:
-        self.threads += more
-        self.changed.set()
-
     async def in_thread(self, function: Callable[[], T], *, is_fresh: bool = False) -> T:
-        self.count_threads(1)
+        self.branches.count(threads=1)
         try:
             return await in_thread(function, is_fresh=is_fresh)
         finally:
-            self.count_threads(-1)
+            self.branches.count(threads=-1)
 
-    def waits(self) -> Iterator[Need]:
-        return (need for waiting in self._blocked.values() for need in waiting.values() if need.kind != "calm")
+    def waits(self, kinds: tuple[str, ...] = ("any", "all", "suspension")) -> Iterator[Need]:
+        return (need for waiting in self._blocked.values() for need in waiting.values() if need.kind in kinds)
+
+    @property
+    def has_branches(self) -> bool:
+        return len(self.branches.tasks) > 1
 
     @property
     def is_waiting(self) -> bool:
@@ -274,4 +229,8 @@ class Run:
     @property
     def is_idle(self) -> bool:
         """True if the run can only wait."""
-        return not (self.bodies or self.threads > 0 or self._counts["write"]) and self.is_waiting
+        is_working = (
+            self.bodies or self.late or self.branches.threads > 0 or self.branches.holds or self._counts["write"]
+        )
+        is_blocked = self.is_waiting or (self._counts["given_up"] > 0 and not self.ending)
+        return is_blocked and not is_working and self.order.is_empty

@@ -12,7 +12,8 @@ from .._worker.outcome import later
 from .._worker.threads import invoke
 from ..errors import LeaseholdError, Permanent, Refused, Transient
 from ..wait import Resumed, Wait, Waitpoint, outcome_of
-from .run import Need, Parked, Run
+from .entries import Need, Parked
+from .run import Run
 from .tries import Halt, Step, Tries, storable
 
 PENDING_MS = 3_600_000
@@ -36,7 +37,7 @@ class Suspension:
         """Finds the outcome, or else waits until this is the only wait of the run."""
         run, task = self._run, self._lease.task
         if "suspension" not in task:
-            run.bodies.add(self)
+            run.bodies[self] = None
             try:
                 task["suspension"] = await self._read()
             except LeaseholdError as error:

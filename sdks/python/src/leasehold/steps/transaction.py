@@ -16,8 +16,9 @@ from .._values import Encoded
 from .._worker.outcome import GIVE_BACK
 from .._worker.threads import in_thread, invoke, is_called_from_thread
 from ..errors import Delay, Permanent
+from .entries import Misuse
 from .proof import NoTransaction, PostgresProof, Proof, SqliteProof
-from .run import Misuse, Run
+from .run import Run
 from .tries import Halt, Step, storable
 
 T = TypeVar("T")

@@ -6,18 +6,23 @@ import asyncio
 import random
 import time
 import uuid
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, TypedDict
+from typing import Any
 
 from .. import _tracing
-from .._values import Duration, Encoded, Misfit, decode, encode, ms, present
+from .._values import Duration, Encoded, Misfit, decode, encode, ms
 from .._worker.lease import is_for_content
-from .._worker.outcome import GIVE_BACK, failed, later
+from .._worker.outcome import GIVE_BACK, decisive, failed, later
 from ..errors import LeaseholdError, Permanent, Transient
-from ..task import Backoff, Child, categories, check_options, policy_of
-from .run import VALUE_BYTES_MAX, Ending, Entry, Misuse, Need, Rerun, Run, current_body, error_entry, other_kind
+from ..task import Backoff, Child, StepDefaults, check_options, policy_of, retried_as
+from .body import Body, Outcome
+from .branches import current_body
+from .entries import VALUE_BYTES_MAX, Ending, Entry, Misuse, Need, Rerun, error_entry, other_kind
+from .journal import TIMED_OUT
+from .parking import hold_max, spare_time
+from .run import Run
 
 RENAME = "give the changed step a new name, or keep its type readable"
 
@@ -38,11 +43,7 @@ class Step:
         return str(uuid.uuid5(uuid.UUID(int=0), text))
 
 
-class StepOptions(TypedDict, total=False):
-    retries: int
-    """The tries after the first. The default is 3."""
-    backoff: Backoff | Duration
-    retry_on: Sequence[str | type[BaseException]]
+class StepOptions(StepDefaults, total=False):
     undo: Callable[[Any], Child]
     """Makes the child that reverses the step's result if the execution ends without success."""
 
@@ -69,72 +70,138 @@ def storable(value: Any, declared: Any) -> Encoded:
     return encoded
 
 
+def step_of(run: Run, name: str, retry_count: int = 0) -> Step:
+    task = run.lease.task
+    return Step(name, retry_count, task["execution_id"], task["created_at"], run.journal.generation(name))
+
+
+Try = Callable[[Step], Awaitable[Encoded]]
+
+
 class Tries:
     """One call of a step that has a body."""
 
-    def __init__(self, run: Run, name: str, returns: Any, options: StepOptions) -> None:
-        self._run, self._name, self._returns, self._options = run, name, returns, present(**options)
+    def __init__(
+        self, run: Run, name: str, returns: Any, options: Mapping[str, Any], *, is_shielded: bool = False
+    ) -> None:
+        self._run, self._name, self._returns, self._options = run, name, returns, options
+        self._is_shielded = is_shielded or "undo" in options
         self._queued: tuple[int | None, Need] | None = None
         """The `seq` of the name's entry before the queued one, and the need until that changes."""
+        self._body: Body | None = None
+        self._is_decided = self._is_abandoned = False
 
-    async def outcome(
-        self, body: Callable[[Step], Awaitable[Encoded]], prepare: Callable[[Step], Awaitable[None]] | None = None
-    ) -> Any:
+    async def outcome(self, body: Try, prepare: Callable[[Step], Awaitable[None]] | None = None) -> Any:
         """Returns the stored result. `prepare` comes before each try, and may wait."""
-        run = self._run
-        while isinstance(found := await run.until(self._name, self._next), Step):
-            if self._options:
-                policy_of(check_options(self._options, StepOptions))  # Refuses a wrong value before the body runs.
-            if prepare:
-                await prepare(found)
-            await self._try(found, body)
-        if self._queued and run.reruns:
+        run, name = self._run, self._name
+        found = await run.outcomes.deliver(name, lambda: self._stored(body, prepare), lambda: run.journal.place(name))
+        if self._queued and run.settings.reruns:
             await run.halt(Rerun())
-        return await run.decode(self._name, found, self._returns, RENAME)
+        return await run.decode(name, found, self._returns, RENAME)
+
+    async def _stored(self, body: Try, prepare: Callable[[Step], Awaitable[None]] | None) -> bytes | None:
+        run = self._run
+        try:
+            while isinstance(found := await run.until(self._name, self._next), Step):
+                if self._options:
+                    policy_of(check_options(self._options, StepOptions))  # Refuses a wrong value before the body runs.
+                if prepare:
+                    await prepare(found)
+                if self._is_shielded and run.lease.has_steps_2 and not run.has_journal:
+                    run.needs_journal = True  # Only the lease of an execution with a journal lingers.
+                    await run.until(self._name, lambda: None if run.has_journal else Need("write"))
+                await run.outcomes.start(self._name)
+                await self._try(found, body)
+        except asyncio.CancelledError:
+            self._is_abandoned = True
+            raise
+        return found
 
     def _next(self) -> Step | bytes | Need | None:
         run, name = self._run, self._name
-        record = run.journal.records.get(name)
-        if self._queued and self._queued[0] == (record and record.seq):
-            return self._queued[1]
+        record = (name in run.journal.given_up and run.journal.given_up[name].error) or run.journal.records.get(name)
         if record and record.kind == "result" and record.of is None:
             return record.value
         if record and record.kind != "backoff":
             raise other_kind(name, record)
+        if self._is_decided or (self._body and self._body.is_late):
+            return Need("write", name)
+        if self._queued and (self._queued[0] == (record and record.seq) or not run.journal.ended_by(name)):
+            return self._queued[1]
         if record and not record.ended_by:
             return Need.one("error", name)
-        task, errors = run.lease.task, record.errors if record else 0
-        return Step(name, errors, task["execution_id"], task["created_at"], run.journal.generation(name))
+        return step_of(run, name, record.errors if record else 0)
 
-    async def _try(self, step: Step, body: Callable[[Step], Awaitable[Encoded]]) -> None:
+    async def _try(self, step: Step, body: Try) -> None:
         """Runs one try, and queues its `result` or its `error`."""
-        run, mark, began = self._run, object(), time.monotonic()
+        run, self._began = self._run, time.monotonic()
         if run.is_stopping():
             await run.halt(GIVE_BACK)
-        run.bodies.add(mark)
-        token = current_body.set(mark)
-        outcome: Entry | Ending
+        limit = ms(self._options.get("timeout", 0), "timeout") / 1000 or None
+        self._body = Body(run, step.name, self._store_late if self._is_shielded else None)
+        run.bodies[self._body] = asyncio.current_task()
         try:
-            with _tracing.step_span(step.name):
-                outcome = self._result(await body(step))
-                await run.lease.flush()
-        except Halt as halt:
-            outcome = halt.ending
-        except (Exception, SystemExit) as error:
-            outcome = self._error(step, error)
+            work = self._call(step, body)
+            outcome = await (self._body.outcome(work, limit) if limit or self._is_shielded else work)
         finally:
-            current_body.reset(token)
-            run.end_body(mark)
+            run.end_body(self._body)
         if run.is_over:
             raise asyncio.CancelledError
+        outcome = outcome or self._error(step, Transient(f"it has taken over {limit:g} s", category=TIMED_OUT))
         if not isinstance(outcome, Entry):
             await run.halt(outcome)
-        outcome.members["took_ms"] = int((time.monotonic() - began) * 1000)
-        run.write(outcome)
+        self._store(outcome)
+
+    async def _call(self, step: Step, body: Try) -> Outcome:
+        run, task, token = self._run, asyncio.current_task(), current_body.set(self._body)
+        try:
+            with _tracing.step_span(step.name):
+                entry = self._result(await body(step))
+                await run.lease.flush()
+                return entry
+        except Halt as halt:
+            return halt.ending
+        except asyncio.CancelledError as error:
+            if run.is_over or run.lease.is_lost or (task and task.cancelling()):
+                raise
+            return self._error(step, error)  # Nobody has cancelled the step, so a library has raised it.
+        except (Exception, SystemExit) as error:
+            return self._error(step, error)
+        finally:
+            current_body.reset(token)
+
+    def _store(self, entry: Entry) -> None:
+        run, name, took = self._run, self._name, time.monotonic() - self._began
+        entry.members["took_ms"] = int(took * 1000)
+        self._is_decided = "sleep_ms" not in entry.members
+        if entry.is_final_error:
+            run.final_errors[name] = entry
+        else:
+            run.write(entry)
+        # A park resets the attempt timeout, so the run stays only if the next try has room too.
+        pause = entry.members.get("sleep_ms", 0) / 1000
+        is_short = not run.settings.skips_time and pause < min(hold_max(run.lease), spare_time(run.lease) - took)
         # A backoff is a wait at once, so that its entry and the park share a write.
-        need = Need.one("error", step.name) if "sleep_ms" in outcome.members else Need("write", step.name)
-        record = run.journal.records.get(step.name)
+        need = Need("any", name, [("error", name)], run.loop.time() + hold_max(run.lease) if is_short else 0)
+        record = run.journal.records.get(name)
         self._queued = record.seq if record else None, need
+
+    def _store_late(self, outcome: Outcome) -> None:
+        """Stores the outcome of a shielded body that has outlasted its caller or its time limit."""
+        run, name = self._run, self._name
+        if not isinstance(outcome, Entry):
+            run.end(outcome)
+        elif outcome.members["kind"] == "error":
+            if outcome.is_final_error and not (self._is_decided or self._is_abandoned):
+                self._store(outcome)
+        elif not self._is_decided or run.final_errors.pop(name, None) is not None:
+            self._store(outcome)
+        elif run.lease.has_steps_2:
+            run.outcomes.hide(name)
+            self._store(outcome)
+        else:
+            fault = "has ended after its timeout, which this server cannot store, so it has no undo; upgrade the server"
+            run.lease.log.warning("step %r of %s %s", name, run.lease.id, fault)
 
     def _result(self, value: Encoded) -> Entry:
         entry = Entry({"kind": "result", "name": self._name}, value)
@@ -147,7 +214,7 @@ class Tries:
                 raise Permanent(f"the undo is no valid Child: {error!r}", category="step_refused") from error
         return entry
 
-    def _error(self, step: Step, error: BaseException) -> Entry | Ending:
+    def _error(self, step: Step, error: BaseException) -> Outcome:
         run, options = self._run, self._options
         if isinstance(error, LeaseholdError) and error._lease_call:
             if not is_for_content(error):
@@ -161,9 +228,12 @@ class Tries:
             return GIVE_BACK
         trace = None if isinstance(error, Permanent | Transient) else error
         run.lease.log.warning("step %r of %s has failed: %s", step.name, run.lease.id, error, exc_info=trace)
-        category, retried = report.arguments["failure_category"], categories(options.get("retry_on", ()))
+        category = report.arguments["failure_category"]
         entry = error_entry(step.name, report.arguments["failure_reason"], category)
-        may_retry = report.arguments["failure_class"] == "transient" and (not retried or category in retried)
+        may_retry = report.arguments["failure_class"] == "transient"
+        if may_retry and not retried_as(decisive(error), category, options.get("retry_on", ())):
+            run.lease.warn_once(category, "%s does not retry step %r, whose retry_on lacks %r", step.name, category)
+            may_retry = False
         if may_retry and step.retry_count < options.get("retries", 3):
             entry.members["sleep_ms"] = _pause_ms(options.get("backoff", Backoff()), step.retry_count)
         return entry

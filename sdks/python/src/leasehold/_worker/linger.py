@@ -1,0 +1,83 @@
+"""Ends a run whose execution was cancelled or has expired, so that no undo runs before its effect.
+
+The lease lingers while bodies and threads still run. It stores their results, and then the worker lets go.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from contextlib import suppress
+
+from .._transport import is_outage
+from ..errors import LeaseholdError
+from ..steps.cache import read
+from ..steps.entries import Entry
+from ..steps.run import Run
+from .lease import Lease, LeaseLost
+
+LINGER_MS_MAX = 3_600_000
+
+UNWIND_TIME = 0.02
+"""The seconds in which most handlers unwind, so that they need no write."""
+
+
+async def let_go(lease: Lease, grace: float, run: Run | None = None) -> None:
+    """Waits for the lease's work, at most for the grace, stores the results, and gives the lease back."""
+    end, pause = time.monotonic() + grace, UNWIND_TIME
+    is_kept = lease.lingers and (lease.has_steps_2 or not run)
+    while True:
+        if lease.work:
+            await asyncio.wait(lease.work, timeout=max(min(pause, end - time.monotonic()), UNWIND_TIME))
+        if is_kept and (lease.work or (run and run.queue)):
+            is_kept = await _keep(lease, run)
+        if not (run and run.late) and (not lease.work or time.monotonic() >= end):
+            break
+        pause = min(lease.task["lease_ttl_ms"], LINGER_MS_MAX) / 3000
+    if run and (lost := [entry.members["name"] for entry in run.queue if "undo" in entry.members]):
+        lease.log.warning("%s has lost its lease, so the effects of these steps may have no undo: %s", lease.id, lost)
+    if lease.lingers:
+        lease.lingers = False
+        with suppress(LeaseLost, LeaseholdError):  # Nothing waits for this lease, or it lapses.
+            await lease.call("give_back", {"started": True})
+
+
+async def _keep(lease: Lease, run: Run | None) -> bool:
+    """Renews the lease, and stores the queued results. Returns false if it does not linger."""
+    try:
+        await _write(lease, [])
+        # A write without an answer may have been stored, and a second result would be undone twice.
+        while run and run.queue and (entries := await read(lease, run.journal.length)):
+            run.journal.extend(entries)
+        while run and run.queue:
+            entry = run.queue[0]
+            kind, name = entry.members["kind"], entry.members.get("name", "")
+            record = run.journal.records.get(name)
+            is_stored = name in run.journal.given_up if kind == "gave_up" else record and record.kind == "result"
+            if kind in ("result", "gave_up") and "of" not in entry.members and not is_stored:
+                await _write(lease, [entry])
+            run.queue.popleft()
+    except (LeaseLost, LeaseholdError) as error:
+        lease.log.debug("the lease of %s does not linger: %r", lease.id, error)
+        return False
+    return True
+
+
+async def _write(lease: Lease, entries: list[Entry]) -> None:
+    lease.writes += 1
+    linger_ms = min(lease.task["lease_ttl_ms"], LINGER_MS_MAX)
+    write = {
+        "sequence": lease.writes,
+        "seen": 0,
+        "entries": [entry.json() for entry in entries],
+        "linger_ms": linger_ms,
+    }
+    lapse = time.monotonic() + linger_ms / 1000
+    while True:
+        try:
+            await lease.call("write_steps", write, sum(entry.size for entry in entries))
+            return
+        except LeaseholdError as error:
+            if not is_outage(error) or time.monotonic() > lapse:
+                raise
+        await asyncio.sleep(0.1)

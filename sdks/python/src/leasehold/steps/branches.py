@@ -1,0 +1,111 @@
+"""Tracks the asyncio tasks and the threads that run one handler, to tell when it is quiet."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar, copy_context
+from typing import Any, TypeVar
+
+from .._worker.threads import guest
+from .awaits import timers_of
+
+T = TypeVar("T")
+
+QUIET_TURNS = 16
+"""The turns of the event loop without a move of the handler, after which every branch that can run has run."""
+
+READY_MAX = 128
+"""The ready callbacks of the event loop that are searched for one of the handler."""
+
+current_body: ContextVar[object | None] = ContextVar("current_body", default=None)
+_owner: ContextVar[Branches | None] = ContextVar("owner", default=None)
+
+
+class _Factory:
+    """Wraps the loop's task factory. Nothing else shows a task that has not called a step yet."""
+
+    def __init__(self, earlier: Any) -> None:
+        self._earlier = earlier
+
+    def __call__(self, loop: asyncio.AbstractEventLoop, work: Any, **options: Any) -> asyncio.Task[Any]:
+        context = copy_context() if options.get("context") is None else options["context"]
+        task = self._earlier(loop, work, **options) if self._earlier else asyncio.Task(work, loop=loop, **options)
+        if (branches := context.get(_owner)) and not context.get(current_body) and not context.get(guest):
+            branches.add(task)
+        return task
+
+
+class Branches:
+    def __init__(self, changed: asyncio.Event) -> None:
+        self._changed, self._loop = changed, asyncio.get_running_loop()
+        self.tasks: dict[asyncio.Task[Any], asyncio.Task[Any] | None] = {}
+        """The open tasks, each with its creator. The first is the handler's own."""
+        self.threads = 0
+        """The threads that run the handler's code, and may still call a step."""
+        self.holds = 0
+        """The open calls of `ctx` and blocks of `steps.busy`."""
+        self.moves = 0
+        self._moved = asyncio.Event()
+
+    def start(self, handler: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        if not isinstance(earlier := self._loop.get_task_factory(), _Factory):
+            self._loop.set_task_factory(_Factory(earlier))
+        context = copy_context()
+        context.run(_owner.set, self)
+        return asyncio.create_task(handler, context=context)
+
+    def add(self, task: asyncio.Task[Any]) -> None:
+        if task not in self.tasks:
+            self.tasks[task] = asyncio.current_task()
+            self.moves += 1
+            task.add_done_callback(self._remove)
+
+    def _remove(self, task: asyncio.Task[Any]) -> None:
+        del self.tasks[task]
+        self.count()
+
+    def count(self, threads: int = 0, holds: int = 0) -> None:
+        self.threads += threads
+        self.holds += holds
+        self.moves += 1
+        self._changed.set()
+        self._moved.set()
+
+    async def next_move(self, seconds: float) -> None:
+        """Waits at most so long for a thread to begin, to end or to call a step."""
+        self._moved.clear()
+        timer = self._loop.call_later(seconds, self._moved.set)
+        await self._moved.wait()
+        timer.cancel()
+
+    @contextmanager
+    def hold(self) -> Iterator[None]:
+        self.count(holds=1)
+        try:
+            yield
+        finally:
+            self.count(holds=-1)
+
+    def limits(self, task: asyncio.Task[Any] | None) -> set[float]:
+        """Returns the timers that may cancel a task: its own, and those of its creators."""
+        timers = set[float]()
+        while task and task in self.tasks:
+            timers |= timers_of(task)
+            task = self.tasks[task]
+        return timers
+
+    async def settle(self, *, is_thorough: bool = False) -> None:
+        """Returns once the event loop has gone round without a move of the handler."""
+        quiet = 0
+        while quiet < QUIET_TURNS and (is_thorough or self._may_be_ready()):
+            moves = self.moves
+            await asyncio.sleep(0)
+            quiet = quiet + 1 if self.moves == moves else 0
+
+    def _may_be_ready(self) -> bool:
+        """Spares the quiet turns on asyncio's own loop, which shows its ready callbacks."""
+        ready = getattr(self._loop, "_ready", None)
+        # Threads append to it, so it is copied.
+        return ready is None or len(ready) > READY_MAX or any(one._context.get(_owner) is self for one in ready.copy())

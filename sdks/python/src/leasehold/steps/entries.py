@@ -1,0 +1,98 @@
+"""The types that the parts of a run share: new entries, the needs of branches, and the ends of a run."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+from .._values import Encoded, Json, fitted
+from .._worker.outcome import REASON_BYTES_MAX, Report
+from ..errors import StepFailed
+from .journal import Record
+
+NAME_BYTES_MAX = 256
+VALUE_BYTES_MAX = 8 << 20
+
+Source = tuple[str, str]
+"""What can end a wait: `sleep`, `error` or `spawn` with the name of a step, or `message` with a topic."""
+
+
+@dataclass(frozen=True, slots=True)
+class Need:
+    """The reason why a branch cannot go on.
+
+    `write`: its own entry must become durable. `any`, `all`: its sources must end.
+    `suspension`: it must be the only wait. `calm`: bodies must end, or the run is ending.
+    `given_up`: the handler must cancel it, as in an earlier run.
+    """
+
+    kind: Literal["write", "any", "all", "suspension", "calm", "given_up"]
+    watched: str | None = None
+    """The name whose change wakes the branch. Without one, every change does."""
+    sources: Sequence[Source] = ()
+    held_until: float = 0
+    """The time, by the loop's clock, up to which a short backoff holds the park off."""
+
+    @classmethod
+    def one(cls, kind: str, name: str) -> Need:
+        return cls("any", name, [(kind, name)])
+
+
+CALM = Need("calm")
+
+
+@dataclass(slots=True)
+class Entry:
+    """An entry that is not stored yet."""
+
+    members: Json
+    value: Encoded | None = None
+    child_size: int = 0
+
+    @property
+    def size(self) -> int:
+        return self.child_size + len(self.value.data if self.value else self.members.get("reason", ""))
+
+    @property
+    def is_final_error(self) -> bool:
+        return self.members["kind"] == "error" and "sleep_ms" not in self.members
+
+    def json(self) -> Json:
+        return self.members | self.value.member("value", "value_base64") if self.value else self.members
+
+
+def error_entry(name: str | None, reason: str, category: str) -> Entry:
+    members = {"kind": "error", "reason": fitted(reason, REASON_BYTES_MAX), "category": category}
+    return Entry(members | {"name": name} if name else members)
+
+
+class Misuse(BaseException):
+    """A fault of the handler's code. The run records it and parks; it never reaches the handler."""
+
+
+@dataclass(frozen=True)
+class Restart:
+    carried: Encoded
+
+
+class Rerun:
+    """Runs the handler anew under the same lease, for a test."""
+
+
+class Parked:
+    """The run has given its lease back by a park or a suspension."""
+
+
+Ending = Report | Misuse | Restart | Rerun | Parked
+
+
+def other_kind(name: str, record: Record) -> StepFailed | Misuse:
+    """Answers a call that finds an entry of another kind. A final error fits every call."""
+    if record.kind == "failed" and record.failure:
+        failure = StepFailed(name, *record.failure)
+        failure._tries = record.errors
+        return failure
+    kinds = {"result": "the result of another kind of step", "backoff": "a failed try"}
+    found = kinds.get(record.kind, f"a {record.kind}")
+    return Misuse(f"the journal has {found} under {name!r}; give the changed step a new name")

@@ -1,0 +1,149 @@
+"""Hands outcomes to the branches in the journal's order, so that a race has the same winner on every run.
+
+A branch whose outcome is known takes a turn. The earliest turn is served once the handler is quiet.
+Bodies start when no turn is left. A handler without branches takes no turns.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import heapq
+import math
+from collections.abc import Callable
+from contextvars import Context
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import TYPE_CHECKING, Any
+
+from .awaits import awaited_by
+from .journal import Place
+
+if TYPE_CHECKING:
+    from .run import Run
+
+START: Place = (math.inf, 0)
+"""The place of a body that has not begun."""
+
+THREAD_PATIENCE = 0.25
+"""The seconds after which a thread counts as quiet. It may wait for a lock that another branch holds."""
+
+CATCH_UP_MAX = 2
+"""The seconds of a run in which outcomes wait for a busy branch to reach an earlier stored step."""
+
+LIMIT_MARGIN = 1
+"""The seconds before its time limit from which a known outcome is no longer held back."""
+
+PAUSE = 0.005
+
+
+@dataclass(order=True, slots=True)
+class _Turn:
+    place: Place
+    ticket: int
+    locate: Callable[[], Place] = field(compare=False)
+    is_failure: bool = field(compare=False)
+    task: asyncio.Task[Any] | None = field(compare=False)
+    served: asyncio.Future[None] = field(compare=False)
+
+
+class Order:
+    def __init__(self, run: Run) -> None:
+        self._run, self._branches = run, run.branches
+        self._turns: list[_Turn] = []
+        self._serving: asyncio.Task[None] | None = None
+        self.storing: set[str] = set()
+        """The choices that are being stored. They keep their turn meanwhile."""
+        self.is_used = False
+        self._slow_threads = 0
+        self._caught_up = 0.0
+
+    @property
+    def is_empty(self) -> bool:
+        return not self._turns
+
+    async def turn(self, ticket: int, locate: Callable[[], Place], *, is_failure: bool = False) -> None:
+        """Waits until no earlier outcome is awaited. The lower ticket wins a tie."""
+        turn = _Turn(locate(), ticket, locate, is_failure, asyncio.current_task(), self._run.loop.create_future())
+        heapq.heappush(self._turns, turn)
+        self.is_used = True
+        self.advance()
+        try:
+            await turn.served
+        finally:
+            self.advance()
+
+    def advance(self) -> None:
+        if self._turns and not self._serving:
+            # Not by the loop's factory, which may start a task before this assignment.
+            self._serving = asyncio.Task(self._serve(), context=Context())
+
+    def close(self) -> None:
+        while self._turns:
+            self._turns.pop().served.cancel()
+
+    async def _serve(self) -> None:
+        run = self._run
+        try:
+            while self._turns:
+                await self._settle()
+                turn = self._earliest()
+                # Raising a failure beside a body could cut that sibling short.
+                if not turn or run.ending or self.storing or (turn.is_failure and run.bodies):
+                    return
+                if turn.place == START:
+                    while self._earliest():
+                        heapq.heappop(self._turns).served.set_result(None)
+                elif (self._follows_a_limit(turn) or self._follows_a_busy_branch(turn)) and not self._is_urgent():
+                    await asyncio.sleep(PAUSE)
+                else:
+                    heapq.heappop(self._turns).served.set_result(None)
+        finally:
+            self._serving = None
+            run.changed.set()
+
+    async def _settle(self) -> None:
+        branches, clock = self._branches, self._run.loop.time
+        await branches.settle()
+        end = clock() + THREAD_PATIENCE
+        while branches.threads > self._slow_threads and clock() < end:
+            await branches.next_move(end - clock())
+            await branches.settle()
+        self._slow_threads = max(branches.threads, 0)
+
+    def _earliest(self) -> _Turn | None:
+        while self._turns:
+            turn = self._turns[0]
+            if turn.served.done():
+                heapq.heappop(self._turns)
+            elif (place := turn.locate()) != turn.place:  # Another branch has taken its message.
+                turn.place = place
+                heapq.heapreplace(self._turns, turn)
+            else:
+                return turn
+        return None
+
+    def _follows_a_limit(self, turn: _Turn) -> bool:
+        """Returns true if the time limit of another branch ran out before this outcome, and has not yet in this run."""
+        earlier = (task for task, seq in self._run.outcomes.pending.items() if seq < turn.place[0])
+        return any(self._branches.limits(task) - self._branches.limits(turn.task) for task in earlier)
+
+    @cached_property
+    def _uncalled(self) -> list[tuple[int, str]]:
+        return sorted(((record.seq, name) for name, record in self._run.journal.records.items()), reverse=True)
+
+    def _follows_a_busy_branch(self, turn: _Turn) -> bool:
+        """Returns true if a branch may still be on its way to a step that was stored earlier."""
+        branches, uncalled = self._branches, self._uncalled
+        is_idle = self._caught_up > CATCH_UP_MAX
+        while uncalled and uncalled[-1][0] < turn.place[0]:
+            if not is_idle and uncalled[-1][1] not in self._run.named:
+                if branches.threads > 0 or branches.holds or "outside" in map(awaited_by, branches.tasks):
+                    self._caught_up += PAUSE
+                    return True
+                is_idle = True
+            uncalled.pop()
+        return False
+
+    def _is_urgent(self) -> bool:
+        soon = self._run.loop.time() + LIMIT_MARGIN
+        return any(limit < soon for turn in self._turns for limit in self._branches.limits(turn.task))

@@ -1,0 +1,186 @@
+"""Records what the handler does with each awaited step: it gets the outcome, or gives up on it.
+
+That decides which steps stay pending in later runs, and which ones run again after the handler has failed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable, Sequence
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from .._worker.threads import users_line
+from ..errors import StepFailed
+from .entries import Entry, Need, other_kind
+from .journal import Place
+from .order import START
+
+if TYPE_CHECKING:
+    from .run import Run
+
+T = TypeVar("T")
+
+FORGET_NAMES_MAX = 256
+
+
+class Outcomes:
+    def __init__(self, run: Run) -> None:
+        self._run, self._journal = run, run.journal
+        self.pending: dict[asyncio.Task[Any] | None, int] = {}
+        """The tasks that await a step which an earlier run has given up, with the `seq` of that entry."""
+        self.failed: list[str] = []
+        """The failed steps that the handler has seen since it last called a step."""
+        self._undelivered: dict[str, int] = {}
+        """The awaited names, with tickets in the order of their calls."""
+        self.last_failure: Sequence[str] = ()
+        """The names of the last outcome, if that was a failure."""
+        self._causes: dict[str, Sequence[str]] = {}
+        """The steps that this run has given up, each with the failure that was raised just before."""
+        self._unwritten: list[str] = []
+        self._written: str | None = None
+        self._fatal: set[str] | None = None
+
+    async def deliver(self, name: str, work: Callable[[], Awaitable[T]], locate: Callable[[], Place]) -> T:
+        """Returns or raises the outcome of `work` in its turn. A cancellation gives the step up."""
+        run = self._run
+        run.branches.moves += 1
+        self._undelivered[name] = run.branches.moves
+        try:
+            try:
+                if name in self._journal.given_up:
+                    await self._stay_pending(name)
+                value = await work()
+            except StepFailed as failure:
+                await self.turn(name, locate, is_failure=True)
+                self.last_failure = failure._names()
+                self.failed += self.last_failure
+                self._undelivered.pop(name, None)
+                raise
+            await self.turn(name, locate)
+        except asyncio.CancelledError:
+            self.give_up(name)
+            raise
+        self._undelivered.pop(name, None)
+        self.last_failure = ()
+        return value
+
+    async def turn(self, name: str, locate: Callable[[], Place], *, is_failure: bool = False) -> None:
+        run = self._run
+        if run.has_branches or run.bodies:
+            await run.order.turn(self._undelivered.get(name, 0), locate, is_failure=is_failure)
+            await run.until(name, lambda: None)
+
+    async def start(self, name: str) -> None:
+        """Waits until a body may begin: each awaited outcome is delivered, and each giving up is durable."""
+        await self.turn(name, lambda: START)
+        while self.unstored():
+            await self._run.until(name, self.unstored)
+            await self.turn(name, lambda: START)
+
+    def unstored(self) -> Need | None:
+        self.flush()
+        return Need("write") if self._written and self._written not in self._journal.given_up else None
+
+    async def keep_turn(self, name: str) -> None:
+        """Holds later outcomes back until the queued entry of this name is stored."""
+        order = self._run.order
+        order.storing.add(name)
+        try:
+            await self._run.until(name, lambda: None if name in self._journal.records else Need("write", name))
+        finally:
+            order.storing.discard(name)
+            order.advance()
+
+    async def _stay_pending(self, name: str) -> None:
+        given_up, task = self._journal.given_up[name], asyncio.current_task()
+
+        def check() -> Need:
+            if given_up.error:
+                raise other_kind(name, given_up.error)
+            return Need("given_up", name)
+
+        self.pending[task] = given_up.seq
+        try:
+            await self._run.until(name, check)
+        finally:
+            del self.pending[task]
+
+    def give_up(self, name: str) -> None:
+        """Notes that the handler goes on without a step. It is stored only if another step follows."""
+        if not self._run.is_over and name not in self._causes:
+            self._causes[name] = self.last_failure
+            self._run.final_errors.pop(name, None)
+            if name not in self._journal.given_up:
+                self._unwritten.append(name)
+
+    def hide(self, name: str) -> None:
+        """Keeps the final error of a step in force, although its result follows."""
+        if name in self._unwritten:
+            self._unwritten.remove(name)
+        elif name in self._causes:
+            return
+        self._causes.setdefault(name, [])
+        self._run.queue.append(Entry({"kind": "gave_up", "name": name}))
+
+    def flush(self) -> None:
+        """Queues the steps that the handler has given up, unless the run just ends."""
+        run = self._run
+        if not self._unwritten or run.ending:
+            return
+        names, self._unwritten = self._unwritten, []
+        if run.lease.has_steps_2:
+            run.queue.extend(Entry({"kind": "gave_up", "name": name}) for name in names)
+            self._written = names[-1]
+            run.changed.set()
+        else:
+            fault = "which this server cannot store, so a later run may take another path; upgrade the server"
+            run.lease.warn_once(line := users_line(), f"%s goes on%s without step %r, {fault}", line, names[0])
+
+    def fail(self, raised: list[str]) -> None:
+        """Notes the steps that have failed the handler."""
+        if not self._run.ending:
+            self._fatal = {*self.failed, *raised}
+
+    def forgettings(self) -> list[Entry]:
+        """Returns once, when all else is stored, the entries that make a retry or a replay run those steps again."""
+        fatal, self._fatal = self._fatal, None
+        if fatal is None:
+            return []
+        records, given_up = self._journal.records, self._journal.given_up
+        unseen = {name for name in self._undelivered if name in records and records[name].failure}
+        void = fatal | unseen | given_up.keys()
+        acted = max((record.seq for name, record in records.items() if name not in void), default=0)
+        # A step stays given up if a fallback has acted, so that the next run takes the same path.
+        lifted = {
+            name: one.seq
+            for name, one in given_up.items()
+            if name in fatal or fatal.intersection(self._causes.get(name, ())) or (one.error or one).seq > acted
+        }
+        # Forgetting a hidden result would drop its undo.
+        hidden = {name for name in given_up if name in records and records[name].kind == "result"}
+        names = sorted((fatal | unseen) - hidden - (given_up.keys() - lifted.keys()))
+        pages = (names[at : at + FORGET_NAMES_MAX] for at in range(0, len(names), FORGET_NAMES_MAX))
+        lifts = [Entry({"kind": "forget", "of": seq}) for seq in lifted.values()]
+        return [*lifts, *(Entry({"kind": "forget", "names": page}) for page in pages)]
+
+    def log_leftovers(self) -> None:
+        """Names the effects and messages that a completed handler has not seen."""
+        lease, records = self._run.lease, self._journal.records
+        for name in self._journal.given_up.keys() | self._causes.keys():
+            if name in records and records[name].has_undo:
+                fault = (
+                    "which took effect after the handler gave up on it; its undo does not run, so reverse it yourself"
+                )
+                lease.log.warning("%s completes without step %r, %s", lease.id, name, fault)
+        for topic, count in self._journal.untaken_counts().items():
+            remedy = "steps.close returns them, and refuses later ones"
+            lease.log.warning("%s completes with %d untaken messages of %r; %s", lease.id, count, topic, remedy)
+
+    def log_other_path(self) -> None:
+        """Notices a race that the journal cannot order, by a stored result that this run has not reached."""
+        run = self._run
+        if run.order.is_used:
+            results = (name for name, record in self._journal.records.items() if record.kind == "result")
+            if name := next((one for one in results if one not in run.named and one not in self._journal.given_up), ""):
+                remedy = "unless new code dropped it, a race has another winner; race only steps, and cancel the losers"
+                run.lease.warn_once("", f"%s has passed over its stored step %r; {remedy}", name)

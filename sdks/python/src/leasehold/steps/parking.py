@@ -1,0 +1,87 @@
+"""Decides if a run whose steps all wait may park, or has a branch that can still go on."""
+
+from __future__ import annotations
+
+import math
+
+from .._worker.lease import Lease
+from .._worker.outcome import GIVE_BACK
+from .awaits import awaited_by, line_of, timers_of
+from .entries import Misuse
+from .run import Run
+
+HOLD_MAX = 5
+"""The seconds for which a branch or a backoff holds the park off."""
+
+STALL = 60
+"""The seconds without a body and without a wait after which the log names a run."""
+
+
+def spare_time(lease: Lease) -> float:
+    """Returns half of the seconds that the attempt timeout leaves."""
+    return float(lease.terms.get("attempt_timeout_at", math.inf) - lease.now()) / 2000
+
+
+def hold_max(lease: Lease) -> float:
+    return min(HOLD_MAX, spare_time(lease))
+
+
+class Parking:
+    def __init__(self, run: Run) -> None:
+        self._run = run
+        self._progress, self._end = (-1, -1), 0.0
+        self._watch = run.loop.call_later(STALL, self._log_stall, (0, 0))
+
+    def _steps(self) -> tuple[int, int]:
+        """Returns a value that changes with each step."""
+        return len(self._run.named), self._run.lease.writes
+
+    def is_held(self) -> bool:
+        """Returns true if an idle run must not park now. Ends a run that no entry could wake."""
+        run, now = self._run, self._run.loop.time()
+        if self._progress != self._steps():
+            self._progress, self._end = self._steps(), now + hold_max(run.lease)
+        if not run.is_stopping() and any(need.held_until > now for need in run.waits()):
+            return True
+        # A step that was given up stays pending until the same timer runs out again, however long that takes.
+        given_up = next(run.waits(("given_up",)), None)
+        cut_off = []
+        for task in run.branches.tasks:
+            due = now if awaited_by(task) == "outside" else min(timers_of(task), default=math.inf)
+            if max(due, now) < (math.inf if given_up else self._end):
+                if run.is_stopping():
+                    run.end(GIVE_BACK)
+                return True
+            if due < math.inf:
+                cut_off.append(line_of(task))
+        if given_up and not run.is_waiting:
+            if now >= self._end:
+                remedy = "keep its time limit or race, or give the step a new name"
+                run.end(Misuse(f'step "{given_up.watched}" is awaited, but an earlier run gave up on it; {remedy}'))
+            return True
+        for line in cut_off:
+            remedy = "move work into a step or `with steps.busy():`, and wait by steps.sleep or a step's timeout"
+            run.lease.warn_once(line, f"%s parks, which cuts off an await or a time limit%s; {remedy}", line)
+        return self._waits_for_closed_topics()
+
+    def _waits_for_closed_topics(self) -> bool:
+        run = self._run
+        sources = {source for need in run.waits() for source in need.sources}
+        if any(kind != "message" for kind, _ in sources):
+            return False
+        topics = {topic for _, topic in sources}
+        if topics <= {record.topic for record in run.journal.records.values()}:
+            run.end(Misuse(f"it waits for the topic {min(topics)!r}, which it has closed; receive before steps.close"))
+        return run.ending is not None
+
+    def _log_stall(self, before: tuple[int, int]) -> None:
+        run = self._run
+        if run.bodies or run.late or run.is_waiting or before != self._steps():
+            self._watch = run.loop.call_later(STALL, self._log_stall, self._steps())
+        else:
+            line = next(filter(None, map(line_of, reversed(run.branches.tasks))), "")
+            remedy = "if it waits for a lock that a parked run has kept, release that in ctx.on_run_end"
+            run.lease.log.warning("%s has had no body and no wait for a minute%s; %s", run.lease.id, line, remedy)
+
+    def close(self) -> None:
+        self._watch.cancel()
