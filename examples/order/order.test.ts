@@ -19,7 +19,8 @@ afterEach(() => engine.stop());
 
 test("an order outlasts a failure of the bank, and ships after the cool-off", async () => {
   const charge = vi.spyOn(bank, "charge").mockRejectedValueOnce(new Error("the bank is down"));
-  const run = await engine.client.submit(order, placed);
+  const once = { idempotencyKey: "order:A-1", keepKey: true, refuseDifferent: true };
+  const run = await engine.client.submit(order, placed, once);
   expect(await run.result()).toBe("parcel for Berlin");
   expect([...ledger.values()]).toEqual([...paid, "ship to Berlin"]);
   expect(charge).toHaveBeenCalledTimes(2);

@@ -9,7 +9,8 @@ export interface Order {
   address: string;
 }
 
-export const order = task<Order, string>("order");
+// After a bug in the handler, an order waits for new code and is not refunded.
+export const order = task<Order, string>("order", { stepDefaults: { retries: 5 }, onBug: "park" });
 export const ship = task<Order, string>("ship", { retries: 3 });
 export const release = task<string, null>("release");
 export const refund = task<string, null>("refund");
@@ -23,7 +24,6 @@ worker.on(order, async (placed, steps) => {
     });
   }
   await steps.run("charge", (step) => bank.charge(placed.cents, step.key()), {
-    retries: 5,
     undo: (payment) => child(refund, payment),
   });
   // The customer may cancel the execution meanwhile. That starts the undos too.

@@ -26,11 +26,12 @@ export {
   Unreachable,
 } from "./core/errors.js";
 export type { Logger } from "./core/log.js";
-export { type Backoff, type Child, child, type Policy, type Task, task } from "./core/task.js";
+export { type Backoff, type Child, child, type Policy, type StepDefaults, type Task, task } from "./core/task.js";
 export type { Telemetry } from "./core/telemetry.js";
 export type { Duration } from "./core/time.js";
 export { type Database, postgres, type Query, sqlite, type Transaction } from "./database/drivers.js";
 export { createTables, prune } from "./database/fences.js";
+export { fromDrizzle, fromKnex, fromPrisma } from "./database/orms.js";
 export type { Spawned, Spawning, SpawnOptions } from "./steps/children.js";
 export type { Branch, Won } from "./steps/choice.js";
 export type { RunOptions, Step } from "./steps/run.js";

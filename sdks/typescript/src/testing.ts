@@ -8,6 +8,7 @@ import { Client, link } from "./client/client.js";
 import { LeaseholdError, StillRunning } from "./core/errors.js";
 import type { Task } from "./core/task.js";
 import { deferred, type Duration, optional, timeOf, within } from "./core/time.js";
+import { performance } from "./core/timers.js";
 import type { Handler, Registration } from "./worker/handle.js";
 import { Pool } from "./worker/pool.js";
 import { plan, registration, type Worker } from "./worker/worker.js";

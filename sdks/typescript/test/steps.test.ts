@@ -1,5 +1,5 @@
 // What is particular to steps in JavaScript. The shared scenarios cover their rules.
-import { bytes, Client, type Json, StepFailed, StillRunning, task, Wait, type Waitpoint } from "leasehold";
+import { bytes, child, Client, type Json, StepFailed, StillRunning, task, Wait, type Waitpoint } from "leasehold";
 import { expect, expectTypeOf, test } from "vitest";
 import { z } from "zod";
 import { engine, recorder, worker } from "./rig.js";
@@ -208,4 +208,20 @@ test("the kit exposes effects outside steps, a misuse and a run that cannot end"
   await expect(stuck).rejects.toThrow(StillRunning);
   await expect(stuck).rejects.toThrow(/silence/);
   await expect((await e.client.submit("nested")).result()).rejects.toThrow(/"inner" at .*steps\.test\.ts.*in the body/);
+});
+
+test("a replay that keeps a step after an undone one is logged", async () => {
+  const [e, { lines, logger }] = [await engine(), recorder()];
+  const w = worker().on("vm", async (_, steps) => {
+    await steps.run("create", () => 1, { undo: () => child("delete", null) });
+    await steps.run("firewall", () => 1);
+    await steps.run("publish", () => Promise.reject(new Error("no")), { retries: 0 });
+  });
+  await e.start(w.on("delete", () => 1));
+  for (const from of [undefined, "publish", "create"]) {
+    const run = await new Client({ url: e.url, logger }).submit("vm");
+    await e.advance();
+    await run.replay({ from });
+    expect(lines.splice(0)).toEqual(from === "create" ? [] : [expect.stringContaining("firewall")]);
+  }
 });

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { Worker as Thread } from "node:worker_threads";
 import * as otel from "@opentelemetry/api";
 import { build } from "esbuild";
-import { Client, task, type Telemetry } from "leasehold";
+import { Client, schedule, task, type Telemetry } from "leasehold";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { engine, folder, node, proxy, root, signal, until, worker } from "./rig.js";
@@ -232,21 +232,37 @@ test("a reservation waits for room without a retry, and returns when it is dispo
 
 test("a run is a span with a link to its submit, around the middleware and the bodies", async () => {
   const [e, seen] = [await engine(), [] as unknown[]];
-  const submit = { traceId: "1".repeat(32), spanId: "2".repeat(16), traceFlags: 1 };
+  const submit = {
+    traceId: "1".repeat(32),
+    spanId: "2".repeat(16),
+    traceFlags: 1,
+    traceState: otel.createTraceState("a=b"),
+  };
   const real: Telemetry = otel;
   const telemetry: Telemetry = {
+    ...otel,
     trace: {
       getActiveSpan: () => otel.trace.wrapSpanContext(submit),
       getTracer: (name) => ({
         startActiveSpan(span, options, work) {
-          seen.push([span, options.links]);
+          seen.push([span, options.kind, options.links]);
           return real.trace.getTracer(name).startActiveSpan(span, options, work);
         },
       }),
     },
   };
   const w = worker({ telemetry }).on("traced", (_, steps) => steps.run("a", () => 1));
+  w.on("parent", (_, steps) => steps.call("child", "traced", null));
   await e.start(w.use((ctx, next) => (seen.push(ctx.kind), next())));
-  await (await new Client({ url: e.url, telemetry }).submit("traced")).result();
-  expect(seen).toEqual([["run", [{ context: submit }]], "traced", ["step", undefined]]);
+  const [client, run] = [new Client({ url: e.url, telemetry }), ["run", otel.SpanKind.CONSUMER, [{ context: submit }]]];
+  await (await client.submit("traced")).result();
+  expect(seen.splice(0)).toEqual([run, "traced", ["step", undefined, undefined]]);
+
+  // A triggered run and its child have the link too, as the application's propagator writes it.
+  telemetry.propagation = { inject: (_, carrier) => void (carrier.tracestate = "c=d") };
+  await client.putSchedule(schedule("yearly", "parent", null, { cron: "@yearly" }));
+  await client.triggerSchedule("yearly");
+  await e.advance();
+  submit.traceState = otel.createTraceState("c=d");
+  expect(seen.slice(0, 4)).toEqual([run, "parent", run, "traced"]);
 });

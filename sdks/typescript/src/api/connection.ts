@@ -2,7 +2,9 @@
 import { LeaseholdError, messageOf, OutcomeUnknown, Refused, Unreachable } from "../core/errors.js";
 import { builtin, env, isNode } from "../core/node.js";
 import { backoffMs, pause } from "../core/time.js";
+import { performance } from "../core/timers.js";
 import { type Route, routes } from "./operations.js";
+import { type ForwardProxy, readProxy } from "./proxy.js";
 import { diagnose, fetchTransport, nodeTransport, type Reply, type Transport } from "./transport.js";
 import type { Answer, Arguments, Operation, Wire } from "./types.js";
 
@@ -15,6 +17,8 @@ export interface ConnectionOptions {
   token?: string;
   /** A file with the certificate of a private authority. The default is `LEASEHOLD_CA_FILE`. */
   caFile?: string;
+  /** A forward proxy, as `http://user:secret@host:3128`. `HTTP_PROXY` and its like are not read. */
+  proxy?: string;
   /** Sends the requests by this function. */
   fetch?: typeof fetch;
 }
@@ -41,6 +45,9 @@ const PATIENCE_MS = 10_000;
 
 /** The further rounds over all addresses after broken connections. */
 const REPEATS = 3;
+
+/** The refusals of a call that may have taken effect. */
+export const UNKNOWN_OUTCOMES = ["outcome_unknown", "transport", "timeout"];
 
 const decoder = new TextDecoder();
 
@@ -139,7 +146,7 @@ export class Connection {
       const adviceMs = envelope.retry_after_ms ?? (isMove ? 50 : undefined);
       const isBusy = status === 408 || status === 429 || envelope.code === "too_many_connections";
       if (isMove || (isBusy && envelope.facts?.subject !== "store")) return { error, mayHaveRun: false, adviceMs };
-      const mayHaveRun = ["outcome_unknown", "transport", "timeout"].includes(envelope.code);
+      const mayHaveRun = UNKNOWN_OUTCOMES.includes(envelope.code);
       return { error, mayHaveRun, isFinal: !mayHaveRun };
     }
     // A proxy's own page is not repeated: it may echo the request's headers.
@@ -182,9 +189,10 @@ function envelopeOf(status: number, text: string): Wire["Envelope"] | undefined 
 export function refusal(url: string, envelope: Wire["ItemError"]): Refused {
   const { code, status, details, facts, retry_after_ms } = envelope;
   let message = envelope.message ?? envelope.error;
-  const newer = /unknown field `(quota_key|on_duplicate|debounce_max_ms|trace_context|retention_ms|reset_cron)`/.exec(
-    message,
-  )?.[1];
+  const newer =
+    /unknown field `(quota_key|on_duplicate|debounce_max_ms|trace_context|retention_ms|reset_cron|keep_key|debounce_waits|replace_unclaimed)`/.exec(
+      message,
+    )?.[1];
   if (status === 401) {
     message = `The server at ${url} refuses the token; set LEASEHOLD_TOKEN to a valid key or its http.token.`;
   } else if (code === "route_not_found") {
@@ -199,6 +207,7 @@ function readSettings(options: ConnectionOptions): {
   urls: string[];
   headers: Record<string, string>;
   ca?: string;
+  proxy?: ForwardProxy;
   transport: Transport;
 } {
   const given = (options.url ?? env("LEASEHOLD_URL") ?? "http://127.0.0.1:7420").split(",").map((url) => url.trim());
@@ -210,8 +219,9 @@ function readSettings(options: ConnectionOptions): {
   const headers = { "content-type": "application/json", ...(token && { authorization: `Bearer ${token}` }) };
   const caFile = options.caFile ?? env("LEASEHOLD_CA_FILE");
   const ca = caFile && isNode ? readAuthority(caFile) : undefined;
-  const transport = options.fetch || !isNode ? fetchTransport(options.fetch ?? fetch) : nodeTransport(ca);
-  return { urls, headers, ca, transport };
+  const proxy = readProxy(options);
+  const transport = options.fetch || !isNode ? fetchTransport(options.fetch ?? fetch) : nodeTransport(ca, proxy);
+  return { urls, headers, ca, proxy, transport };
 }
 
 function addressOf(text: string): string {

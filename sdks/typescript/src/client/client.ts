@@ -2,7 +2,7 @@
 import { Connection, type ConnectionOptions } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
 import { encode, toBase64 } from "../core/codec.js";
-import { Refused, refuseUnknown } from "../core/errors.js";
+import { isRefused, Refused, refuseUnknown } from "../core/errors.js";
 import { type Logger, stderr } from "../core/log.js";
 import { type TaskLike, toTask } from "../core/task.js";
 import { type Telemetry, traceContext } from "../core/telemetry.js";
@@ -10,10 +10,12 @@ import { type Duration, toMs } from "../core/time.js";
 import type { Transaction } from "../database/drivers.js";
 import { createWithin } from "../database/inbox.js";
 import type { Waitpoint } from "../steps/wait.js";
+import { Creator } from "./creator.js";
 import { Execution, type Link } from "./execution.js";
 import { Flow } from "./flow.js";
+import { LimitCheck } from "./limits.js";
 import type { Schedule } from "./schedule.js";
-import { type CreateOptions, creator, toDraft } from "./submit.js";
+import { type CreateOptions, toDraft } from "./submit.js";
 
 export interface ClientOptions extends ConnectionOptions {
   /** The tenant of its executions, flows and schedules. */
@@ -55,16 +57,18 @@ export class Client {
   readonly [link]: Link;
   readonly #namespace?: string;
   readonly #telemetry?: Telemetry;
-  readonly #create: ReturnType<typeof creator>;
+  readonly #creator: Creator;
+  readonly #limits: LimitCheck;
 
   constructor(options: ClientOptions = {}) {
     if (typeof options !== "object") throw new TypeError("A client takes options, as new Client({ url })");
-    const { namespace, telemetry, url, token, caFile, fetch, logger = stderr, ...rest } = options;
+    const { namespace, telemetry, url, token, caFile, proxy, fetch, logger = stderr, ...rest } = options;
     refuseUnknown(rest, "A client");
-    this[link] = { connection: new Connection({ url, token, caFile, fetch }), logger };
+    this[link] = { connection: new Connection({ url, token, caFile, proxy, fetch }), logger };
     this.#namespace = namespace;
     this.#telemetry = telemetry;
-    this.#create = creator(this[link].connection);
+    this.#creator = new Creator(this[link].connection);
+    this.#limits = new LimitCheck(this[link]);
   }
 
   /** Creates an execution, and returns once it is durable. Concurrent submits share one request. */
@@ -87,7 +91,8 @@ export class Client {
     create.namespace = this.#namespace;
     if (trace_context) create.policy = { ...create.policy, trace_context };
     if (within) return this.execution(await ready.then(() => createWithin(within, create)), task);
-    const { id, differs } = await this.#create({ create, ready });
+    const { id, differs } = await this.#creator.create({ create, ready });
+    if (create.policy) await this.#limits.check(create.policy);
     // The other kinds of key exist for submits that differ.
     const isPlain = rest.idempotencyKey !== undefined && (create.policy?.on_duplicate ?? "keep") === "keep";
     if (isPlain && differs?.some((part) => part !== "unknown")) {
@@ -119,8 +124,10 @@ export class Client {
   }
 
   /** Creates or changes a schedule. The answer has its next five times. */
-  putSchedule({ name, request }: Schedule): Promise<Wire["ScheduleAnswer"]> {
-    return this.call("put_schedule", { ...request, ...this.#schedule(name) });
+  async putSchedule({ name, request }: Schedule): Promise<Wire["ScheduleAnswer"]> {
+    const answer = await this.call("put_schedule", { ...request, ...this.#schedule(name) });
+    for (const warning of answer.schedule?.warnings ?? []) this[link].logger.warn(warning);
+    return answer;
   }
 
   async getSchedule(name: string): Promise<Wire["ScheduleAnswer"]> {
@@ -143,7 +150,14 @@ export class Client {
   /** Starts one run now. The answer names its execution or its flow. */
   async triggerSchedule(name: string): Promise<Wire["ScheduleTriggered"]> {
     const args = { ...this.#schedule(name), idempotency_key: crypto.randomUUID() };
-    return found(name, await this[link].connection.call("trigger_schedule", args, { repeatable: true }));
+    const trigger = (trace_context?: Wire["TraceContext"]) =>
+      this[link].connection.call("trigger_schedule", { ...args, trace_context }, { repeatable: true });
+    const answer = await trigger(traceContext(this.#telemetry)).catch((error: unknown) => {
+      // An older server takes no trace here, and has started nothing.
+      if (!isRefused(error, "invalid_input") || !error.message.includes("trace_context")) throw error;
+      return trigger();
+    });
+    return found(name, answer);
   }
 
   #schedule(name: string) {

@@ -5,6 +5,7 @@ import { decode, encode, type Schema, toBase64 } from "../core/codec.js";
 import { ExecutionFailed, isOutage, isRefused, StillRunning } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { backoffMs, type Duration, pause, toMs } from "../core/time.js";
+import { performance } from "../core/timers.js";
 import { follow, type FollowItem, type FollowOptions } from "./follow.js";
 
 /** What handles share with their client. */
@@ -193,8 +194,11 @@ export class Execution<Out = unknown> {
 
   /** Runs an ended execution again: its failed steps, or all from the step or scope `from` on. */
   async replay({ from }: { from?: string } = {}): Promise<void> {
-    if (from === undefined) await this.#api.call("replay_execution", this.#args);
-    else await this.#api.call("replay_steps", { ...this.#args, from: firstSeq(await this.steps(), from) });
+    const { warnings } =
+      from === undefined
+        ? (await this.#api.call("replay_execution", this.#args)).Replayed
+        : await this.#api.call("replay_steps", { ...this.#args, from: firstSeq(await this.steps(), from) });
+    for (const warning of warnings ?? []) this.#link.logger.warn(`[${this.id}] ${warning}`);
   }
 }
 

@@ -3,6 +3,7 @@ import type { Wire } from "../api/types.js";
 import type { Schema } from "../core/codec.js";
 import { type Policy, request, type TaskLike, toTask } from "../core/task.js";
 import { toMs } from "../core/time.js";
+import { performance } from "../core/timers.js";
 import { Execution, type Link, type WaitOptions } from "./execution.js";
 
 export interface Member<Out = unknown> {

@@ -3,6 +3,7 @@ import type { Reply } from "../api/transport.js";
 import type { Wire } from "../api/types.js";
 import { isOutage, Unreachable } from "../core/errors.js";
 import { backoffMs, pause } from "../core/time.js";
+import { performance } from "../core/timers.js";
 
 /** A frame, a marker or the end. `text` is that of a text frame, and otherwise empty. */
 export type FollowItem = Wire["Followed"] & { text: string };

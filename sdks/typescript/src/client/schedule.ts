@@ -15,6 +15,8 @@ export type ScheduleOptions = Policy &
     catchUp?: Wire["CatchUp"];
     /** Drops times that are older than this. */
     catchUpWindow?: Duration;
+    /** Cancels a last run that no worker has started, in favour of the next time. */
+    replaceUnclaimed?: boolean;
     jitter?: Duration;
     startsAt?: Date;
     endsAt?: Date;
@@ -33,7 +35,8 @@ export function schedule<Sent>(
   payload: NoInfer<Sent>,
   options: ScheduleOptions,
 ): Schedule {
-  const { cron, every, timeZone, overlap, catchUp, catchUpWindow, jitter, startsAt, endsAt, ...policy } = options;
+  const { cron, every, timeZone, overlap, catchUp, catchUpWindow, ...more } = options;
+  const { replaceUnclaimed, jitter, startsAt, endsAt, ...policy } = more;
   if ((cron === undefined) === (every === undefined)) throw new TypeError(`Give ${name} either cron or every`);
   if (task instanceof Flow) refuseUnknown(policy, "The schedule of a flow");
   const text = (time: Date | undefined, field: string) => time && new Date(epochMs(time, field)).toISOString();
@@ -44,6 +47,7 @@ export function schedule<Sent>(
     overlap,
     catch_up: catchUp,
     catch_up_window_ms: toMs(catchUpWindow, "catchUpWindow"),
+    replace_unclaimed: replaceUnclaimed || undefined,
     jitter_ms: toMs(jitter, "jitter"),
     starts_at: text(startsAt, "startsAt"),
     ends_at: text(endsAt, "endsAt"),

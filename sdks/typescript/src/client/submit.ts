@@ -1,9 +1,6 @@
-// Turns a submit into a create, and sends concurrent ones together.
-import { Batcher, type Item, serializer } from "../api/batch.js";
-import { type Connection, jsonOf, refusal, route } from "../api/connection.js";
-import type { Wire } from "../api/types.js";
+// Turns a submit into a create.
 import { utf8 } from "../core/codec.js";
-import { isOutage, refuseUnknown } from "../core/errors.js";
+import { refuseUnknown } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { type Policy, type Request, request, type TaskLike } from "../core/task.js";
 import { type Duration, optional, timeOf, toMs } from "../core/time.js";
@@ -13,6 +10,8 @@ export interface CreateOptions extends Policy {
   delay?: Duration | Date;
   /** A second submit with this key creates nothing, and returns the first execution. All kinds share the keys. */
   idempotencyKey?: string;
+  /** Keeps the `idempotencyKey` for as long as its execution is stored. Otherwise it lasts a day, or until the end. */
+  keepKey?: boolean;
   /** Throws a `Refused` with the code `idempotency_conflict` if the key stands for an execution that differs. */
   refuseDifferent?: boolean;
   /** Creates nothing while an execution of this kind and key is open. */
@@ -20,7 +19,13 @@ export interface CreateOptions extends Policy {
   /** Cancels the open execution of this kind and key. */
   replacing?: string;
   /** Runs once, with the last payload, when no submit of this kind and key has come for `wait`. */
-  debounce?: { key: string; wait: Duration; atMost?: Duration };
+  debounce?: {
+    key: string;
+    wait: Duration;
+    atMost?: Duration;
+    /** Starts a further execution only once the earlier one has ended, so that the last payload also writes last. */
+    afterEnd?: boolean;
+  };
   /** Puts it into one of several lanes by a hash of the key. Its workers poll `fairLanes(lane, lanes)`. */
   fairBy?: { key: string; lanes: number };
 }
@@ -56,13 +61,16 @@ export function toDraft(
   now: () => Promise<number>,
   log: Logger,
 ): Draft {
-  const { delay, idempotencyKey, refuseDifferent, singleton, replacing, debounce, fairBy, ...policy } = options;
+  const { delay, idempotencyKey, keepKey, refuseDifferent, singleton, replacing, debounce, fairBy, ...policy } =
+    options;
   const create: Create = request(task, payload, policy, log);
   const keys = Object.entries({ idempotencyKey, singleton, replacing, debounce: debounce && (debounce.key ?? "") });
   const [chosen, other] = keys.filter(([, key]) => key !== undefined);
   if (chosen && other) throw new TypeError(`Give either ${chosen[0]} or ${other[0]}`);
   if (chosen && (typeof chosen[1] !== "string" || !chosen[1])) throw new TypeError(`${chosen[0]} needs a text as key`);
   create.idempotency_key = idempotencyKey;
+  if (keepKey && idempotencyKey === undefined) throw new TypeError("keepKey needs an idempotencyKey");
+  if (keepKey) create.policy = { ...create.policy, keep_key: true };
   if (refuseDifferent && chosen) create.refuse_different = true;
   if (chosen && idempotencyKey === undefined) {
     // A namespace has one set of keys. This one lasts as long as its execution.
@@ -71,10 +79,11 @@ export function toDraft(
     if (replacing) create.policy.on_duplicate = "replace";
   }
   if (debounce) {
-    const { key, wait, atMost, ...rest } = debounce;
+    const { key, wait, atMost, afterEnd, ...rest } = debounce;
     refuseUnknown(rest, "debounce");
     if (delay) throw new TypeError("Give either delay or debounce");
     create.policy = { ...create.policy, on_duplicate: "debounce", debounce_max_ms: toMs(atMost, "debounce.atMost") };
+    if (afterEnd) create.policy.debounce_waits = true;
   }
   const finish = async () => {
     if (debounce) create.delay_until = await timeOf(debounce.wait ?? {}, "debounce.wait", now);
@@ -82,38 +91,4 @@ export function toDraft(
     if (fairBy) create.lane_id = await fairLane(create.lane_id ?? "default", fairBy.key, fairBy.lanes);
   };
   return { create, ready: optional(finish()) };
-}
-
-/** Returns a function that sends a create. Each has a key, so it may be repeated. Only a duplicate has `differs`. */
-export function creator(connection: Connection): (draft: Draft) => Promise<{ id: string; differs?: string[] }> {
-  type Created = Wire["CreateExecutionAnswer"];
-  const one = (body: string) => connection.send({ ...route("create_execution", {}), body }, jsonOf<Created>);
-  const batcher = new Batcher<Item, Created>({
-    one: ({ body }) => one(body),
-    async many(calls) {
-      const body = `{"executions":[${calls.map((call) => call.body).join()}]}`;
-      const items = await connection.send({ ...route("create_executions", {}), body }, jsonOf<Wire["CreatedItem"][]>);
-      const inOrder = serializer();
-      const outcomes = items.map(async (item, at) => {
-        if (!("Error" in item)) return item;
-        const error = refusal(connection.settings.urls.join(), item.Error);
-        const call = calls[at]!;
-        return isOutage(error) ? inOrder(call.item.key, () => one(call.body)).catch((error: Error) => error) : error;
-      });
-      return Promise.all(outcomes);
-    },
-  });
-  const inCallOrder = serializer();
-  return async ({ create, ready }) => {
-    const key = create.idempotency_key;
-    const random = key === undefined && {
-      idempotency_key: crypto.randomUUID(),
-      policy: { dedup_window_ms: 600_000, ...create.policy },
-    };
-    await inCallOrder(key, () => ready);
-    const body = JSON.stringify({ ...create, ...random });
-    const answer = await batcher.add({ key, body: () => body });
-    if ("Created" in answer) return { id: answer.Created.id };
-    return { id: answer.Duplicate.id, differs: random ? undefined : (answer.Duplicate.differs ?? []) };
-  };
 }

@@ -17,3 +17,12 @@ export function prefixed(logger: Logger, prefix: string): Logger {
   };
   return { info: at("info"), warn: at("warn"), error: at("error") };
 }
+
+/** Returns a function that logs a warning unless it was the last one about its subject. An empty one is only noted. */
+export function warnOfChanges(logger: Logger): (subject: string, message: string) => void {
+  const last = new Map<string, string>();
+  return (subject, message) => {
+    if (message && last.get(subject) !== message) logger.warn(message);
+    last.set(subject, message);
+  };
+}

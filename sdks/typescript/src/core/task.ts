@@ -16,6 +16,36 @@ export interface Retries {
   retryOn?: readonly string[];
 }
 
+/** The options of `steps.run` that a task or a worker may set for all its steps. */
+export interface StepDefaults extends Retries {
+  /** The time limit of one try, where 0 means none. A try that exceeds it fails with the category `step_timeout`. */
+  timeout?: Duration;
+}
+
+/** How a worker runs steps. A task's settings win over the worker's. */
+export interface StepSettings {
+  /** Applies to each step that does not set its own. A task's `retries` do not. */
+  stepDefaults?: StepDefaults;
+  /**
+   * With `park`, an unexpected error outside a body makes the execution wait for new code, and starts no undo.
+   * That holds once a step is stored and the task's retries are spent. The default is `fail`.
+   */
+  onBug?: "fail" | "park";
+}
+
+export function checkStep({ retries, backoff, retryOn, timeout, ...rest }: StepDefaults, subject: string): void {
+  refuseUnknown(rest, subject);
+  retryPolicy({ retries, backoff, retryOn });
+  toMs(ifNegative(timeout, 1), "timeout");
+}
+
+/** Returns the settings that are given, checked. */
+export function stepSettings({ stepDefaults, onBug }: StepSettings): StepSettings {
+  if (stepDefaults) checkStep(stepDefaults, "stepDefaults");
+  if (![undefined, "fail", "park"].includes(onBug)) throw new TypeError('onBug must be "fail" or "park"');
+  return withoutUndefined({ stepDefaults: stepDefaults && withoutUndefined(stepDefaults), onBug });
+}
+
 export interface Policy extends Retries {
   /** The queue. The default is `default`, and for a child that of its parent. */
   lane?: string;
@@ -42,8 +72,10 @@ export interface Policy extends Retries {
 }
 
 /** A kind of work. Its handler gets `In` and returns `Out`. A submitter passes `Sent`, the input of the schema. */
-export interface Task<In = unknown, Out = unknown, Sent = In> {
+export interface Task<In = unknown, Out = unknown, Sent = In> extends Readonly<StepSettings> {
   readonly kind: string;
+  /** One sentence, which `leasehold tasks` shows. */
+  readonly description?: string;
   readonly input?: Schema<In, Sent>;
   readonly output?: Schema<Out>;
   readonly policy: Policy;
@@ -52,13 +84,13 @@ export interface Task<In = unknown, Out = unknown, Sent = In> {
 /** Declares a task. Its submitter imports this value, and never the handler. */
 export function task<In = unknown, Out = unknown, Sent = In>(
   kind: string,
-  options: Policy & { input?: Schema<In, Sent>; output?: Schema<Out> } = {},
+  options: Policy & StepSettings & { description?: string; input?: Schema<In, Sent>; output?: Schema<Out> } = {},
 ): Task<In, Out, Sent> {
-  const { input, output, ...policy } = options;
+  const { description, input, output, stepDefaults, onBug, ...policy } = options;
   for (const [name, schema] of Object.entries({ input, output })) {
     if (schema && !schema["~standard"]) throw new TypeError(`${name} must be a Standard Schema, such as one of Zod`);
   }
-  const made = { kind, input, output, policy };
+  const made = { kind, description, input, output, policy, ...stepSettings(options) };
   request(made, undefined, {});
   return made;
 }

@@ -2,10 +2,15 @@
 import type { Wire } from "../api/types.js";
 import { messageOf } from "./errors.js";
 
+interface TraceState {
+  serialize(): string;
+}
+
 interface SpanContext {
   traceId: string;
   spanId: string;
   traceFlags: number;
+  traceState?: TraceState;
 }
 
 interface Span {
@@ -16,12 +21,16 @@ interface Span {
 
 interface SpanOptions {
   root?: boolean;
+  kind?: number;
   attributes?: Record<string, string | number>;
   links?: { context: SpanContext }[];
 }
 
 /** The part of `@opentelemetry/api` that is used. Pass the module itself. */
 export interface Telemetry {
+  context?: { active(): unknown };
+  propagation?: { inject(context: unknown, carrier: Record<string, string>): void };
+  createTraceState?(text: string): TraceState;
   trace: {
     getActiveSpan(): Span | undefined;
     getTracer(name: string): {
@@ -31,17 +40,27 @@ export interface Telemetry {
 }
 
 const STATUS_ERROR = 2;
+export const KIND_CONSUMER = 4;
 
 /** Names the active span, if there is one. */
 export function traceContext(telemetry: Telemetry | undefined): Wire["TraceContext"] | undefined {
   const span = telemetry?.trace.getActiveSpan()?.spanContext();
   if (!span || /^0*$/.test(span.traceId)) return undefined;
-  return { traceparent: `00-${span.traceId}-${span.spanId}-${span.traceFlags.toString(16).padStart(2, "0")}` };
+  // These stay where the application has no propagator for W3C's format.
+  const carrier = {
+    traceparent: `00-${span.traceId}-${span.spanId}-${span.traceFlags.toString(16).padStart(2, "0")}`,
+    tracestate: span.traceState?.serialize() ?? "",
+  };
+  if (telemetry?.context) telemetry.propagation?.inject(telemetry.context.active(), carrier);
+  const { traceparent, tracestate } = carrier;
+  return tracestate ? { traceparent, tracestate } : { traceparent };
 }
 
-export function linksTo(trace: Wire["TraceContext"] | null | undefined): SpanOptions["links"] {
+export function linksTo(telemetry: Telemetry | undefined, trace?: Wire["TraceContext"] | null): SpanOptions["links"] {
   const [, traceId, spanId, flags] = trace?.traceparent.split("-") ?? [];
-  return traceId && spanId && flags ? [{ context: { traceId, spanId, traceFlags: parseInt(flags, 16) } }] : [];
+  if (!traceId || !spanId || !flags) return [];
+  const traceState = trace?.tracestate ? telemetry?.createTraceState?.(trace.tracestate) : undefined;
+  return [{ context: { traceId, spanId, traceFlags: parseInt(flags, 16), traceState } }];
 }
 
 /** Runs work in a span. The work calls `fail` for a failure that it does not throw. */

@@ -37,6 +37,7 @@ export function spawn<Out>(
       state.push({
         kind: "spawn",
         name,
+        of: state.lease.hasSteps2 ? state.journal.adoptable.get(name) : undefined,
         child: { ...request(task, payload, childPolicy(policy), site.log), detached },
       });
     } catch (error) {
@@ -50,13 +51,17 @@ export function spawn<Out>(
     [cause]: { kind: "spawn", name, schema },
     result() {
       const own = new Site(state, name, site.caller);
-      const ended = own.until(() => resultOf(state.journal, name));
+      const ended = own.until(() => {
+        own.reach(state.journal.placeOf(name));
+        return resultOf(state.journal, name);
+      });
       return own.watch(ended.then((value) => own.decode(value, schema, CHILD_REMEDY)));
     },
   };
   const exists = (): Checked<Spawned<Out> & { id: string }> => {
     const step = state.journal.steps.get(name);
     if (step && step.kind !== "child") throw unfit(name, step);
+    site.reach(step && { seq: step.seq });
     return step ? { value: { ...handle, id: step.id } } : { need: "write", name };
   };
   return Object.assign(new Watched(() => site.watch(site.until(exists))), handle);
@@ -79,6 +84,7 @@ export async function all(site: Site, children: readonly Spawned[]): Promise<unk
     if (sources.length < causes.length) throw new Misuse("give it what steps.spawn returns; others go to Promise.all");
     while (open < sources.length && journal.endedBy(sources[open]!.name)) open++;
     if (open < sources.length) return { need: "all", sources, name: sources[open]!.name };
+    site.reach({ seq: sources.reduce((last, { name }) => Math.max(last, journal.endedBy(name)!), 0) });
     const failures: StepFailed[] = [];
     const value = sources.map(({ name }) => {
       try {

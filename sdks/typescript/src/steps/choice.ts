@@ -1,9 +1,10 @@
 // Waits for a time, for a message, or for the first of several branches.
 import { decode, type Encoded, fitted, type Schema } from "../core/codec.js";
+import { checkDefaults } from "../core/defaults.js";
 import { messageOf, StepFailed } from "../core/errors.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
 import { CHILD_REMEDY, resultOf } from "./children.js";
-import type { Journal, Step } from "./journal.js";
+import { comparePlaces, type Journal, type Place, type Step } from "./journal.js";
 import { type Checked, isName, Misuse, RENAME, type Site, unfit } from "./site.js";
 import { type NewEntry, refusalEntry, type Source } from "./state.js";
 
@@ -37,6 +38,7 @@ export function sleep(site: Site, when: Duration | Date): Promise<void> {
   return site.until(() => {
     if (!state.journal.steps.has(name) && !isQueued) state.push(sleepEntry(site, name, when));
     isQueued = true;
+    site.reach(state.journal.placeOf(name));
     return slept(state.journal, name);
   });
 }
@@ -84,6 +86,10 @@ export class Choice {
     const found = await site.until<{ rival: Rival; of?: number } | undefined>(() => {
       if (state.journal.steps.has(name)) return { value: undefined };
       const value = this.#earliest();
+      site.reach(value?.place);
+      if (!areTimersSet) this.#noteTopics();
+      if (value)
+        for (const topic of this.#topics) if (state.receiving.get(topic) === name) state.receiving.delete(topic);
       if (value?.of) state.taking.add(value.of);
       if (value) return { value };
       for (const { source, when } of areTimersSet ? [] : this.#rivals) {
@@ -93,7 +99,7 @@ export class Choice {
       areTimersSet = true;
       return { need: "any", sources: this.#rivals.map(({ source }) => source) };
     });
-    if (found) await site.busy(this.#choose(found.rival, found.of));
+    if (found) await state.hold(this.#choose(found.rival, found.of));
     const { rival, stored } = await site.until(() => {
       const step = state.journal.steps.get(name);
       return step ? this.#won(step) : { need: "write", name };
@@ -103,17 +109,35 @@ export class Choice {
     return { name: rival.label, value: await site.decode(stored, rival.schema, remedy) };
   }
 
+  get #topics(): string[] {
+    return this.#rivals.flatMap(({ source }) => (source.kind === "message" ? [source.name] : []));
+  }
+
+  /** Warns of an older receive that still waits. It may have lost a race, which JavaScript does not show. */
+  #noteTopics(): void {
+    const { state, name } = this.site;
+    for (const topic of this.#topics) {
+      const older = state.receiving.get(topic) ?? name;
+      state.receiving.set(topic, older);
+      if (older === name) continue;
+      state.warnOnce(
+        `topic ${topic}`,
+        `The ${this.site.label} begins while ${JSON.stringify(older)} still waits on the same topic. The older one ` +
+          "takes the next message, even if it has lost a race; use the timeout of receive, or steps.first.",
+      );
+    }
+  }
+
   /** Returns the branch whose deciding entry has the lowest `seq`. In a tie the earliest timer wins. */
-  #earliest(): { rival: Rival; of?: number } | undefined {
+  #earliest(): { rival: Rival; of?: number; place: Place } | undefined {
     const { journal, taking } = this.site.state;
     const ended = this.#rivals.flatMap((rival) => {
       const { kind, name } = rival.source;
-      const [step, of] =
-        kind === "message" ? [undefined, journal.oldestMessage(name, taking)] : [journal.steps.get(name)];
-      const seq = kind === "message" ? of : journal.endedBy(name);
-      return seq ? [{ rival, of, seq, time: step?.kind === "sleep" ? step.wakeAt : Number.MAX_VALUE }] : [];
+      const of = kind === "message" ? journal.oldestMessage(name, taking) : undefined;
+      const place = kind === "message" ? of && { seq: of } : journal.placeOf(name);
+      return place ? [{ rival, of, place }] : [];
     });
-    return ended.sort((a, b) => a.seq - b.seq || a.time - b.time)[0];
+    return ended.sort((a, b) => comparePlaces(a.place, b.place))[0];
   }
 
   /** Queues the choice. A message that cannot be read is taken too, so that it blocks no later one. */
@@ -121,7 +145,9 @@ export class Choice {
     const { state, name } = this.site;
     let choice: unknown = label;
     try {
-      if (of) await decode(state.journal.messages.get(of)?.value, schema, "the message");
+      const stored = state.journal.messages.get(of ?? 0)?.value;
+      const read = of && (await decode(stored, schema, "the message"));
+      if (of && schema) await checkDefaults(stored, schema, read, "the message", this.site.log);
     } catch (error) {
       choice = { unreadable: fitted(messageOf(error), 4096) };
     }
@@ -135,6 +161,7 @@ export class Choice {
     const choice = JSON.parse(typeof step.value === "string" ? step.value : "null") as { unreadable?: string } | null;
     const rival = this.#rivals.find(({ label }) => label === choice);
     const { kind, name: source = "" } = rival?.source ?? {};
+    this.site.reach(step.of ? { seq: step.of } : state.journal.placeOf(source));
     let checked: Checked<Encoded>;
     try {
       if (step.of && typeof choice?.unreadable === "string")

@@ -1,25 +1,23 @@
 // Drives one run of a handler with steps: sends its writes one at a time, parks it, and returns its outcome.
 //
-//   steps    check the journal, queue entries and state their needs      steps, run, children, choice, wait, transact
+//   steps    check the journal, queue entries and state their needs      steps, run, attempt, children, choice, wait
 //   state    holds the queue and the needs; the plan reads them          state, site, plan
-//   driver   plans a write whenever the handler has come to rest         driver, cache
+//   driver   plans a write whenever the handler has come to rest         driver, ending, cache
+//   order    hands the outcomes to the handler, one at a time            order
 //   journal  folds entries into the outcome of each name                 journal
 import type { Wire } from "../api/types.js";
-import { type Encoded, toBase64, withValue } from "../core/codec.js";
-import { isBeyondKey, isDenied, isOutage, isRefused, messageOf, StepFailed } from "../core/errors.js";
+import { type Encoded, toBase64 } from "../core/codec.js";
+import { isBeyondKey, isDenied, isOutage, isRefused, messageOf } from "../core/errors.js";
 import { nextTurn } from "../core/time.js";
+import { clearTimeout, performance, setTimeout } from "../core/timers.js";
 import type { Lease } from "../worker/lease.js";
-import { failure, LEAVE, type Outcome, outcomeOf, postpone } from "../worker/outcome.js";
+import { failure, LEAVE, type Outcome, postpone } from "../worker/outcome.js";
 import { type Cache, nextPage, readEntries } from "./cache.js";
+import { forgetFailures, logRemains, observe } from "./ending.js";
 import type { Entry, Journal } from "./journal.js";
 import { misuseWrite, nextWrite, refuse, wakeAt, type Write } from "./plan.js";
-import { type NewEntry, State, type Stop } from "./state.js";
+import { type NewEntry, type Settings, State, type Stop } from "./state.js";
 import { Steps } from "./steps.js";
-
-export interface Testing {
-  rerun: boolean;
-  onMisuse(reason: string): void;
-}
 
 /** The time between two looks for news while a body runs. */
 const NEWS_MS = 500;
@@ -31,21 +29,24 @@ export async function drive(
   journal: Journal,
   cache: Cache,
   start: (steps: Steps) => Promise<Encoded>,
-  testing?: Testing,
+  settings: Settings,
 ): Promise<Outcome> {
   const driver = new Driver(lease, cache);
   let state: State, stop: Stop;
   lease.waitsForRoom = true;
   do {
-    state = new State(lease, journal, testing?.rerun ?? false);
+    state = new State(lease, journal, settings);
+    lease.beginRun(state);
     void observe(state, () => start(new Steps(state)));
     stop = await driver.advance(state);
+    if (stop.type === "rerun") await lease.endRun();
   } while (stop.type === "rerun");
   if (["complete", "fail", "restart"].includes(stop.type)) state.rejections.close();
+  if (stop.type === "complete") logRemains(state);
   let outcome: Outcome;
   if (stop.type === "misuse") {
     lease.log.error(`Steps are misused, so the execution waits for new code: ${stop.reason}`);
-    testing?.onMisuse(stop.reason);
+    settings.testing?.onMisuse(stop.reason);
     outcome = (await driver.write(state, misuseWrite(state, stop.reason), true)) ?? LEAVE;
   } else if (stop.type === "restart") {
     const entries: NewEntry[] = [{ kind: "forget", floor: journal.nextFloor(), value: stop.value }];
@@ -59,28 +60,6 @@ export async function drive(
   return outcome;
 }
 
-/** Makes the end of the handler, or an unhandled rejection, the end of the run. */
-async function observe(state: State, handler: () => Promise<Encoded>): Promise<void> {
-  try {
-    const result = await new Promise<Encoded>((resolve, reject) => {
-      state.rejections.guard(handler, reject).then(resolve, reject);
-    });
-    state.end({ type: "complete", result });
-  } catch (error) {
-    if (state.stop) return;
-    const outcome = outcomeOf(state.lease, error);
-    if (outcome.type !== "fail") return state.end(outcome);
-    if (outcome.category === "extractor_payload_decode" && state.journal.isBegun && state.named.size === 0) {
-      // An earlier run has read this payload, so the deployment is at fault.
-      return state.end({ type: "misuse", reason: `the handler's arguments no longer fit: ${outcome.reason}` });
-    }
-    // A replay runs exactly these steps again.
-    const names = [...new Set(state.failed.concat(error instanceof StepFailed ? error.forgets : []))].sort();
-    while (names.length > 0) state.push({ kind: "forget", names: names.splice(0, 256) });
-    state.end(outcome);
-  }
-}
-
 /** A look for news. Only the driver's loop applies it, so that the journal never changes under a write. */
 interface News {
   timer: NodeJS.Timeout;
@@ -90,7 +69,6 @@ interface News {
 class Driver {
   /** Lets the next run of this execution have the journal. */
   handOver?: () => void;
-  #sequence = 0;
   #news?: News;
 
   constructor(
@@ -103,10 +81,10 @@ class Driver {
       await nextTurn();
       if (state.isRaising) {
         state.isRaising = false;
-        state.wake("");
+        state.startBodies();
         continue;
       }
-      const write = broken ? undefined : nextWrite(state);
+      const write = broken && !this.lease.hasEnded ? undefined : nextWrite(state);
       if (write || state.stop || this.#news?.apply) {
         const apply = !write && !state.stop ? this.#news?.apply : undefined;
         clearTimeout(this.#news?.timer);
@@ -115,10 +93,17 @@ class Driver {
         if (outcome) state.stop = broken = outcome;
         if (write || apply) continue;
         // A body cannot be dropped, so it keeps the slot until it ends.
-        if (state.bodies.size === 0) return state.stop!;
+        if (!state.hasBodies) {
+          if (broken || !state.raised) return state.stop!;
+          forgetFailures(state);
+          continue;
+        }
       }
       if (state.isWaiting && !this.#news) this.#listen(state);
+      const isQuiet = !state.isWaiting && !state.hasBodies && state.holds === 0;
+      if (isQuiet) this.lease.quietSince = performance.now();
       await state.changed();
+      this.lease.quietSince = Infinity;
     }
   }
 
@@ -139,7 +124,9 @@ class Driver {
       }
       state.touch();
     };
-    const news: News = (this.#news = { timer: setTimeout(() => void look(), NEWS_MS) });
+    // If the server's clock lags, the pauses double from the time that was due.
+    const pauseMs = Math.min(NEWS_MS, Math.abs((wakeAt(state) ?? Infinity) - this.lease.now()) + 2);
+    const news: News = (this.#news = { timer: setTimeout(() => void look(), pauseMs) });
   }
 
   /** Sends a write and learns its answer. Returns an outcome if the run is over. */
@@ -151,7 +138,7 @@ class Driver {
     if (mayPark) await lease.frames.settle();
     let answer: Wire["StepsWritten"];
     try {
-      answer = await this.#send(state, write);
+      answer = await lease.writer.write(write, state.journal.length);
     } catch (error) {
       const outcome = this.#refused(state, write, error);
       state.stop = outcome ?? state.stop;
@@ -161,10 +148,10 @@ class Driver {
     }
     restoreValues(answer.items, write.entries);
     if (answer.outcome === "parked") {
-      state.stop = { type: "parked" };
-      state.journal.extend(answer.items);
+      state.park();
+      state.learn(answer.items);
       lease.lose("parked");
-      return state.stop;
+      return { type: "parked" };
     }
     this.#thaw(state);
     state.learn(answer.items);
@@ -177,17 +164,8 @@ class Driver {
   }
 
   #thaw(state: State): void {
-    this.lease.isParking = state.isFrozen = false;
+    state.thaw();
     this.handOver?.();
-  }
-
-  async #send({ journal }: State, { entries, park }: Write): Promise<Wire["StepsWritten"]> {
-    const { handle, id: execution_id } = this.lease.task;
-    const list = entries.map(({ value, ...entry }) => withValue(entry, value, "value", "value_base64"));
-    const head = { execution_id, handle, sequence: this.#sequence + 1, seen: journal.length, park };
-    const answer = await this.lease.post("write_steps", withValue(head, `[${list.join()}]`, "entries", ""));
-    this.#sequence++;
-    return answer as Wire["StepsWritten"];
   }
 
   #refused(state: State, write: Write, error: unknown): Outcome | undefined {

@@ -12,7 +12,8 @@ export interface Failure {
 
 export type Stored =
   /** `of` is the message that it has taken. */
-  | { kind: "result"; value: Encoded; of?: number }
+  | { kind: "result"; value: Encoded; of?: number; hasUndo: boolean }
+  | { kind: "close"; topic: string }
   | { kind: "failed"; failure: Failure }
   /** `endedBy` is the first later entry whose time reaches `wakeAt`. */
   | { kind: "sleep" | "backoff"; wakeAt: number; endedBy?: number }
@@ -20,6 +21,18 @@ export type Stored =
 
 /** The state of a name, with its last entry and the number of its failed tries. */
 export type Step = Stored & { seq: number; errors: number };
+
+/** The place of an outcome: the entry that decides it. The timers that an entry ends come before it, by their time. */
+export interface Place {
+  readonly seq: number;
+  readonly wakeAt?: number;
+}
+
+export const comparePlaces = (a: Place, b: Place): number =>
+  a.seq - b.seq || (a.wakeAt ?? Number.MAX_VALUE) - (b.wakeAt ?? Number.MAX_VALUE);
+
+/** Begins the name under which a suspension's outcome is stored before the handler reaches its wait. */
+export const SAVED_WAIT = "leasehold.wait/";
 
 /** The memory of an entry beside its value, roughly. */
 const ENTRY_BYTES = 192;
@@ -44,6 +57,15 @@ export class Journal {
   carried: Encoded;
   readonly steps = new Map<string, Step>();
   readonly messages = new Map<number, { topic: string; value: Encoded }>();
+  /** The steps that a handler has given up on. It sees their `error`, or else no outcome, whatever `steps` has. */
+  readonly givenUp = new Map<string, { seq: number; error?: Step }>();
+  /** The forgotten spawn of each name whose child a new spawn may adopt. */
+  readonly adoptable = new Map<string, number>();
+  readonly closedTopics = new Set<string>();
+  /** The time of the last restart or forgotten result. */
+  forgotAt = 0;
+  /** The results whose undo has started, with the generation of their key. One whose undo fails comes back. */
+  readonly #undoing = new Map<string, { step: Step; generation: number }>();
   #last?: Entry;
   #restart = 0;
   /** The `seq` of each name's last forgotten result. */
@@ -94,7 +116,18 @@ export class Journal {
   /** Returns the `seq` of the entry that has ended a step. */
   endedBy(name: string): number | undefined {
     const step = this.steps.get(name);
-    return step?.kind === "result" || step?.kind === "failed" ? step.seq : step?.endedBy;
+    return step?.kind === "result" || step?.kind === "failed" || step?.kind === "close" ? step.seq : step?.endedBy;
+  }
+
+  /** Returns the place of a step's outcome, if it has one. */
+  placeOf(name: string): Place | undefined {
+    const [step, seq] = [this.steps.get(name), this.endedBy(name)];
+    if (!seq || step?.kind === "backoff") return undefined;
+    return { seq, wakeAt: step?.kind === "sleep" ? step.wakeAt : undefined };
+  }
+
+  get untaken(): ReadonlyMap<string, ReadonlySet<number>> {
+    return this.#untaken;
   }
 
   oldestMessage(topic: string, except: Set<number>): number | undefined {
@@ -133,12 +166,28 @@ export class Journal {
       this.#beginAnew(entry);
     } else if (kind === "forget") {
       for (const name of entry.names ?? []) this.#forget(name);
-      if (typeof entry.from !== "number") return undefined;
-      for (const [name, step] of this.steps) if (step.seq >= entry.from) this.#forget(name);
+      for (const [name, { seq }] of this.givenUp) if (seq === entry.of) this.givenUp.delete(name);
+      if (typeof entry.from === "number") this.#forgetFrom(entry.from);
     } else if (!name) {
       if (kind === "error") [this.isBegun, this.misuses] = [true, this.misuses + 1];
     } else if (kind === "result") {
-      return this.#store(name, entry, { kind, value: valueOf(entry), of: entry.of ?? undefined });
+      return this.#store(name, entry, {
+        kind,
+        value: valueOf(entry),
+        of: entry.of ?? undefined,
+        hasUndo: !!entry.undo,
+      });
+    } else if (kind === "close") {
+      return this.#store(name, entry, { kind, topic: entry.topic! });
+    } else if (kind === "gave_up") {
+      const step = this.steps.get(name);
+      const isTimedOut = step?.kind === "failed" && step.failure.category === "step_timeout";
+      this.givenUp.set(name, { seq, error: isTimedOut ? step : undefined });
+      // The handler has never got this message, so it is free again.
+      if (step?.kind === "result" && step.of) this.#forget(name);
+      this.isBegun = true;
+    } else if (kind === "kept") {
+      this.#keep(name, entry);
     } else if ((kind === "error" || kind === "sleep") && typeof wakeAt === "number") {
       return this.#store(name, entry, { kind: kind === "error" ? "backoff" : kind, wakeAt });
     } else if (kind === "error") {
@@ -146,7 +195,7 @@ export class Journal {
     } else if (kind === "spawn" && !entry.undoes) {
       return this.#store(name, entry, { kind: "child", id: entry.child_id! });
     } else if (kind === "spawn" && this.steps.get(name)?.seq === entry.undoes) {
-      // A step whose undo has started runs again.
+      this.#undoing.set(name, { step: this.steps.get(name)!, generation: this.generation(name) });
       this.#forget(name);
     }
     return undefined;
@@ -157,6 +206,8 @@ export class Journal {
     const step: Step = Object.assign(stored, { seq, errors });
     if (step.kind === "result" && step.of) this.#untaken.get(this.messages.get(step.of)?.topic ?? "")?.delete(step.of);
     if (step.kind === "child") this.#spawns.set(seq, name);
+    if (step.kind === "child") this.adoptable.delete(name);
+    if (step.kind === "close") this.closedTopics.add(step.topic);
     if (step.kind === "sleep" || step.kind === "backoff") {
       this.#timers.set(name, step);
       this.#earliest = Math.min(this.#earliest, step.wakeAt);
@@ -178,10 +229,32 @@ export class Journal {
   /** Makes a step run again. A result gives up its key and its message. */
   #forget(name: string): void {
     const step = this.#remove(name);
+    if (step?.kind === "child") this.adoptable.set(name, step.seq);
+    if (step?.kind === "close") this.closedTopics.delete(step.topic);
     if (step?.kind !== "result") return;
+    this.forgotAt = this.#last!.at;
     this.#forgotten.set(name, step.seq);
     const topic = step.of && this.messages.get(step.of)?.topic;
     if (topic) this.#untaken.set(topic, new Set([...this.#untaken.get(topic)!, step.of!].sort((a, b) => a - b)));
+  }
+
+  #forgetFrom(from: number): void {
+    for (const [name, { seq }] of this.steps) if (seq >= from) this.#forget(name);
+    for (const [name, seq] of this.adoptable) if (seq >= from) this.adoptable.delete(name);
+    for (const [name, { step }] of this.#undoing) if (step.seq >= from) this.#undoing.delete(name);
+    for (const [name, { seq, error }] of this.givenUp) {
+      if (seq < from) continue;
+      this.givenUp.delete(name);
+      if (error && error.seq < from) this.steps.set(name, error);
+    }
+  }
+
+  /** Restores a result whose undo has failed, with its place and its key. */
+  #keep(name: string, { undoes }: Entry): void {
+    const undone = this.#undoing.get(name);
+    if (!undone || undone.step.seq !== undoes || this.steps.has(name)) return;
+    this.steps.set(name, undone.step);
+    this.#forgotten.set(name, undone.generation);
   }
 
   #endChild(entry: Entry): string | undefined {
@@ -197,6 +270,8 @@ export class Journal {
   /** Keeps only the untaken messages. */
   #beginAnew(entry: Entry): void {
     for (const map of [this.steps, this.#forgotten, this.#spawns, this.#timers]) map.clear();
+    for (const map of [this.givenUp, this.adoptable, this.closedTopics, this.#undoing]) map.clear();
+    this.forgotAt = entry.at;
     [this.isBegun, this.misuses, this.#restart, this.carried] = [true, 0, entry.seq, valueOf(entry)];
     this.bytes = ENTRY_BYTES + (this.carried?.length ?? 0);
     for (const [seq, { topic, value }] of this.messages) {

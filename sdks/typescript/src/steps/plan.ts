@@ -15,6 +15,10 @@ export interface Write {
 
 /** Returns the next write, if there is one. Every branch that can run must have run. */
 export function nextWrite(state: State): Write | undefined {
+  if (state.bodies.size === 0) {
+    for (const entry of state.finalErrors.values()) state.queue.push(entry);
+    state.finalErrors.clear();
+  }
   const entries = takeEntries(state);
   // The final error of a refused child or sleep ends the wait for it.
   const isFinal = (entry: NewEntry) => entry.kind === "error" && entry.sleep_ms === undefined;
@@ -62,6 +66,12 @@ function parkOrSuspend(state: State, written: number): Wire["StepPark"] | undefi
   }
   const sources = waits.flatMap(sourcesOf).filter(({ kind, name }) => kind !== "spawn" || !journal.endedBy(name));
   const open = [...new Map(sources.map((source) => [`${source.kind} ${source.name}`, source])).values()];
+  if (open.every(({ kind, name }) => kind === "message" && journal.closedTopics.has(name))) {
+    const reason = open[0]
+      ? `a receive waits on the closed topic ${JSON.stringify(open[0].name)}; give it a timeout, or close the topic later`
+      : `the handler waits for a step that it has given up on (${[...journal.givenUp.keys()].join(", ")}); rename it`;
+    return void state.end({ type: "misuse", reason });
+  }
   const more = waits.length === 1 && waits[0]!.need === "all" ? open.length : 1;
   return {
     until_length: journal.length + written + more,

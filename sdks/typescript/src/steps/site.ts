@@ -4,7 +4,9 @@ import { decode, type Encoded, fitted, type Schema, sizeOf } from "../core/codec
 import { messageOf, StepFailed } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";
 import { builtin } from "../core/node.js";
-import type { Failure, Step } from "./journal.js";
+import { type Deferred, deferred } from "../core/time.js";
+import type { Failure, Place, Step } from "./journal.js";
+import type { Delivery } from "./order.js";
 import type { Body, Need, State, Stop, Waiter } from "./state.js";
 
 export const RENAME = "give the changed step a new name";
@@ -22,6 +24,11 @@ export function inBody<T>(body: Body, work: () => T): T {
   return (storage ??= new (builtin("node:async_hooks").AsyncLocalStorage)<Body>()).run(body, work);
 }
 
+export const currentBody = (): Body | undefined => storage?.getStore();
+
+/** The place of an outcome that no entry decides. */
+const FIRST: Place = { seq: 0 };
+
 export const isName = (name: string): boolean => /^[^\0]+$/.test(name) && name.isWellFormed() && sizeOf(name) <= 256;
 
 export function failed(name: string, { reason, category }: Failure): StepFailed {
@@ -36,6 +43,7 @@ export function unfit(name: string, step: Step): Error {
     backoff: "a failed try",
     sleep: "a sleep",
     child: "a child",
+    close: "the close of a topic",
   };
   return new Misuse(`the journal has ${kinds[step.kind]} under ${JSON.stringify(name)}; ${RENAME}`);
 }
@@ -66,8 +74,12 @@ export class Watched<T> implements Promise<T> {
   }
 }
 
-export class Site {
-  #isAwaited = false;
+export class Site implements Delivery {
+  forgets?: string[];
+  #place?: Place;
+  #outcome?: { value: unknown } | { error: unknown };
+  /** Set once the handler awaits the call. */
+  #awaited?: Deferred<unknown>;
   #waiter?: Waiter;
 
   constructor(
@@ -76,6 +88,19 @@ export class Site {
     /** Its last frame is the call. */
     readonly caller: Error,
   ) {}
+
+  get place(): Place {
+    return this.#place ?? FIRST;
+  }
+
+  get isReady(): boolean {
+    return this.#outcome !== undefined;
+  }
+
+  /** Names the step and the line of its call. */
+  get label(): string {
+    return `step ${JSON.stringify(fitted(this.name, 256))} ${this.caller.stack?.split("\n").at(-1)?.trim()}`;
+  }
 
   get log(): Logger {
     return prefixed(this.state.lease.log, `step ${this.name}`);
@@ -100,20 +125,50 @@ export class Site {
   }
 
   misuse(reason: string): void {
-    const line = this.caller.stack?.split("\n").at(-1)?.trim();
-    this.state.end({ type: "misuse", reason: `step ${JSON.stringify(fitted(this.name, 256))} ${line}: ${reason}` });
+    this.state.end({ type: "misuse", reason: `${this.label}: ${reason}` });
   }
 
-  /** Returns the promise that the handler gets for this call's work. */
+  /** Sets the place of the outcome. It must be called as soon as the deciding entry is known. The first place stays. */
+  reach(place: Place | undefined): void {
+    if (this.#place || !place) return;
+    this.#place = place;
+    if (this.#awaited) this.state.order.add(this);
+  }
+
+  /** Returns the promise that the handler gets for this call's work. It settles in the journal's order. */
   watch<T>(work: Promise<T>): Promise<T> {
-    work.catch((error: unknown) => this.#isAwaited || this.state.rejections.hold(work, error));
+    work.then(
+      (value) => this.#settle({ value }),
+      (error: unknown) => {
+        if (error instanceof StepFailed) this.forgets = error.forgets;
+        if (!this.#awaited) this.state.rejections.hold(this, error);
+        this.#settle({ error });
+      },
+    );
     return new Watched(() => {
-      this.checkPlace();
-      this.#isAwaited = true;
-      this.state.rejections.release(work);
+      this.checkCaller();
+      this.#awaited = deferred<unknown>();
+      this.state.rejections.release(this);
       if (this.#waiter) this.state.block(this.#waiter, true);
-      return work;
+      if (this.#place) this.state.order.add(this);
+      return this.#awaited.promise as Promise<T>;
     });
+  }
+
+  #settle(outcome: { value: unknown } | { error: unknown }): void {
+    this.#outcome = outcome;
+    this.reach(FIRST);
+    this.state.order.resume();
+  }
+
+  deliver(): void {
+    const [{ state }, outcome] = [this, this.#outcome!];
+    if ("value" in outcome) return this.#awaited!.resolve(outcome.value);
+    for (const name of this.forgets ?? []) state.failed.push(name);
+    state.unraised.delete(this.name);
+    state.isRaising = true;
+    state.touch();
+    this.#awaited!.reject(outcome.error);
   }
 
   /** Repeats a check whenever its need may be met. It never settles once the run is stopping. */
@@ -125,22 +180,25 @@ export class Site {
         if (state.stop) return;
         let checked: Checked<T> = { need: "turn" };
         try {
-          if (!state.isFrozen) checked = check();
+          if (!state.isFrozen) checked = this.#givenUp() ?? check();
         } catch (error) {
           if (!(error instanceof StepFailed)) return this.misuse(messageOf(error));
-          // While a body runs, the failure could cut that sibling short.
-          if (state.bodies.size === 0) {
-            for (const name of error.forgets) state.failed.push(name);
-            state.isRaising = true;
-            state.touch();
-            return reject(error);
-          }
+          this.reach(state.journal.placeOf(error.step));
+          return reject(error);
         }
         if ("value" in checked) resolve(checked.value);
-        else state.block((this.#waiter = { need: checked, retry }), this.#isAwaited);
+        else state.block((this.#waiter = { need: checked, retry }), this.#awaited !== undefined);
       };
       retry();
     });
+  }
+
+  /** Answers for a step that an earlier run has given up on, so that this run takes the same path. */
+  #givenUp(): Need | undefined {
+    const givenUp = this.state.journal.givenUp.get(this.name);
+    if (!givenUp?.error) return givenUp && { need: "any", sources: [] };
+    this.reach({ seq: givenUp.error.seq });
+    throw unfit(this.name, givenUp.error);
   }
 
   /** Ends the run, and never settles. */
@@ -149,31 +207,22 @@ export class Site {
     return new Promise(() => {});
   }
 
-  /** Awaits work of the SDK that must not be cut off by a park. */
-  async busy<T>(work: Promise<T>): Promise<T> {
-    const body = this.state.beginBody();
-    try {
-      return await work;
-    } finally {
-      this.state.endBody(body);
-    }
-  }
-
   /** Reads a stored value. One that does not fit is misuse. */
   async decode<T>(value: Encoded, schema: Schema<T> | undefined, remedy: string): Promise<T> {
     try {
       const decoding = decode(value, schema, "the stored value");
-      return await (schema ? this.busy(decoding) : decoding);
+      return await (schema ? this.state.hold(decoding) : decoding);
     } catch (error) {
       this.misuse(`${messageOf(error)}; ${remedy}`);
       return this.end();
     }
   }
 
-  /** Stops the run if the call stands in a body. That body then never ends. */
-  checkPlace(): this {
-    const body = storage?.getStore();
-    if (!body || !this.state.bodies.has(body)) return this;
+  /** Notes a call after a park, and stops the run if the call stands in a body. That body then never ends. */
+  checkCaller(): this {
+    const [{ state }, body] = [this, currentBody()];
+    if (state.isFrozen || state.stop?.type === "parked") state.noteLate(this.label);
+    if (!body || !(state.bodies.has(body) || state.overdue.has(body))) return this;
     this.misuse("it is called in the body of another step; move it out of that body");
     body.abandon?.();
     this.state.endBody(body);

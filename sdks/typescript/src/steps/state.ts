@@ -1,11 +1,14 @@
 // The state of one run: its journal, the entries that are not stored yet, and what its branches wait for.
 import type { Wire } from "../api/types.js";
 import { type Encoded, fitted } from "../core/codec.js";
+import type { StepSettings } from "../core/task.js";
 import { deferred } from "../core/time.js";
+import { performance } from "../core/timers.js";
 import type { Lease } from "../worker/lease.js";
 import type { Outcome } from "../worker/outcome.js";
 import { Rejections } from "../worker/rejections.js";
 import type { Entry, Journal } from "./journal.js";
+import { Order } from "./order.js";
 
 /** An entry that is to be written. */
 export type NewEntry = Omit<Wire["NewEntry"], "value" | "value_base64"> & { value?: Encoded };
@@ -22,8 +25,24 @@ export type Need =
   | { need: "all"; sources: Source[]; name: string }
   /** It wants to suspend the execution, and must be the only wait. */
   | { need: "suspension"; step: string }
-  /** It looks again at every change. */
-  | { need: "turn" };
+  /** It looks again at every change, or at that of `name`. */
+  | { need: "turn" }
+  | { need: "turn"; name: string };
+
+/** The need of a body that may not start yet. No step can have this name. */
+export const START = { need: "turn", name: "\0" } as const;
+
+export interface Testing {
+  /** The handler runs anew after each body. */
+  rerun: boolean;
+  onMisuse(reason: string): void;
+}
+
+export interface Settings extends StepSettings {
+  /** The categories that the task retries. */
+  retryOn?: readonly string[];
+  testing?: Testing;
+}
 
 export interface Waiter {
   need: Need;
@@ -37,7 +56,15 @@ export type Stop =
 /** A running body. `abandon` is called if it can never end. */
 export interface Body {
   readonly state: State;
+  /** True if it has an undo or a transaction. It then goes on for the grace, whatever its caller does. */
+  readonly isShielded: boolean;
+  /** Set if it has a time limit. */
+  signal?: AbortSignal;
   abandon?: () => void;
+}
+
+export function signalOf({ signal, isShielded, state: { lease } }: Body): AbortSignal {
+  return signal ?? (isShielded ? lease.shield : lease.signal);
 }
 
 export function refusalEntry(lease: Lease, name: string, reason: string): NewEntry {
@@ -51,12 +78,31 @@ export class State {
   /** The messages that this run has chosen. */
   readonly taking = new Set<number>();
   readonly bodies = new Set<Body>();
+  /** The bodies that go on after their time limit, for at most the grace. */
+  readonly overdue = new Set<Body>();
+  /** For each topic, the first receive that still waits for a message. */
+  readonly receiving = new Map<string, string>();
+  /** The moments, on the monotonic clock, until which backoffs are waited out in this run. */
+  readonly backoffs = new Map<string, number>();
   readonly rejections: Rejections;
+  readonly order: Order;
   queue: NewEntry[] = [];
+  /** The final errors of bodies. They are stored once no body runs, which is when the handler may see them. */
+  readonly finalErrors = new Map<string, NewEntry>();
+  /** The steps whose body has failed for good in this run, and whose error the handler has not got. */
+  readonly unraised = new Set<string>();
+  /** The number of promises that hold the park off. */
+  holds = 0;
+  /** True once a step of this run has named an undo. */
+  hasUndo = false;
+  /** The first step that was called or awaited during a call that may park. */
+  lateStep?: string;
   /** The number of queued entries that are sent one by one, to find the one that the server refuses. */
   suspects = 0;
   /** The failed steps that the handler has seen since it last called a step. */
   failed: string[] = [];
+  /** The failed steps with which the handler has failed, until they are forgotten. */
+  raised?: string[];
   /** True during a call that may end the lease. No step moves then. */
   isFrozen = false;
   /** True from a raised failure to the next turn. No body begins then, since the failure may end the handler. */
@@ -70,15 +116,36 @@ export class State {
   /** Of the waiters that the handler awaits: those that need a write, and those that need the outside. */
   readonly #writers = new Set<Waiter>();
   readonly #waits = new Set<Waiter>();
+  readonly #warned = new Set<string>();
+  #hasSucceeded = false;
   #change = deferred();
 
   constructor(
     readonly lease: Lease,
     readonly journal: Journal,
-    /** For tests: the handler runs anew after each body. */
-    readonly reruns: boolean,
+    readonly settings: Settings,
   ) {
     this.rejections = new Rejections(lease);
+    this.order = new Order(this);
+  }
+
+  /** True if the handler has returned or restarted. The bodies that it has called still run. */
+  get hasSucceeded(): boolean {
+    return this.#hasSucceeded;
+  }
+
+  get mayStartBody(): boolean {
+    return this.#hasSucceeded || !(this.isRaising || this.order.isDelivering);
+  }
+
+  get hasWaitingBodies(): boolean {
+    return this.#waiters.has(START.name);
+  }
+
+  /** True while a body keeps the run open. An overdue one does so if it may be stored, or an undo may overtake it. */
+  get hasBodies(): boolean {
+    const mayUnwind = this.lease.hasEnded || (this.hasUndo && this.stop?.type === "fail");
+    return this.bodies.size > 0 || [...this.overdue].some(({ isShielded }) => isShielded || mayUnwind);
   }
 
   /** True if a branch awaits something that this run cannot bring about. */
@@ -88,7 +155,9 @@ export class State {
 
   /** True if the run can only wait. */
   get isIdle(): boolean {
-    return this.isWaiting && this.#writers.size === 0 && this.bodies.size === 0;
+    if (!this.isWaiting || this.#writers.size > 0 || this.hasBodies || this.holds > 0) return false;
+    const isPatient = !this.lease.host.isStopping && [...this.backoffs.values()].some((end) => performance.now() < end);
+    return !isPatient && !this.order.isDelivering;
   }
 
   get isMisused(): boolean {
@@ -110,7 +179,55 @@ export class State {
 
   /** Ends the run. The first cause counts. */
   end(stop: Stop): void {
+    if (!this.stop && (stop.type === "complete" || stop.type === "restart")) {
+      this.#hasSucceeded = true;
+      this.startBodies();
+    }
     this.stop ??= stop;
+    this.touch();
+  }
+
+  /** Notes that the server has parked or suspended the execution. */
+  park(): void {
+    this.stop = { type: "parked" };
+    if (this.lateStep) this.noteLate(this.lateStep);
+  }
+
+  /** Logs a step whose branch a park has cut off. */
+  noteLate(step: string): void {
+    this.lateStep ??= step;
+    if (this.stop?.type !== "parked") return;
+    const remedy = "Its branch awaited something that is no step; wrap that in steps.busy, or make it a step";
+    this.warnOnce("late", `The run has parked before ${step}. ${remedy}.`);
+  }
+
+  /** Lets steps move again after a call that has not ended the lease. */
+  thaw(): void {
+    this.lease.isParking = this.isFrozen = false;
+    this.lateStep = undefined;
+    this.order.resume();
+  }
+
+  warnOnce(subject: string, message: string): void {
+    if (!this.#warned.has(subject)) this.lease.log.warn(message);
+    this.#warned.add(subject);
+  }
+
+  /** Holds the park off until the work has settled. */
+  async hold<T>(work: T | PromiseLike<T>): Promise<T> {
+    this.holds++;
+    this.lease.quietSince = Infinity;
+    try {
+      return await work;
+    } finally {
+      this.holds--;
+      this.order.resume();
+      this.touch();
+    }
+  }
+
+  startBodies(): void {
+    this.wake(START.name);
     this.touch();
   }
 
@@ -120,18 +237,25 @@ export class State {
   }
 
   learn(entries: Entry[]): void {
+    for (const { kind, name, reason } of entries) {
+      if (kind === "spawn" && reason)
+        this.lease.log.warn(`The step ${JSON.stringify(name)} has a new child: ${reason}`);
+    }
     for (const name of this.journal.extend(entries)) this.wake(name);
     this.wake("");
   }
 
-  beginBody(): Body {
-    const body = { state: this };
+  beginBody(isShielded = false): Body {
+    const body = { state: this, isShielded };
     this.bodies.add(body);
+    this.lease.quietSince = Infinity;
     return body;
   }
 
   endBody(body: Body): void {
-    if (this.bodies.delete(body) && this.bodies.size === 0) this.wake("");
+    this.bodies.delete(body);
+    this.overdue.delete(body);
+    this.order.resume();
     this.touch();
   }
 
@@ -141,6 +265,7 @@ export class State {
     const name = "name" in need ? need.name : lone && lone.kind !== "message" ? lone.name : "";
     this.#waiters.set(name, (this.#waiters.get(name) ?? new Set<Waiter>()).add(waiter));
     if (isAwaited && need.need !== "turn") (need.need === "write" ? this.#writers : this.#waits).add(waiter);
+    if (need === START) this.order.resume();
     this.touch();
   }
 

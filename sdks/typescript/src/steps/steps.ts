@@ -7,6 +7,7 @@ import type { Database } from "../database/drivers.js";
 import { outcomeOf } from "../worker/outcome.js";
 import { all, spawn, type Spawned, type Spawning, type SpawnOptions } from "./children.js";
 import { type Branch, cause, Choice, sleep, type Won } from "./choice.js";
+import { close } from "./close.js";
 import { encodeValue, resultEntry, run, type RunOptions, type Step } from "./run.js";
 import { Site } from "./site.js";
 import type { State } from "./state.js";
@@ -69,7 +70,7 @@ export class Steps {
     options: RunOptions<T> = {},
   ) {
     const site = this.#site(name).claim();
-    return site.watch(run(site, options, (next) => new Transact(site, next, db, body, options).commit()));
+    return site.watch(run(site, options, (next) => new Transact(site, next, db, body, options).commit(), true));
   }
 
   /** Sleeps for a time or until a time, on the server's clock. */
@@ -121,11 +122,26 @@ export class Steps {
   receive<T>(name: StepName, topic: string, options: { returns?: Schema<T>; timeout?: Duration | Date } = {}) {
     const [site, { returns, timeout, ...rest }] = [this.#site(name).claim(), options];
     if (!site.hasEnded) refuseUnknown(rest, "receive");
+    // A receive that has timed out stays so, also if new code gives it no timeout.
+    const stored = site.state.journal.steps.get(site.name);
+    const limit = timeout ?? (stored?.kind === "result" && !stored.of ? { seconds: 0 } : timeout);
     const branches = {
       message: this.message(topic, returns),
-      ...(timeout !== undefined && { timeout: this.timer(timeout) }),
+      ...(limit !== undefined && { timeout: this.timer(limit) }),
     };
     return site.watch(new Choice(site, branches).make().then(({ value }) => value));
+  }
+
+  /** Returns the untaken messages of a topic, oldest first. Later sends to it are refused, so none is lost. */
+  close<T = unknown>(name: StepName, topic: string, options: { returns?: Schema<T> } = {}): Promise<T[]> {
+    const [site, { returns, ...rest }] = [this.#site(name).claim(), options];
+    refuseUnknown(rest, "close");
+    return site.watch(close(site, topic, returns));
+  }
+
+  /** Awaits work that is no step, and keeps the run from parking meanwhile. It is not stored, so each run repeats it. */
+  async busy<T>(work: PromiseLike<T> | (() => T | PromiseLike<T>)): Promise<T> {
+    return this.#state.hold(typeof work === "function" ? work() : work);
   }
 
   /** Waits for the first of several branches, and stores the choice. Other children run on, and other messages stay. */
@@ -181,7 +197,8 @@ export class Steps {
     Error.stackTraceLimit = limit;
     const site = new Site(this.#state, this.#prefix + (Array.isArray(name) ? name.join("/") : String(name)), caller);
     const isPart = (part: unknown) => ["string", "number", "bigint"].includes(typeof part);
-    if (![name].flat().every(isPart)) site.misuse("a name is a text, or a list of texts and numbers");
-    return site.checkPlace();
+    if (!(Array.isArray(name) ? name : [name]).every(isPart))
+      site.misuse("a name is a text, or a list of texts and numbers");
+    return site.checkCaller();
   }
 }

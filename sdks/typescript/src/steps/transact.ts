@@ -77,7 +77,9 @@ export class Transact<Tx, T> {
   async #apply(tx: Tx, proof: Proof): Promise<NewEntry> {
     const { lease } = this.site.state;
     const value = encodeValue(this.site, await this.#callBody(tx, proof)) ?? "null";
+    // After a cancel it rolls back, which needs no undo.
     lease.signal.throwIfAborted();
+    this.next.step.signal.throwIfAborted();
     if (typeof value !== "string") throw refused("the value is no JSON");
     if (!(await proof.isInTransaction())) {
       if (await proof.isRolledBack()) throw refused(`its changes were rolled back: ${RULE}`);

@@ -4,7 +4,9 @@ import { fromBase64, utf8 } from "../core/codec.js";
 import { isOutage, isRefused, messageOf, Permanent, Refused, refuseUnknown, Transient } from "../core/errors.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
 import { isLockout, type Lease } from "../worker/lease.js";
-import { attempt, encodeValue, repeat, resultEntry, type Try } from "./run.js";
+import { Attempt } from "./attempt.js";
+import { SAVED_WAIT } from "./journal.js";
+import { encodeValue, repeat, resultEntry, stepKey, type Try } from "./run.js";
 import type { Site } from "./site.js";
 import type { Body } from "./state.js";
 
@@ -96,6 +98,8 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
   if (!site.hasEnded && !(timeout instanceof Date)) toMs(ifNegative(timeout, 0), "timeout");
   const once = async (first: Try) => {
     const pointer = first.step.key();
+    const saved = state.journal.steps.get(SAVED_WAIT + pointer);
+    if (saved?.kind === "result") return new Attempt(site, first, {}).make(() => resultEntry(site, saved.value, {}));
     const last = lease.task.suspension ? Promise.resolve(lease.task.suspension) : lastSuspension(lease);
     const isKnown = await last.then(
       (last) => keep(last, pointer) !== undefined,
@@ -104,13 +108,14 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
     let { body } = first;
     if (!isKnown) {
       state.endBody(body);
+      await saveOutcome(site, await last);
       body = await site.until<Body>(() => {
         if (!state.maySuspend) return { need: "suspension", step: name };
         state.maySuspend = false;
         return { value: state.beginBody() };
       });
     }
-    return attempt(site, { ...first, body }, {}, async () => {
+    return new Attempt(site, { ...first, body }, {}).make(async () => {
       const kept = keep(await (isKnown ? last : suspend(site, wait, pointer)), pointer);
       if (!kept) throw new Transient("the signals that ended the wait are gone", { category: "wait_refused" });
       return resultEntry(site, encodeValue(site, kept), {});
@@ -128,6 +133,19 @@ export async function waitFor(site: Site, wait: Wait): Promise<Resumed> {
   });
   const isApproved = kept.how === "satisfied" && signals.every((signal) => signal.name === "approved");
   return { how: kept.how, isApproved, isTimedOut: kept.how === "timed_out", signals };
+}
+
+/** Stores an outcome that no wait has taken, as when new code waits earlier. The next suspension would replace it. */
+async function saveOutcome(site: Site, last: Wire["SuspensionAnswer"] | undefined): Promise<void> {
+  const [{ journal, lease, named }, pointer] = [site.state, last?.continuation_metadata_pointer ?? ""];
+  const [kept, name] = [keep(last, pointer), SAVED_WAIT + pointer];
+  if (!kept || last!.closed!.at <= journal.forgotAt || journal.steps.has(name) || named.has(name)) return;
+  const { execution_id, created_at } = lease.task;
+  const hasKey = (name: string) => stepKey(execution_id, created_at, journal.generation(name), name) === pointer;
+  if ([...journal.steps.keys(), ...named].findLast(hasKey) !== undefined) return;
+  named.add(name);
+  site.state.push({ kind: "result", name, value: JSON.stringify(kept) });
+  await site.until(() => (journal.steps.has(name) ? { value: undefined } : { need: "write", name }));
 }
 
 function lastSuspension(lease: Lease): Promise<Wire["SuspensionAnswer"] | undefined> {
@@ -205,10 +223,12 @@ async function suspend(
       timeout_at,
       timeout_behavior: timeout && (onTimeout === "resume" ? "auto_resume_with_timeout_signal" : onTimeout),
     })
-    .catch(refused)
-    .finally(() => (lease.isParking = state.isFrozen = false));
+    .then((answer) => {
+      if ("Suspended" in answer) state.park();
+      return answer;
+    }, refused)
+    .finally(() => state.thaw());
   if (!("Suspended" in answer)) return lastSuspension(lease);
-  state.stop = { type: "parked" };
   if (notify && !pending) {
     const waitpoints = [answer.Suspended, ...answer.Suspended.additional_waitpoints].map((issued) => {
       return { executionId, id: issued.waitpoint_id, key: issued.waitpoint_key, token: issued.waitpoint_token };

@@ -1,14 +1,17 @@
 // Runs the handler of one task, and turns its end into an outcome.
 import { checkSize, decode, encode, type Encoded, fromBase64, sizeOf } from "../core/codec.js";
+import { checkDefaults } from "../core/defaults.js";
 import { messageOf, Permanent } from "../core/errors.js";
-import type { Task } from "../core/task.js";
-import { inSpan, linksTo } from "../core/telemetry.js";
+import type { StepSettings, Task } from "../core/task.js";
+import { inSpan, KIND_CONSUMER, linksTo } from "../core/telemetry.js";
 import type { Cache } from "../steps/cache.js";
-import { drive, type Testing } from "../steps/driver.js";
+import { drive } from "../steps/driver.js";
+import type { Testing } from "../steps/state.js";
 import { Steps } from "../steps/steps.js";
+import type { Catalogue } from "./catalogue.js";
 import { Context } from "./context.js";
 import type { Lease } from "./lease.js";
-import { checkRetryOn, failure, LEAVE, type Outcome, outcomeOf, postpone, report } from "./outcome.js";
+import { checkRetryOn, LEAVE, type Outcome, outcomeOf, postpone, report, TOO_OLD } from "./outcome.js";
 import { Rejections } from "./rejections.js";
 
 export type Handler<In, Out> = (payload: In, steps: Steps, ctx: Context) => Out | Promise<Out>;
@@ -22,14 +25,11 @@ export interface Registration {
   takesSteps: boolean;
 }
 
-export interface Deployment {
+export interface Deployment extends StepSettings {
   handlers: Map<string, Registration>;
   middleware: Middleware[];
   testing?: Testing;
 }
-
-/** The age up to which a task of an unknown kind is given back, because a newer worker may be starting. */
-const UNKNOWN_AGE_MS = 600_000;
 
 const NO_STEPS = new Proxy({} as Steps, {
   get(_, member) {
@@ -38,13 +38,18 @@ const NO_STEPS = new Proxy({} as Steps, {
   },
 });
 
-export function handle(lease: Lease, deployment: Deployment, cache: Cache): Promise<Outcome> {
+export function handle(lease: Lease, deployment: Deployment, cache: Cache, catalogue: Catalogue): Promise<Outcome> {
   const { id, execution_kind: kind, attempt_index, trace_context } = lease.task;
   // Days may lie between the submit and the run, so that span is a link and no parent.
   const attributes = { execution_id: id, kind, attempt: attempt_index };
-  const options = () => ({ root: true, attributes, links: linksTo(trace_context) });
+  const options = () => ({
+    root: true,
+    kind: KIND_CONSUMER,
+    attributes,
+    links: linksTo(lease.host.telemetry, trace_context),
+  });
   return inSpan(lease.host.telemetry, "run", options, async (fail) => {
-    const outcome = await dispatch(lease, deployment, cache);
+    const outcome = await dispatch(lease, deployment, cache, catalogue);
     if (outcome.type === "fail") {
       fail?.(outcome.reason);
       checkRetryOn(lease.log, outcome, deployment.handlers.get(kind)?.task.policy.retryOn);
@@ -53,38 +58,45 @@ export function handle(lease: Lease, deployment: Deployment, cache: Cache): Prom
   });
 }
 
-async function dispatch(lease: Lease, deployment: Deployment, cache: Cache): Promise<Outcome> {
-  const { execution_kind: kind, steps, created_at } = lease.task;
+async function dispatch(lease: Lease, deployment: Deployment, cache: Cache, catalogue: Catalogue): Promise<Outcome> {
+  const { execution_kind: kind, steps } = lease.task;
   const registration = deployment.handlers.get(kind);
-  const lacks = `this worker has no handler for ${JSON.stringify(kind)}`;
-  if (registration?.takesSteps && !steps) {
-    return postpone(lease, "the server is too old for steps; upgrade all its nodes, and run `leasehold migrate`");
+  if (!registration) return catalogue.decline(lease);
+  catalogue.compare(lease, registration.task);
+  if (registration.takesSteps && !steps) {
+    return postpone(lease, `the server is too old for steps; ${TOO_OLD}`);
   }
-  if (registration?.takesSteps || steps?.length) {
+  if (registration.takesSteps || steps?.length) {
     let journal;
     try {
       journal = await cache.load(lease);
     } catch (error) {
       return lease.isLost ? LEAVE : postpone(lease, `its journal cannot be read: ${messageOf(error)}`);
     }
-    if (registration?.takesSteps) {
+    if (registration.takesSteps) {
       const start = (steps: Steps) => invoke(lease, registration, deployment.middleware, steps);
-      return drive(lease, journal, cache, start, deployment.testing);
+      const { stepDefaults, onBug = deployment.onBug, policy } = registration.task;
+      return drive(lease, journal, cache, start, {
+        stepDefaults: { ...deployment.stepDefaults, ...stepDefaults },
+        onBug,
+        retryOn: policy.retryOn,
+        testing: deployment.testing,
+      });
     }
     if (journal.isBegun) {
       cache.put(lease, journal);
-      return postpone(lease, `it has steps, but ${lacks} that takes steps`);
+      return postpone(
+        lease,
+        `it has steps, but this worker has no handler for ${JSON.stringify(kind)} that takes steps`,
+      );
     }
-  }
-  if (!registration) {
-    const isYoung = lease.now() - created_at < UNKNOWN_AGE_MS;
-    return isYoung ? postpone(lease, lacks) : failure(lacks, "runtime_no_handler", true);
   }
   return runPlain(lease, () => invoke(lease, registration, deployment.middleware, NO_STEPS));
 }
 
 /** Runs a handler without steps. It may never return after an unhandled rejection, so that is reported at once. */
 async function runPlain(lease: Lease, handler: () => Promise<Encoded>): Promise<Outcome> {
+  lease.beginRun();
   const rejections = new Rejections(lease);
   let outcome: Outcome, reported: Promise<Outcome> | undefined;
   const fail = async (error: unknown) => {
@@ -110,9 +122,11 @@ async function invoke(
   chain: Middleware[],
   steps: Steps,
 ): Promise<Encoded> {
-  const payload = await decode(fromBase64(lease.task.payload), task.input, "the payload").catch((error: unknown) => {
+  const stored = fromBase64(lease.task.payload);
+  const payload = await decode(stored, task.input, "the payload").catch((error: unknown) => {
     throw new Permanent(messageOf(error), { category: "extractor_payload_decode" });
   });
+  if (steps !== NO_STEPS && task.input) await checkDefaults(stored, task.input, payload, "the payload", lease.log);
   const ctx = new Context(lease);
   const from = async (at: number): Promise<unknown> => {
     return await (at < chain.length ? chain[at]!(ctx, () => from(at + 1)) : handler(payload, steps, ctx));

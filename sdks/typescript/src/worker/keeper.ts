@@ -1,9 +1,11 @@
 // Renews all leases from a thread, so that a handler that blocks the event loop keeps its lease.
 // The thread lacks the application's setup of TLS and DNS, so the worker's own connection stands in where it fails.
 import type { Worker as Thread } from "node:worker_threads";
+import { VIA_SOURCE } from "../api/proxy.js";
 import { messageOf, Refused } from "../core/errors.js";
 import { stderr } from "../core/log.js";
 import { builtin } from "../core/node.js";
+import { clearInterval, setInterval } from "../core/timers.js";
 import { type Host, type Lease, LOST_CODES } from "./lease.js";
 
 /** The thread's code. It is a text, so that no bundler can lose or alter it. Each message from the worker is a tick. */
@@ -28,11 +30,12 @@ parentPort.on("message", ({ add = [], drop = [], helped }) => {
 function lose({ key }, refusal, cause) {
   if (leases.delete(key)) parentPort.postMessage({ key, refusal, cause });
 }
+${VIA_SOURCE}
 
 function post(url, ca, body) {
   return new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(Math.max(leaseMs / 6, 1000));
-    const options = { method: "POST", headers, ca, signal, agent: false };
+    const options = via(workerData.proxy, url, { method: "POST", headers, ca, signal, agent: false });
     const answer = (response) => load("node:stream/consumers").json(response).then(resolve, reject);
     load(url.startsWith("https:") ? "node:https" : "node:http").request(url, options, answer).on("error", reject).end(body);
   });
@@ -162,12 +165,13 @@ export class Keeper {
 
   #spawn(): Thread {
     const { connection, logger } = this.host;
-    const { urls, headers, ca } = connection.settings;
+    const { urls, headers, ca, proxy } = connection.settings;
     const authorities = [ca, ca ?? defaultAuthorities(urls)];
     const workerData = {
       urls,
       headers,
       authorities,
+      proxy,
       ...this.times,
       lostCodes: LOST_CODES,
       logsToStderr: logger === stderr,

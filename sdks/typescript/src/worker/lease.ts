@@ -1,12 +1,14 @@
 // One claimed task: its cancellation, and the calls under its lease.
 import type { Connection } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
-import { isBeyondKey, isDenied, isOutage, isRefused, Refused } from "../core/errors.js";
+import { isBeyondKey, isDenied, isOutage, isRefused, messageOf, Refused } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";
 import type { Telemetry } from "../core/telemetry.js";
 import { backoffMs, pause } from "../core/time.js";
+import { performance } from "../core/timers.js";
 import { Frames } from "./frames.js";
 import type { Outbox, Outgoing } from "./outbox.js";
+import { Writer } from "./writer.js";
 
 export type Assignment = Wire["AssignmentView"];
 
@@ -19,8 +21,15 @@ export interface Host {
   readonly outbox: Outbox;
   readonly logger: Logger;
   readonly telemetry?: Telemetry;
+  /** The time for which a body with an undo goes on after a cancel or its timeout. */
+  readonly graceMs: number;
   /** True once no further step may start. */
   readonly isStopping: boolean;
+}
+
+/** A run with steps, as a context sees it. */
+export interface Parking {
+  hold<T>(work: Promise<T>): Promise<T>;
 }
 
 const LOST = "stale_lease lease_expired lease_revoked execution_not_active execution_not_found".split(" ");
@@ -40,6 +49,11 @@ export class Lease {
   /** The moment of the cancellation, on the monotonic clock. */
   cancelledAt = Infinity;
   isLost = false;
+  /** True once the execution is known to be cancelled or expired. */
+  hasEnded = false;
+  /** The moment since which a run with steps has had no body and no wait. */
+  quietSince = Infinity;
+  parking?: Parking;
   /** True while a call is under way that may end the lease on purpose. */
   isParking = false;
   /** True while steps run. A call then waits for room in a full store, because its error would fail a step. */
@@ -49,6 +63,11 @@ export class Lease {
   readonly frames = new Frames(this);
   readonly #claimedAt = performance.now();
   #controller?: AbortController;
+  #shield?: AbortController;
+  #isShieldDown = false;
+  #writer?: Writer;
+  /** Set during a run. */
+  #hooks?: (() => unknown)[];
 
   constructor(
     readonly host: Host,
@@ -59,6 +78,54 @@ export class Lease {
     this.#controller ??= new AbortController();
     if (this.reason) this.#controller.abort(new DOMException(`The handler must stop: ${this.reason}`, "AbortError"));
     return this.#controller.signal;
+  }
+
+  /** As `signal`, but after the execution's end it waits for the grace, because a result can still be stored. */
+  get shield(): AbortSignal {
+    this.#shield ??= new AbortController();
+    if (this.#isShieldDown) this.#shield.abort(this.signal.reason);
+    return this.#shield.signal;
+  }
+
+  dropShield(): void {
+    this.#isShieldDown = true;
+    if (this.#shield) void this.shield;
+  }
+
+  get writer(): Writer {
+    return (this.#writer ??= new Writer(this));
+  }
+
+  /** True if the server takes the entries and writes of `leasehold.steps.2`. */
+  get hasSteps2(): boolean {
+    return (this.task.steps?.version ?? 1) >= 2;
+  }
+
+  get isRunning(): boolean {
+    return this.#hooks !== undefined;
+  }
+
+  beginRun(parking?: Parking): void {
+    [this.#hooks, this.parking] = [[], parking];
+  }
+
+  /** Calls a hook at the end of the run, or at once if that has passed. */
+  onRunEnd(hook: () => unknown): void {
+    if (this.#hooks) this.#hooks.push(hook);
+    else void this.#callHook(hook);
+  }
+
+  async endRun(): Promise<void> {
+    while (this.#hooks?.length) await this.#callHook(this.#hooks.pop()!);
+    this.#hooks = undefined;
+  }
+
+  async #callHook(hook: () => unknown): Promise<void> {
+    try {
+      await hook();
+    } catch (error) {
+      this.log.error(`A hook of onRunEnd has failed: ${messageOf(error)}`, error);
+    }
   }
 
   get log(): Logger {
@@ -79,9 +146,9 @@ export class Lease {
 
   /** Asks the handler to stop. The first reason stays. */
   cancel(reason: CancelReason): void {
-    if (this.reason) return;
-    [this.reason, this.cancelledAt] = [reason, performance.now()];
+    if (!this.reason) [this.reason, this.cancelledAt] = [reason, performance.now()];
     if (this.#controller) void this.signal;
+    if (!(this.hasEnded && this.hasSteps2) || reason === "shutdown") this.dropShield();
     this.onCancel?.();
   }
 
@@ -94,6 +161,10 @@ export class Lease {
   learn({ code, details }: { code: string; details?: Record<string, unknown> }): void {
     if (!LOST_CODES.includes(code)) return;
     const end = details?.terminal_outcome;
+    if ((end === "cancelled" || end === "expired") && !this.hasEnded) {
+      this.hasEnded = true;
+      if (this.isRunning) void this.writer.linger();
+    }
     // An attempt that has timed out before a retry leaves the execution runnable, in the same epoch.
     const isRetried = details?.lifecycle_phase === "runnable" && details.lease_epoch === this.task.lease_epoch;
     if (end === "cancelled") this.lose(end);
@@ -108,6 +179,8 @@ export class Lease {
       try {
         return await call();
       } catch (error) {
+        // This refusal does not say how the lease has ended, and that of a renewal does.
+        if (isRefused(error, "stream_closed") && !this.isLost) await Promise.allSettled([this.renew()]);
         if (error instanceof Refused) this.learn(error);
         if (isDenied(error) && !isBeyondKey(error) && error.code !== "foreign") lockouts.add(error);
         if (isStoreFull(error) ? !this.waitsForRoom || this.reason : isLast || !isOutage(error)) throw error;
@@ -124,7 +197,7 @@ export class Lease {
 
   /** Throws unless the lease still holds. */
   async renew(): Promise<void> {
-    await this.call("renew", { handle: this.task.handle });
+    await this.post("renew", JSON.stringify({ execution_id: this.task.id, handle: this.task.handle }));
   }
 
   /** Sends a call that may share its request with others. */

@@ -18,10 +18,12 @@ export type Outcome =
   | { type: "delay"; until: number }
   /** Gives the task back, which uses no retry. */
   | { type: "leave"; isStarted?: false }
-  /** The lease has ended with a park or a suspension. */
+  /** The lease has ended with a park, a suspension or a decline. */
   | { type: "parked" };
 
 export const LEAVE = { type: "leave" } as const;
+
+export const TOO_OLD = "upgrade all its nodes, and run `leasehold migrate`";
 
 export function failure(reason: string, category: string, isPermanent: boolean): Failure {
   return { type: "fail", reason: fitted(reason, 4096), category: fitted(category, 256), isPermanent };

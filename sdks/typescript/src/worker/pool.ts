@@ -7,7 +7,9 @@ import type { Logger } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import type { Telemetry } from "../core/telemetry.js";
 import { backoffMs, type Deferred, deferred, nextTurn, optional, pause, within } from "../core/time.js";
+import { clearInterval, performance, setInterval } from "../core/timers.js";
 import { Cache } from "../steps/cache.js";
+import { Catalogue } from "./catalogue.js";
 import { type Deployment, handle } from "./handle.js";
 import { Keeper } from "./keeper.js";
 import { type Assignment, type Host, Lease } from "./lease.js";
@@ -15,6 +17,7 @@ import { type Outbox, outbox, withValueTexts } from "./outbox.js";
 import { type Outcome, outcomeOf, report } from "./outcome.js";
 import { Presence } from "./presence.js";
 import { Slots } from "./slots.js";
+import { Suspects } from "./suspects.js";
 
 export interface Plan extends Deployment {
   name: string;
@@ -36,6 +39,9 @@ export interface Plan extends Deployment {
 /** A stop reads the open poll to its end, so this bounds its time. */
 const POLL_WAIT_MS = 2000;
 
+/** A task that has waited longer is renewed before it starts. */
+const FRESH_MS = 1000;
+
 const CREDITS_MAX = 1024;
 
 /** The tasks without a start that are given back at once. Each needs a connection. */
@@ -44,7 +50,7 @@ const RETURNS_MAX = 32;
 /** The time that cancelled handlers have to stop, at the end of a stop. */
 const CANCEL_WAIT_MS = 3000;
 
-/** The time after which a worker gives up whose slots are all held by cancelled handlers. */
+/** The time after which a quiet run is logged, and a worker gives up whose slots are all held by cancelled handlers. */
 const STUCK_MS = 60_000;
 
 export class Pool implements Host {
@@ -55,6 +61,8 @@ export class Pool implements Host {
   readonly #id: string;
   readonly #keeper: Keeper;
   readonly #cache: Cache;
+  readonly #catalogue: Catalogue;
+  readonly #suspects = new Suspects();
   readonly #presence: Presence;
   readonly #stopping = new AbortController();
   readonly #hangUp = new AbortController();
@@ -78,10 +86,23 @@ export class Pool implements Host {
     this.#id = `${builtin("node:os").hostname()}-${process.pid}-${crypto.randomUUID().slice(0, 8)}`;
     this.#keeper = new Keeper(this, { leaseMs: plan.leaseMs, blockedMaxMs: plan.blockedMaxMs });
     this.#cache = new Cache(plan.cacheBytes);
+    this.#catalogue = new Catalogue(this);
     this.#slots = new Slots(plan, () => this.#room?.resolve());
     const { name: worker_id, namespace, slots } = plan;
     const kinds = [...plan.handlers.keys()].slice(0, 256);
-    this.#presence = new Presence(this, { ...this.offer, worker_id, namespace, slots, kinds }, plan.schedules);
+    this.#presence = new Presence(
+      this,
+      { ...this.offer, worker_id, namespace, slots, kinds },
+      plan.schedules,
+      (signal) => {
+        const tasks = Array.from(plan.handlers.values(), ({ task }) => task);
+        return this.#catalogue.declare(tasks, this.offer.lanes, namespace, signal);
+      },
+    );
+  }
+
+  get graceMs(): number {
+    return this.plan.graceMs;
   }
 
   get isStopping(): boolean {
@@ -96,9 +117,10 @@ export class Pool implements Host {
   get offer(): { worker_instance_id: string; lanes: string[]; capabilities: string[] } {
     const handlers = [...this.plan.handlers.values()];
     const lanes = this.plan.lanes ?? handlers.map(({ task }) => task.policy.lane ?? "default");
-    const steps = handlers.some(({ takesSteps }) => takesSteps) ? ["leasehold.steps"] : [];
+    const steps = handlers.some(({ takesSteps }) => takesSteps) ? ["leasehold.steps", "leasehold.steps.2"] : [];
     const capabilities = [...this.plan.capabilities, ...steps];
-    return { worker_instance_id: this.#id, lanes: lanes.length > 0 ? [...new Set(lanes)] : ["default"], capabilities };
+    const served = lanes.length > 0 ? [...new Set(lanes)] : ["default"];
+    return { worker_instance_id: this.#id, lanes: handlers.length > 0 ? served : [], capabilities };
   }
 
   /** Throws a refusal that comes at once. An outage is no error. */
@@ -107,7 +129,10 @@ export class Pool implements Host {
     const announced = this.#presence.announce().catch(fail);
     announced.then(() => this.#presence.stay()).catch(fail);
     const ready = Promise.all([this.#keeper.start().catch(fail), announced]);
-    const watch = setInterval(() => this.#stopIfStuck(), 1000);
+    const watch = setInterval(() => {
+      this.#logQuietRuns();
+      this.#stopIfStuck();
+    }, 1000);
     this.#polling = ready
       .then(() => this.#poll())
       .catch(fail)
@@ -159,8 +184,10 @@ export class Pool implements Host {
     // With a backlog, a poll waits until half of the queue is free.
     const refill = Math.min(Math.max(prefetch >> 1, 1), CREDITS_MAX);
     let [isBusy, failures, roomMin] = [false, 0, 1];
+    // A worker with only schedules would claim what it cannot run. It may still get a handler.
+    while (this.plan.handlers.size === 0 && !this.isStopping) await pause(100, this.#stopping.signal);
     while (!this.isStopping) {
-      if (this.#slots.room < roomMin) {
+      if (this.#slots.room < (this.#slots.prefetch > 0 ? roomMin : 1)) {
         await (this.#room = deferred()).promise;
         continue;
       }
@@ -180,7 +207,9 @@ export class Pool implements Host {
         [isBusy, failures] = [tasks.length === credits, 0];
         roomMin = isBusy || tasks.length > 1 ? refill : 1;
         if (tasks.length === 0) continue;
-        this.#begin(tasks, performance.now() - sentAt > leaseMs / 3);
+        const hasKeptAll = this.#begin(tasks, performance.now() - sentAt > leaseMs / 3);
+        // The next poll would bring the same suspects again.
+        if (!hasKeptAll) await this.#suspects.vacancy(this.#stopping.signal);
         // Short handlers end within this turn, and the next poll then counts their slots.
         if (!isBusy) await nextTurn();
       } catch (error) {
@@ -193,6 +222,17 @@ export class Pool implements Host {
     }
   }
 
+  #logQuietRuns(): void {
+    for (const lease of this.#slots.running) {
+      if (performance.now() - lease.quietSince < STUCK_MS) continue;
+      lease.quietSince = Infinity;
+      lease.log.warn(
+        "The run has had no body and no wait for a minute. If it waits for a lock or a limiter, a parked run may " +
+          "hold that; release it in ctx.onRunEnd. Wrap other long work in a step or in steps.busy.",
+      );
+    }
+  }
+
   #stopIfStuck(): void {
     const { running } = this.#slots;
     if (this.isStopping || running.size < this.plan.slots) return;
@@ -201,11 +241,33 @@ export class Pool implements Host {
     void this.stop(0);
   }
 
-  #begin(tasks: Assignment[], mayBeStale: boolean): void {
+  /** Returns false if it gives suspects back. The other tasks then start once that is done. */
+  #begin(tasks: Assignment[], mayBeStale: boolean): boolean {
     const leases = tasks.map((task) => new Lease(this, task));
     this.#keeper.add(leases);
-    const turns = this.#slots.enter(leases);
-    leases.forEach((lease, at) => this.#leases.set(lease, this.#work(lease, turns[at]!, mayBeStale)));
+    const [admitted, returns] = [[] as Lease[], [] as Promise<void>[]];
+    for (const lease of leases) {
+      if (this.#suspects.admit(lease)) admitted.push(lease);
+      else returns.push(this.#track(lease, Promise.resolve(false), false));
+    }
+    const returned = returns.length > 0 ? Promise.all(returns) : undefined;
+    for (const [at, turn] of this.#slots.enter(admitted, (lease) => this.#mayWait(lease)).entries()) {
+      void this.#track(admitted[at]!, returned?.then(() => turn) ?? turn, mayBeStale);
+    }
+    return !returned;
+  }
+
+  #track(lease: Lease, turn: Promise<boolean>, mayBeStale: boolean): Promise<void> {
+    const done = this.#work(lease, turn, mayBeStale);
+    this.#leases.set(lease, done);
+    return done;
+  }
+
+  /** Rates and time limits count from the claim. An older server sends no terms, so the declared ones stand in. */
+  #mayWait({ task: { terms, execution_kind } }: Lease): boolean {
+    if (terms) return !(terms.quota_policy_id ?? terms.attempt_timeout_at ?? terms.deadline_at);
+    const { quota, timeout, deadline } = this.plan.handlers.get(execution_kind)?.task.policy ?? {};
+    return !(quota ?? timeout ?? deadline);
   }
 
   async #work(lease: Lease, turn: Promise<boolean>, mayBeStale: boolean): Promise<void> {
@@ -214,23 +276,31 @@ export class Pool implements Host {
       // The answer may have waited for a blocked event loop, while nobody renewed its leases.
       if (mayBeStale) await lease.renew();
       const hasSlot = await turn;
-      // After a pause of this process, other workers may have all prefetched tasks.
-      if (hasSlot && lease.ageMs > this.plan.leaseMs) await lease.renew();
-      if (hasSlot && !this.isStopping && !lease.reason) outcome = await handle(lease, this.plan, this.#cache);
+      // It may have been cancelled or replaced meanwhile, or after a pause of this process be with another worker.
+      if (hasSlot && lease.ageMs > Math.min(FRESH_MS, this.plan.leaseMs)) await lease.renew();
+      if (hasSlot && !this.isStopping && !lease.reason)
+        outcome = await handle(lease, this.plan, this.#cache, this.#catalogue);
     } catch (error) {
       outcome = outcomeOf(lease, error);
     }
+    await lease.endRun();
     await lease.frames.settle();
     this.#slots.leave(lease);
-    await (outcome ? report(lease, outcome) : this.#giveBack(lease));
+    await (outcome ? finish(lease, outcome) : this.#giveBack(lease));
+    this.#suspects.leave(lease);
     this.#keeper.drop(lease);
     this.#leases.delete(lease);
   }
 
   #giveBack(lease: Lease): Promise<void> {
     const oldest = this.#returns.length < RETURNS_MAX ? undefined : this.#returns.shift();
-    const returned = Promise.resolve(oldest).then(() => report(lease, { type: "leave", isStarted: false }));
+    const returned = Promise.resolve(oldest).then(() => finish(lease, { type: "leave", isStarted: false }));
     this.#returns.push(returned);
     return returned;
   }
+}
+
+async function finish(lease: Lease, outcome: Outcome): Promise<void> {
+  await report(lease, outcome);
+  if (lease.hasEnded) await lease.writer.release();
 }

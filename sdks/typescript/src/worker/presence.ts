@@ -1,10 +1,12 @@
-// Keeps a worker listed, and its schedules declared. The repeats let the server tell a rollback from an old worker.
+// Keeps a worker listed, and its tasks and schedules declared.
+// The repeats let the server tell a rollback from an old worker.
 import { type Connection, VERSION } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import type { Schedule } from "../client/schedule.js";
 import { isDenied, isOutage, isRefused, messageOf, Refused } from "../core/errors.js";
-import type { Logger } from "../core/log.js";
+import { type Logger, warnOfChanges } from "../core/log.js";
 import { pause } from "../core/time.js";
+import { performance } from "../core/timers.js";
 
 const REGISTER_MS = 10_000;
 const DECLARE_MS = 60_000;
@@ -13,6 +15,7 @@ export class Presence {
   readonly #leaving = new AbortController();
   /** The owners whose set the server has accepted once. */
   readonly #accepted = new Set<string>();
+  readonly #warn: ReturnType<typeof warnOfChanges>;
   #declareAt = 0;
   #isListed = false;
   #hasWarned = false;
@@ -21,15 +24,20 @@ export class Presence {
     private readonly host: { connection: Connection; logger: Logger },
     private readonly worker: Wire["RegisterWorker"],
     private readonly schedules: Map<string, Schedule[]>,
-  ) {}
+    private readonly declareTasks: (signal: AbortSignal) => Promise<void>,
+  ) {
+    this.#warn = warnOfChanges(host.logger);
+  }
 
   /** Registers and declares once. It throws only what no repeat can mend. */
   async announce(): Promise<void> {
     const { connection, logger } = this.host;
     const options = { signal: this.#leaving.signal, repeatable: true };
+    // Listed, a worker without handlers would make its lane look served.
+    const hasLanes = this.worker.lanes.length > 0;
     try {
-      await connection.call("register_worker", { ...this.worker, version: VERSION }, options);
-      this.#isListed = true;
+      if (hasLanes) await connection.call("register_worker", { ...this.worker, version: VERSION }, options);
+      this.#isListed = hasLanes;
     } catch (error) {
       if (isRefused(error, "unauthorized", "foreign")) throw error;
       // The polls report an outage.
@@ -38,21 +46,40 @@ export class Presence {
         logger.warn(`The worker is not listed, but it works: ${error.message}`);
       }
     }
+    await this.declareTasks(options.signal);
     if (performance.now() < this.#declareAt) return;
     this.#declareAt = performance.now() + DECLARE_MS;
     for (const [owner, set] of this.schedules) {
       const schedules = set.map(({ name, request }) => ({ name, ...request }));
       try {
-        await connection.call("declare_schedules", { owner, namespace: this.worker.namespace, schedules }, options);
+        const args = { owner, namespace: this.worker.namespace, schedules };
+        this.#logAnswer(owner, await connection.call("declare_schedules", args, options));
         this.#accepted.add(owner);
       } catch (error) {
         if (options.signal.aborted) return;
+        if (isRefused(error, "unauthorized")) throw error;
         if (!isOutage(error) && !isDenied(error) && !this.#accepted.has(owner)) throw error;
         if (error instanceof Refused)
           logger.warn(`The schedules of ${owner} are not declared yet: ${messageOf(error)}`);
         this.#declareAt = 0;
       }
     }
+  }
+
+  #logAnswer(owner: string, { outcome, retired, warnings }: Wire["SchedulesDeclared"]): void {
+    for (const warning of warnings ?? []) this.#warn(warning, warning);
+    const [subject, remedy] = [
+      `The schedules of the owner ${JSON.stringify(owner)}`,
+      "give each service its own owner.",
+    ];
+    let news = "";
+    if (outcome === "superseded") {
+      news =
+        "are superseded by a newer set, so this worker's are not in force; that is normal during a deployment, otherwise";
+    } else if (retired.length > 0) {
+      news = `no longer include ${retired.join(", ")}, which are retired; if another service declares them,`;
+    }
+    this.#warn(subject, news && `${subject} ${news} ${remedy}`);
   }
 
   /** Repeats the announcement until the worker leaves. */

@@ -2,6 +2,7 @@
 import type { AsyncLocalStorage } from "node:async_hooks";
 import { messageOf, StepFailed } from "../core/errors.js";
 import { builtin, env } from "../core/node.js";
+import { setImmediate } from "../core/timers.js";
 import type { Lease } from "./lease.js";
 
 /** All copies of this package share one listener, so that none takes another's for the application's. */

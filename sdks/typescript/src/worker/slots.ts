@@ -1,9 +1,13 @@
 // Gives the slots to claimed tasks: by priority, and then in the order of their arrival.
 import { type Deferred, deferred, nextTurn } from "../core/time.js";
+import { performance } from "../core/timers.js";
 import type { Lease } from "./lease.js";
 
 /** The time for which handlers may follow each other before the event loop reads signals and sends reports. */
 const BURST_MS = 5;
+
+/** The time without prefetch after a task that must not wait. More of its sort would only be claimed and given back. */
+const PAUSE_MS = 60_000;
 
 /** The waiting tasks of one priority. It is never empty. */
 interface Queue {
@@ -21,19 +25,25 @@ export class Slots {
   #waiting = 0;
   #burstAt?: number;
   #isClosed = false;
+  #pausedUntil = 0;
 
   constructor(
     private readonly limits: { slots: number; prefetch: number },
     private readonly onRoom: () => void,
   ) {}
 
+  /** The prefetch that is in force. */
+  get prefetch(): number {
+    return this.#pausedUntil > 0 && performance.now() < this.#pausedUntil ? 0 : this.limits.prefetch;
+  }
+
   /** The number of further tasks that the worker may claim. */
   get room(): number {
-    return this.limits.slots + this.limits.prefetch - this.running.size - this.#waiting;
+    return this.limits.slots + this.prefetch - this.running.size - this.#waiting;
   }
 
   /** Queues the tasks of one poll. Each promise is true once its task has a slot, or false if it gets none. */
-  enter(leases: Lease[]): Promise<boolean>[] {
+  enter(leases: Lease[], mayWait: (lease: Lease) => boolean): Promise<boolean>[] {
     const turns = leases.map((lease) => {
       const [{ priority }, turn] = [lease.task, deferred<boolean>()];
       const at = this.#placeOf(priority);
@@ -47,6 +57,11 @@ export class Slots {
     });
     this.#waiting += leases.length;
     this.#advance();
+    for (const lease of this.limits.prefetch > 0 ? leases : []) {
+      if (mayWait(lease)) continue;
+      this.#pausedUntil = performance.now() + PAUSE_MS;
+      this.#endWait(lease, false);
+    }
     return turns;
   }
 

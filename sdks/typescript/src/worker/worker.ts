@@ -3,13 +3,14 @@ import type { ConnectionOptions } from "../api/connection.js";
 import type { Schedule } from "../client/schedule.js";
 import { LeaseholdError, messageOf, refuseUnknown } from "../core/errors.js";
 import { type Logger, stderr } from "../core/log.js";
-import { type Task, toTask } from "../core/task.js";
+import { type StepSettings, stepSettings, type Task, toTask } from "../core/task.js";
 import type { Telemetry } from "../core/telemetry.js";
 import { type Duration, toMs } from "../core/time.js";
+import { performance } from "../core/timers.js";
 import type { Handler, Middleware, Registration } from "./handle.js";
 import { type Plan, Pool } from "./pool.js";
 
-export interface WorkerOptions extends Omit<ConnectionOptions, "fetch"> {
+export interface WorkerOptions extends Omit<ConnectionOptions, "fetch">, StepSettings {
   /** The handlers that run at once. The default is 16. */
   slots?: number;
   /** The further tasks that it claims, which wait for a slot: 0 to 65,536. The default is 0. */
@@ -22,7 +23,7 @@ export interface WorkerOptions extends Omit<ConnectionOptions, "fetch"> {
   namespace?: string;
   /** The time after which the work of a dead worker runs again. The default is 30 s. */
   lease?: Duration;
-  /** The time that handlers have at a stop. The default is 25 s. */
+  /** The time that handlers have at a stop, and bodies with an undo after a cancel or a timeout. The default is 25 s. */
   grace?: Duration;
   /** The longest block of the event loop through which leases are renewed. The default is 10 minutes. */
   blockedMax?: Duration;
@@ -58,8 +59,29 @@ export class Worker {
   #pool?: Pool;
 
   constructor(name: string, options: WorkerOptions = {}) {
-    const { url, token, caFile, slots = 16, lanes, capabilities = [], namespace, logger = stderr, ...more } = options;
-    const { prefetch = 0, lease, grace, blockedMax, cacheBytes = 64 << 20, telemetry, ...rest } = more;
+    const {
+      url,
+      token,
+      caFile,
+      proxy,
+      slots = 16,
+      lanes,
+      capabilities = [],
+      namespace,
+      logger = stderr,
+      ...more
+    } = options;
+    const {
+      prefetch = 0,
+      lease,
+      grace,
+      blockedMax,
+      cacheBytes = 64 << 20,
+      telemetry,
+      stepDefaults,
+      onBug,
+      ...rest
+    } = more;
     refuseUnknown(rest, "A worker");
     if (typeof name !== "string" || !name) throw new TypeError('A worker needs a name, as new Worker("payments")');
     if (!Number.isInteger(slots) || slots < 1) throw new RangeError("slots must be a whole number of 1 or more");
@@ -67,7 +89,8 @@ export class Worker {
       throw new RangeError("prefetch must be a whole number from 0 to 65536");
     }
     this[plan] = {
-      ...{ name, connection: { url, token, caFile }, namespace, slots, prefetch, lanes, capabilities },
+      ...{ name, connection: { url, token, caFile, proxy }, namespace, slots, prefetch, lanes, capabilities },
+      ...stepSettings(options),
       leaseMs: toMs(lease, "lease") ?? 30_000,
       graceMs: toMs(grace, "grace") ?? 25_000,
       blockedMaxMs: toMs(blockedMax, "blockedMax") ?? 600_000,
@@ -126,7 +149,9 @@ export class Worker {
     process.on("SIGTERM", stop).on("SIGINT", stop);
     try {
       const pool = await this.#launch();
-      if (!pool.isStopping) pool.logger.info(`${pool.plan.name} works on the lanes ${pool.offer.lanes.join(", ")}.`);
+      const lanes = pool.offer.lanes.join(", ");
+      const job = lanes ? `works on the lanes ${lanes}` : "declares its schedules, and claims no tasks";
+      if (!pool.isStopping) pool.logger.info(`${pool.plan.name} ${job}.`);
       await pool.done;
     } catch (error) {
       if (!this.#pool?.hasAbandoned) throw error;

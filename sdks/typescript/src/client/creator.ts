@@ -1,0 +1,92 @@
+// Sends creates, concurrent ones together. A key or a token lets the server recognise a repeat after a lost answer.
+import { Batcher, type Item, serializer } from "../api/batch.js";
+import { type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
+import type { Wire } from "../api/types.js";
+import { isOutage, isRefused, OutcomeUnknown } from "../core/errors.js";
+import { performance } from "../core/timers.js";
+import type { Draft } from "./submit.js";
+
+type Created = Wire["CreateExecutionAnswer"];
+
+interface Submit extends Item {
+  /** True if its key passes from one execution to the next, and so does not tell a repeat from a new submit. */
+  needsToken: boolean;
+}
+
+/** The time for which a server that has refused a token gets none. */
+const TOKENLESS_MS = 60_000;
+
+const refusesToken = (error: unknown) =>
+  isRefused(error, "unavailable") ||
+  (isRefused(error, "invalid_policy_json") && error.message.includes("submit_token"));
+
+export class Creator {
+  readonly #inCallOrder = serializer();
+  readonly #batcher = new Batcher<Submit, Created>({
+    one: ({ item }) => this.#sendOne(item),
+    many: (calls) => this.#sendMany(calls.map(({ item }) => item)),
+  });
+  #tokenlessUntil = 0;
+
+  constructor(private readonly connection: Connection) {}
+
+  /** Only a duplicate has `differs`. */
+  async create({ create, ready }: Draft): Promise<{ id: string; differs?: string[] }> {
+    const { idempotency_key: key, policy } = create;
+    const random = key === undefined && {
+      idempotency_key: crypto.randomUUID(),
+      policy: { dedup_window_ms: 600_000, ...policy },
+    };
+    await this.#inCallOrder(key, () => ready);
+    const needsToken = !random && (policy?.dedup_window_ms === 1 || (policy?.on_duplicate ?? "keep") !== "keep");
+    const plain = JSON.stringify({ ...create, ...random });
+    const marked =
+      needsToken && JSON.stringify({ ...create, policy: { ...policy, submit_token: crypto.randomUUID() } });
+    const answer = await this.#batcher.add({
+      key,
+      needsToken,
+      body: () => (marked && this.#sendsTokens ? marked : plain),
+    });
+    if ("Created" in answer) return { id: answer.Created.id };
+    return { id: answer.Duplicate.id, differs: random ? undefined : (answer.Duplicate.differs ?? []) };
+  }
+
+  get #sendsTokens(): boolean {
+    return performance.now() >= this.#tokenlessUntil;
+  }
+
+  async #sendOne(submit: Submit): Promise<Created> {
+    const hasToken = submit.needsToken && this.#sendsTokens;
+    const call = { ...route("create_execution", {}), body: submit.body(), repeatable: hasToken || !submit.needsToken };
+    try {
+      return await this.connection.send(call, jsonOf<Created>);
+    } catch (error) {
+      if (!hasToken || !refusesToken(error)) throw error;
+      this.#tokenlessUntil = performance.now() + TOKENLESS_MS;
+      return this.#sendOne(submit);
+    }
+  }
+
+  async #sendMany(submits: Submit[]): Promise<(Created | Error)[]> {
+    const [hasTokens, inOrder] = [this.#sendsTokens, serializer()];
+    const isSafe = ({ needsToken }: Submit) => hasTokens || !needsToken;
+    const again = (submit: Submit) => inOrder(submit.key, () => this.#sendOne(submit)).catch((error: Error) => error);
+    const body = `{"executions":[${submits.map((submit) => submit.body()).join()}]}`;
+    const call = { ...route("create_executions", {}), body, repeatable: submits.every(isSafe) };
+    let items: Wire["CreatedItem"][];
+    try {
+      items = await this.connection.send(call, jsonOf<typeof items>);
+    } catch (error) {
+      if (call.repeatable || !(error instanceof OutcomeUnknown)) throw error;
+      return Promise.all(submits.map(async (submit) => (isSafe(submit) ? again(submit) : error)));
+    }
+    const outcomes = items.map(async (item, at) => {
+      if (!("Error" in item)) return item;
+      const [submit, error] = [submits[at]!, refusal(this.connection.settings.urls.join(), item.Error)];
+      if (!isSafe(submit) && isRefused(error, ...UNKNOWN_OUTCOMES))
+        return new OutcomeUnknown(error.message, { cause: error });
+      return isOutage(error) || (submit.needsToken && refusesToken(error)) ? again(submit) : error;
+    });
+    return Promise.all(outcomes);
+  }
+}

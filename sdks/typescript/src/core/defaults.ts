@@ -1,0 +1,52 @@
+// Warns of a schema that fills a field differently at each read, as a random default does. Each run then has other data.
+import { decode, type Encoded, type Schema } from "./codec.js";
+import type { Logger } from "./log.js";
+import { builtin } from "./node.js";
+
+const warned = new WeakSet<Schema>();
+
+const isObject = (value: unknown): value is Record<string, unknown> => typeof value === "object" && value !== null;
+
+/** Returns the fields of a read value that its JSON lacks, by their path. */
+function filledIn(json: unknown, value: unknown, path = "", found = new Map<string, unknown>()): Map<string, unknown> {
+  if (!isObject(json) || !isObject(value)) return found;
+  for (const [key, member] of Object.entries(value)) {
+    if (json[key] === undefined) found.set(path + key, member);
+    else if (isObject(member)) filledIn(json[key], member, `${path}${key}.`, found);
+  }
+  return found;
+}
+
+/** Two reads may fall into one millisecond, so the present time counts as changing. */
+function isNow(value: unknown): boolean {
+  const time = typeof value === "string" ? Date.parse(value) : value instanceof Date ? value.getTime() : value;
+  return typeof time === "number" && Math.abs(Date.now() - time) < 1000;
+}
+
+/** `value` is what the schema has read. It reads a second time only if it has filled a field in. */
+export async function checkDefaults(
+  stored: Encoded,
+  schema: Schema,
+  value: unknown,
+  subject: string,
+  log: Logger,
+): Promise<void> {
+  if (!isObject(value) || value instanceof Uint8Array || warned.has(schema)) return;
+  const json = await decode(stored, undefined, subject);
+  const first = filledIn(json, value);
+  if (first.size === 0) return;
+  const second = filledIn(json, await decode(stored, schema, subject));
+  for (const [field, filled] of first) {
+    if (
+      !isNow(filled) &&
+      (typeof filled === "function" || builtin("node:util").isDeepStrictEqual(filled, second.get(field)))
+    )
+      continue;
+    warned.add(schema);
+    log.warn(
+      `The schema makes ${JSON.stringify(field)} of ${subject} anew on each run, so a step that is named by it runs ` +
+        "again. Store that field with the value, or make it in a step.",
+    );
+    return;
+  }
+}

@@ -1,0 +1,70 @@
+// Turns the end of a handler into the end of its run, and decides what a later run repeats.
+import type { Encoded } from "../core/codec.js";
+import { Permanent, StepFailed, Transient } from "../core/errors.js";
+import { type Failure, outcomeOf } from "../worker/outcome.js";
+import type { State } from "./state.js";
+
+/** Makes the end of the handler, or an unhandled rejection, the end of the run. */
+export async function observe(state: State, handler: () => Promise<Encoded>): Promise<void> {
+  try {
+    const result = await new Promise<Encoded>((resolve, reject) => {
+      state.rejections.guard(handler, reject).then(resolve, reject);
+    });
+    state.end({ type: "complete", result });
+  } catch (error) {
+    if (state.stop) return;
+    const outcome = outcomeOf(state.lease, error);
+    if (outcome.type !== "fail") return state.end(outcome);
+    if (outcome.category === "extractor_payload_decode" && state.journal.isBegun && state.named.size === 0) {
+      // An earlier run has read this payload, so the deployment is at fault.
+      return state.end({ type: "misuse", reason: `the handler's arguments no longer fit: ${outcome.reason}` });
+    }
+    if (state.settings.onBug === "park" && state.journal.isBegun && isBug(error) && isLast(state, outcome)) {
+      return state.end({ type: "misuse", reason: `the handler, which has thrown outside a step: ${outcome.reason}` });
+    }
+    state.raised = state.failed.concat(error instanceof StepFailed ? error.forgets : []);
+    state.end(outcome);
+  }
+}
+
+/** `Promise.any` wraps the failures of its steps. */
+function isBug(error: unknown): boolean {
+  if (error instanceof AggregateError && error.errors.length > 0) return error.errors.some(isBug);
+  return !(error instanceof Permanent || error instanceof Transient);
+}
+
+/** Returns true if no retry would follow. An older server does not send the limit, and a park is the safe guess. */
+function isLast({ lease: { task }, settings: { retryOn = [] } }: State, { category }: Failure): boolean {
+  return task.retry_count >= (task.terms?.max_retries ?? 0) || (retryOn.length > 0 && !retryOn.includes(category));
+}
+
+/** Queues what makes a later run repeat the failed steps that the handler has raised, or has not got to see. */
+export function forgetFailures(state: State): void {
+  const { steps, givenUp } = state.journal;
+  const undelivered = state.order.pending.flatMap(({ forgets }) => forgets ?? []);
+  const failed = new Set([...state.raised!, ...state.unraised, ...undelivered]);
+  state.raised = undefined;
+  for (const [name, { seq, error }] of givenUp) {
+    const hasFallback = error
+      ? !failed.has(name)
+      : [...steps].some(([other, step]) => other !== name && step.seq > seq);
+    if (!hasFallback) state.push({ kind: "forget", of: seq });
+    // The engine skips the undo of a forgotten result.
+    if (steps.get(name)?.kind === "result") failed.delete(name);
+  }
+  for (const names = [...failed].sort(); names.length > 0;) state.push({ kind: "forget", names: names.splice(0, 256) });
+}
+
+/** Logs what a completed execution leaves behind. */
+export function logRemains({ journal, lease }: State): void {
+  for (const [topic, { size }] of journal.untaken) {
+    if (size === 0) continue;
+    const count = `${size} untaken message${size === 1 ? "" : "s"}`;
+    lease.log.warn(`It ends with ${count} of the topic ${JSON.stringify(topic)}; steps.close returns the rest.`);
+  }
+  for (const name of journal.givenUp.keys()) {
+    const step = journal.steps.get(name);
+    if (step?.kind !== "result" || !step.hasUndo) continue;
+    lease.log.warn(`The step ${JSON.stringify(name)} took effect after the handler gave up on it, and is not undone.`);
+  }
+}

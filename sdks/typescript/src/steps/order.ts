@@ -1,0 +1,108 @@
+// Delivers outcomes in the journal's order, one at a time, so that a race has the same winner on every run.
+//
+// Of the outcomes that the handler awaits, the earliest goes first. The handler then runs until no promise can go on.
+// A later run knows more entries, but they all lie behind those that this run knew, so it makes the same choices.
+import { builtin } from "../core/node.js";
+import { clearTimeout, setTimeout } from "../core/timers.js";
+import { comparePlaces, type Place, SAVED_WAIT } from "./journal.js";
+import type { State } from "./state.js";
+
+/** The longest time for which a run waits for something that it cannot bring about, before it goes on or parks. */
+export const PATIENCE_MS = 5000;
+
+/** An awaited outcome. It keeps its place while its choice is written or its value is decoded. */
+export interface Delivery {
+  readonly place: Place;
+  readonly isReady: boolean;
+  /** The names that a replay runs again, if the outcome is a failure. */
+  readonly forgets?: string[];
+  deliver(): void;
+}
+
+const RESOLVED = Promise.resolve();
+
+let nextTick: NodeJS.Process["nextTick"] | undefined;
+
+export class Order {
+  /** The earliest is last. */
+  readonly pending: Delivery[] = [];
+  /** The highest `seq` that was delivered. */
+  #reached = 0;
+  #isScheduled = false;
+  #timer?: NodeJS.Timeout;
+  #isPatient = true;
+  readonly #names: Iterator<string, undefined>;
+  #name?: string;
+
+  constructor(private readonly state: State) {
+    this.#names = state.journal.steps.keys();
+    this.#name = this.#names.next().value;
+  }
+
+  /** True until the handler has got each outcome that it awaits, and has come to rest. */
+  get isDelivering(): boolean {
+    return this.#isScheduled || this.pending.length > 0;
+  }
+
+  add(delivery: Delivery): void {
+    let [low, high] = [0, this.pending.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (comparePlaces(this.pending[middle]!.place, delivery.place) > 0) low = middle + 1;
+      else high = middle;
+    }
+    this.pending.splice(low, 0, delivery);
+    this.resume();
+  }
+
+  resume(): void {
+    if (this.pending.length > 0) this.#schedule();
+  }
+
+  /** Returns the first stored result before `seq` whose step this run has not called. */
+  passedOver(seq = this.#reached): string | undefined {
+    const { journal, named } = this.state;
+    for (; this.#name !== undefined; this.#name = this.#names.next().value) {
+      const step =
+        named.has(this.#name) || this.#name.startsWith(SAVED_WAIT) ? undefined : journal.steps.get(this.#name);
+      if (step?.kind === "result") return step.seq < seq ? this.#name : undefined;
+    }
+    return undefined;
+  }
+
+  /** A tick that is queued from a microtask runs once all microtasks have run. It costs no turn of the event loop. */
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    void RESOLVED.then(() => (nextTick ??= builtin("node:process").nextTick.bind(process))(this.#deliverNext));
+  }
+
+  readonly #deliverNext = (): void => {
+    const [{ state }, next] = [this, this.pending.at(-1)];
+    this.#isScheduled = false;
+    if (state.stop || state.isFrozen) return;
+    if (!next) return state.startBodies();
+    if (!next.isReady || this.#mustWait(next)) return;
+    if (this.#timer) clearTimeout(this.#timer);
+    this.#timer = undefined;
+    this.#reached = Math.max(this.#reached, next.place.seq);
+    this.pending.pop();
+    next.deliver();
+    this.#schedule();
+  };
+
+  #mustWait({ forgets, place }: Delivery): boolean {
+    const { state } = this;
+    // The code that catches a failure should not run beside a sibling's body.
+    const isEarly = forgets !== undefined && state.bodies.size > 0;
+    if (isEarly && this.pending.length === 1 && !state.hasWaitingBodies) return true;
+    // A busy branch may be on its way to a step that ended earlier.
+    if (!isEarly && !(state.holds > 0 && this.passedOver(place.seq))) return false;
+    // That body or branch may itself wait for a later outcome.
+    this.#timer ??= setTimeout(() => {
+      this.#isPatient = false;
+      this.resume();
+    }, PATIENCE_MS).unref();
+    return this.#isPatient;
+  }
+}

@@ -1,0 +1,104 @@
+// Declares a worker's tasks, and declines the kinds that it lacks.
+import type { Wire } from "../api/types.js";
+import { isOutage, isRefused, messageOf } from "../core/errors.js";
+import { warnOfChanges } from "../core/log.js";
+import { request, type Task } from "../core/task.js";
+import { performance } from "../core/timers.js";
+import type { Host, Lease } from "./lease.js";
+import { failure, LEAVE, type Outcome, postpone } from "./outcome.js";
+
+const DECLARE_MS = 3_600_000;
+
+/** The tasks of one call. With schemas of the largest size that is kept, it stays below the limit on bodies. */
+const TASKS_MAX = 100;
+
+/** On an older server: the time for which a task of an unknown kind is given back, and the tasks that are tracked. */
+const UNKNOWN_MS = 600_000;
+const UNKNOWN_MAX = 10_000;
+
+const isOlder = (error: unknown) => isRefused(error, "route_not_found", "unavailable");
+
+export class Catalogue {
+  readonly #warn: ReturnType<typeof warnOfChanges>;
+  readonly #firstSeen = new Map<string, number>();
+  #declareAt = 0;
+
+  constructor(private readonly host: Host) {
+    this.#warn = warnOfChanges(host.logger);
+  }
+
+  /** Declares the tasks if that is due. It never throws, because the worker can work without it. */
+  async declare(tasks: Task[], lanes: string[], namespace: string | undefined, signal: AbortSignal): Promise<void> {
+    if (performance.now() < this.#declareAt) return;
+    try {
+      for (const all = tasks.flatMap((task) => this.#describe(task, lanes)); all.length > 0;) {
+        const args = { namespace, tasks: all.splice(0, TASKS_MAX) };
+        const { warnings } = await this.host.connection.call("declare_tasks", args, { signal });
+        for (const warning of warnings ?? []) this.#warn(warning, warning);
+      }
+    } catch (error) {
+      // The polls report an outage.
+      if (signal.aborted || isOutage(error)) return;
+      if (!isOlder(error)) this.#warn("declare", `The tasks are not declared, but they run: ${messageOf(error)}`);
+    }
+    this.#declareAt = performance.now() + DECLARE_MS;
+  }
+
+  #describe(task: Task, lanes: string[]): Wire["TaskDeclaration"][] {
+    const { execution_kind, lane_id = "default", priority, policy = {} } = request(task, undefined, {});
+    const shared = {
+      execution_kind,
+      description: task.description,
+      priority,
+      policy,
+      payload_schema: jsonSchema(task),
+    };
+    return (lanes.includes(lane_id) ? [lane_id] : lanes).map((lane_id) => ({ ...shared, lane_id }));
+  }
+
+  /** Warns of an execution that lacks limits of its task, as one from the command line may. */
+  compare({ task: { terms } }: Lease, { kind, policy }: Task): void {
+    if (!terms) return;
+    const lacks = [
+      policy.retries && !terms.max_retries && "retries",
+      policy.quota && !terms.quota_policy_id && "quota",
+      policy.budgets?.length && !terms.budget_ids?.length && "budgets",
+    ].filter(Boolean);
+    if (lacks.length === 0) return;
+    const remedy = "They travel with the submit, so submit the task itself, or use `leasehold submit --as-declared`";
+    const warning = `An execution of ${JSON.stringify(kind)} lacks its task's ${lacks.join(" and ")}. ${remedy}.`;
+    this.#warn(warning, warning);
+  }
+
+  /** Returns a task without a handler. The server decides whether it waits for another worker or fails. */
+  async decline(lease: Lease): Promise<Outcome> {
+    const { id, execution_kind: kind, lane_id, handle, steps, tags } = lease.task;
+    const lacks = `this worker has no handler for ${JSON.stringify(kind)} in the lane ${JSON.stringify(lane_id)}`;
+    try {
+      const { outcome, is_first, reason } = await lease.call("decline_task", { handle });
+      if (outcome === "failed") lease.log.warn(`The attempt has failed: ${reason}`);
+      else if (is_first) lease.log.warn(`The task is given back: ${reason}`);
+      return { type: "parked" };
+    } catch (error) {
+      if (lease.isLost) return LEAVE;
+      if (!isOlder(error)) return postpone(lease, `${lacks}, and cannot decline it: ${messageOf(error)}`);
+    }
+    if (steps?.length || tags["leasehold.role"] === "undo") return postpone(lease, lacks);
+    const since = this.#firstSeen.get(id) ?? lease.now();
+    this.#firstSeen.delete(id);
+    if (lease.now() - since >= UNKNOWN_MS) return failure(lacks, "runtime_no_handler", false);
+    if (this.#firstSeen.set(id, since).size > UNKNOWN_MAX) this.#firstSeen.delete(this.#firstSeen.keys().next().value!);
+    return postpone(lease, lacks);
+  }
+}
+
+/** Returns the JSON Schema of the payload, if its library implements Standard JSON Schema and can express it. */
+function jsonSchema({ input }: Task): unknown {
+  const standard = input?.["~standard"] as { jsonSchema?: { input(options: object): unknown } } | undefined;
+  try {
+    // Without this option, Zod gives up on the whole schema for one `Date`.
+    return standard?.jsonSchema?.input({ target: "draft-2020-12", libraryOptions: { unrepresentable: "any" } });
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,97 @@
+// Sends the writes of one lease to its journal, one at a time.
+//
+// When an execution is cancelled or expires, its lease lingers, and its undos wait. The worker then keeps the lease
+// while bodies run, stores their results, and releases it. So no undo overtakes an effect.
+import { serializer } from "../api/batch.js";
+import type { Wire } from "../api/types.js";
+import { withValue } from "../core/codec.js";
+import { isOutage, isRefused, messageOf } from "../core/errors.js";
+import { backoffMs, nextTurn, pause } from "../core/time.js";
+import { performance } from "../core/timers.js";
+import type { Write } from "../steps/plan.js";
+import type { NewEntry } from "../steps/state.js";
+import type { Lease } from "./lease.js";
+
+const LINGER_MAX_MS = 3_600_000;
+
+export class Writer {
+  readonly #inOrder = serializer();
+  #sequence = 0;
+  #lingering?: AbortController;
+  #released?: Promise<unknown>;
+
+  constructor(private readonly lease: Lease) {}
+
+  /** Throws if the execution has ended. The outcomes of bodies are stored even then. */
+  write({ entries, park }: Write, seen: number): Promise<Wire["StepsWritten"]> {
+    return this.#inOrder("", async () => {
+      try {
+        return await this.#send(entries, { seen, park });
+      } catch (error) {
+        const late = entries.filter(({ kind, took_ms }) => kind === "gave_up" || took_ms !== undefined);
+        // It has the same sequence, so the server knows it for a repeat if only the answer was lost.
+        if (this.lease.hasEnded) await this.#sendLate(late);
+        throw error;
+      }
+    });
+  }
+
+  /** Creates an empty journal, without which the lease would not linger. */
+  open(): Promise<unknown> {
+    return this.#inOrder("", async () => this.#sequence > 0 || this.#send([], { seen: 0 }));
+  }
+
+  /** Keeps the lease of an ended execution until `release`, for at most the grace. */
+  async linger(): Promise<void> {
+    const [{ signal }, { host, task }] = [(this.#lingering = new AbortController()), this.lease];
+    const until = performance.now() + host.graceMs;
+    await nextTurn();
+    for (let isKept = true; !this.#released && performance.now() < until;) {
+      isKept &&= this.lease.isRunning && (await this.#inOrder("", () => this.#sendLate([])));
+      await pause(Math.min(task.lease_ttl_ms / 3, until - performance.now()), signal);
+    }
+    this.lease.dropShield();
+    await this.release();
+  }
+
+  /** Lets the undos start. If this fails, the lease lapses, or has never lingered. */
+  release(): Promise<unknown> {
+    this.#lingering?.abort();
+    const giveBack = () => this.lease.call("give_back", { handle: this.lease.task.handle, started: true });
+    return (this.#released ??= Promise.allSettled([this.#inOrder("", giveBack)]));
+  }
+
+  logLost(entries: NewEntry[], cause: string): void {
+    for (const { name, undo } of entries) {
+      if (undo) this.lease.log.error(`The step ${JSON.stringify(name)} is not stored, so it has no undo: ${cause}`);
+    }
+  }
+
+  async #sendLate(entries: NewEntry[]): Promise<boolean> {
+    const linger_ms = Math.min(this.lease.task.lease_ttl_ms, LINGER_MAX_MS);
+    for (let failures = 0, until = performance.now() + linger_ms; ; await pause(backoffMs(failures++))) {
+      try {
+        await this.#send(entries, { seen: 0, linger_ms });
+        return true;
+      } catch (error) {
+        if (isOutage(error) && performance.now() < until && !this.#released) continue;
+        if (isRefused(error, "invalid_input") && error.message.includes("was used for another write")) {
+          // The write that had these entries was stored before the end.
+          this.#sequence++;
+          return true;
+        }
+        this.logLost(entries, messageOf(error));
+        return false;
+      }
+    }
+  }
+
+  async #send(entries: NewEntry[], fields: object): Promise<Wire["StepsWritten"]> {
+    const { handle, id: execution_id } = this.lease.task;
+    const list = entries.map(({ value, ...entry }) => withValue(entry, value, "value", "value_base64"));
+    const head = { execution_id, handle, sequence: this.#sequence + 1, ...fields };
+    const answer = await this.lease.post("write_steps", withValue(head, `[${list.join()}]`, "entries", ""));
+    this.#sequence++;
+    return answer as Wire["StepsWritten"];
+  }
+}

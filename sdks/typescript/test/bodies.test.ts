@@ -1,0 +1,154 @@
+// Bodies that outlast their time limit or their execution, and the settings of steps.
+import { once } from "node:events";
+import { child, Permanent, type StepFailed, task, Wait } from "leasehold";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { engine, signal, until, worker } from "./rig.js";
+
+const timeout = { milliseconds: 20 };
+const undo = () => child("undo", null);
+
+test("a timeout aborts the signal of its try, but a body with an undo ends and gives the result", async () => {
+  const [e, seen] = [await engine(), [] as unknown[]];
+  const w = worker().on("slow", async (_, steps, ctx) => [
+    await steps.run(
+      "plain",
+      async ({ retryCount }) => retryCount || seen.push((await once(ctx.signal, "abort"), ctx.reason)) + 7,
+      { timeout },
+    ),
+    await steps.run(
+      "shielded",
+      async (step) => {
+        await until(() => expect(w.lines.join()).toContain('"shielded" has failed'));
+        return [step.retryCount, step.signal.aborted];
+      },
+      { timeout, undo, backoff: { seconds: 0 } },
+    ),
+  ]);
+  await e.start(w);
+  expect([await (await e.client.submit("slow")).result(), seen]).toEqual([[1, [0, false]], ["timeout"]]);
+});
+
+test.for(["caught", "raised"])("a result after a final timeout that is %s is hidden, and undone", async (how) => {
+  const [e, seen, end] = [await engine(), [] as string[], signal()];
+  const w = worker().on("undo", () => seen.push("undo"));
+  w.on("book", async (_, steps) => {
+    const book = () => end.then(() => seen.push("booked"));
+    await steps.run("book", book, { timeout, undo, retries: 0 }).catch((error: StepFailed) => {
+      seen.push(error.category);
+      end.resolve();
+      if (how === "raised") throw error;
+    });
+    if (how === "caught") throw new Permanent(String(await steps.run("fallback", () => 1)));
+  });
+  await e.start(w);
+  const run = await e.client.submit("book");
+  await e.advance();
+  expect(seen.splice(0)).toEqual(["step_timeout", "booked", "undo"]);
+  await run.replay();
+  await e.advance();
+  expect(seen).toEqual([how === "raised" ? "booked" : "step_timeout"]);
+});
+
+test.for(["emit", "progress"] as const)("a cancel that %s meets cuts no body with an undo short", async (call) => {
+  const [e, seen, undone] = [await engine(), [] as unknown[], signal()];
+  const w = worker({ lease: { minutes: 10 } }).on("undo", () => undone.resolve());
+  w.on("book", async (_, steps, ctx) => {
+    const cancelled = once(ctx.signal, "abort");
+    const book = async () => {
+      await e.client.execution(ctx.id).cancel();
+      await Promise.all([ctx[call](1), cancelled]);
+      await ctx[call](2);
+      seen.push(ctx.signal.aborted);
+    };
+    await steps.run("book", book, { undo });
+    seen.push("goes on");
+  });
+  await e.start(w);
+  await e.client.submit("book");
+  await undone;
+  expect([seen, w.lines]).toEqual([[false], []]);
+});
+
+test("after the grace, a cancelled body is aborted and its missing undo is logged", async () => {
+  const e = await engine();
+  const w = worker({ grace: timeout }).on("book", (_, steps, ctx) => {
+    const cancel = () =>
+      e.client
+        .execution(ctx.id)
+        .cancel()
+        .then(() => ctx.progress(1));
+    return steps.run("book", async (step) => void (await Promise.all([once(step.signal, "abort"), cancel()])), {
+      undo,
+    });
+  });
+  await e.start(w);
+  await e.client.submit("book");
+  await until(() => expect(w.lines).toEqual([expect.stringContaining('"book" is not stored, so it has no undo')]));
+});
+
+test("a step's options win over its task's defaults, and those over the worker's", async () => {
+  const [e, tries] = [await engine(), [] as string[]];
+  const fail = ({ name }: { name: string }) => Promise.reject(new Error(`down ${tries.push(name)}`));
+  const w = worker({ stepDefaults: { retries: 2 }, onBug: "park" }).on("plain", (_, steps) => steps.run("w", fail));
+  w.on(task("own", { stepDefaults: { retries: 1 } }), (_, steps) =>
+    Promise.any([steps.run("t", fail), steps.run("s", fail, { retries: 0 })]),
+  );
+  await e.start(w);
+  for (const kind of ["plain", "own"]) expect(await (await e.client.submit(kind)).wait()).toBe("failed");
+  expect(tries.join("")).toBe("wwwtst");
+
+  const order = task("order", { retries: 10, lane: "orders" });
+  await e.start(worker().on(order, (_, steps) => steps.run("charge", fail)));
+  await expect((await e.client.submit(order)).result()).rejects.toThrow("after 4 tries; the task's retries do not");
+  expect(() => task("typo", { stepDefaults: { retry: 1 } as never })).toThrow('no option "retry"');
+  expect(() => worker({ onBug: "Park" as never })).toThrow("onBug must be");
+});
+
+test("new code may drop the timeout of a receive, and wait before a vote that is cast", async () => {
+  const e = await engine();
+  let isNew = false;
+  const w = worker().on("deal", async (_, steps) => {
+    const offer = await steps.receive("offer", "offers", { timeout: isNew ? undefined : { seconds: 0 } });
+    if (isNew) await steps.wait("legal", Wait.approval());
+    return [offer, (await steps.wait("boss", Wait.approval())).isApproved];
+  });
+  await e.start(w);
+  const run = await e.client.submit("deal");
+  await e.advance();
+  isNew = true;
+  await run.reject("boss");
+  await run.approve("legal");
+  expect([await run.result(), w.lines]).toEqual([[null, false], []]);
+});
+
+test("a default that differs from run to run is logged with its field", async () => {
+  const e = await engine();
+  const input = z.object({
+    tags: z.array(z.string()).default([]),
+    order: z.object({ id: z.string().default(() => crypto.randomUUID()) }),
+  });
+  const [pay, returns] = [task("pay", { input }), z.object({ at: z.coerce.date().default(() => new Date()) })];
+  const w = worker().on(pay, (_, steps) => steps.run("stamp", () => ({}) as never, { returns }));
+  await e.start(w);
+  for (const order of [{ id: "A" }, {}, {}]) await (await e.client.submit(pay, { order })).result();
+  expect(w.lines).toEqual([
+    expect.stringContaining('"at" of the value'),
+    expect.stringContaining('"order.id" of the payload'),
+  ]);
+});
+
+test("a receive on a closed topic is misuse once nothing else can move", async () => {
+  const [e, seen] = [await engine(), [] as unknown[]];
+  const w = worker().on("batch", async (_, steps) => {
+    const rest = await steps.close("rest", "item", { returns: z.number() });
+    await Promise.race([steps.receive("loser", "item"), steps.sleep("nap", { hours: 1 })]);
+    seen.push(rest);
+    await steps.receive("more", "item");
+  });
+  const run = await e.client.submit("batch");
+  for (const n of [1, 2]) await run.send("item", n);
+  await e.start(w);
+  await expect(run.result()).rejects.toThrow('closed topic "item"');
+  expect(seen[0]).toEqual([1, 2]);
+});
