@@ -7,14 +7,16 @@ to their end without an event loop.
 from __future__ import annotations
 
 import asyncio
+import base64
 import os
 import ssl
 import threading
 import time
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Coroutine, Iterator
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager
+from contextlib import AbstractAsyncContextManager, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from typing import Any, Protocol, TypeVar
+from urllib.parse import unquote_to_bytes, urlsplit
 
 T = TypeVar("T")
 
@@ -39,6 +41,24 @@ class Response:
     """Returns the whole body."""
     read_some: Callable[[], Awaitable[bytes]]
     """Returns the next bytes as they arrive, and none at the end."""
+
+
+@dataclass(frozen=True, slots=True)
+class Proxy:
+    """An HTTP proxy. Its password is only in `headers`, so that no error shows it."""
+
+    host: str
+    headers: dict[str, str]
+
+    @classmethod
+    def of(cls, url: str) -> Proxy:
+        with suppress(ValueError):
+            parts = urlsplit(url)
+            if parts.scheme == "http" and parts.hostname and parts.port != 0:
+                login = base64.b64encode(unquote_to_bytes(f"{parts.username}:{parts.password or ''}")).decode()
+                host = parts.netloc.rpartition("@")[2] + ("" if parts.port else ":80")
+                return cls(host, {"Proxy-Authorization": f"Basic {login}"} if parts.username else {})
+        raise ValueError("proxy: give it the form http://host:port or http://user:password@host:port")
 
 
 class Event(Protocol):
@@ -89,10 +109,15 @@ class _BlockingEvent:
 class BlockingIo:
     owner = staticmethod(os.getpid)
 
-    def __init__(self, context: ssl.SSLContext | None, forget: Callable[[], object]) -> None:
+    def __init__(self, context: ssl.SSLContext | None, proxy: Proxy | None, forget: Callable[[], object]) -> None:
         import urllib3
 
-        self._pool = urllib3.PoolManager(maxsize=64, retries=False, ssl_context=context)
+        options: dict[str, Any] = {"maxsize": 64, "retries": False, "ssl_context": context}
+        self._pool = (
+            urllib3.ProxyManager(f"http://{proxy.host}", proxy_headers=proxy.headers, **options)
+            if proxy
+            else urllib3.PoolManager(**options)
+        )
         self._forget = forget
 
     @asynccontextmanager
@@ -127,6 +152,10 @@ class BlockingIo:
             yield
         except (exceptions.NewConnectionError, exceptions.ConnectTimeoutError) as error:
             raise Unanswered(error, was_sent=False) from None
+        except exceptions.ProxyError as error:
+            inner = error.original_error
+            is_unsent = isinstance(inner, exceptions.ConnectTimeoutError) or "Tunnel connection failed" in str(inner)
+            raise Unanswered(inner, was_sent=not is_unsent) from None
         except exceptions.SSLError as error:
             cause = error.args[0] if isinstance(error.args[0], BaseException) else error
             is_handshake = isinstance(cause, ssl.SSLCertVerificationError) or "WRONG_VERSION" in str(cause)
@@ -154,12 +183,13 @@ class AsyncIo:
     def owner() -> object:
         return os.getpid(), asyncio.get_running_loop()
 
-    def __init__(self, context: ssl.SSLContext | None, forget: Callable[[], object]) -> None:
+    def __init__(self, context: ssl.SSLContext | None, proxy: Proxy | None, forget: Callable[[], object]) -> None:
         import aiohttp
 
         # A node that stops accepts requests on its open connections for a little longer than this.
         connector = aiohttp.TCPConnector(limit=0, keepalive_timeout=3, ssl=context or True)
         self._session = aiohttp.ClientSession(connector=connector, cookie_jar=aiohttp.DummyCookieJar())
+        self._proxy = proxy
         self._life = self._live(forget)
         drive(anext(self._life))
 
@@ -179,11 +209,21 @@ class AsyncIo:
         from yarl import URL
 
         limits = aiohttp.ClientTimeout(sock_connect=min(timeout, CONNECT_TIME))
+        via: dict[str, Any] = {}
+        if proxy := self._proxy:
+            via = {"proxy": f"http://{proxy.host}", "proxy_headers": proxy.headers}
+            headers = headers if url.startswith("https") else headers | proxy.headers
         try:
             # The limit on silence is our own, because that of aiohttp begins only once the body is sent.
             async with asyncio.timeout(timeout):
                 response = await self._session.request(
-                    method, URL(url, encoded=True), data=body, headers=headers, timeout=limits, allow_redirects=False
+                    method,
+                    URL(url, encoded=True),
+                    data=body,
+                    headers=headers,
+                    timeout=limits,
+                    allow_redirects=False,
+                    **via,
                 )
 
             async def limited(read: Callable[[], Awaitable[bytes]]) -> bytes:
@@ -194,7 +234,7 @@ class AsyncIo:
                 yield Response(
                     response.status, lambda: limited(response.read), lambda: limited(response.content.readany)
                 )
-        except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
+        except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError, aiohttp.ClientHttpProxyError) as error:
             raise Unanswered(error, was_sent=False) from None
         except (aiohttp.ClientError, OSError) as error:
             raise Unanswered(error, was_sent=True, is_late=isinstance(error, TimeoutError)) from None

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import threading
+import time
 from collections import deque
 from dataclasses import dataclass
+from itertools import groupby
 
 from ._io import Event
 from ._transport import Transport, is_outage
@@ -14,22 +16,30 @@ from .errors import OutcomeUnknown, Refused
 CREATES_MAX = 500
 BYTES_MAX = 512 << 10
 
+TOKEN_PAUSE = 60
+"""The seconds for which no token is sent after a server has refused one."""
+
 
 @dataclass(eq=False, slots=True)
 class Create:
     body: Json
     size: int
     answer: Json | Exception | None = None
+    needs_now: bool = False
+    """True while its delay still counts from 0."""
+    token: str | None = None
+    """Lets the server recognise a repeat where the key alone does not."""
 
 
 class Outbox:
-    """The creates of one process or event loop."""
+    """The creates of one process or event loop. They are sent in the order of their calls."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
         self._lock = threading.Lock()
         self._queue: deque[Create] = deque()
         self._is_sending = False
+        self._tokens_from = 0.0
         self._waiting: dict[Create, Event] = {}
         """Each event is set when its create has an answer, or when its caller must send the next request."""
 
@@ -72,7 +82,11 @@ class Outbox:
 
     async def _send(self, batch: list[Create]) -> None:
         try:
-            await self._answer(batch)
+            await self._add_now([create for create in batch if create.needs_now])
+            has_tokens = time.monotonic() >= self._tokens_from
+            unsent = [create for create in batch if create.answer is None]
+            for repeat, creates in groupby(unsent, lambda create: has_tokens or not create.token):
+                await self._answer(list(creates), repeat=repeat)
         finally:
             with self._lock:
                 self._is_sending = False
@@ -87,12 +101,22 @@ class Outbox:
             if self._waiting:
                 self._waiting.pop(next(iter(self._waiting))).set()
 
-    async def _answer(self, batch: list[Create]) -> None:
+    async def _add_now(self, creates: list[Create]) -> None:
+        """Reads the server's time only here, where no other submit can overtake."""
+        try:
+            now = (await self._transport.call("server_time_ms", {}))["server_time_ms"] if creates else 0
+        except Exception as error:
+            _fail(creates, error)
+        else:
+            for create in creates:
+                create.body["delay_until"] += now
+
+    async def _answer(self, batch: list[Create], *, repeat: bool) -> None:
         items: list[Json] = [{}] * len(batch)
         if len(batch) > 1:
             try:
-                bodies = {"executions": [create.body for create in batch]}
-                items = await self._transport.call("create_executions", bodies, repeat=True)
+                bodies = {"executions": [_body(create, repeat) for create in batch]}
+                items = await self._transport.call("create_executions", bodies, repeat=repeat)
             except Exception as error:
                 # One malformed create spoils the request. Each then gets its own answer below.
                 if _concerns_all(error):
@@ -102,12 +126,26 @@ class Outbox:
                 create.answer = item
         for create in batch:
             try:
-                create.answer = create.answer or await self._transport.call(
-                    "create_execution", create.body, repeat=True
-                )
+                create.answer = create.answer or await self._alone(create, repeat=repeat)
             except Exception as error:
                 _fail(batch if _concerns_all(error) else [create], error)
         return None
+
+    async def _alone(self, create: Create, *, repeat: bool) -> Json:
+        try:
+            return dict(await self._transport.call("create_execution", _body(create, repeat), repeat=repeat))
+        except Refused as refusal:
+            if not (repeat and create.token and refusal.code in ("invalid_policy_json", "unavailable")):
+                raise
+        # An older server would take a repeat for a new submit, which may replace a later one.
+        answer = await self._alone(create, repeat=False)
+        self._tokens_from = time.monotonic() + TOKEN_PAUSE
+        return answer
+
+
+def _body(create: Create, repeat: bool) -> Json:
+    body = create.body
+    return body | {"policy": body["policy"] | {"submit_token": create.token}} if repeat and create.token else body
 
 
 def _concerns_all(error: Exception) -> bool:

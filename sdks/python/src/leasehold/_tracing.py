@@ -34,7 +34,7 @@ def run_span(task: Json) -> AbstractContextManager[object]:
     attributes = {"execution_id": task["id"], "kind": task["execution_kind"], "attempt": task["attempt_index"]}
     links = [trace.Link(submit)] if submit.is_valid else []
     return trace.get_tracer("leasehold").start_as_current_span(
-        "run", context.Context(), attributes=attributes, links=links
+        "run", context.Context(), trace.SpanKind.CONSUMER, attributes=attributes, links=links
     )
 
 

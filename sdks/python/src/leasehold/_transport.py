@@ -13,7 +13,7 @@ from importlib import resources
 from typing import Any
 from urllib.parse import quote, urlencode, urlsplit
 
-from ._io import AsyncIo, BlockingIo, Io, Unanswered, tls
+from ._io import AsyncIo, BlockingIo, Io, Proxy, Unanswered, tls
 from ._values import Json, dumps
 from .errors import LeaseholdError, OutcomeUnknown, Refused, Unreachable
 
@@ -52,9 +52,9 @@ def is_outage(error: BaseException) -> bool:
 class Servers:
     """The addresses of one engine, with its token."""
 
-    def __init__(self, url: str, token: str, ca_file: str | None) -> None:
+    def __init__(self, url: str, token: str, ca_file: str | None, proxy: Proxy | None) -> None:
         self.urls = [_address(part) for part in url.split(",") if part.strip()] or [_address(url)]
-        self.ca_file = ca_file
+        self.ca_file, self.proxy = ca_file, proxy
         self.headers = {"Content-Type": "application/json", "User-Agent": f"leasehold-python/{VERSION}"}
         if token := token.strip():
             if not all("!" <= character <= "~" for character in token):
@@ -78,7 +78,15 @@ def _address(url: str) -> str:
 class Transport:
     """Sends calls. It reads the environment and opens connections only then, and anew after a fork."""
 
-    def __init__(self, io: type[AsyncIo | BlockingIo], url: str | None, token: str | None, ca_file: str | None) -> None:
+    def __init__(
+        self,
+        io: type[AsyncIo | BlockingIo],
+        url: str | None,
+        token: str | None,
+        ca_file: str | None,
+        proxy: str | None = None,
+    ) -> None:
+        self._proxy = Proxy.of(proxy) if proxy else None
         self._io, self._given = io, (url, token, ca_file and os.fspath(ca_file))
         self._servers: dict[tuple[str, str, str | None], Servers] = {}
         self._open: dict[object, Io] = {}
@@ -92,14 +100,14 @@ class Transport:
             os.environ.get("LEASEHOLD_TOKEN", "") if token is None else token,
             ca_file or os.environ.get("LEASEHOLD_CA_FILE") or None,
         )
-        return self._servers.get(key) or self._servers.setdefault(key, Servers(*key))
+        return self._servers.get(key) or self._servers.setdefault(key, Servers(*key, self._proxy))
 
     def io(self) -> Io:
         owner = self._io.owner()
         if owner not in self._open:
             servers = self.servers()
             context = tls(servers.ca_file) if any(url.startswith("https") for url in servers.urls) else None
-            return self._open.setdefault(owner, self._io(context, lambda: self._open.pop(owner, None)))
+            return self._open.setdefault(owner, self._io(context, self._proxy, lambda: self._open.pop(owner, None)))
         return self._open[owner]
 
     async def close(self) -> None:
@@ -278,6 +286,8 @@ def _unanswered(operation: str, url: str, cause: Unanswered | Refused, *, is_wri
     if cause.was_sent and is_write:
         return OutcomeUnknown(f"{operation} got no answer from {url} ({cause}), and may have taken effect")
     remedy = "start one with `leasehold dev`, or correct LEASEHOLD_URL"
+    if any(name.lower() in ("http_proxy", "https_proxy") for name in os.environ):
+        remedy += ", or pass proxy=, because HTTP_PROXY is not read"
     if cause.is_tls:
         remedy = "check that it speaks TLS under this name, and give a private authority as LEASEHOLD_CA_FILE"
     return Unreachable(f"no server answers at {url} ({cause}); {remedy}")

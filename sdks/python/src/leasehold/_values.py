@@ -13,7 +13,10 @@ from functools import lru_cache
 from typing import Any
 
 import pydantic_core
-from pydantic import TypeAdapter, ValidationError
+from pydantic import ValidationError
+
+from . import _losses
+from ._schema import Schema
 
 Duration = float | timedelta
 """Seconds, or a `timedelta`."""
@@ -85,16 +88,26 @@ class Misfit(ValueError):
     """A value is not of its declared type. The message names the fields."""
 
 
-@lru_cache(maxsize=1024)
-def _cached_adapter(declared: Any) -> TypeAdapter[Any]:
-    return TypeAdapter(declared)
+_cached_schema = lru_cache(maxsize=1024)(Schema)
+_ANY = Schema(Any)
 
 
-def _adapter(declared: Any) -> TypeAdapter[Any]:
+def _schema(declared: Any) -> Schema:
     try:
-        return _cached_adapter(declared)
+        return _cached_schema(declared)
     except TypeError:  # The metadata of Annotated may be unhashable.
-        return TypeAdapter(declared)
+        return Schema(declared)
+
+
+def json_schema(declared: Any) -> Verbatim:
+    return Verbatim(json.dumps(_schema(declared).adapter.json_schema(), allow_nan=False).encode())
+
+
+def varying_field(data: bytes, value: Any, declared: Any) -> str | None:
+    """Returns a field that has another value each time that `data` is decoded, as by `default_factory=uuid4`."""
+    if not _schema(declared).has_factories:
+        return None
+    return next((field for field, _, _ in _losses.differences(value, decode(data, declared))), None)
 
 
 def _misfit(error: Exception) -> Misfit:
@@ -113,14 +126,12 @@ def encode(value: Any, declared: Any = Any) -> Encoded:
         raise Misfit(f"it is {type(value).__name__}, not bytes")
     try:
         if declared is Any:
-            data = pydantic_core.to_json(value)
+            schema, data = _ANY, pydantic_core.to_json(value)
         else:
-            adapter = _adapter(declared)
-            data = adapter.dump_json(adapter.validate_python(value), by_alias=True, round_trip=True)
-            if b"null" in data:  # Pydantic writes NaN so, and cannot read that back.
-                adapter.validate_json(data)
-        if b"NaN" in data or b"Infinity" in data:
-            pydantic_core.from_json(data, allow_inf_nan=False)
+            schema = _schema(declared)
+            value = schema.adapter.validate_python(value)
+            data = schema.adapter.dump_json(value, by_alias=True, round_trip=True)
+        _losses.check(schema, value, data)
     except (ValueError, pydantic_core.PydanticSerializationError) as error:
         raise _misfit(error) from None
     return Encoded(data)
@@ -133,7 +144,7 @@ def decode(data: bytes | None, declared: Any = Any) -> Any:
     try:
         if declared is Any:
             return pydantic_core.from_json(data or b"null", allow_inf_nan=False)
-        return _adapter(declared).validate_json(data or b"null")
+        return _losses.read(_schema(declared), data or b"null")
     except ValidationError as error:
         raise _misfit(error) from None
     except ValueError as error:

@@ -13,10 +13,12 @@ from weakref import WeakKeyDictionary
 from . import _inbox, _tracing
 from ._blocking import blocking
 from ._io import AsyncIo, BlockingIo, Io, drive
+from ._once import Once
 from ._outbox import Create, Outbox
 from ._transport import DEADLINE, Transport, operations
 from ._values import Duration, Json, encode, ms, present
-from .execution import AsyncExecution, AsyncFlowRun, BlockingCalls, Execution, FlowRun
+from .errors import LeaseholdError, Refused
+from .execution import AsyncExecution, AsyncFlowRun, BlockingCalls, Execution, FlowRun, log_warnings
 from .flow import Flow
 from .schedule import Schedule
 from .task import In, Out, Request, SubmitOptions, Task, as_task, limit_id, listed
@@ -51,6 +53,7 @@ class AsyncClient:
 
     The defaults are `LEASEHOLD_URL`, `LEASEHOLD_TOKEN` and `LEASEHOLD_CA_FILE`.
     `url` may hold several addresses, with commas between them.
+    `proxy` is the address of an HTTP proxy. `HTTP_PROXY` is not read.
     """
 
     _io: type[AsyncIo | BlockingIo] = AsyncIo
@@ -62,10 +65,12 @@ class AsyncClient:
         token: str | None = None,
         ca_file: str | None = None,
         namespace: str | None = None,
+        proxy: str | None = None,
     ) -> None:
-        self._transport = Transport(self._io, url, token, ca_file)
+        self._transport = Transport(self._io, url, token, ca_file, proxy)
         self._namespace = present(namespace=namespace)
         self._outboxes: WeakKeyDictionary[Io, Outbox] = WeakKeyDictionary()
+        self._checked = Once()
         self._skip_time: Callable[[str, float], Awaitable[None]] | None = None
 
     async def submit(
@@ -90,9 +95,8 @@ class AsyncClient:
     ) -> list[AsyncExecution[Out]]:
         task, options = as_task(task), {**self._namespace, **options}
         requests = _requests(task, payloads, options, keys)
-        is_within, now = options.get("within") is not None, time.time_ns() // 1_000_000
-        if requests and requests[0].needs_now and not is_within:
-            now = (await self.call("server_time_ms"))["server_time_ms"]
+        is_within = options.get("within") is not None
+        now = time.time_ns() // 1_000_000 if is_within else 0  # The outbox adds the server's time.
         bodies = [request.body(now) for request in requests]
         if trace := _tracing.current():
             for body in bodies:
@@ -109,7 +113,11 @@ class AsyncClient:
             body.setdefault("policy", {})["dedup_window_ms"] = REPEAT_WINDOW_MS
         io = self._transport.io()
         outbox = self._outboxes.get(io) or self._outboxes.setdefault(io, Outbox(self._transport))
-        creates = [Create(body, len(request.payload.data)) for request, body in zip(requests, bodies, strict=True)]
+        has_mode = any(options.get(mode) is not None for mode in ("singleton", "replacing", "debounce"))
+        creates = [
+            Create(body, len(request.payload.data), None, request.needs_now, uuid4().hex if has_mode else None)
+            for request, body in zip(requests, bodies, strict=True)
+        ]
         executions = []
         for request, answer in zip(requests, await outbox.send(creates), strict=True):
             found, is_duplicate = answer.get("Created") or answer["Duplicate"], is_keyed and "Duplicate" in answer
@@ -123,7 +131,25 @@ class AsyncClient:
                     execution.id,
                     ", ".join(execution.differs),
                 )
+        if bodies:
+            await self._check_limits(task, bodies[0].get("policy", {}))
         return executions
+
+    async def _check_limits(self, task: Task[Any, Any], policy: Json) -> None:
+        """Warns once of each quota and budget that does not exist, because it limits nothing."""
+        limits = [("budget", "get_budget_status", "budget_id", id) for id in policy.get("budget_ids") or ()]
+        limits.append(("quota", "read_quota_policy_limits", "quota_policy_id", policy.get("quota_policy_id")))
+        for word, operation, member, id in limits:
+            if id and self._checked.is_new((word, id)):
+                try:
+                    is_missing = (await self._transport.call(operation, {member: id}, deadline=2)).get(
+                        "policy", 1
+                    ) is None
+                except LeaseholdError as error:  # The submit has succeeded, and its key need not read limits.
+                    is_missing = isinstance(error, Refused) and error.code == "budget_not_found"
+                if is_missing:
+                    fault = f"which does not exist and limits nothing; call create_{word} first"
+                    log.warning("the submit of %r names the %s %s, %s", task.kind, word, id, fault)
 
     def execution(self, id: str, task: Task[Any, Out] | None = None) -> AsyncExecution[Out]:
         """Returns the handle of a known execution. `task` gives its result a type."""
@@ -151,7 +177,9 @@ class AsyncClient:
 
     async def put_schedule(self, schedule: Schedule) -> Json:
         """Creates or changes a schedule. The answer has its `outcome`, and the next times in `upcoming`."""
-        return dict(await self._transport.call("put_schedule", schedule._body | self._namespace, repeat=True))
+        answer: Json = await self._transport.call("put_schedule", schedule._body | self._namespace, repeat=True)
+        log_warnings(answer.get("schedule") or {})
+        return answer
 
     async def get_schedule(self, name: str) -> Json:
         """Returns the definition, the counts and the last runs. Here and below, an unknown name is a `LookupError`."""
@@ -165,7 +193,13 @@ class AsyncClient:
 
     async def trigger_schedule(self, name: str, *, idempotency_key: str | None = None) -> str:
         """Starts one run now, and returns the id of its execution or flow."""
-        run = await self._on_schedule("trigger_schedule", name, idempotency_key=idempotency_key or uuid4().hex)
+        key, trace = idempotency_key or uuid4().hex, present(trace_context=_tracing.current() or None)
+        try:
+            run = await self._on_schedule("trigger_schedule", name, idempotency_key=key, **trace)
+        except Refused as refusal:
+            if "trace_context" not in str(refusal):  # An older server does not know that member.
+                raise
+            run = await self._on_schedule("trigger_schedule", name, idempotency_key=key)
         return str(run.get("execution_id") or run["flow_id"])
 
     async def delete_schedule(self, name: str) -> None:
@@ -211,6 +245,13 @@ class AsyncClient:
         quota = present(quota_policy_id=limit_id(id, "id"), max_concurrent=max_concurrent)
         if rate is not None:
             quota |= {"max_requests_per_window": rate, "window_seconds": -(-ms(per, "per") // 1000)}
+            if ms(per, "per") % 1000:
+                log.warning(
+                    "the quota %s allows %d starts in %d s, because per counts whole seconds",
+                    id,
+                    rate,
+                    quota["window_seconds"],
+                )
         return dict(await self._transport.call("create_quota_policy", quota, repeat=True))
 
     async def call(self, operation: str, arguments: Mapping[str, Any] | None = None, /, **more: Any) -> Any:
@@ -252,8 +293,9 @@ class Client(BlockingCalls):
         token: str | None = None,
         ca_file: str | None = None,
         namespace: str | None = None,
+        proxy: str | None = None,
     ) -> None:
-        self._async: AsyncClient = _OnBlockingIo(url, token=token, ca_file=ca_file, namespace=namespace)
+        self._async: AsyncClient = _OnBlockingIo(url, token=token, ca_file=ca_file, namespace=namespace, proxy=proxy)
 
     def submit(
         self, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[SubmitOptions]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import logging
 import math
 import time
 import warnings
@@ -43,6 +44,11 @@ class StreamItem:
     @property
     def text(self) -> str:
         return self.data.decode(errors="replace")
+
+
+def log_warnings(answer: Json) -> None:
+    for warning in answer.get("warnings") or ():
+        logging.getLogger("leasehold").warning("%s", warning)
 
 
 def _end_of(timeout: Duration | None) -> float:
@@ -210,11 +216,11 @@ class AsyncExecution(Generic[Out]):
     async def replay(self, *, from_step: str | None = None) -> None:
         """Runs an ended execution again. With `from_step`, that step and all later ones run again."""
         if from_step is None:
-            await self._call("replay_execution")
+            log_warnings((await self._call("replay_execution")).get("Replayed") or {})
             return
         if (seq := _first_seq(await self.steps(), from_step)) is None:
             raise ValueError(f"{self.id} has no step {from_step!r}; `leasehold steps {self.id}` lists its steps")
-        await self._call("replay_steps", {"from": seq})
+        log_warnings(await self._call("replay_steps", {"from": seq}))
 
 
 class AsyncFlowRun:

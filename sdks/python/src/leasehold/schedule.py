@@ -28,6 +28,7 @@ class Schedule:
         jitter: Duration | None = None,
         starts_at: datetime | None = None,
         ends_at: datetime | None = None,
+        replace_unclaimed: bool = False,
         **options: Unpack[Options],
     ) -> None:
         if (cron is None) == (every is None):
@@ -46,6 +47,7 @@ class Schedule:
             **present(name=name, cron=cron, time_zone=time_zone and str(time_zone), overlap=overlap, catch_up=catch_up),
             **{f"{option}_ms": ms(duration, option) for option, duration in durations.items()},
             **{option: time_of(instant(time, option)).isoformat() for option, time in times.items()},
+            **present(replace_unclaimed=replace_unclaimed or None),
             **target,
         }
 

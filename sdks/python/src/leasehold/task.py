@@ -42,6 +42,8 @@ class Debounce:
     key: str | int | UUID
     wait: Duration
     at_most: Duration | None = None
+    after_end: bool = False
+    """Starts only once an earlier execution of this key has ended, so that the newest has the last word."""
 
 
 class Options(TypedDict, total=False):
@@ -78,6 +80,8 @@ class SubmitOptions(Options, total=False):
     namespace: str
     delay: When
     idempotency_key: str | int | UUID
+    keep_key: bool
+    """Keeps the idempotency key for as long as its execution is stored, and not just for a day."""
     refuse_different: bool
     """Raises `Refused` if the key stands for an execution of another kind, payload, lane or policy."""
     singleton: str | int | UUID
@@ -217,6 +221,10 @@ class Request:
         modes = [mode for mode in ("idempotency_key", "singleton", "replacing", "debounce") if mode in self.options]
         if len(modes) > 1:
             raise ValueError(f"{' and '.join(modes)}: give one of them")
+        if self.options.get("keep_key"):
+            if modes != ["idempotency_key"]:
+                raise ValueError("keep_key needs an idempotency_key")
+            policy["keep_key"] = True
         if not modes:
             return None
         mode, given = modes[0], self.options[modes[0]]
@@ -229,6 +237,8 @@ class Request:
             policy["on_duplicate"] = "replace" if mode == "replacing" else "debounce"
         if mode == "debounce" and given.at_most is not None:
             policy["debounce_max_ms"] = ms(given.at_most, "at_most")
+        if mode == "debounce" and given.after_end:
+            policy["debounce_waits"] = True
         # The key lasts as long as its execution anyway. A namespace has one set of keys for all kinds.
         policy["dedup_window_ms"] = policy.get("dedup_window_ms") or 1
         return f"{self.task.kind}:{key}"

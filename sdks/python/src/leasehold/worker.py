@@ -25,7 +25,7 @@ Wrapper = TypeVar("Wrapper", bound=Middleware)
 class Worker:
     """Runs up to `slots` handlers at once. It opens nothing before it runs.
 
-    `url`, `token` and `ca_file` are those of `Client`. The default `lanes` are those of its tasks.
+    `url`, `token`, `ca_file` and `proxy` are those of `Client`. The default `lanes` are those of its tasks.
     It claims up to `prefetch` further tasks, which wait for a slot.
     At a stop, handlers have `grace` to end. A worker that is blocked keeps its leases for `blocked_max`.
     `step_defaults` and `on_bug` apply where a task has none of its own.
@@ -48,6 +48,7 @@ class Worker:
         journal_cache: int = 64 << 20,
         version: str | None = None,
         logger: logging.Logger | None = None,
+        proxy: str | None = None,
         step_defaults: StepDefaults | None = None,
         on_bug: OnBug | None = None,
     ) -> None:
@@ -59,7 +60,7 @@ class Worker:
             raise ValueError("lease and blocked_max must be at least 0.1 s")
         self.name, self._slots, self._version, self._journal_cache = name, slots, version, journal_cache
         self._prefetch, self._handling = prefetch, handling(step_defaults, on_bug)
-        self._transport = Transport(AsyncIo, url, token, ca_file)
+        self._transport = Transport(AsyncIo, url, token, ca_file, proxy)
         self._lanes = None if lanes is None else listed(lanes)
         self._capabilities = listed(capabilities)
         self._lease_ms = ms(lease, "lease")

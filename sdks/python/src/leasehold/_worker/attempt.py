@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import re
+import traceback
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -16,17 +18,25 @@ from ..steps.entries import Misuse, Rerun
 from ..steps.journal import Journal
 from ..steps.run import Run, Settings
 from ..task import OnBug, retried_as
+from .catalogue import UnknownKinds, check_terms
 from .handler import Handler, Middleware, Undecodable
 from .lease import Lease, LeaseLost
 from .linger import let_go
 from .outcome import GIVE_BACK, Report, completed, decisive, failed, later, leaves, raised_steps
 from .slots import Turn
 
-UNKNOWN_KIND_AGE_MS = 600_000
-"""The age up to which a task waits for a newer worker that knows its kind."""
+WAIT_MAX_MS = 1000
+"""The time after its claim from which a task is renewed before it starts."""
 
 RETURNS_MAX = 32
 """The tasks without a start that are given back at once. Each needs a connection."""
+
+
+def _awaits_carried(error: BaseException) -> bool:
+    """Recognises `await steps.carried()`, whose `TypeError` names only the type of the value."""
+    if not isinstance(error, TypeError) or "await" not in str(error):
+        return False
+    return bool(re.search(r"await [\w.]+\.carried\(", traceback.extract_tb(error.__traceback__)[-1].line or ""))
 
 
 @dataclass
@@ -39,6 +49,7 @@ class Attempts:
     settings: Settings
     step_defaults: Json
     on_bug: OnBug | None
+    _unknown: UnknownKinds = field(default_factory=UnknownKinds)
     _returns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(RETURNS_MAX))
 
     async def run(self, lease: Lease, turn: Turn, free_slot: Callable[[], None], *, is_late: bool) -> None:
@@ -46,8 +57,8 @@ class Attempts:
             if is_late:
                 await lease.call("renew")
             has_slot = await turn
-            if has_slot and lease.now() > lease.task["lease_expires_at"]:
-                # After a pause of this process, other workers may have all prefetched tasks.
+            if has_slot and lease.now() > min(lease.claimed_at + WAIT_MAX_MS, lease.task["lease_expires_at"]):
+                # It may have been cancelled or replaced meanwhile, or may run elsewhere.
                 await lease.call("renew")
             if has_slot and not self.settings.is_stopping():
                 report = await self._outcome(lease)
@@ -69,8 +80,10 @@ class Attempts:
 
     async def _outcome(self, lease: Lease) -> Report | None:
         kind, steps = lease.task["execution_kind"], lease.task.get("steps")
-        handler = self.handlers.get(kind)
-        takes_steps = handler is not None and handler.takes_steps
+        if not (handler := self.handlers.get(kind)):
+            return await self._unknown.decline(lease)
+        check_terms(lease, handler)
+        takes_steps = handler.takes_steps
         if takes_steps and not steps:
             return later(lease, "the server serves no steps; upgrade all its nodes, and run `leasehold migrate`")
         if steps and (takes_steps or steps["length"]):
@@ -78,16 +91,11 @@ class Attempts:
                 journal = await self.cache.take(lease)
             except LeaseholdError as error:
                 return later(lease, f"its journal cannot be read: {error}")
-            if handler and takes_steps:
+            if takes_steps:
                 return await self._with_steps(lease, handler, journal)
             self.cache.put(lease, journal)
             if journal.is_begun:
                 return later(lease, f"it has steps, but this worker has no handler for {kind!r} that takes steps")
-        if handler is None:
-            reason = f"this worker has no handler for the kind {kind!r}"
-            if lease.now() - lease.task["created_at"] < UNKNOWN_KIND_AGE_MS:
-                return later(lease, reason)
-            return failed(Transient(reason, category="runtime_no_handler"))
         return await self._without_steps(lease, handler)
 
     async def _without_steps(self, lease: Lease, handler: Handler) -> Report:
@@ -151,6 +159,8 @@ class Attempts:
                     report.arguments["failure_category"] = retried
                 if run and isinstance(error, Undecodable) and run.journal.is_begun:
                     run.end(Misuse(f"the handler's arguments no longer fit: {error}"))
+                elif run and _awaits_carried(error):
+                    run.end(Misuse("steps.carried returns its value at once; remove the await before it"))
                 elif run and self._parks(run, handler, error, is_retried=retried is not None):
                     run.end(Misuse(f"the handler has a bug: {report.arguments['failure_reason']}"))
                 elif run:

@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import Any, get_type_hints
 
 from .._io import drive
-from .._values import Misfit, decode
+from .._values import Misfit, decode, varying_field
 from ..context import Context, SyncContext
 from ..errors import Permanent
 from ..steps.api import Steps
@@ -71,11 +71,15 @@ class Handler:
         return [payload] if self._payload else [], named
 
     async def __call__(self, lease: Lease, run: Run | None, middleware: Sequence[Middleware]) -> Any:
+        data = base64.b64decode(lease.task["payload"])
         try:
-            payload = decode(base64.b64decode(lease.task["payload"]), self.types[0]) if self._payload else None
+            payload = decode(data, self.types[0]) if self._payload else None
         except Misfit as error:
             reason = f"the payload does not fit {self.kind!r}: {error}"
             raise Undecodable(reason, category="extractor_payload_decode") from None
+        if run and self._payload and (field := varying_field(data, payload, self.types[0])):
+            remedy = "send it with the payload, or make it in a step"
+            lease.warn_once("", f"the payload of %s lacks %s, whose default is new on each run; {remedy}", field)
         steps, ctx = Steps(run) if run else None, Context(lease)
         if not self.is_async:
             return await self._in_thread(

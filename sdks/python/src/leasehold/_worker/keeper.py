@@ -56,7 +56,10 @@ class Keeper:
     def __init__(self, servers: Servers, lease: float, blocked_max: float, log: logging.Logger) -> None:
         self.held: dict[str, Lease] = {}
         self._log, self._loop = log, asyncio.get_running_loop()
-        self._settings = json.dumps({"urls": servers.urls, "headers": servers.headers, "ca_file": servers.ca_file})
+        proxy = servers.proxy and [servers.proxy.host, servers.proxy.headers]
+        self._settings = json.dumps(
+            {"urls": servers.urls, "headers": servers.headers, "ca_file": servers.ca_file, "proxy": proxy}
+        )
         # The keeper asks for the stacks of a blocked worker by a signal that is otherwise ignored.
         can_signal = hasattr(signal, "SIGURG") and signal.getsignal(signal.SIGURG) in (signal.SIG_DFL, None)
         if can_signal:

@@ -106,12 +106,17 @@ class Keeper:
 
         settings = json.loads(self.settings)
         url, timeout = urlsplit(settings["urls"][self.preferred]), max(self.lease / 6, 1)
-        connection = http.client.HTTPConnection(url.netloc, timeout=timeout)
+        (host, login), path, headers = settings["proxy"] or (url.netloc, {}), url.path, settings["headers"]
+        connection = http.client.HTTPConnection(host, timeout=timeout)
         try:
             if url.scheme == "https":
                 context = ssl.create_default_context(cafile=settings["ca_file"])
-                connection = http.client.HTTPSConnection(url.netloc, timeout=timeout, context=context)
-            connection.request("POST", f"{url.path}/v1/batch", json.dumps({"items": items}), settings["headers"])
+                connection = http.client.HTTPSConnection(host, timeout=timeout, context=context)
+                if settings["proxy"]:
+                    connection.set_tunnel(url.netloc, headers=login)
+            elif settings["proxy"]:
+                path, headers = url.geturl(), headers | login
+            connection.request("POST", f"{path}/v1/batch", json.dumps({"items": items}), headers)
             if (response := connection.getresponse()).status != 200:
                 raise OSError(f"POST /v1/batch is answered with {response.status}")
             answers = list(json.load(response)["items"])

@@ -19,10 +19,12 @@ from ..steps.cache import Cache
 from ..steps.run import Settings
 from .attempt import Attempts
 from .batch import Batcher
+from .catalogue import keep_declared
 from .keeper import Keeper
 from .keeper_process import STALL
 from .lease import Lease
 from .slots import Slots, Turn
+from .suspects import Suspects
 
 if TYPE_CHECKING:
     from ..worker import Worker
@@ -49,7 +51,7 @@ class Service:
         self.is_stopping = self._hangs_up = False
         cache, settings = Cache(worker._journal_cache), Settings(self._stops, worker._grace)
         self.attempts = Attempts(worker._handlers, worker._middleware, cache, settings, *worker._handling)
-        self._warned = Once()
+        self._warned, self._suspects = Once(), Suspects()
         self._grace = worker._grace
         self._loop = asyncio.get_running_loop()
         self._batcher = Batcher(transport)
@@ -57,7 +59,8 @@ class Service:
         self._slots = Slots(worker._slots, worker._prefetch, self._stops)
         self._tasks: set[asyncio.Task[None]] = set()
         self._stopped = asyncio.Event()
-        self._declared: set[str] = set()
+        self._declared: dict[tuple[str, str | None], list[str]] = {}
+        """The last warnings of each set of schedules that the server has accepted."""
         self._error: BaseException | None = None
 
     def _stops(self) -> bool:
@@ -78,6 +81,9 @@ class Service:
         self._keeper = Keeper(self._transport.servers(), worker._lease_ms / 1000, worker._blocked_max, self._log)
         chores = [self._chore(self._tick()), self._chore(self._keeper.stand_in(self._batcher))]
         try:
+            chores.append(
+                self._chore(keep_declared(self._transport, worker._handlers.values(), worker.lanes, self._log))
+            )
             pause = await self._declare()
             polling = self._chore(self._poll())
             chores += [polling, self._chore(self._stay_listed()), self._chore(self._keep_declared(pause))]
@@ -150,9 +156,11 @@ class Service:
             return {**fixed, "credits": credits}
 
         while not self.is_stopping:
-            if slots.room < room_min:
+            if (pause := self._suspects.pause) or slots.room < (room_min if slots.prefetch else 1):
                 slots.freed.clear()
-                await slots.freed.wait()
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(pause or None):
+                        await slots.freed.wait()
                 continue
             sent = time.monotonic()
             try:
@@ -179,18 +187,32 @@ class Service:
         leases = [Lease(task, self._batcher, self._log, self._warned) for task in tasks]
         if leases:
             self._keeper.hold(leases)
-        for lease, turn in zip(leases, self._slots.enter(leases), strict=True):
-            task = asyncio.create_task(self._attempt(lease, turn, is_late))
+        admitted, no_slot = list(filter(self._suspects.admits, leases)), self._loop.create_future()
+        turns = dict(zip(admitted, self._slots.enter(admitted, self._is_limited), strict=True))
+        no_slot.set_result(False)
+        for lease in leases:
+            task = asyncio.create_task(self._attempt(lease, turns.get(lease, no_slot), is_late))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
+    def _is_limited(self, lease: Lease) -> bool:
+        """Returns true if a wait in this worker would break a task's rate, or use up its time."""
+        if lease.terms:
+            return any(map(lease.terms.get, ("quota_policy_id", "attempt_timeout_at", "deadline_at")))
+        handler = self._worker._handlers.get(lease.task["execution_kind"])
+        return handler is not None and any(map(handler.options.get, ("quota", "timeout", "deadline")))
+
     async def _attempt(self, lease: Lease, turn: Turn, is_late: bool) -> None:
         try:
+            await self._suspects.alone(lease)
             await self.attempts.run(lease, turn, lambda: self._slots.leave(lease), is_late=is_late)
         except Exception:
             lease.log.exception("%s cannot be run, so its lease lapses", lease.id)
         finally:
             self._keeper.drop(lease)
+            if self._suspects.pause:
+                self._slots.freed.set()
+            self._suspects.leave(lease)
 
     async def _tick(self) -> None:
         last = useful = time.monotonic()
@@ -230,11 +252,28 @@ class Service:
         for (owner, namespace), schedules in self._worker._schedules.items():
             declaration = present(owner=owner, namespace=namespace, schedules=[one._body for one in schedules])
             try:
-                await self._transport.call("declare_schedules", declaration, repeat=True, deadline=10)
-                self._declared.add(owner)
+                answer = await self._transport.call("declare_schedules", declaration, repeat=True, deadline=10)
+                warnings = _schedule_warnings(owner, answer)
+                for warning in warnings:
+                    if warning not in self._declared.get((owner, namespace), ()):
+                        self._log.warning("%s", warning)
+                self._declared[owner, namespace] = warnings
             except LeaseholdError as error:
-                if isinstance(error, Refused) and not is_outage(error) and owner not in self._declared:
+                if isinstance(error, Refused) and not is_outage(error) and (owner, namespace) not in self._declared:
                     raise
                 self._log.debug("the schedules of %s are not declared yet: %s", owner, error)
                 pause = 10
         return pause
+
+
+def _schedule_warnings(owner: str, answer: Json) -> list[str]:
+    warnings = list(answer.get("warnings") or ())
+    subject, remedy = f'the schedules of the owner "{owner}"', "give each service its own owner"
+    if retired := ", ".join(answer.get("retired") or ()):
+        warnings.append(
+            f"{subject} no longer include {retired}, which are retired; if another service declares them, {remedy}"
+        )
+    if answer.get("outcome") == "superseded":
+        fault = "are superseded by a newer set, so this worker's are not in force"
+        warnings.append(f"{subject} {fault}; that is normal during a deployment, otherwise {remedy}")
+    return warnings

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from bisect import bisect_left, insort
 from collections import OrderedDict
 from collections.abc import Callable
@@ -13,20 +14,31 @@ from .lease import Lease
 Turn = asyncio.Future[bool]
 """True once a task has a slot, or false if it gets none."""
 
+PREFETCH_PAUSE = 60
+"""The seconds without prefetch after a task that must not wait. Each poll would claim its like again."""
+
 
 class Slots:
     def __init__(self, count: int, prefetch: int, is_stopping: Callable[[], bool]) -> None:
         self._count, self._is_stopping = count, is_stopping
         self.running: set[Lease] = set()
-        self.room = count + prefetch
-        """The number of further tasks that the worker may claim."""
+        self._prefetch, self._prefetch_from, self._claimed = prefetch, 0.0, 0
         self.freed = asyncio.Event()
         self._waiting: dict[int, OrderedDict[Lease, Turn]] = {}
         self._priorities: list[int] = []
         """The keys of `_waiting`, in ascending order. None has an empty queue."""
 
-    def enter(self, leases: list[Lease]) -> list[Turn]:
-        """Queues the tasks of one poll. `leave` must follow for each."""
+    @property
+    def prefetch(self) -> int:
+        return self._prefetch if time.monotonic() >= self._prefetch_from else 0
+
+    @property
+    def room(self) -> int:
+        """The number of further tasks that the worker may claim."""
+        return self._count + self.prefetch - self._claimed
+
+    def enter(self, leases: list[Lease], is_limited: Callable[[Lease], bool]) -> list[Turn]:
+        """Queues the tasks of one poll. A limited one gets a slot now or never. `leave` must follow for each."""
         turns = [asyncio.get_running_loop().create_future() for _ in leases]
         for lease, turn in zip(leases, turns, strict=True):
             if (priority := lease.task["priority"]) not in self._waiting:
@@ -34,8 +46,12 @@ class Slots:
                 insort(self._priorities, priority)
             self._waiting[priority][lease] = turn
             lease.on_interrupt = partial(self.leave, lease)
-        self.room -= len(leases)
+        self._claimed += len(leases)
         self.advance()
+        for lease in filter(is_limited, leases if self._prefetch else ()):
+            self._prefetch_from = time.monotonic() + PREFETCH_PAUSE
+            if lease not in self.running:
+                self.leave(lease)
         return turns
 
     def leave(self, lease: Lease) -> None:
@@ -46,7 +62,7 @@ class Slots:
             self._end_wait(lease, has_slot=False)
         else:
             return
-        self.room += 1
+        self._claimed -= 1
         self.freed.set()
         self.advance()
 

@@ -14,6 +14,9 @@ from .journal import Record
 NAME_BYTES_MAX = 256
 VALUE_BYTES_MAX = 8 << 20
 
+EARLIER_WAIT = "leasehold.wait/"
+"""With a step's key, the name of a wait's outcome that was stored before its step."""
+
 Source = tuple[str, str]
 """What can end a wait: `sleep`, `error` or `spawn` with the name of a step, or `message` with a topic."""
 

@@ -6,15 +6,15 @@ from typing import Any
 from uuid import uuid4
 
 from .._transport import is_outage
-from .._values import Encoded, Json
+from .._values import Encoded, Json, decode, encode
 from .._worker.lease import is_for_content
 from .._worker.outcome import later
 from .._worker.threads import invoke
 from ..errors import LeaseholdError, Permanent, Refused, Transient
 from ..wait import Resumed, Wait, Waitpoint, outcome_of
-from .entries import Need, Parked
+from .entries import EARLIER_WAIT, Entry, Need, Parked
 from .run import Run
-from .tries import Halt, Step, Tries, storable
+from .tries import Halt, Step, Tries, step_of, storable
 
 PENDING_MS = 3_600_000
 """The life of a waitpoint that is made before its suspension."""
@@ -45,14 +45,29 @@ class Suspension:
             finally:
                 run.end_body(self)
         self._known = outcome_of(task.get("suspension"), step.key())
+        if earlier := run.journal.records.get(EARLIER_WAIT + step.key()):
+            self._known = self._known or decode(earlier.value)
         if not (self._known or run.ending):
             self._wait._suspension(self._name, 0)  # Refuses a time without a zone.
+            self._keep_earlier(task["suspension"] or {})
 
         def alone() -> Need | None:
             is_allowed, run.may_suspend = run.may_suspend, False
             return None if is_allowed else Need("suspension", None, [("suspension", self._name)])
 
         await run.until(self._name, (lambda: None) if self._known else alone)
+
+    def _keep_earlier(self, suspension: Json) -> None:
+        """Stores the outcome of a wait that new code has not reached yet. The next suspension would replace it."""
+        run, pointer = self._run, suspension.get("continuation_metadata_pointer") or ""
+        name, records = EARLIER_WAIT + pointer, run.journal.records
+        if (
+            (outcome := outcome_of(suspension, pointer))
+            and suspension["created_at"] >= run.journal.rewound_at
+            and name not in records
+            and not any(step_of(run, stored).key() == pointer for stored in reversed(records))
+        ):
+            run.write(Entry({"kind": "result", "name": name}, encode(outcome)))
 
     async def _read(self) -> Json | None:
         try:

@@ -1,0 +1,130 @@
+"""Names the fields of a value that JSON would change. Each search follows a cheap sign."""
+
+from __future__ import annotations
+
+import dataclasses
+import logging
+import math
+from collections import deque
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+import pydantic_core
+from pydantic import BaseModel, ValidationError
+
+from ._once import Once
+from ._schema import Schema
+
+MASK = "**********"
+
+_warned = Once()
+
+
+def _is_model(value: object) -> bool:
+    return isinstance(value, BaseModel) or dataclasses.is_dataclass(type(value))
+
+
+def _parts(value: Any) -> Mapping[str, Any] | None:
+    if isinstance(value, BaseModel):
+        return vars(value)
+    if _is_model(value):
+        return {field.name: getattr(value, field.name, None) for field in dataclasses.fields(value)}
+    if isinstance(value, list | tuple | set | frozenset | deque):
+        return {str(at): part for at, part in enumerate(value)}
+    return {str(key): part for key, part in value.items()} if isinstance(value, Mapping) else None
+
+
+def differences(one: Any, other: Any, path: str = "") -> Iterator[tuple[str, Any, Any]]:
+    """Yields the innermost parts in which two values differ, each with its dotted path."""
+    ones, others = _parts(one), _parts(other)
+    if ones is None or others is None:
+        if (one == other) is False:  # An array answers with an array.
+            yield path or "the value", one, other
+    elif (_is_model(one) or _is_model(other)) and not isinstance(one, type(other)):
+        yield path or "the value", one, other
+    else:
+        for key in (key for key in ones if key in others):
+            yield from differences(ones[key], others[key], f"{path}.{key}" if path else key)
+
+
+def _warn(schema: Schema, field: str, fault: str) -> None:
+    if _warned.is_new((title := schema.adapter.validator.title, fault)):
+        logging.getLogger("leasehold").warning("in a value of the type %s, %s %s", title, field, fault)
+
+
+def check(schema: Schema, value: Any, data: bytes) -> None:
+    """Raises `ValueError` for a field that is lost. Warns of a change on which a program may rely."""
+    is_suspect = data.find(MASK.encode()) >= 0 or _has_no_number(data)
+    if is_suspect or (schema.has_floats and data.find(b"null") >= 0):
+        try:
+            # Excluded fields are absent here too, but secrets and numbers are still themselves.
+            plain = schema.adapter.dump_python(value, by_alias=True, round_trip=True, warnings=False)
+            is_suspect |= _has_no_number(pydantic_core.to_json(plain, bytes_mode="hex", fallback=lambda _: 0))
+        except (TypeError, ValueError):  # A set of models has only a JSON form.
+            plain, is_suspect = _plain(value), True
+        if is_suspect:
+            _check_leaves(schema, plain, data)
+    if schema.is_ambiguous:
+        _check_classes(schema, value, data)
+    for key in schema.swapped:
+        _warn(schema, "a field", f"is written as {key!r} and read as another field; give each one alias")
+
+
+def _plain(value: Any, depth: int = 32) -> Any:
+    parts = _parts(value) if depth else None  # An excluded field may close a circle.
+    return value if parts is None else {key: _plain(part, depth - 1) for key, part in parts.items()}
+
+
+def _has_no_number(data: bytes) -> bool:
+    return data.find(b"NaN") >= 0 or data.find(b"Infinity") >= 0  # For short bytes, `in` is slower.
+
+
+def _check_leaves(schema: Schema, plain: Any, data: bytes) -> None:
+    nulled = None
+    written = pydantic_core.from_json(data)
+    for field, sent, stored in differences(plain, written):
+        if stored == MASK and hasattr(sent, "get_secret_value"):
+            raise ValueError(f"{field}: a secret would be stored as its mask; exclude it, or give it a serializer")
+        if isinstance(sent, float) and not math.isfinite(sent) and stored is None:
+            if math.isinf(sent) and not schema.asks_for_null:
+                raise ValueError(f"{field}: JSON has no {sent}; use None, or a text")
+            nulled = field
+    for field, number in _non_finite(written):
+        raise ValueError(f"{field or 'the value'}: JSON has no {number}; use None, or a text")
+    if nulled:
+        read(schema, data)  # Refuses it where None does not fit.
+        if not schema.asks_for_null:
+            _warn(schema, nulled, "is NaN, and arrives as None")
+
+
+def _non_finite(value: Any, path: str = "") -> Iterator[tuple[str, float]]:
+    if isinstance(value, float) and not math.isfinite(value):
+        yield path, value
+    for key, part in (_parts(value) or {}).items():
+        yield from _non_finite(part, f"{path}.{key}" if path else key)
+
+
+def _check_classes(schema: Schema, value: Any, data: bytes) -> None:
+    try:
+        if (back := read(schema, data)) == value:
+            return
+    except ValueError:  # It is written for another reader. One of this type refuses it, and names the field.
+        return
+    for field, sent, arrived in differences(value, back):
+        fault = f"is {type(sent).__name__}, but arrives as {type(arrived).__name__}"
+        if _is_model(sent) and _is_model(arrived):
+            raise ValueError(f"{field} {fault}; give each class of the union a Literal field")
+        if arrived is not None and not isinstance(sent, type(arrived)):
+            _warn(schema, field, fault)
+
+
+def read(schema: Schema, data: bytes) -> Any:
+    """Validates JSON, and finds each field also under the key under which its type writes it."""
+    if schema.has_aliases and schema.rename(plain := pydantic_core.from_json(data)):
+        try:
+            return schema.adapter.validate_json(pydantic_core.to_json(plain))
+        except ValidationError as error:  # A validator of the type may expect the written form.
+            value = schema.adapter.validate_json(data)
+            _warn(schema, ".".join(map(str, error.errors()[0]["loc"])), "is not read under its written key")
+            return value
+    return schema.adapter.validate_json(data)

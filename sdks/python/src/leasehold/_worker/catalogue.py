@@ -1,0 +1,112 @@
+"""Declares a worker's tasks to the server, and declines the tasks of other kinds."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import logging
+from collections.abc import Iterable
+from typing import Any
+
+from .._once import Once
+from .._transport import Transport, is_outage
+from .._values import Json, json_schema, present
+from ..errors import LeaseholdError, Refused, Transient
+from ..task import lanes_of, policy_of
+from .handler import Handler
+from .lease import Lease
+from .outcome import Report, failed, later
+
+TASKS_MAX = 64
+"""The declarations of one request."""
+
+PATIENCE_MS = 600_000
+"""The time for which a task waits for a worker that knows its kind, on a server without a catalogue."""
+
+SIGHTS_MAX = 10_000
+
+
+def _lacks_catalogue(error: LeaseholdError) -> bool:
+    return isinstance(error, Refused) and (error.status in (404, 405) or error.code == "unavailable")
+
+
+def _declarations(handler: Handler, polled: list[str], log: logging.Logger) -> list[Json]:
+    try:
+        schema = None if handler.types[0] in (Any, bytes) else json_schema(handler.types[0])
+    except Exception as error:
+        schema = None
+        log.debug("%r is declared without a schema: %s", handler.kind, error)
+    declaration = present(
+        execution_kind=handler.kind,
+        description=inspect.getdoc(handler.function) if inspect.isroutine(handler.function) else None,
+        priority=handler.options.get("priority"),
+        policy=policy_of(handler.options),
+        payload_schema=schema,
+    )
+    own = [lane for lane in lanes_of(handler.options) if lane in polled]
+    return [declaration | {"lane_id": lane} for lane in own or polled]
+
+
+async def keep_declared(
+    transport: Transport, handlers: Iterable[Handler], lanes: list[str], log: logging.Logger
+) -> None:
+    tasks, warned = [one for handler in list(handlers) for one in _declarations(handler, lanes, log)], Once()
+    while True:
+        pause, warnings = 3600, list[str]()
+        for at in range(0, len(tasks), TASKS_MAX):
+            try:
+                answer = await transport.call("declare_tasks", {"tasks": tasks[at : at + TASKS_MAX]}, repeat=True)
+                warnings += answer.get("warnings") or ()
+            except LeaseholdError as error:
+                if is_outage(error):
+                    pause = 10
+                elif not _lacks_catalogue(error):
+                    warnings.append(f"the worker's tasks are not declared: {error}")
+        for warning in filter(warned.is_new, warnings):
+            log.warning("%s", warning)
+        await asyncio.sleep(pause)
+
+
+def check_terms(lease: Lease, handler: Handler) -> None:
+    """Warns of an execution that lacks its task's limits, as one does that another program has submitted."""
+    if lease.terms and handler.options:
+        members = {"retries": "max_retries", "quota": "quota_policy_id", "budgets": "budget_ids"}
+        if lacked := ", ".join(
+            one for one in members if handler.options.get(one) and not lease.terms.get(members[one])
+        ):
+            remedy = "options travel with the submit, so submit it by its Task, or with --as-declared"
+            lease.warn_once(lacked, f"%s runs without the {lacked} of its task %r; {remedy}", handler.kind)
+
+
+class UnknownKinds:
+    def __init__(self) -> None:
+        self._first_seen: dict[str, int] = {}
+
+    async def decline(self, lease: Lease) -> Report | None:
+        """Lets the server decide the fate of a task. Returns a report if it is too old for that."""
+        lease.is_ending = True
+        try:
+            answer = await lease.call("decline_task")
+        except Refused as refusal:
+            if not _lacks_catalogue(refusal):
+                raise
+            return self._decide(lease)
+        if answer["outcome"] == "failed":
+            lease.log.warning("%s has failed: %s", lease.id, answer["reason"])
+        elif answer["is_first"]:
+            lease.warn_once(answer["reason"], "%s is given back: %s", answer["reason"])
+        return None
+
+    def _decide(self, lease: Lease) -> Report:
+        task, seen = lease.task, self._first_seen
+        kind, lane = task["execution_kind"], task["lane_id"]
+        remedy = "a child or an undo has its parent's lane, unless its task names one"
+        reason = f"this worker has no handler for the kind {kind!r} in the lane {lane!r}; {remedy}"
+        since = seen.pop(lease.id, lease.claimed_at)
+        must_wait = (task.get("steps") or {}).get("length") or task["tags"].get("leasehold.role") == "undo"
+        if lease.claimed_at - since >= PATIENCE_MS and not must_wait:
+            return failed(Transient(reason, category="runtime_no_handler"))
+        seen[lease.id] = since
+        if len(seen) > SIGHTS_MAX:
+            del seen[next(iter(seen))]
+        return later(lease, reason)

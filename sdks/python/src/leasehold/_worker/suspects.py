@@ -1,0 +1,52 @@
+"""Starts tasks that have used half their reclaims apart, so that only the one that kills workers uses up the rest."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+
+from .lease import Lease
+
+APART_MAX = 60
+"""The seconds after which a running task no longer holds the others back."""
+
+
+def _is_suspect(lease: Lease) -> bool:
+    count = lease.task.get("lease_reclaim_count") or 0
+    return count > 0 and 2 * count >= lease.terms.get("max_reclaim_count", 10)
+
+
+class Suspects:
+    """One suspect runs at a time. The others go back, because a crash costs every held lease a reclaim."""
+
+    def __init__(self) -> None:
+        self._running: Lease | None = None
+        self._until = 0.0
+        self._is_crowded = False
+        self._returning: dict[Lease, asyncio.Event] = {}
+
+    @property
+    def pause(self) -> float:
+        """The seconds for which a poll would only claim the other suspects again."""
+        return max(self._until - time.monotonic(), 0) if self._is_crowded else 0
+
+    def admits(self, lease: Lease) -> bool:
+        """Returns false if the task must go back. `leave` must follow."""
+        if _is_suspect(lease):
+            self._is_crowded = time.monotonic() < self._until
+            if self._is_crowded:
+                self._returning[lease] = asyncio.Event()
+                return False
+            self._running, self._until = lease, time.monotonic() + APART_MAX
+        return True
+
+    async def alone(self, lease: Lease) -> None:
+        """Makes the admitted suspect wait until the others have gone back."""
+        for returned in list(self._returning.values()) if lease is self._running else ():
+            await returned.wait()
+
+    def leave(self, lease: Lease) -> None:
+        if returned := self._returning.pop(lease, None):
+            returned.set()
+        elif lease is self._running:
+            self._running, self._until = None, 0
