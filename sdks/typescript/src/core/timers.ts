@@ -9,3 +9,10 @@ const timers: Timers = isNode ? builtin("node:timers") : globalThis;
 export const { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate } = timers;
 
 export const performance: { now(): number } = (isNode ? builtin("node:perf_hooks") : globalThis).performance;
+
+let realNextTick: typeof nextTick | undefined;
+
+/** Jest fakes `nextTick` on its copy of `process`, which `node:process` returns too. */
+export function nextTick(callback: () => void): void {
+  (realNextTick ??= builtin("node:vm").runInThisContext("process.nextTick") as typeof nextTick)(callback);
+}
