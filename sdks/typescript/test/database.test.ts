@@ -305,5 +305,18 @@ test.for(["postgres", "sqlite"])(
       id: kept.id,
       duplicate: true,
     });
+    for (const newer of [
+      { idempotencyKey: "k", keepKey: true },
+      { debounce: { key: "d", wait: { seconds: 1 }, afterEnd: true } },
+    ]) {
+      await within.query("BEGIN", []);
+      await client.submit("ship", 1, { within, ...newer });
+      await within.query(
+        dialect === "postgres" ? "DELETE FROM leasehold.migrations WHERE version > 10" : "PRAGMA user_version = 7",
+        [],
+      );
+      await expect(client.submit("ship", 1, { within, ...newer })).rejects.toThrow("format 5");
+      await within.query("ROLLBACK", []);
+    }
   },
 );

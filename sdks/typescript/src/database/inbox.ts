@@ -37,6 +37,16 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
     const remedy = "within needs the database and schema of the server's store, so elsewhere submit after the commit";
     throw new LeaseholdError(`The store cannot be read (${messageOf(cause)}); ${remedy}.`, { cause });
   });
+  if (["keep_key", "debounce_waits"].some((member) => member in (create.policy ?? {}))) {
+    // A store of an older format would drop the row after the commit.
+    const hasFormat5 =
+      dialect === "postgres"
+        ? `SELECT 1 FROM ${prefix}migrations WHERE version >= 11`
+        : "SELECT 1 FROM pragma_user_version WHERE user_version >= 8";
+    if ((await run(hasFormat5)).length === 0) {
+      throw new LeaseholdError("keepKey and afterEnd need a store of format 5; finish the upgrade to 0.3.0.");
+    }
+  }
   const uuid = crypto.randomUUID();
   const id = Uint8Array.from(uuid.match(/[0-9a-f]{2}/g)!, (pair) => parseInt(pair, 16));
   const { namespace = "default", idempotency_key: key } = create;
