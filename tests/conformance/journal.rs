@@ -8,6 +8,7 @@ use leasehold_contract::{
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
+use leasehold_core::steps::STEPS_2_CAPABILITY;
 use leasehold_tests::harness::act;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -22,7 +23,10 @@ pub struct Run {
 
 /// Returns a poll that offers steps.
 pub fn poll(case: &Case) -> PollTasks {
-    PollTasks { capabilities: CapabilitySet::parse_offered([STEPS_CAPABILITY]).unwrap(), ..case.poll() }
+    PollTasks {
+        capabilities: CapabilitySet::parse_offered([STEPS_CAPABILITY, STEPS_2_CAPABILITY]).unwrap(),
+        ..case.poll()
+    }
 }
 
 /// Claims the next execution. The run knows its whole journal.

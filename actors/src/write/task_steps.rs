@@ -5,7 +5,7 @@ use leasehold_contract::{STEPS_CAPABILITY, StepEntry, TaskSteps};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::format::Format;
 use leasehold_core::record::{Blob, BlobKey, Execution, Record, RecordKey};
-use leasehold_core::steps::task_steps;
+use leasehold_core::steps::{STEPS_2_CAPABILITY, task_steps};
 use leasehold_core::view::Source;
 
 /// The memory of a node that does not own the partition.
@@ -32,9 +32,11 @@ pub(crate) fn of_task(
         return None;
     }
     // A worker gives back a task without steps, so no effect is repeated.
-    task_steps(execution, memory.unwrap_or(&Nothing))
+    let mut steps = task_steps(execution, memory.unwrap_or(&Nothing))
         .inspect_err(|error| tracing::error!(execution = %execution.id, %error, "a journal cannot be read"))
-        .ok()
+        .ok()?;
+    steps.version = (offered.contains(STEPS_2_CAPABILITY) && env.format.in_force() >= Format::FIVE).then_some(2);
+    Some(steps)
 }
 
 /// Returns about the bytes of a task's steps.

@@ -5,8 +5,9 @@ use crate::flows::shapes::{line, submit};
 use crate::journal::{cause, claim, entries, kinds, result, spawn, start, state};
 use crate::limited::{ID, budget};
 use leasehold_contract::{
-    DescribeBulk, ExplainExecution, ListSteps, ReplayFlow, SetRetention, TrimRetention, WriteOutcome,
+    DescribeBulk, ExplainExecution, GiveBack, ListSteps, ReplayFlow, SetRetention, TrimRetention, WriteOutcome,
 };
+use leasehold_core::ids::ExecutionId;
 use leasehold_core::policy::RetryPolicy;
 use leasehold_core::state::PublicState;
 use leasehold_core::steps::StoredStep;
@@ -49,11 +50,12 @@ pub async fn a_failure_cancels_the_children_and_then_runs_the_undos_newest_first
         let undo = claim(case).await;
         assert_eq!(&*undo.task.execution_kind, kind);
         case.engine.cancel_execution(act::cancellation(undo.id)).await.unwrap();
+        case.engine.give_back(GiveBack::new(undo.id, undo.task.claimed.fence())).await.unwrap();
         case.pass(TURNS_MS).await;
     }
     let stored = entries(case, id).await;
-    assert_eq!(kinds(&stored[4..]), "ended spawn ended spawn ended");
-    assert_eq!((stored[4].by_parent, stored[5].undoes, stored[7].undoes), (true, Some(2), Some(1)));
+    assert_eq!(kinds(&stored[4..]), "ended spawn ended kept spawn ended kept");
+    assert_eq!((stored[4].by_parent, stored[5].undoes, stored[8].undoes), (true, Some(2), Some(1)));
     case.engine.replay_execution(act::replay(id)).await.unwrap();
 }
 
@@ -138,7 +140,51 @@ pub async fn a_flow_sees_an_end_at_once_and_is_neither_replayed_nor_removed_duri
     assert_eq!(case.engine.replay_flow(replay).await.unwrap().len(), 2);
 }
 
+pub async fn a_replacement_starts_after_the_late_body_of_its_holder_is_undone(case: &mut Case) {
+    let first = case.id();
+    let second = ExecutionId::from_parts(first.partition(), case.id().uuid());
+    let replace = |id| {
+        case.created(move |args| {
+            (args.execution_id, args.idempotency_key) = (id, Some("preview".into()));
+            args.policy_json = Some(json!({"on_duplicate": "replace", "submit_token": id}).to_string().into());
+        })
+    };
+    replace(first).await;
+    let mut run = claim(case).await;
+    run.write(case, json!([])).await;
+    replace(second).await;
+    let mut late = run.next(&json!([undone("up")]));
+    late.linger_ms = Some(500);
+    run.send(case, late).await;
+    case.pass(499).await;
+    assert_eq!(kinds(&entries(case, first).await), "result");
+    case.pass(TURNS_MS).await;
+    let undo = claim(case).await;
+    assert_eq!((&*undo.task.execution_kind, state(case, second).await), ("up", PublicState::Delayed));
+    undo.complete(case, "1").await;
+    assert_eq!(claim(case).await.id, second);
+}
+
+pub async fn a_replay_resumes_the_child_that_the_unwinding_has_cancelled(case: &mut Case) {
+    let mut run = start(case).await;
+    let id = run.id;
+    run.write(case, json!([spawn("pay")])).await;
+    let child = claim(case).await.park(case, json!([result("charge")]), 9).await.execution_id;
+    run.fail(case).await;
+    case.pass(TURNS_MS).await;
+    case.engine.replay_execution(act::replay(id)).await.unwrap();
+    let mut again = spawn("pay");
+    again["of"] = 1.into();
+    claim(case).await.park(case, json!([again]), 4).await;
+    let resumed = claim(case).await;
+    assert_eq!((resumed.id, &*kinds(&entries(case, child).await)), (child, "result"));
+    resumed.complete(case, "1").await;
+    assert_eq!((claim(case).await.id, &*kinds(&entries(case, id).await)), (id, "spawn ended spawn ended"));
+}
+
 crate::suite::cases! {
+    a_replacement_starts_after_the_late_body_of_its_holder_is_undone
+    a_replay_resumes_the_child_that_the_unwinding_has_cancelled
     a_sleep_ends_with_woke_and_the_timeout_bounds_one_run
     a_failure_cancels_the_children_and_then_runs_the_undos_newest_first
     a_restart_deletes_the_entries_below_its_floor

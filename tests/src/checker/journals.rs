@@ -72,10 +72,12 @@ fn children(contents: &Contents, parent: &Execution, head: &Journal, entries: &[
     for entry in &entries[restart..] {
         let fits = match entry.kind {
             EntryKind::Spawn => {
+                open.remove(&entry.of.unwrap_or(0));
                 open.insert(entry.seq, entry.child_id);
                 entry.undoes.is_none_or(|result| undone.insert(result))
             }
             EntryKind::Ended => entry.of.and_then(|spawn| open.remove(&spawn)) == Some(entry.child_id),
+            EntryKind::Kept => entry.undoes.is_some_and(|result| undone.remove(&result)),
             _ => true,
         };
         if !fits {
@@ -85,8 +87,7 @@ fn children(contents: &Contents, parent: &Execution, head: &Journal, entries: &[
     let mut awaited = 0;
     for (seq, id) in open {
         let child = id.and_then(|id| contents.executions.get(&id.uuid())).map(|stored| &stored.execution);
-        let unwinds = |child: &Execution| matches!(child.journal(), Ok(Some(head)) if head.is_unwinding());
-        let link = child.filter(|child| !child.vector().is_terminal() || unwinds(child)).map(|child| child.parent());
+        let link = child.filter(|child| matches!(child.is_settled(), Ok(false))).map(|child| child.parent());
         match link {
             Some(Ok(Some(link))) if (link.id, link.seq) == (parent.id, seq) => {
                 awaited += u64::from(link.role != ChildRole::Detached);

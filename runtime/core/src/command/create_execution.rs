@@ -1,6 +1,7 @@
 //! `create_execution`: create an execution, or return the existing one with the same idempotency key or id.
 
-use super::{Decide, Duplicates, text};
+use super::duplicates::{KeepsKey, holder_of, remember};
+use super::{Decide, Duplicates, steps, text};
 use crate::capability::CapabilitySet;
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
@@ -115,7 +116,7 @@ impl CreateExecution {
 
     /// Returns the first format whose programs obey every member of its policy. Its rule refuses an invalid policy.
     pub(super) fn first_format(&self) -> Format {
-        let of_key = if self.changes_holder() { Format::FOUR } else { Format::THREE };
+        let of_key = self.duplicates().map_or(Format::THREE, Duplicates::first_format);
         self.extras().map_or(of_key, |extras| of_key.max(extras.extensions.first_format()))
     }
 
@@ -160,6 +161,7 @@ impl Decide for CreateExecution {
     fn further_keys(&self) -> Vec<RecordKey> {
         let mut keys = vec![RecordKey::Lane(self.lane_id.clone())];
         keys.extend(self.key().map(RecordKey::Idempotency));
+        keys.extend(self.key().and_then(|key| self.duplicates().ok()?.token_key(key)).map(RecordKey::Idempotency));
         keys
     }
 
@@ -189,15 +191,34 @@ impl CreateExecution {
         writer: Writer,
     ) -> Result<CreateOutcome, Rejection> {
         self.validate()?;
-        let now = context.now;
-        let (key, duplicates) = (self.key(), self.duplicates()?);
-        // A key may outlive its execution, whose id may then return in another namespace.
-        let holder_of = |view: &mut View<'_>, known: &Idempotency| {
-            view.find_execution(known.execution_id).filter(|found| found.spec.namespace == self.namespace)
+        let duplicates = self.duplicates()?;
+        let Some(token) = self.key().and_then(|key| duplicates.token_key(key)) else {
+            return self.create_once(view, context, writer, duplicates);
         };
-        let known = key.as_ref().and_then(|key| view.idempotency(key)).filter(|known| {
-            now < known.expires_at || holder_of(view, known).is_some_and(|first| !first.vector().is_terminal())
-        });
+        if let Some(first) = view.idempotency(&token).filter(|first| context.now < first.expires_at) {
+            return Ok(CreateOutcome::Duplicate { execution_id: first.execution_id });
+        }
+        let outcome = self.create_once(view, context, writer, duplicates)?;
+        remember(view, token, outcome.execution_id(), context.now);
+        Ok(outcome)
+    }
+
+    /// Returns the execution that it would create.
+    pub(super) fn preview(&self, now: TimestampMs) -> Result<Execution, EngineError> {
+        Ok(self.execution(self.policy()?, self.extras()?, self.duplicates()?.latest(now), now))
+    }
+
+    fn create_once(
+        &self,
+        view: &mut View<'_>,
+        context: &Context,
+        writer: Writer,
+        duplicates: Duplicates,
+    ) -> Result<CreateOutcome, Rejection> {
+        let (key, now) = (self.key(), context.now);
+        let stored = key.as_ref().and_then(|key| view.idempotency(key));
+        let holds = |first: Arc<Execution>| !first.vector().is_terminal() || first.has_extension::<KeepsKey>();
+        let known = stored.clone().filter(|known| now < known.expires_at || holder_of(view, known).is_some_and(holds));
         if let Some(known) = known.as_ref().filter(|_| !duplicates.changes_holder()) {
             return Ok(CreateOutcome::Duplicate { execution_id: known.execution_id });
         }
@@ -216,6 +237,9 @@ impl CreateExecution {
             return Err(EngineError::invalid_input(format!("lane {}: accepts no submissions", self.lane_id)).into());
         }
         extras.idempotency_key = key.as_ref().map(|key| key.key.clone());
+        if duplicates.keeps_key() {
+            extras.extensions.set(&KeepsKey)?;
+        }
         let execution = self.execution(policy, extras, duplicates.latest(now), now);
         if let Some(holder) = known.and_then(|known| holder_of(view, &known))
             && duplicates.meet(view, context, &holder, &execution, &self.input_payload)?
@@ -236,12 +260,19 @@ impl CreateExecution {
                 expires_at: now.plus(dedup_window_ms),
             })));
         }
-        let public_state = execution.vector().public_state();
+        let mut public_state = execution.vector().public_state();
         view.put_execution(Arc::new(execution));
         view.put_blob(
             BlobKey { execution: self.execution_id.uuid(), kind: BlobKind::Payload },
             Some(self.input_payload.clone()),
         );
+        // A key that has outlived its execution may name the new one.
+        let earlier = stored.and_then(|stored| holder_of(view, &stored)).filter(|found| found.id != self.execution_id);
+        if let Some(holder) = earlier.filter(|holder| holder.vector().is_terminal() || duplicates.waits()) {
+            steps::succession::start_after(view, holder.id, self.execution_id)?;
+            steps::settle_all(view, context)?;
+            public_state = view.execution(self.execution_id)?.vector().public_state();
+        }
         Ok(CreateOutcome::Created { execution_id: self.execution_id, public_state })
     }
 

@@ -1,22 +1,50 @@
 //! Lets a create replace or debounce the *holder*, the execution that has its idempotency key.
 //!
-//! Whatever the holder does, the payload of the last create runs.
+//! Whatever the holder does, the payload of the last create runs. A token tells a repeat from a later create.
 
 use super::fencing::{FenceTriple, Source};
-use super::{CancelExecution, Decide, RescheduleExecution};
+use super::steps::succession;
+use super::{CancelExecution, Decide, RescheduleExecution, retention};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
+use crate::format::Format;
+use crate::ids::ExecutionId;
 use crate::log::Notice;
-use crate::record::{BlobKey, BlobKind, Execution};
+use crate::record::{BlobKey, BlobKind, Execution, Extension, Idempotency, IdempotencyKey, Kinded, Record};
+use crate::retention::{Reminded, Reminder};
 use crate::state::{EligibilityState, PublicState};
 use crate::time::TimestampMs;
 use crate::view::View;
 use bytes::Bytes;
 use serde::Deserialize;
+use sha1::{Digest, Sha1};
 use std::sync::Arc;
+use uuid::Uuid;
 
 /// The source of the cancellation of a replaced holder.
 const REPLACED_BY: &str = "replacement";
+
+/// The time for which a repeat of a create is known by its token.
+const TOKEN_MS: u64 = 600_000;
+
+/// Marks an execution that holds its key for as long as it is stored.
+#[derive(bincode::Encode, bincode::Decode)]
+pub(super) struct KeepsKey;
+
+impl Extension for KeepsKey {
+    const TAG: u16 = 66;
+}
+
+/// The digest of a `submit_token`.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(from = "String")]
+struct Token([u8; 20]);
+
+impl From<String> for Token {
+    fn from(text: String) -> Self {
+        Self(Sha1::digest(text).into())
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -26,12 +54,15 @@ enum Mode {
     Debounce,
 }
 
-/// The members of a policy's JSON that say what a create does to the holder. They are not stored.
+/// The members of a policy's JSON that say how a create treats its key and the holder.
 #[derive(Clone, Copy, Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Duplicates {
     on_duplicate: Option<Mode>,
     debounce_max_ms: Option<u64>,
+    debounce_waits: Option<bool>,
+    keep_key: Option<bool>,
+    submit_token: Option<Token>,
 }
 
 impl Duplicates {
@@ -41,8 +72,10 @@ impl Duplicates {
     ///
     /// `invalid_policy_json`.
     pub fn from_policy(json: &[u8]) -> Result<Self, EngineError> {
-        // Most policies have neither, and need no further parse. An escape may hide a name.
-        let names = |text: &str| ["on_duplicate", "debounce_max_ms", "\\u"].iter().any(|name| text.contains(name));
+        // Most policies have none, and need no further parse. An escape may hide a name.
+        let names = |text: &str| {
+            ["on_duplicate", "debounce_", "keep_key", "submit_token", "\\u"].iter().any(|name| text.contains(name))
+        };
         if !str::from_utf8(json).is_ok_and(names) {
             return Ok(Self::default());
         }
@@ -55,12 +88,47 @@ impl Duplicates {
         matches!(self.on_duplicate, Some(Mode::Replace | Mode::Debounce))
     }
 
+    /// Returns true if a repeat of the create changes nothing.
+    pub const fn has_token(self) -> bool {
+        self.submit_token.is_some()
+    }
+
+    /// Returns true if the new execution waits for a holder that still runs.
+    pub(super) fn waits(self) -> bool {
+        self.debounce_waits == Some(true)
+    }
+
+    pub(super) fn keeps_key(self) -> bool {
+        self.keep_key == Some(true)
+    }
+
+    pub(super) fn first_format(self) -> Format {
+        if self.has_token() || self.waits() || self.keeps_key() {
+            Format::FIVE
+        } else if self.changes_holder() {
+            Format::FOUR
+        } else {
+            Format::THREE
+        }
+    }
+
+    /// Returns the further idempotency key under which the token is remembered.
+    pub(super) fn token_key(self, key: IdempotencyKey) -> Option<IdempotencyKey> {
+        let digest = Sha1::new().chain_update(self.submit_token?.0).chain_update(&*key.key).finalize();
+        let name = format!("submit_token:{}", Uuid::from_bytes(std::array::from_fn(|at| digest[at])));
+        Some(IdempotencyKey { key: name.into(), ..key })
+    }
+
     /// Refuses members that would have no effect.
     pub(super) fn check(self, stores_key: bool) -> Result<(), EngineError> {
         let detail = if self.changes_holder() && !stores_key {
             "policy.on_duplicate: `replace` and `debounce` need an idempotency_key, and a dedup_window_ms above 0"
         } else if self.debounce_max_ms.is_some() && self.on_duplicate != Some(Mode::Debounce) {
             "policy.debounce_max_ms: it needs on_duplicate `debounce`; set that or leave it out"
+        } else if self.waits() && self.on_duplicate != Some(Mode::Debounce) {
+            "policy.debounce_waits: it needs on_duplicate `debounce`; set that or leave it out"
+        } else if (self.has_token() || self.keeps_key()) && !stores_key {
+            "policy: `keep_key` and `submit_token` need an idempotency_key, and a dedup_window_ms above 0"
         } else {
             return Ok(());
         };
@@ -124,6 +192,40 @@ impl Duplicates {
         }
         Ok(())
     }
+}
+
+/// Returns the execution that a key names. A key may outlive it, and its id may then return in another namespace.
+pub(super) fn holder_of(view: &mut View<'_>, known: &Idempotency) -> Option<Arc<Execution>> {
+    view.find_execution(known.execution_id).filter(|found| found.spec.namespace == known.key.namespace)
+}
+
+/// Stores the answer to the create of a token, with the reminder that removes it.
+pub(super) fn remember(view: &mut View<'_>, key: IdempotencyKey, execution_id: ExecutionId, now: TimestampMs) {
+    let expires_at = now.plus(TOKEN_MS);
+    view.put_new(Arc::new(Reminder { due_at: expires_at, of: Reminded::Key(key.clone()) }).into_record());
+    view.put(Record::Idempotency(Arc::new(Idempotency { key, execution_id, expires_at })));
+}
+
+/// Gives a singleton its key again before a replay. Refuses that while another holder has not settled.
+pub(super) fn take_key_back(view: &mut View<'_>, execution: &Execution, is_named: bool) -> Result<(), EngineError> {
+    let is_singleton = execution.spec.policy.as_ref().is_some_and(|policy| policy.dedup_window_ms == Some(1));
+    let Some(key) = retention::key_of(execution).filter(|_| is_singleton) else { return Ok(()) };
+    let holder = view.idempotency(&key).and_then(|known| holder_of(view, &known));
+    match holder {
+        Some(holder) if holder.id == execution.id => return Ok(()),
+        // The replay of a flow goes on in later commits, so its member waits instead.
+        Some(holder) if !is_named && execution.flow_id.is_some() => {
+            succession::start_after(view, holder.id, execution.id)?
+        }
+        Some(holder) if !holder.is_settled()? => {
+            let detail = format!("{} now holds the key {:?}; replay after its end, or cancel it", holder.id, key.key);
+            return Err(EngineError::invalid_input(detail));
+        }
+        _ => {}
+    }
+    let expires_at = execution.spec.created_at.plus(1);
+    view.put(Record::Idempotency(Arc::new(Idempotency { key, execution_id: execution.id, expires_at })));
+    Ok(())
 }
 
 /// Refuses a holder that only happens to have the key.

@@ -71,6 +71,7 @@ fn of_command(command: &Command) -> Format {
         Command::Flow(FlowCommand::BuildFlow(build)) => {
             newest(build.nodes.iter().map(|node| node.create.first_format()))
         }
+        Command::AppendSteps(append) if append.write.is_of_version_2() => Format::FIVE,
         Command::ChangeRetention(change) if change.keep_failed_ms.is_some() => Format::FOUR,
         Command::ApplyEffects(apply) => newest(apply.effects.iter().map(of_effect)),
         Command::Defer(defer) => {

@@ -2,15 +2,15 @@
 //! outcome. A hold that it had at its end applies again.
 
 use super::rule::{InFlow, Yields};
-use super::{Decide, standing, steps, text};
+use super::{Decide, duplicates, standing, steps, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind};
 use crate::event::Fact;
 use crate::ids::ExecutionId;
 use crate::record::flow::Beneath;
-use crate::record::{BlobKey, BlobKind, Pending, Progress, ResultRef};
+use crate::record::{BlobKey, BlobKind, Execution, Pending, Progress, ResultRef};
 use crate::state::{PublicState, TerminalOutcome};
-use crate::steps::ReplaySteps;
+use crate::steps::{NEVER, ReplaySteps};
 use crate::view::View;
 use std::sync::Arc;
 
@@ -19,8 +19,8 @@ use std::sync::Arc;
 /// Refused, in this order, with `invalid_input` (texts),
 /// `execution_not_found`, `execution_not_terminal` and
 /// `max_replays_exhausted`. A member of a flow is refused with
-/// `invalid_dependency` while its dependencies cannot be met. A child is refused with `invalid_input`,
-/// and an execution that unwinds with `execution_not_terminal`.
+/// `invalid_dependency` while its dependencies cannot be met. A child whose parent has not ended is refused with
+/// `invalid_input`, and so is a singleton whose key another execution holds. One that unwinds is refused with `execution_not_terminal`.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
 pub struct ReplayExecution {
     /// The id of the execution.
@@ -106,12 +106,29 @@ impl ReplayExecution {
         if !execution.vector().is_terminal() {
             return Err(StateKind::ExecutionNotTerminal.into());
         }
-        execution.check_replay()?;
+        steps::before_replay(view, context, &execution, is_named)?;
         if execution.replay_count >= execution.replay_cap() {
             return Err(StateKind::MaxReplaysExhausted.into());
         }
+        duplicates::take_key_back(view, &execution, is_named)?;
+        let prepared = view.execution(self.execution_id)?;
+        let public_state = self.reopen(view, context, &prepared, is_named)?;
+        if let Some(from) = from.or((execution.vector().terminal_outcome() == TerminalOutcome::Success).then_some(1)) {
+            steps::forget_from(view, self.execution_id, from, context.now)?;
+        }
+        Ok(Replayed { execution_id: self.execution_id, public_state })
+    }
+
+    /// Makes an ended execution runnable, and returns its state.
+    pub(super) fn reopen(
+        &self,
+        view: &mut View<'_>,
+        context: &Context,
+        execution: &Execution,
+        is_named: bool,
+    ) -> Result<PublicState, Rejection> {
         let now = context.now;
-        let mut next = (*execution).clone();
+        let mut next = execution.clone();
         next.replay_count += 1;
         next.retry_count = 0;
         next.lease_reclaim_count = 0;
@@ -134,9 +151,10 @@ impl ReplayExecution {
         let skipped = execution.vector().terminal_outcome() == TerminalOutcome::Skipped;
         let kept = standing::read(view, &next, now)?;
         standing::write(view, &mut next, None)?;
-        // The date of an execution that has run with a journal may be that of a park.
-        let has_run_steps = execution.has_journal() && execution.attempt.is_some();
-        let kept = if (is_named && !skipped) || has_run_steps { kept.and_then(Beneath::without_date) } else { kept };
+        // The date of an execution that has run with a journal may be that of a park. `NEVER` is a successor's.
+        let is_a_wait = (execution.has_journal() && execution.attempt.is_some())
+            || kept.as_ref().and_then(Beneath::wake_at) == Some(NEVER);
+        let kept = if (is_named && !skipped) || is_a_wait { kept.and_then(Beneath::without_date) } else { kept };
         let park = standing::show(&mut next, kept, now);
         let vector = next.vector().replayed(park);
         next.transition(vector, now);
@@ -145,9 +163,6 @@ impl ReplayExecution {
         let replay_type = replay_type.to_owned();
         view.tell(next.id, now, Fact::Replayed { replay_count: next.replay_count, replay_type });
         view.put_execution(Arc::new(next));
-        if let Some(from) = from.or((execution.vector().terminal_outcome() == TerminalOutcome::Success).then_some(1)) {
-            steps::forget_from(view, self.execution_id, from, now)?;
-        }
-        Ok(Replayed { execution_id: self.execution_id, public_state })
+        Ok(public_state)
     }
 }

@@ -218,7 +218,7 @@ fn counters(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Viol
     )?;
     let retried = new.vector().attempt_state() == AttemptState::PendingRetryAttempt && old.vector().is_active();
     rule(
-        new.retry_count == if replayed { 0 } else { old.retry_count + u32::from(retried) },
+        new.retry_count == if replayed || steps::restarts(old, new) { 0 } else { old.retry_count + u32::from(retried) },
         "retries are counted one at a time and start over with a replay",
     )?;
     let reclaimed = told(facts, |what| matches!(what, LeaseFact::Reclaimed { .. })).0 == 1;
@@ -267,7 +267,10 @@ fn queue(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violati
     let delayed = old.vector().eligibility_state() == EligibilityState::NotEligibleUntilTime;
     let woke = (delayed || old.delay_until.is_some()) && new.vector().is_eligible();
     rule(
-        !woke || old.delay_until.is_some_and(|until| until <= new.last_transition_at) || steps::fills_park(old, new),
+        !woke
+            || old.delay_until.is_some_and(|until| until <= new.last_transition_at)
+            || steps::fills_park(old, new)
+            || steps::is_held_back(old),
         "nothing wakes before its time",
     )?;
     let moved = facts.iter().filter(|fact| matches!(fact, Fact::PriorityChanged { .. })).count();

@@ -4,8 +4,8 @@ use super::{Violation, ensure};
 use crate::capability::CapabilitySet;
 use crate::error::EngineError;
 use crate::record::{Execution, ExecutionSpec};
-use crate::state::{EligibilityState, PublicState};
-use crate::steps::{ChildRole, Journal, STEPS_CAPABILITY};
+use crate::state::EligibilityState;
+use crate::steps::{Awaiting, ChildRole, Journal, Linger, NEVER, Predecessor, STEPS_2_CAPABILITY, STEPS_CAPABILITY};
 
 fn readable<T>(execution: &Execution, tag: Result<T, EngineError>) -> Result<T, Violation> {
     tag.map_err(|error| Violation {
@@ -19,10 +19,16 @@ fn readable<T>(execution: &Execution, tag: Result<T, EngineError>) -> Result<T, 
 pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
     let (vector, journal) = (execution.vector(), readable(execution, execution.journal())?);
     let rule = |holds, rule| ensure(execution, holds, rule);
+    let is_settled = readable(execution, execution.is_settled())?;
+    rule(execution.is_lost() || !execution.has_extension::<Linger>(), "a lease lingers only after a lost end")?;
+    rule(!is_settled || !execution.has_extension::<Awaiting>(), "nothing waits for a settled execution")?;
+    let may_run = vector.is_eligible() || vector.is_active();
+    rule(!may_run || !execution.has_extension::<Predecessor>(), "a successor runs after its predecessor")?;
     if let Some(link) = readable(execution, execution.parent())? {
-        let has_unwound = vector.is_terminal() && !journal.as_ref().is_some_and(Journal::is_unwinding);
+        // The replay of a failed undo makes a child unwind again.
+        let unwinds_again = vector.is_terminal() && execution.spec.requirements.contains(STEPS_2_CAPABILITY);
         rule(
-            link.is_reported == has_unwound || (link.is_reported && execution.replay_count > 0),
+            link.is_reported == is_settled || (link.is_reported && (execution.replay_count > 0 || unwinds_again)),
             "a child's first end is passed on once it has unwound",
         )?;
     }
@@ -40,17 +46,17 @@ pub(super) fn head(execution: &Execution) -> Result<(), Violation> {
         state => matches!(state, EligibilityState::BlockedByOperator | EligibilityState::BlockedByDependencies),
     });
     rule(rests, "a park is kept only while it delays")?;
-    let is_lost = vector.is_terminal() && vector.public_state() != PublicState::Completed;
     rule(
-        journal.is_unwinding() == (is_lost && (journal.open_children > 0 || journal.undos.is_some())),
+        journal.is_unwinding() == execution.must_unwind(&journal, &readable(execution, execution.marks())?),
         "an end without success unwinds while a child or an undo is left",
     )?;
-    rule(journal.has_timer || !journal.has_work(), "a journal with work left has a timer")
+    rule(journal.has_timer || !execution.has_work(&journal), "a journal with work left has a timer")
 }
 
-/// Returns true if a worker's first write explains the difference between two specs.
+/// Returns true if the entries of a journal explain the difference between two specs.
 pub(super) fn gains_capability(old: &Execution, new: &Execution) -> bool {
-    let gained = CapabilitySet::parse_required(old.spec.requirements.iter().chain([STEPS_CAPABILITY]));
+    let second = Some(STEPS_2_CAPABILITY).filter(|name| new.spec.requirements.contains(name));
+    let gained = CapabilitySet::parse_required(old.spec.requirements.iter().chain([STEPS_CAPABILITY]).chain(second));
     new.has_journal()
         && gained.is_ok_and(|requirements| *new.spec == ExecutionSpec { requirements, ..(*old.spec).clone() })
 }
@@ -59,6 +65,17 @@ pub(super) fn gains_capability(old: &Execution, new: &Execution) -> bool {
 pub(super) fn stores_step(old: &Execution, new: &Execution) -> bool {
     let last = |execution: &Execution| execution.journal().ok().flatten().map_or(0, |journal| journal.last_step);
     old.vector().is_active() && last(new) > last(old)
+}
+
+/// Returns true if the change has appended a restart.
+pub(super) fn restarts(old: &Execution, new: &Execution) -> bool {
+    let last = |execution: &Execution| execution.journal().ok().flatten().map_or(0, |journal| journal.restarted_at);
+    last(new) > last(old)
+}
+
+/// Returns true if only a predecessor delays the execution.
+pub(super) fn is_held_back(execution: &Execution) -> bool {
+    execution.has_extension::<Predecessor>() && execution.delay_until == Some(NEVER)
 }
 
 /// Returns true if the journal has reached the length of the park that `old` has.

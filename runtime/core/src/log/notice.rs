@@ -3,8 +3,8 @@
 use crate::access::AuditNotice;
 use crate::event::{Fact, LeaseFact};
 use crate::ids::{
-    AttemptIndex, BudgetId, FlowId, LaneId, LeaseEpoch, LeaseId, Namespace, SignalId, WaitpointId, WorkerId,
-    WorkerInstanceId,
+    AttemptIndex, BudgetId, ExecutionId, FlowId, LaneId, LeaseEpoch, LeaseId, Namespace, SignalId, WaitpointId,
+    WorkerId, WorkerInstanceId,
 };
 use crate::state::TerminalOutcome;
 use crate::suspension::SignalEffect;
@@ -32,7 +32,7 @@ pub enum EventFamily {
     Worker,
     /// Breaches and resets of budgets.
     Budget,
-    /// Failed tries of steps.
+    /// Failed tries of steps, failed undos, untaken messages and missing handlers.
     Step,
     /// Changes of schedules, and their times without a run.
     Schedule,
@@ -252,7 +252,7 @@ pub enum Notice {
         namespace: Namespace,
         /// The schedule.
         name: String,
-        /// `overlap`, `missed` or `refused`.
+        /// `overlap`, `paused`, `retired`, `missed` or `refused`.
         reason: String,
         /// The number of times.
         count: u64,
@@ -263,6 +263,27 @@ pub enum Notice {
     AuditBegan(Box<AuditNotice>),
     /// An audited call has ended.
     AuditEnded(Box<AuditNotice>),
+    /// An undo of the execution has ended without success, so the effect of its step may remain.
+    UndoFailed {
+        /// The step.
+        name: String,
+        /// The undo.
+        undo_id: ExecutionId,
+        /// The cause, cut to 512 bytes.
+        reason: String,
+    },
+    /// The execution has ended with messages that no step has taken.
+    MessagesUntaken {
+        /// Their number.
+        count: u64,
+    },
+    /// The execution waits, because no live worker of its lane has a handler for its kind.
+    HandlerMissing {
+        /// The lane.
+        lane_id: LaneId,
+        /// The kind.
+        execution_kind: String,
+    },
     /// Stands for a type of a newer server.
     #[serde(other)]
     Unknown,
@@ -285,7 +306,10 @@ impl Notice {
                 EventFamily::Worker
             }
             Self::BudgetBreached { .. } | Self::BudgetReset { .. } => EventFamily::Budget,
-            Self::StepFailed { .. } => EventFamily::Step,
+            Self::StepFailed { .. }
+            | Self::UndoFailed { .. }
+            | Self::MessagesUntaken { .. }
+            | Self::HandlerMissing { .. } => EventFamily::Step,
             Self::ScheduleChanged { .. } | Self::ScheduleSkipped { .. } => EventFamily::Schedule,
             Self::AuditBegan(_) | Self::AuditEnded(_) => EventFamily::Audit,
             _ => EventFamily::Operator,

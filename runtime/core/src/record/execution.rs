@@ -227,6 +227,18 @@ impl Execution {
         self.extras.get().map_or(Ok(None), |extras| extras.extensions.get())
     }
 
+    /// Returns true if it has a tag.
+    pub(crate) fn has_extension<T: Extension>(&self) -> bool {
+        self.extras.get().is_some_and(|extras| extras.extensions.contains::<T>())
+    }
+
+    /// Removes one of its tags.
+    pub(crate) fn remove_extension<T: Extension>(&mut self) {
+        if self.has_extension::<T>() {
+            self.extras.change(|extras| extras.extensions.remove::<T>());
+        }
+    }
+
     /// Sets one of its tags.
     pub(crate) fn set_extension<T: Extension>(&mut self, value: &T) -> Result<(), EngineError> {
         let mut result = Ok(());

@@ -44,8 +44,17 @@ struct Members {
 
 impl Extras {
     /// The names of the members that `ExecutionPolicy` lacks. [`Self::from_policy`] reads those that are stored.
-    pub const POLICY_MEMBERS: &[&str] =
-        &["debounce_max_ms", "on_duplicate", "quota_key", "quota_policy_id", "retention_ms", "trace_context"];
+    pub const POLICY_MEMBERS: &[&str] = &[
+        "debounce_max_ms",
+        "debounce_waits",
+        "keep_key",
+        "on_duplicate",
+        "quota_key",
+        "quota_policy_id",
+        "retention_ms",
+        "submit_token",
+        "trace_context",
+    ];
 
     /// Reads the fields that a policy's JSON sets.
     pub fn from_policy(json: &[u8]) -> Result<Self, EngineError> {

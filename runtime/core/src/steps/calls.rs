@@ -30,12 +30,21 @@ pub struct WriteSteps {
     /// Gives the lease back until the journal has grown or a time has come.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub park: Option<StepPark>,
+    /// Marks a write after a cancel or an expiry, and lets the unwinding wait so much longer, at most an hour.
+    /// It takes only `result`, `error` and `gave_up`. `give_back` ends the wait.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub linger_ms: Option<u64>,
 }
 
 impl WriteSteps {
     /// Returns a write without entries.
     pub const fn new(execution_id: ExecutionId, fence: LeaseFence, sequence: u64, seen: u64) -> Self {
-        Self { execution_id, fence, sequence, seen, entries: Vec::new(), park: None }
+        Self { execution_id, fence, sequence, seen, entries: Vec::new(), park: None, linger_ms: None }
+    }
+
+    /// Returns true if it uses what the first version of journals lacks.
+    pub(crate) fn is_of_version_2(&self) -> bool {
+        self.linger_ms.is_some() || self.entries.iter().any(|new| super::is_of_version_2(new.kind, new.of))
     }
 
     /// Returns the number of children that it creates.
@@ -169,19 +178,22 @@ pub struct TaskSteps {
     /// Absent if they are not in the owner's memory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub items: Option<Vec<StepEntry>>,
+    /// 2 if the worker offers `leasehold.steps.2`, and the store takes `gave_up`, `close`, adoptions and `linger_ms`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<u32>,
 }
 
 impl TaskSteps {
     /// Returns the steps of a task.
     pub const fn new(floor: u64, length: u64, items: Option<Vec<StepEntry>>) -> Self {
-        Self { floor, length, items }
+        Self { floor, length, items, version: None }
     }
 }
 
 /// Arguments of `send_message`.
 ///
 /// Refused, in this order, with `invalid_input`, `payload_too_large`, `execution_not_found`, `execution_not_active`
-/// (ended), `signal_limit_exceeded` and `retention_limit_exceeded`.
+/// (ended, or its topic is closed), `signal_limit_exceeded` and `retention_limit_exceeded`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct SendMessage {

@@ -33,6 +33,12 @@ pub enum EntryKind {
     Message,
     /// Time has passed.
     Woke,
+    /// The handler has gone on without a step, which stays pending on later runs.
+    GaveUp,
+    /// A topic takes no further message.
+    Close,
+    /// An undo has not completed, so its step counts again.
+    Kept,
     /// Stands for a kind of a newer server.
     #[serde(other)]
     Unknown,
@@ -50,6 +56,9 @@ impl EntryKind {
             Self::Ended => "ended",
             Self::Message => "message",
             Self::Woke => "woke",
+            Self::GaveUp => "gave_up",
+            Self::Close => "close",
+            Self::Kept => "kept",
             Self::Unknown => "unknown",
         }
     }
@@ -64,7 +73,7 @@ impl EntryKind {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct NewEntry {
-    /// `result`, `error`, `sleep`, `spawn`, `forget` or `woke`.
+    /// `result`, `error`, `sleep`, `spawn`, `forget`, `woke`, `gave_up` or `close`.
     pub kind: EntryKind,
     /// The name of the step, 1 to 256 bytes. An `error` may lack it; `forget` and `woke` have none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -83,7 +92,8 @@ pub struct NewEntry {
     /// The child that reverses a `result` if the execution ends without success.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo: Option<Box<ChildRequest>>,
-    /// The `seq` of the message that a `result` takes.
+    /// The `seq` of the message that a `result` takes, of the forgotten spawn whose child a `spawn` asks to adopt,
+    /// or of the `gave_up` that a `forget` lifts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<u64>,
     /// The cause of an `error`, at most 4,096 bytes.
@@ -110,6 +120,15 @@ pub struct NewEntry {
     /// Makes a `forget` a restart, which may have a value. The entries below this `seq` are deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub floor: Option<u64>,
+    /// The topic of a `close`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub topic: Option<String>,
+}
+
+/// Returns true for an entry that the first version of journals lacks.
+pub(crate) const fn is_of_version_2(kind: EntryKind, of: Option<u64>) -> bool {
+    use EntryKind::{Close, Forget, GaveUp, Kept, Spawn};
+    matches!((kind, of), (GaveUp | Close | Kept, _) | (Spawn | Forget, Some(_)))
 }
 
 impl NewEntry {
@@ -164,10 +183,11 @@ pub struct StepEntry {
     /// The child that reverses this `result`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo: Option<Box<ChildRequest>>,
-    /// The `seq` of the message that a `result` takes, or of the `spawn` of an `ended`.
+    /// The `seq` of the message that a `result` takes, of the `spawn` of an `ended`, of the earlier spawn of an
+    /// adopted child, or of the `gave_up` that a `forget` lifts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<u64>,
-    /// The cause of an `error`, or of a child's end without success.
+    /// The cause of an `error`, of a child's end without success, or of a `spawn` that could not adopt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// The class of that failure.
@@ -176,10 +196,10 @@ pub struct StepEntry {
     /// The end of a `sleep`, or the time of the try after an `error`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wake_at: Option<TimestampMs>,
-    /// The child of a `spawn` or an `ended`.
+    /// The child of a `spawn`, an `ended` or a `kept`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub child_id: Option<ExecutionId>,
-    /// The `seq` of the `result` whose undo this `spawn` starts.
+    /// The `seq` of the `result` whose undo a `spawn` starts, or that is `kept`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undoes: Option<u64>,
     /// The steps that a `forget` names.
@@ -197,7 +217,7 @@ pub struct StepEntry {
     /// True if its parent's unwinding cancelled the child.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub by_parent: bool,
-    /// The topic of a `message`.
+    /// The topic of a `message` or a `close`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topic: Option<String>,
     /// The time of the park that a `woke` ends. Sleeps up to that time are over.

@@ -112,11 +112,6 @@ impl Journal {
         self.unwinding.is_some()
     }
 
-    /// Returns true if the engine has entries to delete, children to cancel or an undo to start.
-    pub(crate) const fn has_work(&self) -> bool {
-        self.trimmed + 1 < self.floor || (self.is_unwinding() && (self.spawns.is_some() || self.open_children == 0))
-    }
-
     pub(crate) const fn sums(&self) -> Sums {
         Sums { bytes: self.below.bytes + self.bytes, messages: self.below.messages + self.messages }
     }
@@ -165,7 +160,7 @@ pub struct Parent {
     pub(crate) depth: u32,
     /// True if the parent's unwinding cancelled the child.
     pub(crate) by_parent: bool,
-    /// True once the child's first end has been passed on.
+    /// True once the child's first end since this spawn has been passed on.
     pub(crate) is_reported: bool,
 }
 
@@ -208,11 +203,11 @@ impl Execution {
     }
 
     pub(crate) fn has_journal(&self) -> bool {
-        self.extras.get().is_some_and(|extras| extras.extensions.contains::<Journal>())
+        self.has_extension::<Journal>()
     }
 
     pub(crate) fn has_parent(&self) -> bool {
-        self.extras.get().is_some_and(|extras| extras.extensions.contains::<Parent>())
+        self.has_extension::<Parent>()
     }
 
     /// Refuses a replay while it unwinds.

@@ -6,6 +6,7 @@ mod child;
 mod entry;
 mod head;
 mod items;
+mod marks;
 mod stored;
 mod value;
 
@@ -14,6 +15,7 @@ pub use calls::{
     TaskSteps, WriteOutcome, WriteSteps,
 };
 pub use child::ChildRequest;
+pub(crate) use entry::is_of_version_2;
 pub use entry::{EntryKind, NewEntry, StepEntry};
 #[doc(hidden)]
 pub use head::{ChildRole, Journal, NEVER, Parent, timer_key};
@@ -22,11 +24,29 @@ pub(crate) use items::items;
 #[doc(hidden)]
 pub use items::task_steps;
 #[doc(hidden)]
+pub use marks::KeptStep;
+pub(crate) use marks::{Awaiting, Linger, Marks, Predecessor};
+#[doc(hidden)]
 pub use stored::{MessageKey, PART_BYTES, StepBytes, StoredStep};
 pub use value::{Binary, JsonText};
 
 /// The capability that an execution requires from a worker's first write on.
 pub const STEPS_CAPABILITY: &str = "leasehold.steps";
+
+/// The capability that an execution requires from its first entry that a worker of 0.2.0 would misread.
+pub const STEPS_2_CAPABILITY: &str = "leasehold.steps.2";
+
+/// The key and the value of the tag by which a search finds undos.
+pub const UNDO_TAG: (&str, &str) = ("leasehold.role", "undo");
+
+/// The longest time for which one write keeps an ended lease.
+pub const LINGER_MS_MAX: u64 = 3_600_000;
+
+/// The most closed topics of an execution.
+pub const CLOSED_MAX: usize = 64;
+
+/// The most failed undos that a later unwinding tries again by itself.
+pub const KEPT_MAX: usize = 1024;
 
 /// The most bytes of a name, a topic or the key of a message.
 pub const NAME_BYTES_MAX: usize = crate::text::KIND_BYTES_MAX;

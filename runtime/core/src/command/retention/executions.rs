@@ -99,9 +99,10 @@ pub(super) fn is_due(view: &mut View<'_>, execution: &Execution, given_up: bool,
     false
 }
 
-/// Returns true unless an execution unwinds or trims its journal. Leaves a reminder if it does.
+/// Returns true unless an execution still settles or trims its journal. Leaves a reminder if it does.
 pub(super) fn is_at_rest(view: &mut View<'_>, execution: &Execution, cuts: &Cuts) -> Result<bool, EngineError> {
-    let is_busy = execution.journal()?.is_some_and(|journal| journal.is_unwinding() || journal.has_timer);
+    let is_busy = (execution.vector().is_terminal() && !execution.is_settled()?)
+        || execution.journal()?.is_some_and(|journal| journal.has_timer);
     if is_busy {
         remind(view, Reminder { due_at: cuts.at.plus(BUSY_MS), of: Reminded::Execution(execution.id) });
     }

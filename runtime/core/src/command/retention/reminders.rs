@@ -40,7 +40,7 @@ pub(in crate::command) fn remind(view: &mut View<'_>, reminder: Reminder) {
 }
 
 /// Returns the idempotency key that goes with an execution.
-pub(super) fn key_of(execution: &Execution) -> Option<IdempotencyKey> {
+pub(in crate::command) fn key_of(execution: &Execution) -> Option<IdempotencyKey> {
     let key = execution.extras.get()?.idempotency_key.clone()?;
     Some(IdempotencyKey { namespace: execution.spec.namespace.clone(), key })
 }

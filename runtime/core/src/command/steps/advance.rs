@@ -91,7 +91,7 @@ impl Unwinding {
         self.names.extend(entry.names.iter().flatten().take(room).map(hash));
         // A name is stored again only after a `forget`, so an earlier step of that name has its own.
         let (known, name) = (self.names.len(), entry.name.as_ref().map(hash));
-        if entry.undoes.is_none() {
+        if entry.undoes.is_none() && entry.kind != EntryKind::GaveUp {
             self.names.retain(|forgotten| Some(*forgotten) != name);
         }
         is_cut || self.names.len() < known
@@ -111,17 +111,42 @@ fn undo_id(view: &mut View<'_>, ledger: &Ledger, seq: u64) -> Uuid {
     }
 }
 
-fn start_undo(view: &mut View<'_>, on: &On<'_>, ledger: &mut Ledger, undos: Span) -> Result<(), Halt> {
+/// Starts the undo of a result. `earlier` has failed in an earlier unwinding, and runs again if it is still stored.
+fn start_undo(
+    view: &mut View<'_>,
+    on: &On<'_>,
+    ledger: &mut Ledger,
+    result: &StepEntry,
+    earlier: Option<ExecutionId>,
+) -> Result<(), Halt> {
+    // It was checked when it was stored. A plain refusal would delete the timer and strand the unwinding.
+    let fault = |why: &str| EngineError::corruption("step", "undo", why);
+    let undo = result.undo.as_deref().ok_or_else(|| fault("missing on a kept step"))?;
+    let entry = StepEntry { name: result.name.clone(), undoes: Some(result.seq), ..StepEntry::new(EntryKind::Spawn) };
+    let earlier = earlier.map_or(Ok(None), |id| ledger.own(view, id))?;
+    let started = if let Some(earlier) = earlier.filter(|earlier| earlier.flow_id.is_none()) {
+        let resumed = if earlier.is_settled()? { ledger.resume(view, on.context, &earlier) } else { Ok(()) };
+        resumed.and_then(|()| Ok(ledger.link(view, entry, (earlier.id, ChildRole::Undo), on.context.now)?))
+    } else {
+        let uuid = undo_id(view, ledger, result.seq);
+        ledger.spawn(view, on.context, entry, (undo, uuid))
+    };
+    Ok(started.map_err(|refused| fault(&refused.error.to_string()))?)
+}
+
+/// Starts the next undo. Kept steps come last, because they are older than all others.
+fn next_undo(view: &mut View<'_>, on: &On<'_>, ledger: &mut Ledger) -> Result<(), Halt> {
+    let Some(undos) = ledger.journal.undos else {
+        let Some(kept) = ledger.marks.next_due() else { return Ok(()) };
+        let stored = ledger::read(view, ledger.execution.id, kept.seq)?;
+        return start_undo(view, on, ledger, &stored.entry, Some(kept.undo_id));
+    };
     for stored in page(view, ledger.execution.id, (undos.first..=undos.last).rev())? {
         let (entry, journal) = (&stored.entry, &mut ledger.journal);
         journal.undos = Span::of(undos.first, entry.seq - 1);
         let is_forgotten = journal.unwinding.as_mut().is_some_and(|unwinding| unwinding.has_forgotten(entry));
-        if let Some(undo) = entry.undo.as_deref().filter(|_| !is_forgotten) {
-            let uuid = undo_id(view, ledger, entry.seq);
-            let started = ledger.spawn(view, on.context, entry.name.clone(), (undo, uuid), Some(entry.seq));
-            // It was checked when it was stored. A plain refusal would delete the timer and strand the unwinding.
-            return started
-                .map_err(|refused| EngineError::corruption("step", "undo", &refused.error.to_string()).into());
+        if entry.undo.is_some() && !is_forgotten {
+            return start_undo(view, on, ledger, entry, None);
         }
     }
     Ok(())
@@ -142,12 +167,9 @@ impl Step for AdvanceJournal {
         if !std::mem::take(&mut ledger.journal.has_timer) {
             return Ok(());
         }
-        let (journal, unwinds) = (&ledger.journal, ledger.journal.is_unwinding());
-        match (journal.spawns, journal.undos) {
-            (Some(spawns), _) if unwinds => cancel_children(view, on, &mut ledger, spawns)?,
-            (_, Some(undos)) if unwinds && journal.open_children == 0 => {
-                start_undo(&mut view.view, on, &mut ledger, undos)?;
-            }
+        match ledger.journal.spawns {
+            Some(spawns) if ledger.journal.is_unwinding() => cancel_children(view, on, &mut ledger, spawns)?,
+            _ if ledger.execution.may_undo(&ledger.journal) => next_undo(&mut view.view, on, &mut ledger)?,
             _ => trim(&mut view.view, on, &mut ledger)?,
         }
         Ok(ledger.close(&mut view.view)?)

@@ -2,8 +2,8 @@
 
 use crate::error::{EngineError, ValidationKind};
 use crate::steps::{
-    AWAITED_MAX, ChildRequest, EntryKind, FORGET_NAMES_MAX, MESSAGE_BYTES_MAX, NewEntry, VALUE_BYTES_MAX,
-    WRITE_ENTRIES_MAX, WRITE_SPAWNS_MAX, WriteSteps,
+    AWAITED_MAX, ChildRequest, EntryKind, FORGET_NAMES_MAX, LINGER_MS_MAX, MESSAGE_BYTES_MAX, NewEntry,
+    VALUE_BYTES_MAX, WRITE_ENTRIES_MAX, WRITE_SPAWNS_MAX, WriteSteps,
 };
 use crate::text;
 
@@ -41,6 +41,14 @@ pub(super) fn at_entry(index: usize, error: EngineError) -> EngineError {
 pub(super) fn write(write: &WriteSteps) -> Result<(), EngineError> {
     at_most("entries", write.entries.len(), WRITE_ENTRIES_MAX)?;
     at_most("spawns", write.spawns(), WRITE_SPAWNS_MAX)?;
+    if let Some(ms) = write.linger_ms {
+        let is_of_body = |new: &NewEntry| matches!(new.kind, EntryKind::Result | EntryKind::Error | EntryKind::GaveUp);
+        if ms > LINGER_MS_MAX || write.park.is_some() || !write.entries.iter().all(is_of_body) {
+            return invalid(format!(
+                "linger_ms: give at most {LINGER_MS_MAX}, no park, and only result, error or gave_up"
+            ));
+        }
+    }
     let mut bytes = 0;
     for (index, new) in write.entries.iter().enumerate() {
         entry(new, write.seen, index + 1 == write.entries.len()).map_err(|error| at_entry(index, error))?;
@@ -60,13 +68,16 @@ fn fields(new: &NewEntry) -> Result<(), EngineError> {
         EntryKind::Result => (&["name"], &["value", "took_ms", "undo", "of"]),
         EntryKind::Error => (&["reason"], &["name", "category", "took_ms", TIME]),
         EntryKind::Sleep => (&["name", TIME], &[]),
-        EntryKind::Spawn => (&["name", "child"], &[]),
+        EntryKind::Spawn => (&["name", "child"], &["of"]),
+        EntryKind::GaveUp => (&["name"], &[]),
+        EntryKind::Close => (&["name", "topic"], &[]),
         EntryKind::Forget if new.floor.is_some() => (&["floor"], &["value", "from"]),
         EntryKind::Forget if new.from.is_some() => (&["from"], &[]),
+        EntryKind::Forget if new.of.is_some() => (&["of"], &[]),
         EntryKind::Forget => (&["names"], &[]),
         EntryKind::Woke => (&[], &[]),
-        EntryKind::Ended | EntryKind::Message | EntryKind::Unknown => {
-            return invalid("kind: a worker writes result, error, sleep, spawn, forget or woke");
+        EntryKind::Ended | EntryKind::Message | EntryKind::Kept | EntryKind::Unknown => {
+            return invalid("kind: a worker writes result, error, sleep, spawn, forget, woke, gave_up or close");
         }
     };
     let given = [
@@ -81,6 +92,7 @@ fn fields(new: &NewEntry) -> Result<(), EngineError> {
         ("child", new.child.is_some()),
         ("names", new.names.is_some()),
         ("from", new.from.is_some()),
+        ("topic", new.topic.is_some()),
         ("floor", new.floor.is_some()),
     ];
     for (field, is_given) in given {
@@ -97,6 +109,7 @@ fn entry(new: &NewEntry, seen: u64, is_last: bool) -> Result<(), EngineError> {
     not_both("value and value_base64", new.value.is_some(), new.value_base64.is_some())?;
     not_both("sleep_ms and wake_at", new.sleep_ms.is_some(), new.wake_at.is_some())?;
     text::optional(text::name, "name", new.name.as_deref())?;
+    text::optional(text::name, "topic", new.topic.as_deref())?;
     text::optional(text::reason, "reason", new.reason.as_deref())?;
     text::optional(text::label, "category", new.category.as_deref())?;
     size("value", new.bytes().map_or(0, bytes::Bytes::len), VALUE_BYTES_MAX)?;

@@ -1,63 +1,96 @@
 //! Stages what the states of changed executions mean for their journals and their parents.
 
-use super::AdvanceJournal;
-use super::ledger::Ledger;
-use crate::command::promote_delayed;
+use super::ledger::{self, Ledger};
+use super::{AdvanceJournal, NOTICE_REASON_BYTES, linger, succession};
+use crate::command::{fitted, promote_delayed};
+use crate::decision::Context;
 use crate::error::EngineError;
+use crate::format::Format;
 use crate::ids::ExecutionId;
-use crate::record::{AT_ONCE, BlobKey, BlobKind, Execution, ResultRef, StoredCommand, Timer};
+use crate::log::Notice;
+use crate::record::{AT_ONCE, BlobKey, BlobKind, Execution, Record, ResultRef, StoredCommand, Timer};
 use crate::search::last_error;
 use crate::state::{EligibilityState, PublicState};
-use crate::steps::{ChildRole, EntryKind, Parent, StepEntry, timer_name};
+use crate::steps::{Awaiting, ChildRole, EntryKind, Parent, Predecessor, STEPS_2_CAPABILITY, StepEntry, timer_name};
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Ends parks, begins and ends unwindings, sets their timers, and passes the ends of children on.
-pub(in crate::command) fn follow(view: &mut View<'_>, now: TimestampMs) -> Result<(), EngineError> {
-    let changed = view.staged().filter_map(|change| change.new.as_ref()?.as_execution());
-    let mut left: BTreeSet<_> = changed.filter(|new| new.has_journal() || new.has_parent()).map(|new| new.id).collect();
+/// Returns the changed executions that the rules here concern, each with its earlier version.
+fn concerned(view: &View<'_>) -> Vec<(Option<Arc<Execution>>, Arc<Execution>)> {
+    let changed = view.staged().filter_map(|change| Some((&change.old, change.new.as_ref()?.as_execution()?)));
+    let concerned = changed.filter(|(_, new)| {
+        new.has_journal() || new.has_parent() || new.has_extension::<Predecessor>() || new.has_extension::<Awaiting>()
+    });
+    concerned.map(|(old, new)| (old.as_ref().and_then(Record::as_execution).cloned(), Arc::clone(new))).collect()
+}
+
+/// Stages all consequences of a decision, and tells of each end that leaves messages untaken.
+pub(in crate::command) fn follow(view: &mut View<'_>, context: &Context) -> Result<(), EngineError> {
+    for (old, new) in concerned(view) {
+        if new.vector().is_terminal()
+            && old.is_some_and(|old| !old.vector().is_terminal())
+            && let count @ 1.. = new.untaken_messages()?
+        {
+            view.notify_of(new.id, context.now, Notice::MessagesUntaken { count });
+        }
+    }
+    settle_all(view, context)
+}
+
+/// Ends parks, begins and ends unwindings, sets their timers, passes the ends of children on, and frees successors.
+///
+/// A rule may call it early, to answer with the final state. A second call changes nothing.
+pub(in crate::command) fn settle_all(view: &mut View<'_>, context: &Context) -> Result<(), EngineError> {
+    let (now, mut left) = (context.now, BTreeSet::new());
+    for (old, new) in concerned(view) {
+        old.map_or(Ok(()), |old| linger::begin(view, context, &old, &new))?;
+        left.insert(new.id);
+    }
     while let Some(id) = left.pop_first() {
-        if !settle(view, id, now)? {
+        succession::follow(view, id, now)?;
+        settle(view, id, now)?;
+        if let Some(execution) = view.find_execution(id)
+            && execution.is_settled()?
+        {
+            left.extend(succession::release(view, &execution)?);
             left.extend(report(view, id, now)?);
         }
     }
     Ok(())
 }
 
-/// Brings the head of a journal in line with its execution. Returns true if that unwinds.
-fn settle(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<bool, EngineError> {
-    let Some(execution) = view.find_execution(id).filter(|found| found.has_journal()) else { return Ok(false) };
-    let (vector, mut ledger) = (*execution.vector(), Ledger::open(execution)?);
-    let before = ledger.journal.clone();
+/// Brings the head of a journal in line with its execution.
+fn settle(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<(), EngineError> {
+    let Some(execution) = view.find_execution(id).filter(|found| found.has_journal()) else { return Ok(()) };
+    let mut ledger = Ledger::open(execution)?;
+    let before = (ledger.journal.clone(), ledger.marks.clone());
     let wakes = end_park(view, &mut ledger, now);
-    let journal = &mut ledger.journal;
-    let is_lost = vector.is_terminal() && vector.public_state() != PublicState::Completed;
-    let unwinds = is_lost && (journal.open_children > 0 || journal.undos.is_some());
+    let Ledger { execution, journal, marks } = &mut ledger;
+    for kept in &mut marks.kept {
+        kept.is_due |= !execution.vector().is_terminal();
+    }
+    let unwinds = execution.must_unwind(journal, marks);
     journal.unwinding = unwinds.then(|| journal.unwinding.take().unwrap_or_default());
-    if journal.has_work() && !std::mem::replace(&mut journal.has_timer, true) {
+    if execution.has_work(journal) && !std::mem::replace(&mut journal.has_timer, true) {
         view.set_timer(Timer::new(AT_ONCE, &timer_name(id), StoredCommand::of(&AdvanceJournal { execution_id: id })?));
     }
-    if *journal != before {
+    if *journal != before.0 || *marks != before.1 {
         ledger.close(view)?;
     }
     if wakes {
         let execution = view.execution(id)?;
         promote_delayed::promote(view, &execution, now);
     }
-    Ok(unwinds)
+    Ok(())
 }
 
 /// Removes a park that is over. Returns true if the execution is still delayed by it.
 fn end_park(view: &mut View<'_>, ledger: &mut Ledger, now: TimestampMs) -> bool {
     let (vector, length) = (*ledger.execution.vector(), ledger.journal.length);
     let is_delayed = vector.eligibility_state() == EligibilityState::NotEligibleUntilTime;
-    // The delay comes back when these end.
-    let is_covered = matches!(
-        vector.eligibility_state(),
-        EligibilityState::BlockedByOperator | EligibilityState::BlockedByDependencies
-    );
+    let is_covered = succession::is_covered(&ledger.execution);
     let Some(park) = ledger.journal.park.take_if(|park| !is_covered && (!is_delayed || length >= park.until_length))
     else {
         return false;
@@ -68,9 +101,9 @@ fn end_park(view: &mut View<'_>, ledger: &mut Ledger, now: TimestampMs) -> bool 
     is_delayed
 }
 
-/// Appends the first end of a child to the journal of its parent. Returns the parent if it has changed.
+/// Appends the end of a settled child to the journal of its parent. Returns the parent if it has changed.
 fn report(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<Option<ExecutionId>, EngineError> {
-    let Some(child) = view.find_execution(id).filter(|found| found.vector().is_terminal()) else { return Ok(None) };
+    let Some(child) = view.find_execution(id) else { return Ok(None) };
     let Some(link) = child.parent()?.filter(|link| !link.is_reported) else { return Ok(None) };
     let mut reported = (*child).clone();
     reported.set_extension(&Parent { is_reported: true, ..link })?;
@@ -83,11 +116,33 @@ fn report(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<Opti
     }
     let entry = ended(view, &child, &link);
     ledger.append(view, entry, now);
+    if link.role == ChildRole::Undo && child.is_lost() && view.format() >= Format::FIVE {
+        keep_step(view, &mut ledger, &child, link.seq, now)?;
+    }
     let journal = &mut ledger.journal;
     journal.open_children = journal.open_children.saturating_sub(u64::from(link.role != ChildRole::Detached));
     journal.spawns = journal.spawns.filter(|_| journal.open_children > 0);
     ledger.close(view)?;
     Ok(Some(link.id))
+}
+
+/// Lets the step of a failed undo count again, so that a replay does not repeat its effect.
+fn keep_step(
+    view: &mut View<'_>,
+    ledger: &mut Ledger,
+    undo: &Execution,
+    spawn: u64,
+    now: TimestampMs,
+) -> Result<(), EngineError> {
+    let spawn = ledger::read(view, ledger.execution.id, spawn)?.entry.clone();
+    let reason = fitted(last_error(undo).unwrap_or_default(), NOTICE_REASON_BYTES);
+    let (name, outcome) = (spawn.name.clone().unwrap_or_default(), Some(undo.vector().public_state()));
+    view.notify_of(ledger.execution.id, now, Notice::UndoFailed { name, undo_id: undo.id, reason: reason.clone() });
+    // A full list of capabilities must not keep the undo from ending. The step then stays forgotten.
+    if ledger.require(STEPS_2_CAPABILITY).is_ok() {
+        ledger.append(view, StepEntry { kind: EntryKind::Kept, reason: Some(reason), outcome, ..spawn }, now);
+    }
+    Ok(())
 }
 
 fn ended(view: &mut View<'_>, child: &Execution, link: &Parent) -> StepEntry {
@@ -104,7 +159,6 @@ fn ended(view: &mut View<'_>, child: &Execution, link: &Parent) -> StepEntry {
     };
     let result = match &child.result {
         Some(ResultRef::Inline(bytes)) => Some(bytes.clone().into()),
-        // A success is passed on by the decision that stages its result.
         Some(ResultRef::Stored(_)) => view.blob(BlobKey { execution: child.id.uuid(), kind: BlobKind::Result }),
         None => None,
     };

@@ -1,9 +1,11 @@
 //! Appends entries and keeps the head in step with them.
 
+use crate::capability::CapabilitySet;
 use crate::error::{EngineError, ValidationKind};
+use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::record::Execution;
-use crate::steps::{EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, Journal, StepEntry, StoredStep};
+use crate::steps::{EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, Journal, Marks, StepEntry, StoredStep};
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
@@ -12,22 +14,37 @@ use std::sync::Arc;
 pub(super) struct Ledger {
     pub execution: Execution,
     pub journal: Journal,
+    pub marks: Marks,
 }
 
 impl Ledger {
     pub fn open(execution: Arc<Execution>) -> Result<Self, EngineError> {
         let journal = execution.journal()?.unwrap_or_else(Journal::empty);
-        Ok(Self { execution: Arc::unwrap_or_clone(execution), journal })
+        Ok(Self { marks: execution.marks()?, execution: Arc::unwrap_or_clone(execution), journal })
     }
 
     /// Numbers, dates and stages an entry. Returns its `seq`.
     pub fn append(&mut self, view: &mut View<'_>, entry: StepEntry, now: TimestampMs) -> u64 {
         let (entry, before) = (StepEntry { seq: self.journal.length + 1, at: now, ..entry }, self.journal.sums());
         self.journal.count(&entry);
+        if view.format() >= Format::FIVE {
+            self.marks.count(&entry);
+        }
         for record in StoredStep::records(self.execution.id, entry, before) {
             view.put_new(record);
         }
         self.journal.length
+    }
+
+    /// Keeps workers without a capability from running the execution. Returns true if that is new.
+    pub fn require(&mut self, capability: &'static str) -> Result<bool, EngineError> {
+        let required = &self.execution.spec.requirements;
+        if required.contains(capability) {
+            return Ok(false);
+        }
+        let required = CapabilitySet::parse_required(required.iter().chain([capability]))?;
+        Arc::make_mut(&mut self.execution.spec).requirements = required;
+        Ok(true)
     }
 
     /// Refuses a journal that has outgrown its limits.
@@ -45,6 +62,11 @@ impl Ledger {
     /// Stages the execution with its head.
     pub fn close(mut self, view: &mut View<'_>) -> Result<(), EngineError> {
         self.execution.set_extension(&self.journal)?;
+        if self.marks == Marks::default() {
+            self.execution.remove_extension::<Marks>();
+        } else {
+            self.execution.set_extension(&self.marks)?;
+        }
         view.put_execution(Arc::new(self.execution));
         Ok(())
     }

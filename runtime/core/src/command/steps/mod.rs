@@ -4,21 +4,29 @@
 //! a worker writes   ── result, error, sleep, spawn, forget ──▶  journal  ◀── message ── a client sends
 //! it parks          ── delayed until a length or a time            ▲
 //! a child ends      ── ended, once it has unwound ─────────────────┘
-//! an end without success ── cancel the children, wait, then start one undo after another
+//! an end without success ── cancel the children, wait for them and for the worker, then start one undo after another
 //! ```
 //!
 //! A child lies in its parent's partition, so each of these is one commit. [`follow`] judges the states that any
 //! command leaves, so no path can lose a wake. Work of unbounded size is done by a timer, in bounded steps.
 
+mod adopt;
 mod advance;
 mod check;
 mod follow;
 mod ledger;
+mod linger;
 mod send_message;
 mod spawn;
+pub(super) mod succession;
 mod write;
 
+pub(super) use adopt::before_replay;
 pub use advance::AdvanceJournal;
-pub(super) use follow::follow;
+pub(super) use follow::{follow, settle_all};
 pub(super) use ledger::forget_from;
+pub(super) use linger::let_go;
 pub use write::AppendSteps;
+
+/// The most bytes of the reason in a notice. All notices of a write share one record of the log.
+const NOTICE_REASON_BYTES: usize = 512;

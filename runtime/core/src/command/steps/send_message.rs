@@ -5,6 +5,7 @@ use super::ledger::Ledger;
 use crate::command::{DEFAULT_MAX_SIGNALS_PER_EXECUTION, Decide, fencing};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
+use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::record::RecordKey;
 use crate::steps::{EntryKind, MESSAGE_BYTES_MAX, MessageKey, MessageOutcome, MessageSent, SendMessage, StepEntry};
@@ -45,9 +46,18 @@ impl Decide for SendMessage {
         let policy = execution.spec.policy.as_ref();
         let max = policy.map_or(DEFAULT_MAX_SIGNALS_PER_EXECUTION, |policy| policy.max_signals_per_execution.into());
         let mut ledger = Ledger::open(execution)?;
-        if max > 0 && ledger.journal.messages >= max {
-            let detail =
-                format!("the journal holds at most {max} messages; restart it, or raise max_signals_per_execution");
+        if ledger.marks.closed.iter().any(|(_, topic)| *topic == self.topic) {
+            let context = format!("its handler has closed the topic {:?}; send to the next execution", self.topic);
+            let source = Box::new(fencing::not_active(&ledger.execution));
+            return Err(EngineError::Contextual { source, context }.into());
+        }
+        let (held, remedy) = if view.format() >= Format::FIVE {
+            (ledger.marks.untaken, "untaken messages; receive them")
+        } else {
+            (ledger.journal.messages, "messages; restart it")
+        };
+        if max > 0 && held >= max {
+            let detail = format!("the journal holds at most {max} {remedy}, or raise max_signals_per_execution");
             return Err(EngineError::validation(ValidationKind::SignalLimitExceeded, detail).into());
         }
         let Self { topic, value, value_base64, .. } = self.clone();

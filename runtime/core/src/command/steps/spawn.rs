@@ -6,10 +6,13 @@ use crate::command::create_execution::Writer;
 use crate::command::{CreateExecution, CreateOutcome};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
+use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::policy::POLICY_BYTES_MAX;
 use crate::record::{Execution, PRIORITY_MAX};
-use crate::steps::{ChildRequest, ChildRole, DEPTH_MAX, EntryKind, Parent, Span, StepEntry};
+use crate::steps::{ChildRequest, ChildRole, DEPTH_MAX, Parent, STEPS_2_CAPABILITY, Span, StepEntry, UNDO_TAG};
+use crate::tags::MAX_TAGS;
+use crate::time::TimestampMs;
 use crate::view::View;
 use bytes::Bytes;
 use serde_json::{Map, Value};
@@ -75,39 +78,65 @@ pub(super) fn check_undo(parent: &Execution, undo: &ChildRequest) -> Result<(), 
 }
 
 impl Ledger {
-    /// Creates a child and appends its spawn. It is an undo if `undoes` names a result.
+    /// Creates or adopts a child, and appends its spawn.
+    ///
+    /// `entry` has the name. With `undoes` the child is an undo, and with `of` it may be that of an earlier spawn.
     pub(super) fn spawn(
         &mut self,
         view: &mut View<'_>,
         context: &Context,
-        name: Option<String>,
+        mut entry: StepEntry,
         (child, uuid): (&ChildRequest, Uuid),
-        undoes: Option<u64>,
     ) -> Result<(), Rejection> {
-        let parent = &self.execution;
-        let depth = parent.parent()?.map_or(0, |link| link.depth) + u32::from(undoes.is_none());
-        if depth > DEPTH_MAX {
-            let detail = format!("children nest at most {DEPTH_MAX} deep; loop with a restart instead");
-            return Err(EngineError::invalid_input(detail).into());
-        }
-        let created = create(parent, child, uuid, undoes.is_some())?.create(view, context, Writer::Committed)?;
-        let CreateOutcome::Created { execution_id, .. } = created else {
-            return Err(EngineError::invalid_input(format!("the id {} is taken", created.execution_id())).into());
-        };
-        let role = match undoes {
+        let role = match entry.undoes {
             Some(_) => ChildRole::Undo,
             None if child.detached => ChildRole::Detached,
             None => ChildRole::Attached,
         };
-        let (id, created_at) = (parent.id, parent.spec.created_at);
-        let entry = StepEntry { name, child_id: Some(execution_id), undoes, ..StepEntry::new(EntryKind::Spawn) };
-        let seq = self.append(view, entry, context.now);
+        let mut wanted = create(&self.execution, child, uuid, role == ChildRole::Undo)?;
+        if role == ChildRole::Undo && view.format() >= Format::FIVE && wanted.tags.len() < MAX_TAGS {
+            wanted.tags.insert(UNDO_TAG.0.to_owned(), UNDO_TAG.1.to_owned());
+        }
+        if let Some(of) = entry.of {
+            match self.adopt(view, context, (entry.name.as_deref(), of), &wanted)? {
+                Ok(id) => {
+                    self.require(STEPS_2_CAPABILITY)?;
+                    return Ok(self.link(view, entry, (id, role), context.now)?);
+                }
+                Err(reason) => (entry.of, entry.reason) = (None, Some(reason)),
+            }
+        }
+        let created = wanted.create(view, context, Writer::Committed)?;
+        let CreateOutcome::Created { execution_id, .. } = created else {
+            return Err(EngineError::invalid_input(format!("the id {} is taken", created.execution_id())).into());
+        };
+        Ok(self.link(view, entry, (execution_id, role), context.now)?)
+    }
+
+    /// Appends a spawn, and ties its child to it.
+    pub(super) fn link(
+        &mut self,
+        view: &mut View<'_>,
+        entry: StepEntry,
+        (child_id, role): (ExecutionId, ChildRole),
+        now: TimestampMs,
+    ) -> Result<(), EngineError> {
+        let (id, created_at) = (self.execution.id, self.execution.spec.created_at);
+        let depth = self.execution.parent()?.map_or(0, |link| link.depth) + u32::from(role != ChildRole::Undo);
+        if depth > DEPTH_MAX {
+            let detail = format!("children nest at most {DEPTH_MAX} deep; loop with a restart instead");
+            return Err(EngineError::invalid_input(detail));
+        }
+        let seq = self.append(view, StepEntry { child_id: Some(child_id), ..entry }, now);
         self.journal.open_children += u64::from(role != ChildRole::Detached);
         if role == ChildRole::Attached {
             self.journal.spawns = Span::grown(self.journal.spawns, seq);
         }
-        let mut linked = Arc::unwrap_or_clone(view.execution(execution_id)?);
+        let mut linked = Arc::unwrap_or_clone(view.execution(child_id)?);
         linked.set_extension(&Parent { id, created_at, seq, role, depth, by_parent: false, is_reported: false })?;
+        if let Some(trace) = self.execution.extras.get().and_then(|extras| extras.trace_context.as_ref()) {
+            linked.extras.change(|extras| _ = extras.trace_context.get_or_insert_with(|| trace.clone()));
+        }
         view.put_execution(Arc::new(linked));
         Ok(())
     }

@@ -1,8 +1,7 @@
 //! `write_steps`: a worker appends entries to the journal, and may park.
 
 use super::ledger::{self, Ledger};
-use super::{check, spawn};
-use crate::capability::CapabilitySet;
+use super::{NOTICE_REASON_BYTES, check, linger, spawn};
 use crate::command::fencing::{self, OnLapse, Override, Source};
 use crate::command::{Decide, fitted, leasing};
 use crate::decision::{Context, Rejection};
@@ -13,16 +12,13 @@ use crate::partition::fnv1a64;
 use crate::record::{AttemptTimeout, Execution, RecordKey};
 use crate::state::{DelayReason, Park};
 use crate::steps::{
-    EntryKind, Journal, LastWrite, NEVER, NewEntry, STEPS_CAPABILITY, StepEntry, StepPark, StepsWritten, WriteOutcome,
-    WriteSteps, items,
+    CLOSED_MAX, EntryKind, Journal, LastWrite, NEVER, NewEntry, STEPS_2_CAPABILITY, STEPS_CAPABILITY, StepEntry,
+    StepPark, StepsWritten, WriteOutcome, WriteSteps, is_of_version_2, items,
 };
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 use uuid::Uuid;
-
-/// The most bytes of the reason in a notice. All notices of a write share one record of the log.
-const NOTICE_REASON_BYTES: usize = 512;
 
 /// A write with the ids of its children.
 #[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
@@ -60,6 +56,24 @@ impl AppendSteps {
             && execution.attempt.as_ref().is_some_and(|attempt| attempt.lease_id == fence.lease_id)
     }
 
+    /// Proves the lease. Returns true if it lingers, and then prolongs it.
+    fn hold(&self, view: &mut View<'_>, context: &Context, execution: &mut Execution) -> Result<bool, Rejection> {
+        let WriteSteps { execution_id, fence, linger_ms, .. } = self.write;
+        if let Some(ms) = linger_ms
+            && linger::is_of(execution, fence)?
+        {
+            linger::keep(view, execution, fence, context.now.plus(ms))?;
+            view.put_execution(Arc::new(execution.clone()));
+            return Ok(true);
+        }
+        let source = &Source::LeaseHolder;
+        fencing::validate(view, context, execution_id, &fence.into(), source, Override::Nobody, OnLapse::Report)?;
+        if linger_ms.is_some() {
+            return Err(EngineError::invalid_input("linger_ms: the execution still runs; leave it out").into());
+        }
+        Ok(false)
+    }
+
     /// Returns true for a repeat. Refuses a write that is out of order, or that has missed a step.
     fn check_order(&self, journal: &Journal) -> Result<bool, EngineError> {
         let WriteSteps { fence, sequence, seen, .. } = self.write;
@@ -69,6 +83,7 @@ impl AppendSteps {
                 format!("sequence: {sequence} was used for another write; give each a higher number")
             }
             Some(last) if sequence < last.sequence => format!("sequence: {sequence} is behind {}", last.sequence),
+            _ if self.write.linger_ms.is_some() => return Ok(false),
             _ if seen > journal.length => format!("seen: {seen}, but the journal ends at {}", journal.length),
             _ if seen < journal.last_step => {
                 format!("seen: {seen}, but entry {} is a step; read the journal before writing", journal.last_step)
@@ -89,7 +104,8 @@ impl AppendSteps {
             let appended = match &new.child {
                 Some(child) => {
                     let uuid = child_ids.next().ok_or_else(|| EngineError::invalid_input("child_ids: too few"))?;
-                    ledger.spawn(view, context, new.name.clone(), (child, *uuid), None)
+                    let entry = StepEntry { name: new.name.clone(), of: new.of, ..StepEntry::new(new.kind) };
+                    ledger.spawn(view, context, entry, (child, *uuid))
                 }
                 None => append(view, ledger, new, context.now).map_err(Rejection::from),
             };
@@ -103,7 +119,7 @@ impl AppendSteps {
 
     /// Parks the execution, unless it has nothing to wait for. Returns true if the lease has ended.
     fn park(&self, view: &mut View<'_>, ledger: &mut Ledger, now: TimestampMs) -> bool {
-        let (Ledger { execution, journal }, entries) = (ledger, &self.write.entries);
+        let (Ledger { execution, journal, .. }, entries) = (ledger, &self.write.entries);
         let place = match &self.write.park {
             _ if entries.last().is_some_and(|last| last.floor.is_some()) => Park::Eligible,
             Some(park) if journal.length < park.until_length => {
@@ -133,7 +149,13 @@ fn append(view: &mut View<'_>, ledger: &mut Ledger, new: &NewEntry, now: Timesta
     if let Some(undo) = &undo {
         spawn::check_undo(&ledger.execution, undo)?;
     }
-    if kind == EntryKind::Result {
+    if is_of_version_2(kind, of) {
+        ledger.require(STEPS_2_CAPABILITY)?;
+    }
+    if kind == EntryKind::Close && ledger.marks.closed.len() >= CLOSED_MAX {
+        return Err(EngineError::invalid_input(format!("at most {CLOSED_MAX} topics are closed between two restarts")));
+    }
+    if kind == EntryKind::Result && ledger.execution.vector().is_active() {
         ledger.execution.lease_reclaim_count = 0;
     }
     if let Some(reason) = reason.as_deref().map(|reason| fitted(reason, NOTICE_REASON_BYTES)) {
@@ -155,13 +177,14 @@ fn append(view: &mut View<'_>, ledger: &mut Ledger, new: &NewEntry, now: Timesta
         names,
         from,
         floor,
+        topic: new.topic.clone(),
         ..StepEntry::new(kind)
     };
     ledger.append(view, entry, now);
     floor.map_or(Ok(()), |floor| restart(view, ledger, floor))
 }
 
-/// Raises the floor, and detaches all children.
+/// Raises the floor, detaches all children, and gives the execution all its retries again.
 fn restart(view: &mut View<'_>, ledger: &mut Ledger, floor: u64) -> Result<(), EngineError> {
     let journal = &mut ledger.journal;
     if floor > journal.floor {
@@ -170,18 +193,9 @@ fn restart(view: &mut View<'_>, ledger: &mut Ledger, floor: u64) -> Result<(), E
         (journal.floor, journal.below) = (floor, below);
     }
     (journal.restarted_at, journal.open_children, journal.spawns) = (journal.length, 0, None);
+    ledger.marks.untaken = ledger.marks.untaken.min(journal.messages);
+    ledger.execution.retry_count = 0;
     Ok(())
-}
-
-/// Keeps workers that know no journal from running the execution. Returns true if that is new.
-fn require_steps(execution: &mut Execution) -> Result<bool, EngineError> {
-    let required = &execution.spec.requirements;
-    if required.contains(STEPS_CAPABILITY) {
-        return Ok(false);
-    }
-    let required = CapabilitySet::parse_required(required.iter().chain([STEPS_CAPABILITY]))?;
-    Arc::make_mut(&mut execution.spec).requirements = required;
-    Ok(true)
 }
 
 impl Decide for AppendSteps {
@@ -204,18 +218,19 @@ impl Decide for AppendSteps {
         if self.has_parked(&ledger.execution, &ledger.journal) {
             return Ok(self.answer(view, WriteOutcome::Parked, ledger.journal.length));
         }
-        let source = &Source::LeaseHolder;
-        fencing::validate(view, context, execution_id, &fence.into(), source, Override::Nobody, OnLapse::Report)?;
-        if self.check_order(&ledger.journal)? {
+        let lingers = self.hold(view, context, &mut ledger.execution)?;
+        if self.check_order(&ledger.journal)? || (lingers && self.write.entries.is_empty()) {
             return Ok(self.answer(view, WriteOutcome::Written, ledger.journal.length));
         }
-        let is_first = require_steps(&mut ledger.execution)?;
+        let is_first = ledger.require(STEPS_CAPABILITY)?;
         self.append_all(view, context, &mut ledger)?;
         let (has_parked, length) = (self.park(view, &mut ledger, now), ledger.journal.length);
         if is_first || has_parked || !self.write.entries.is_empty() {
             let (lease_epoch, digest) = (fence.lease_epoch, self.digest());
             ledger.journal.last_write = Some(LastWrite { lease_epoch, sequence, digest, has_parked });
-            ledger.execution.last_mutation_at = now;
+            if !lingers {
+                ledger.execution.last_mutation_at = now;
+            }
             ledger.close(view)?;
         }
         Ok(self.answer(view, if has_parked { WriteOutcome::Parked } else { WriteOutcome::Written }, length))

@@ -2,14 +2,17 @@
 
 use crate::fixture::{TTL_MS, World, instance, offered, worker};
 use crate::situation::fail_args;
-use leasehold_core::command::{AppendSteps, Claim, ClaimOutcome, ReplayExecution, Replayed, RunDeferred, Settle};
+use leasehold_core::command::{
+    AppendSteps, Claim, ClaimOutcome, GiveBack, ReplayExecution, Replayed, RunDeferred, Settle,
+};
 use leasehold_core::error::EngineError;
 use leasehold_core::explain::{Facts, explain};
-use leasehold_core::ids::ExecutionId;
+use leasehold_core::ids::{ExecutionId, LeaseFence};
 use leasehold_core::invariant::{check_child, check_journal};
 use leasehold_core::record::{Holder, Record, RecordKey, Timer};
 use leasehold_core::steps::{
-    Journal, MessageSent, STEPS_CAPABILITY, SendMessage, StepEntry, StepsWritten, StoredStep, WriteSteps, timer_key,
+    Journal, MessageSent, STEPS_2_CAPABILITY, STEPS_CAPABILITY, SendMessage, StepEntry, StepsWritten, StoredStep,
+    WriteSteps, timer_key,
 };
 use leasehold_core::wire::decode_request;
 use serde_json::{Value, json};
@@ -50,7 +53,7 @@ impl World {
             worker_id: worker(),
             worker_instance_id: instance(),
             holder: Holder::Remote,
-            capabilities: offered(&[STEPS_CAPABILITY]),
+            capabilities: offered(&[STEPS_CAPABILITY, STEPS_2_CAPABILITY]),
             request_id: None,
             lease_id: self.lease_id(),
             attempt_id: self.attempt_id(),
@@ -70,9 +73,35 @@ impl World {
         self.execution(id).journal().unwrap().unwrap_or_else(Journal::empty)
     }
 
+    /// Returns the fence of the last lease, also after its end.
+    pub fn last_fence(&self, id: ExecutionId) -> LeaseFence {
+        let attempt = self.execution(id).attempt.clone().unwrap();
+        LeaseFence { lease_id: attempt.lease_id, lease_epoch: attempt.lease_epoch, attempt_id: attempt.attempt_id }
+    }
+
+    /// Acts as a worker that has learnt of the end. Returns false if no lease lingers.
+    pub fn let_go(&mut self, id: ExecutionId) -> bool {
+        let lingers = self.execution(id).lingers_until().unwrap().is_some();
+        if lingers {
+            self.run(GiveBack::new(id, self.last_fence(id))).unwrap();
+        }
+        lingers
+    }
+
+    /// Replays an execution and claims it.
+    #[track_caller]
+    pub fn take_again(&mut self, id: ExecutionId) {
+        self.rerun(id).unwrap();
+        self.take(id);
+    }
+
+    pub fn bars_older_workers(&self, id: ExecutionId) -> bool {
+        self.execution(id).spec.requirements.contains(STEPS_2_CAPABILITY)
+    }
+
     /// Returns the next write of a worker that has seen everything. `fields` replace those of its JSON.
     pub fn write_args(&mut self, id: ExecutionId, fields: Value) -> AppendSteps {
-        let (fence, sequence) = (self.execution(id).lease.as_ref().unwrap().fence(), self.mint().as_u128() as u64);
+        let (fence, sequence) = (self.last_fence(id), self.mint().as_u128() as u64);
         let mut write = json!({"execution_id": id, "fence": fence, "sequence": sequence, "seen": self.head(id).length});
         let Value::Object(fields) = fields else { panic!("{fields}") };
         write.as_object_mut().unwrap().extend(fields);

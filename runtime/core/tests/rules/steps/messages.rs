@@ -3,6 +3,7 @@
 use super::fixture::{running, running_with};
 use crate::fixture::{World, refused};
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::log::Notice;
 use leasehold_core::steps::{MessageOutcome, MessageSent, SendMessage};
 use serde_json::json;
 
@@ -55,4 +56,33 @@ fn a_message_has_bounds() {
     refused(world.message(id, Some(&"k".repeat(257))), "invalid_input");
     refused(world.run(SendMessage::new(id, "t").with_value(vec![0; 65_537])), "payload_too_large");
     world.run(SendMessage::new(id, "t").with_value(vec![0; 65_536])).unwrap();
+}
+
+#[test]
+fn taken_messages_do_not_count_behind_one_that_nobody_takes() {
+    let (mut world, id) = running_with(r#"{"max_signals_per_execution":2}"#);
+    world.run(SendMessage::new(id, "mistyped")).unwrap();
+    for _ in 0..3 {
+        let of = world.message(id, None).unwrap().seq;
+        world.write(id, [json!({"kind": "result", "name": "a", "of": of}), json!({"kind": "forget", "floor": 1})]);
+        world.take(id);
+    }
+    world.succeed(id);
+    let notices: Vec<_> = world.last.events.iter().flat_map(|entry| &entry.notices).collect();
+    assert_eq!(notices, [&Notice::MessagesUntaken { count: 1 }]);
+}
+
+#[test]
+fn a_closed_topic_refuses_messages_until_the_close_is_forgotten() {
+    for forget in [json!({"kind": "forget", "floor": 1}), json!({"kind": "forget", "from": 2})] {
+        let (mut world, id) = running();
+        world.message(id, Some("k")).unwrap();
+        world.write(id, [json!({"kind": "close", "name": "rest", "topic": "chat"})]);
+        assert!(world.bars_older_workers(id));
+        assert!(refused(world.message(id, None), "execution_not_active").to_string().contains("closed the topic"));
+        assert_eq!(world.message(id, Some("k")).unwrap().outcome, MessageOutcome::Duplicate);
+        world.run(SendMessage::new(id, "other")).unwrap();
+        world.write(id, [forget]);
+        world.message(id, None).unwrap();
+    }
 }

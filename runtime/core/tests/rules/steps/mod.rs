@@ -1,12 +1,16 @@
 //! Journals: writes, parks, messages, children, unwinding, restarts and replays.
 
+mod adoption;
 mod children;
 mod fixture;
+mod kept;
+mod linger;
 mod messages;
 mod park;
 mod replay;
 mod restart;
 mod retention;
+mod succession;
 mod unwinding;
 mod walk;
 mod write;

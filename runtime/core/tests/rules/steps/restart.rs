@@ -1,6 +1,7 @@
 //! A restart: the floor rises, and what lies below it goes.
 
-use super::fixture::{result, running, spawn, undoable};
+use super::fixture::{result, running, running_with, spawn, undoable};
+use crate::situation::fail_args;
 use leasehold_core::record::{KeptKind, RecordKey};
 use leasehold_core::state::PublicState::{Resumable, Waiting};
 use leasehold_core::steps::{JOURNAL_BYTES_MAX, WriteOutcome};
@@ -57,4 +58,17 @@ fn a_restart_detaches_earlier_children_and_lets_earlier_undos_lapse() {
     world.write(id, [undoable("d")]);
     world.give_up(id);
     assert_eq!((world.undo_all(id).as_str(), world.state(earlier[1])), ("und", Waiting));
+}
+
+#[test]
+fn a_restart_gives_back_all_retries() {
+    let (mut world, id) = running_with(r#"{"retry_policy":{"max_retries":1}}"#);
+    for _ in 0..3 {
+        world.run(fail_args(id, world.fence(id))).unwrap();
+        world.wait(id, 60_000);
+        world.take(id);
+        assert_eq!(world.execution(id).retry_count, 1);
+        world.write(id, [restart(1)]);
+        world.take(id);
+    }
 }

@@ -16,7 +16,7 @@ impl World {
         Arc::new(Cuts { at: self.now, rules: Arc::default(), places: vec![Some(last)] })
     }
 
-    fn hide(&mut self, id: ExecutionId) -> bool {
+    pub fn hide(&mut self, id: ExecutionId) -> bool {
         self.run(RemoveExecutions { partition: id.home(), ids: vec![id], cuts: self.cuts() }).unwrap().executions == 1
     }
 

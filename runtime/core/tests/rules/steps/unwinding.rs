@@ -3,18 +3,21 @@
 use super::fixture::{detached, result, running, spawn, undoable};
 use crate::fixture::{World, refused};
 use leasehold_core::command::ActInBulk;
+use leasehold_core::error::EngineError;
+use leasehold_core::format::Format;
 use leasehold_core::ids::{BulkId, ExecutionId};
 use leasehold_core::policy::RetryPolicy;
 use leasehold_core::record::bulk::{BulkAction, BulkJob, Order};
 use leasehold_core::search::Filter;
 use leasehold_core::state::PublicState::{Active, Cancelled, Completed, Failed, Skipped, Waiting};
+use leasehold_core::steps::EntryKind;
 use serde_json::json;
 
 impl World {
     /// Lets the engine work, and returns the undo that then runs.
-    fn open_undo(&mut self, id: ExecutionId) -> Option<ExecutionId> {
+    pub fn open_undo(&mut self, id: ExecutionId) -> Option<ExecutionId> {
         self.turns(id);
-        self.entries(id).pop().filter(|entry| entry.undoes.is_some())?.child_id
+        self.entries(id).pop().filter(|entry| entry.kind == EntryKind::Spawn && entry.undoes.is_some())?.child_id
     }
 
     /// Completes one undo after another, and returns their kinds.
@@ -30,10 +33,14 @@ impl World {
 
     /// Lets a bulk job act on an execution. Returns true if it has changed it.
     pub fn act_on(&mut self, action: BulkAction, id: ExecutionId) -> bool {
+        self.try_act_on(action, id).unwrap()
+    }
+
+    pub fn try_act_on(&mut self, action: BulkAction, id: ExecutionId) -> Result<bool, EngineError> {
         let order = Order { action, filter: Filter::default(), limit: None, priority: None, reason: None };
         let job = BulkJob::new(BulkId::from_uuid(self.mint()), order, None, self.now);
         let target = job.target(&self.execution(id)).unwrap();
-        self.run(ActInBulk { job: job.into(), target }).unwrap()
+        self.run(ActInBulk { job: job.into(), target })
     }
 }
 
@@ -47,6 +54,7 @@ fn a_failure_cancels_the_open_children_except_detached_ones() {
     assert_eq!((world.state(id), world.causes(id)), (Failed, vec!["failed".to_owned(), "unwinding".to_owned()]));
     assert_eq!(world.turns(id), 1);
     assert_eq!(world.states(children), [Completed, Cancelled, Cancelled, Waiting]);
+    assert!(world.let_go(children[1]));
     assert_eq!(world.entries(id)[4..].iter().map(|ended| ended.by_parent).collect::<Vec<_>>(), [false, true, true]);
     assert!(!world.head(id).is_unwinding());
 }
@@ -74,6 +82,7 @@ fn undos_run_newest_first_one_at_a_time_and_a_failed_one_stops_nothing() {
     let (mut world, id) = running();
     world.write(id, [undoable("a"), result("plain"), undoable("b"), undoable("c")]);
     world.cancel(id);
+    world.let_go(id);
     let first = world.open_undo(id).unwrap();
     assert_eq!(world.last_entry(id), json!({"seq": 5, "kind": "spawn", "name": "c", "child_id": first, "undoes": 4}));
     assert_eq!(world.execution(first).spec.policy.as_ref().unwrap().retry_policy, Some(RetryPolicy::default()));
@@ -81,9 +90,10 @@ fn undos_run_newest_first_one_at_a_time_and_a_failed_one_stops_nothing() {
     assert_eq!(world.turns(id), 0, "it has no timer while it waits");
     world.give_up(first);
     assert_eq!(world.undo_all(id), "unb una");
-    world.rerun(first).expect("an undo may be replayed");
-    world.complete(first);
-    assert_eq!(world.head(id).length, 10, "only its first end counts");
+    let last = world.entries(id).pop().unwrap().child_id.unwrap();
+    world.rerun(last).expect("an undo may be replayed");
+    world.complete(last);
+    assert_eq!(world.head(id).length, 11, "only its first success counts");
 }
 
 #[test]
@@ -98,6 +108,7 @@ fn a_cancelled_child_unwinds_before_the_undos_of_its_parent() {
     world.give_up(id);
     assert_eq!((world.open_undo(id), world.state(children[0])), (None, Cancelled));
     assert_eq!(world.kinds(id), "result spawn spawn ended");
+    world.let_go(children[0]);
     assert_eq!(world.undo_all(children[0]), "uninner");
     assert_eq!(world.last_entry(id)["by_parent"], true);
     assert_eq!((world.undo_all(id), world.undo_all(children[1])), ("unouter".into(), String::new()));
@@ -159,6 +170,7 @@ fn a_bulk_cancel_skips_an_undo() {
     let (mut world, id) = running();
     world.write(id, [undoable("a")]);
     assert!(world.act_on(BulkAction::Cancel, id));
+    world.let_go(id);
     let undo = world.open_undo(id).unwrap();
     world.take(undo);
     assert!(!world.act_on(BulkAction::Cancel, undo));
@@ -195,4 +207,18 @@ fn children_that_joined_a_flow_are_cancelled_with_its_cascade() {
     world.turns(id);
     assert_eq!(world.states([children[0], children[1], downstream]), [Cancelled, Cancelled, Skipped]);
     world.check(flow_id);
+}
+
+#[test]
+fn a_step_that_was_given_up_is_still_undone_and_needs_format_5() {
+    let (mut world, id) = running();
+    let entries = [json!({"kind": "gave_up", "name": "a"}), undoable("a")];
+    world.format = Format::FOUR;
+    refused(world.try_write(id, json!({"entries": entries})), "unavailable");
+    world.format = Format::FIVE;
+    world.write(id, entries);
+    assert!(world.bars_older_workers(id));
+    world.write(id, [json!({"kind": "forget", "of": 1})]);
+    world.give_up(id);
+    assert_eq!(world.undo_all(id), "una");
 }

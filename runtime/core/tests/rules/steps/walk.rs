@@ -18,12 +18,17 @@ fn all(world: &World) -> Vec<ExecutionId> {
 
 fn as_worker(world: &mut World, dice: &Dice, id: ExecutionId) {
     let length = world.head(id).length;
-    match dice.below(12) {
+    match dice.below(14) {
         0 => world.succeed(id),
         1 => world.give_up(id),
         2 => world.park_for(id, 1 + dice.below(2)),
         3 => drop(world.write(id, [json!({"kind": "forget", "floor": dice.below(length + 2)})])),
         4 => drop(world.write(id, [json!({"kind": "forget", "from": 1 + dice.below(length + 1)})])),
+        5 | 6 => {
+            let is_b = |entry: &StepEntry| entry.name.as_deref() == Some("b");
+            let of = world.entries(id).into_iter().rfind(is_b).map(|entry| entry.seq);
+            world.write(id, [json!({"kind": "spawn", "name": "b", "child": {"kind": "b"}, "of": of})]);
+        }
         _ => drop(world.write(id, [undoable("a"), dice.pick(&[spawn("b"), spawn("b"), detached("c"), result("d")])])),
     }
 }
@@ -32,7 +37,7 @@ fn as_worker(world: &mut World, dice: &Dice, id: ExecutionId) {
 fn step(world: &mut World, dice: &Dice, execution_id: ExecutionId) {
     let (id, vector) = (execution_id, *world.execution(execution_id).vector());
     match dice.below(16) {
-        _ if dice.one_in(2) && world.turn(id) => {}
+        _ if dice.one_in(2) && (world.turn(id) || world.let_go(id)) => {}
         0 if !vector.is_terminal() => world.cancel(id),
         1 => drop(world.message(id, None)),
         2 => drop(world.run(HoldExecution { execution_id, reason: None })),
@@ -46,8 +51,8 @@ fn step(world: &mut World, dice: &Dice, execution_id: ExecutionId) {
 }
 
 #[test]
-fn at_rest_each_child_has_ended_once_and_each_undo_has_started_at_most_once() {
-    let (mut undone, mut cancelled) = (0, 0);
+fn at_rest_each_child_has_ended_once_and_only_a_failed_undo_has_started_again() {
+    let (mut undone, mut cancelled, mut adopted) = (0, 0, 0);
     for seed in 0..20 {
         let ((mut world, _), dice) = (running(), Dice::new(seed));
         for _ in 0..400 {
@@ -56,8 +61,9 @@ fn at_rest_each_child_has_ended_once_and_each_undo_has_started_at_most_once() {
             world.audit(id);
             world.pass(TTL_MS / 1000);
         }
-        while let Some(id) =
-            all(&world).into_iter().find(|id| world.turn(*id) || !world.execution(*id).vector().is_terminal())
+        while let Some(id) = all(&world)
+            .into_iter()
+            .find(|id| world.turn(*id) || world.let_go(*id) || !world.execution(*id).vector().is_terminal())
         {
             if !world.execution(id).vector().is_terminal() {
                 world.cancel(id);
@@ -70,13 +76,22 @@ fn at_rest_each_child_has_ended_once_and_each_undo_has_started_at_most_once() {
             assert_eq!(head.bytes, entries.iter().map(StepEntry::size).sum::<usize>() as u64);
             let restart = entries.iter().rposition(|entry| entry.floor.is_some()).unwrap_or(0);
             for spawn in entries[restart..].iter().filter(|entry| entry.kind == EntryKind::Spawn) {
-                assert_eq!(entries.iter().filter(|entry| entry.of == Some(spawn.seq)).count(), 1, "seed {seed}");
+                let later = entries.iter().filter(|entry| entry.of == Some(spawn.seq));
+                let later: Vec<_> = later.map(|entry| entry.kind.as_str()).collect();
+                assert!(matches!(later[..], ["ended" | "spawn"] | ["ended", "spawn"]), "seed {seed}: {later:?}");
+                adopted += usize::from(spawn.of.is_some());
             }
-            let undoes: Vec<_> = entries.iter().filter_map(|entry| entry.undoes).collect();
-            assert_eq!(undoes.iter().collect::<BTreeSet<_>>().len(), undoes.len(), "seed {seed}");
-            undone += undoes.len();
+            let mut started = BTreeSet::new();
+            for (kind, result) in entries.iter().filter_map(|entry| Some((entry.kind, entry.undoes?))) {
+                if kind == EntryKind::Kept {
+                    started.remove(&result);
+                } else {
+                    assert!(started.insert(result), "seed {seed}");
+                    undone += 1;
+                }
+            }
             cancelled += entries.iter().filter(|entry| entry.by_parent).count();
         }
     }
-    assert!(undone > 100 && cancelled > 50, "{undone} undos, {cancelled} cancelled children");
+    assert!(undone > 100 && cancelled > 50 && adopted > 20, "{undone} undos, {cancelled} cancelled, {adopted} adopted");
 }

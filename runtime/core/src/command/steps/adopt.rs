@@ -1,0 +1,132 @@
+//! Runs an earlier child or undo again under a new spawn, so that it keeps its finished steps and its keys.
+
+use super::ledger::{self, Ledger};
+use super::{linger, succession};
+use crate::command::{CreateExecution, ReplayExecution};
+use crate::decision::{Context, Rejection};
+use crate::error::EngineError;
+use crate::format::Format;
+use crate::ids::ExecutionId;
+use crate::record::{BlobKey, BlobKind, Execution};
+use crate::steps::{ChildRole, EntryKind, Parent, StepEntry, StoredStep};
+use crate::view::View;
+use serde_json::Value;
+use std::sync::Arc;
+
+/// Returns true for the same bytes, or the same JSON in another spelling. Workers of several languages may take turns.
+fn is_same_payload(first: &[u8], second: &[u8]) -> bool {
+    let read = |bytes| serde_json::from_slice::<Value>(bytes).ok();
+    first == second || read(first).is_some_and(|value| Some(value) == read(second))
+}
+
+impl Ledger {
+    /// Returns a child or an undo of this execution, if it is still stored.
+    pub(super) fn own(&self, view: &mut View<'_>, id: ExecutionId) -> Result<Option<Arc<Execution>>, EngineError> {
+        let Ok(child) = view.execution(id) else { return Ok(None) };
+        let is_own = |link: Parent| link.id == self.execution.id && link.is_heard_by(&self.execution, &self.journal);
+        Ok(child.parent()?.is_some_and(is_own).then_some(child))
+    }
+
+    /// Resumes the child of the spawn `of`, and returns it. Otherwise returns the reason why `wanted` must be created.
+    pub(super) fn adopt(
+        &mut self,
+        view: &mut View<'_>,
+        context: &Context,
+        (name, of): (Option<&str>, u64),
+        wanted: &CreateExecution,
+    ) -> Result<Result<ExecutionId, String>, Rejection> {
+        // A miss must not end the rule, so that one load serves all spawns of a write.
+        let spawn = view.named::<StoredStep>(&StoredStep::key_of(self.execution.id, of));
+        let fits =
+            |entry: &&StepEntry| (entry.kind, entry.name.as_deref(), entry.undoes) == (EntryKind::Spawn, name, None);
+        let Some(id) = spawn.as_ref().map(|spawn| &spawn.entry).filter(fits).and_then(|entry| entry.child_id) else {
+            return Ok(Err(format!("entry {of} is no earlier spawn of this name")));
+        };
+        let anew = |why: &str| Ok(Err(format!("its earlier child {id} {why}, so a new one runs under new keys")));
+        let Some(child) = self.own(view, id)? else { return anew("was removed") };
+        let Some(link) = child.parent()?.filter(|link| link.seq == of) else { return anew("has a later spawn") };
+        let payload = view.blob(BlobKey { execution: id.uuid(), kind: BlobKind::Payload }).unwrap_or_default();
+        if child.spec.kind != wanted.execution_kind || !is_same_payload(&payload, &wanted.input_payload) {
+            return anew("had another kind or payload");
+        }
+        if child.is_lost() && child.is_settled()? {
+            let wanted = wanted.preview(context.now)?;
+            // A mended lane or time limit must take effect, unless that would repeat finished steps.
+            let has_changed = (&child.lane_id, &child.spec.policy) != (&wanted.lane_id, &wanted.spec.policy);
+            if has_changed && !child.journal()?.is_some_and(|journal| journal.has_steps) {
+                return anew("had other options");
+            }
+            if child.flow_id.is_some() {
+                return anew("has joined a flow");
+            }
+            self.resume(view, context, &Execution { deadline_at: wanted.deadline_at, ..(*child).clone() })?;
+        }
+        self.journal.open_children -= u64::from(!link.is_reported && link.role == ChildRole::Attached);
+        Ok(Ok(id))
+    }
+
+    /// Replays a settled child or undo, whatever its own limit of replays.
+    pub(super) fn resume(&self, view: &mut View<'_>, context: &Context, child: &Execution) -> Result<(), Rejection> {
+        let requested_by = Some(format!("its parent {}", self.execution.id));
+        let replay = ReplayExecution { execution_id: child.id, requested_by, reason: None };
+        replay.reopen(view, context, child, false).map(drop)
+    }
+}
+
+/// Refuses a replay that would go behind a parent's back, and tells the parent of an undo. Ends all waits for the end.
+///
+/// Only a replay that names a child may run it alone. Among many, its parent may have dealt with its failure.
+pub(in crate::command) fn before_replay(
+    view: &mut View<'_>,
+    context: &Context,
+    execution: &Execution,
+    is_named: bool,
+) -> Result<(), EngineError> {
+    if view.format() < Format::FIVE {
+        return execution.check_replay();
+    }
+    let mut heard = None;
+    if let Some(link) = execution.parent()?
+        && let Ok(parent) = view.execution(link.id)
+    {
+        let ledger = Ledger::open(parent)?;
+        heard = link.is_heard_by(&ledger.execution, &ledger.journal).then_some((link, ledger));
+    }
+    let is_awaited = heard.as_ref().map_or(Ok(false), |(_, parent)| parent.execution.is_settled().map(|is| !is))?;
+    if is_named && !is_awaited { execution.check_unwound() } else { execution.check_replay() }?;
+    let mut next = execution.clone();
+    linger::end(view, &mut next)?;
+    view.put_execution(Arc::new(next.clone()));
+    succession::release(view, &next)?;
+    match heard {
+        // The replay of a flow is checked beforehand, and must meet no refusal here.
+        Some((link, parent)) if link.role == ChildRole::Undo && link.is_reported && execution.flow_id.is_none() => {
+            undo_again(view, context, execution, &link, parent)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Gives the undo of a kept step a new spawn, so that its completion forgets the step.
+fn undo_again(
+    view: &mut View<'_>,
+    context: &Context,
+    undo: &Execution,
+    link: &Parent,
+    mut parent: Ledger,
+) -> Result<(), EngineError> {
+    let is_listed = parent.marks.kept.iter().any(|kept| kept.undo_id == undo.id);
+    if !(is_listed || (parent.marks.keeps_more && undo.is_lost())) {
+        return Ok(());
+    }
+    let spawn = ledger::read(view, link.id, link.seq)?.entry.clone();
+    if !parent.execution.is_lost() {
+        let (id, name, parent) = (undo.id, spawn.name.unwrap_or_default(), link.id);
+        return Err(EngineError::invalid_input(format!(
+            "{id} would undo the step {name:?}, on which {parent} relies since its replay; \
+             submit the undo as a new execution if you want it regardless"
+        )));
+    }
+    parent.link(view, spawn, (undo.id, ChildRole::Undo), context.now)?;
+    parent.close(view)
+}

@@ -1,0 +1,87 @@
+//! Lets the lease of a cancelled or expired execution linger, so that no undo overtakes a body that still runs.
+//!
+//! The worker lets go by `give_back`. A timer does that for it once the lease would have lapsed.
+
+use crate::command::{CommandSource, GiveBack};
+use crate::decision::Context;
+use crate::error::EngineError;
+use crate::format::Format;
+use crate::ids::{ExecutionId, LeaseFence};
+use crate::record::{Execution, StoredCommand, Timer};
+use crate::state::PublicState;
+use crate::steps::{ChildRole, Linger};
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::sync::Arc;
+
+fn timer_name(id: ExecutionId) -> Vec<u8> {
+    [b"linger".as_slice(), id.uuid().as_bytes()].concat()
+}
+
+/// Returns true if the lease of this fence lingers.
+pub(super) fn is_of(execution: &Execution, fence: LeaseFence) -> Result<bool, EngineError> {
+    Ok(execution.extension::<Linger>()?.is_some_and(|linger| linger.lease == (fence.lease_id, fence.lease_epoch)))
+}
+
+/// Lets a lease linger until another time.
+pub(super) fn keep(
+    view: &mut View<'_>,
+    next: &mut Execution,
+    fence: LeaseFence,
+    until: TimestampMs,
+) -> Result<(), EngineError> {
+    if next.lingers_until()? == Some(until) {
+        return Ok(());
+    }
+    end(view, next)?;
+    view.set_timer(Timer::new(until, &timer_name(next.id), StoredCommand::of(&GiveBack::new(next.id, fence))?));
+    next.set_extension(&Linger { lease: (fence.lease_id, fence.lease_epoch), until })
+}
+
+/// Removes a lingering lease with its timer.
+pub(super) fn end(view: &mut View<'_>, next: &mut Execution) -> Result<(), EngineError> {
+    if let Some(until) = next.lingers_until()? {
+        view.cancel_timer(until, &timer_name(next.id));
+        next.remove_extension::<Linger>();
+    }
+    Ok(())
+}
+
+/// Keeps the live lease of `old`, if somebody other than its worker has just ended the execution.
+pub(super) fn begin(
+    view: &mut View<'_>,
+    context: &Context,
+    old: &Execution,
+    new: &Execution,
+) -> Result<(), EngineError> {
+    let is_cut_off = matches!(new.vector().public_state(), PublicState::Cancelled | PublicState::Expired)
+        && !new.cancelled_by.as_deref().is_some_and(|by| CommandSource::parse(by).is_worker());
+    let Some(lease) = old.lease.as_ref().filter(|_| is_cut_off && !old.vector().is_reclaimable()) else {
+        return Ok(());
+    };
+    let is_awaited = new.journal()?.is_some_and(|journal| journal.last_write.is_some())
+        || new.parent()?.is_some_and(|link| !link.is_reported && link.role != ChildRole::Detached);
+    if is_awaited && context.lease_is_live(lease) && view.format() >= Format::FIVE {
+        let mut next = new.clone();
+        keep(view, &mut next, lease.fence(), context.lease_expires_at(lease))?;
+        view.put_execution(Arc::new(next));
+    }
+    Ok(())
+}
+
+/// Ends the lease of this fence if it lingers, and then returns the state of its execution.
+pub(in crate::command) fn let_go(
+    view: &mut View<'_>,
+    _: &Context,
+    id: ExecutionId,
+    fence: LeaseFence,
+) -> Result<Option<PublicState>, EngineError> {
+    let execution = view.execution(id)?;
+    if !is_of(&execution, fence)? {
+        return Ok(None);
+    }
+    let mut next = (*execution).clone();
+    end(view, &mut next)?;
+    view.put_execution(Arc::new(next));
+    Ok(Some(execution.vector().public_state()))
+}

@@ -1,0 +1,118 @@
+//! Starts the successor under a key or a schedule only once its predecessor has settled.
+//!
+//! The successor is delayed without a time whenever it would become eligible. Both lie in one partition.
+
+use crate::command::promote_delayed;
+use crate::error::EngineError;
+use crate::format::Format;
+use crate::ids::ExecutionId;
+use crate::record::{AT_ONCE, Execution, StoredCommand, Timer};
+use crate::state::{DelayReason, EligibilityState, Park, PublicState};
+use crate::steps::{Awaiting, NEVER, Predecessor};
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::sync::Arc;
+
+fn set_predecessor(view: &mut View<'_>, successor: &Execution, id: Option<ExecutionId>) -> Result<(), EngineError> {
+    let mut next = successor.clone();
+    next.set_extension(&Predecessor(id))?;
+    view.put_execution(Arc::new(next));
+    Ok(())
+}
+
+fn await_end(view: &mut View<'_>, of: &Execution, change: impl FnOnce(&mut Awaiting)) -> Result<(), EngineError> {
+    let (mut next, mut awaiting) = (of.clone(), of.extension()?.unwrap_or_default());
+    change(&mut awaiting);
+    next.set_extension(&awaiting)?;
+    view.put_execution(Arc::new(next));
+    Ok(())
+}
+
+/// Makes an execution wait until another has settled. Does nothing before format 5.
+pub(in crate::command) fn start_after(
+    view: &mut View<'_>,
+    holder_id: ExecutionId,
+    successor_id: ExecutionId,
+) -> Result<(), EngineError> {
+    let Some(mut holder) = view.find_execution(holder_id).filter(|_| view.format() >= Format::FIVE) else {
+        return Ok(());
+    };
+    // A holder that has ended while it waited passes its place on, so that no chain grows.
+    if let Some(earlier) = holder.predecessor()?.filter(|_| holder.vector().is_terminal()) {
+        set_predecessor(view, &holder, None)?;
+        holder = view.execution(earlier)?;
+    }
+    // The unwinding of a holder that this decision has ended begins after the rule.
+    let is_staged =
+        view.staged().filter_map(|change| change.new.as_ref()?.as_execution()).any(|new| new.id == holder.id);
+    if holder.id == successor_id || (holder.is_settled()? && !(is_staged && holder.has_journal())) {
+        return Ok(());
+    }
+    await_end(view, &holder, |awaiting| {
+        awaiting.successors.retain(|id| *id != holder_id);
+        awaiting.successors.push(successor_id);
+    })?;
+    let successor = view.execution(successor_id)?;
+    set_predecessor(view, &successor, Some(holder.id))
+}
+
+/// Decides a command once an execution has settled. It replaces an earlier command. Does nothing before format 5.
+pub(in crate::command) fn when_settled(
+    view: &mut View<'_>,
+    id: ExecutionId,
+    command: StoredCommand,
+) -> Result<(), EngineError> {
+    let execution = view.execution(id)?;
+    let is_set = execution.extension::<Awaiting>()?.is_some_and(|awaiting| awaiting.command.as_ref() == Some(&command));
+    if is_set || view.format() < Format::FIVE {
+        return Ok(());
+    }
+    await_end(view, &execution, |awaiting| awaiting.command = Some(command))
+}
+
+/// Frees all that waits for an execution. Returns its successors.
+pub(super) fn release(view: &mut View<'_>, execution: &Execution) -> Result<Vec<ExecutionId>, EngineError> {
+    let Some(Awaiting { successors, command }) = execution.extension()? else { return Ok(Vec::new()) };
+    let mut next = execution.clone();
+    next.remove_extension::<Awaiting>();
+    view.put_execution(Arc::new(next));
+    if let Some(command) = command {
+        let name = [b"settled".as_slice(), execution.id.uuid().as_bytes()].concat();
+        view.cancel_timer(AT_ONCE, &name);
+        view.set_timer(Timer::new(AT_ONCE, &name, command));
+    }
+    for id in &successors {
+        if let Some(successor) = view.find_execution(*id)
+            && successor.predecessor()? == Some(execution.id)
+        {
+            set_predecessor(view, &successor, None)?;
+        }
+    }
+    Ok(successors)
+}
+
+/// Returns true while a hold or a dependency hides the delay of an execution. It comes back when these end.
+pub(super) fn is_covered(execution: &Execution) -> bool {
+    let state = execution.vector().eligibility_state();
+    matches!(state, EligibilityState::BlockedByOperator | EligibilityState::BlockedByDependencies)
+}
+
+/// Delays a successor that still waits, and promotes one that is freed.
+pub(super) fn follow(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<(), EngineError> {
+    let Some(execution) = view.find_execution(id) else { return Ok(()) };
+    let Some(Predecessor(before)) = execution.extension()? else { return Ok(()) };
+    let (vector, mut next) = (*execution.vector(), Arc::unwrap_or_clone(execution));
+    if before.is_some() && vector.is_eligible() {
+        next.delay_until = Some(NEVER);
+        next.transition(vector.parked(Park::Until(DelayReason::Requested)), now);
+        view.put_execution(Arc::new(next));
+    } else if before.is_none() && !is_covered(&next) {
+        next.remove_extension::<Predecessor>();
+        if vector.public_state() == PublicState::Delayed && next.delay_until == Some(NEVER) {
+            promote_delayed::promote(view, &next, now);
+        } else {
+            view.put_execution(Arc::new(next));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,148 @@
+//! Defines the tags that format 5 adds to an execution for its journal, its unwinding and its successors.
+
+use super::{EntryKind, Journal, KEPT_MAX, StepEntry};
+use crate::error::EngineError;
+use crate::ids::{ExecutionId, LeaseEpoch, LeaseId};
+use crate::record::{Execution, Extension, StoredCommand};
+use crate::state::PublicState;
+use crate::time::TimestampMs;
+use bincode::{Decode, Encode};
+
+/// The lease of a cancelled or expired execution whose worker has not let go yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Linger {
+    pub lease: (LeaseId, LeaseEpoch),
+    pub until: TimestampMs,
+}
+
+impl Extension for Linger {
+    const TAG: u16 = 62;
+}
+
+/// A step whose undo has ended without success.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct KeptStep {
+    /// The `seq` of its result.
+    pub seq: u64,
+    /// Its undo.
+    pub undo_id: ExecutionId,
+    /// True after a replay. The next unwinding then tries the undo again.
+    pub(crate) is_due: bool,
+}
+
+/// The rest of a journal's head.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Marks {
+    pub kept: Vec<KeptStep>,
+    /// True once a kept step has found no room in that list.
+    pub keeps_more: bool,
+    /// The `seq` and the topic of each `close`.
+    pub closed: Vec<(u64, String)>,
+    /// The untaken messages. It misses those from before format 5, and those that a `forget` has freed.
+    pub untaken: u64,
+}
+
+impl Extension for Marks {
+    const TAG: u16 = 63;
+}
+
+impl Marks {
+    /// Counts the next entry.
+    pub fn count(&mut self, entry: &StepEntry) {
+        match (entry.kind, entry.undoes.zip(entry.child_id), entry.from) {
+            (EntryKind::Message, ..) => self.untaken += 1,
+            (EntryKind::Result, ..) if entry.of.is_some() => self.untaken = self.untaken.saturating_sub(1),
+            (EntryKind::Close, ..) => self.closed.extend(entry.topic.clone().map(|topic| (entry.seq, topic))),
+            (EntryKind::Kept, ..) if self.kept.len() == KEPT_MAX => self.keeps_more = true,
+            (EntryKind::Kept, Some((seq, undo_id)), _) => self.kept.push(KeptStep { seq, undo_id, is_due: false }),
+            (EntryKind::Spawn, Some((seq, _)), _) => self.kept.retain(|kept| kept.seq != seq),
+            (EntryKind::Forget, _, Some(from)) => {
+                self.kept.retain(|kept| kept.seq < from);
+                self.closed.retain(|(seq, _)| *seq < from);
+                self.keeps_more &= from > 1;
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns the newest kept step whose undo the next unwinding tries again.
+    pub fn next_due(&self) -> Option<KeptStep> {
+        self.kept.iter().filter(|kept| kept.is_due).max_by_key(|kept| kept.seq).copied()
+    }
+}
+
+/// The execution after which this one starts. None once that has settled, while a hold still covers the wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Predecessor(pub Option<ExecutionId>);
+
+impl Extension for Predecessor {
+    const TAG: u16 = 64;
+}
+
+/// All that waits until an execution has settled.
+#[derive(Clone, Debug, Default, PartialEq, Encode, Decode)]
+pub(crate) struct Awaiting {
+    pub successors: Vec<ExecutionId>,
+    pub command: Option<StoredCommand>,
+}
+
+impl Extension for Awaiting {
+    const TAG: u16 = 65;
+}
+
+impl Execution {
+    pub(crate) fn marks(&self) -> Result<Marks, EngineError> {
+        Ok(self.extension()?.unwrap_or_default())
+    }
+
+    /// Returns the time up to which its unwinding waits for the worker that ran it at its end.
+    pub fn lingers_until(&self) -> Result<Option<TimestampMs>, EngineError> {
+        Ok(self.extension::<Linger>()?.map(|linger| linger.until))
+    }
+
+    /// Returns the execution that must settle before this one starts.
+    pub fn predecessor(&self) -> Result<Option<ExecutionId>, EngineError> {
+        Ok(self.extension::<Predecessor>()?.and_then(|before| before.0))
+    }
+
+    /// Returns the steps whose undos have ended without success.
+    pub fn kept_steps(&self) -> Result<Vec<KeptStep>, EngineError> {
+        Ok(self.marks()?.kept)
+    }
+
+    /// Returns a lower bound of the messages that no step has taken.
+    pub fn untaken_messages(&self) -> Result<u64, EngineError> {
+        Ok(self.marks()?.untaken)
+    }
+
+    /// Returns true once it has ended, its worker has let go, and it and all its predecessors have unwound.
+    pub fn is_settled(&self) -> Result<bool, EngineError> {
+        Ok(self.vector().is_terminal()
+            && !self.has_extension::<Linger>()
+            && self.predecessor()?.is_none()
+            && !self.journal()?.is_some_and(|journal| journal.is_unwinding()))
+    }
+
+    /// Returns true if it has ended without success.
+    pub(crate) fn is_lost(&self) -> bool {
+        self.vector().is_terminal() && self.vector().public_state() != PublicState::Completed
+    }
+
+    /// Returns true if it has ended without success, and a child or an undo is left.
+    pub(crate) fn must_unwind(&self, journal: &Journal, marks: &Marks) -> bool {
+        self.is_lost() && (journal.open_children > 0 || journal.undos.is_some() || marks.next_due().is_some())
+    }
+
+    /// Returns true if nothing keeps its next undo from starting.
+    pub(crate) fn may_undo(&self, journal: &Journal) -> bool {
+        journal.is_unwinding() && journal.open_children == 0 && !self.has_extension::<Linger>()
+    }
+
+    /// Returns true if the engine has entries to delete, children to cancel or an undo to start.
+    pub(crate) fn has_work(&self, journal: &Journal) -> bool {
+        journal.trimmed + 1 < journal.floor
+            || (journal.is_unwinding() && journal.spawns.is_some())
+            || self.may_undo(journal)
+    }
+}

@@ -1,0 +1,69 @@
+//! A step whose undo has failed stays, until that undo completes.
+
+use super::fixture::{running, undoable};
+use crate::fixture::{World, detail, refused};
+use leasehold_core::command::ReplaySteps;
+use leasehold_core::format::Format;
+use leasehold_core::ids::ExecutionId;
+
+/// Returns an order whose refund has failed, and that refund.
+fn unrefunded(format: Format) -> (World, ExecutionId, ExecutionId) {
+    let (mut world, id) = running();
+    world.format = format;
+    world.write(id, [undoable("charge")]);
+    world.give_up(id);
+    let undo = world.open_undo(id).unwrap();
+    world.take(undo);
+    world.give_up(undo);
+    assert_eq!(world.turns(id), 0);
+    (world, id, undo)
+}
+
+#[test]
+fn a_failed_undo_keeps_its_step_from_format_5_on() {
+    let (world, id, undo) = unrefunded(Format::FIVE);
+    let kept = world.entries(id).pop().unwrap();
+    assert_eq!((kept.kind.as_str(), kept.undoes, kept.child_id), ("kept", Some(1), Some(undo)));
+    assert!(world.bars_older_workers(id));
+    let (world, id, _) = unrefunded(Format::FOUR);
+    assert_eq!((world.kinds(id).as_str(), world.bars_older_workers(id)), ("result spawn ended", false));
+}
+
+#[test]
+fn a_later_unwinding_runs_the_same_undo_again_after_newer_ones() {
+    for is_removed in [false, true] {
+        let (mut world, id, undo) = unrefunded(Format::FIVE);
+        assert!(!is_removed || world.hide(undo));
+        world.take_again(id);
+        world.write(id, [undoable("pack")]);
+        world.give_up(id);
+        assert_eq!(world.undo_all(id), "unpack uncharge");
+        assert_eq!(world.execution(undo).replay_count, u32::from(!is_removed));
+        world.take_again(id);
+        world.give_up(id);
+        assert_eq!(world.undo_all(id), "");
+    }
+}
+
+#[test]
+fn an_undo_that_completes_on_its_own_replay_forgets_its_step() {
+    let (mut world, id, undo) = unrefunded(Format::FIVE);
+    world.rerun(undo).unwrap();
+    refused(world.rerun(id), "execution_not_terminal");
+    world.cancel(undo);
+    world.rerun(undo).unwrap();
+    world.complete(undo);
+    assert_eq!(world.kinds(id), "result spawn ended kept spawn ended kept spawn ended");
+    assert_eq!(world.execution(id).kept_steps().unwrap(), []);
+}
+
+#[test]
+fn the_undo_of_a_step_that_a_replay_relies_on_is_refused() {
+    let (mut world, id, undo) = unrefunded(Format::FIVE);
+    world.take_again(id);
+    refused(world.rerun(undo), "invalid_input");
+    world.succeed(id);
+    assert!(detail(&refused(world.rerun(undo), "invalid_input")).contains("\"charge\""));
+    world.run(ReplaySteps::new(id, 1)).unwrap();
+    world.rerun(undo).expect("the step runs again under a new key");
+}
