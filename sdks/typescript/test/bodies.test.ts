@@ -152,3 +152,11 @@ test("a receive on a closed topic is misuse once nothing else can move", async (
   await expect(run.result()).rejects.toThrow('closed topic "item"');
   expect(seen[0]).toEqual([1, 2]);
 });
+
+test("a class in a step's retryOn includes its subclasses", async () => {
+  class Reset extends RangeError {}
+  const [e, errors] = [await engine(), [new Reset(), new RangeError(), new TypeError(), new Reset()]];
+  const fail = () => Promise.reject(errors.shift()!);
+  await e.start(worker().on("call", (_, steps) => steps.run("api", fail, { retryOn: [RangeError] })));
+  await expect((await e.client.submit("call")).result()).rejects.toMatchObject({ category: "TypeError" });
+});

@@ -32,7 +32,7 @@ test("a worker declares its tasks, and limits that do not apply are logged once"
   ]);
 });
 
-test.for(["new", "older"])("delayed work outlasts the wrong worker of a %s server", async (age) => {
+test.for(["new", "older"])("delayed work outlasts the wrong worker of the %s server", async (age) => {
   const e = await engine();
   const url = await proxy(e.url, ({ url }, response) => {
     return age === "older" && /^\/v1\/tasks|decline$/.test(url!) && response.writeHead(404).end('{"error":"no route"}');

@@ -69,7 +69,11 @@ test("an address has 5 s for the connection and its handshake", async () => {
     })`;
     return Number(await node(["-e", code]).line());
   };
-  const [full, silent, live] = await Promise.all([frozen(), frozen(), mock((_, response) => response.end("{}"))]);
+  const [full, silent, live] = await Promise.all([
+    frozen(),
+    frozen(),
+    mock((_, response) => response.end('{"Replayed":{}}')),
+  ]);
   // The system ignores further connections once the backlog is full.
   const sockets = [1, 2, 3].map(() => connect(full, "127.0.0.1"));
   onTestFinished(() => sockets.forEach((socket) => socket.destroy()));

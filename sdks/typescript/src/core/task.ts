@@ -17,7 +17,9 @@ export interface Retries {
 }
 
 /** The options of `steps.run` that a task or a worker may set for all its steps. */
-export interface StepDefaults extends Retries {
+export interface StepDefaults extends Omit<Retries, "retryOn"> {
+  /** The categories that are retried, or classes. A class includes its subclasses, and no minifier affects it. */
+  retryOn?: readonly (string | (abstract new (...args: never) => unknown))[];
   /** The time limit of one try, where 0 means none. A try that exceeds it fails with the category `step_timeout`. */
   timeout?: Duration;
 }
@@ -35,7 +37,7 @@ export interface StepSettings {
 
 export function checkStep({ retries, backoff, retryOn, timeout, ...rest }: StepDefaults, subject: string): void {
   refuseUnknown(rest, subject);
-  retryPolicy({ retries, backoff, retryOn });
+  retryPolicy({ retries, backoff, retryOn: retryOn && Array.from(retryOn, String) });
   toMs(ifNegative(timeout, 1), "timeout");
 }
 

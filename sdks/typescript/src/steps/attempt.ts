@@ -1,7 +1,7 @@
 // Runs one try of a body within its time limit, and queues its `result` or its `error`.
 import { fitted } from "../core/codec.js";
 import { messageOf, Permanent, Transient } from "../core/errors.js";
-import { backoffOf, type Retries, type StepDefaults } from "../core/task.js";
+import { backoffOf, type StepDefaults } from "../core/task.js";
 import { inSpan } from "../core/telemetry.js";
 import { ifNegative, toMs, within } from "../core/time.js";
 import { performance } from "../core/timers.js";
@@ -47,9 +47,10 @@ export class Attempt {
   async #run(work: Work): Promise<Queued | undefined> {
     const [{ state, name }, { lease }, { body }] = [this.site, this.site.state, this.next];
     if (state.stop && !state.hasSucceeded) return undefined;
-    if (body.isShielded && state.journal.length === 0 && lease.hasSteps2) {
+    if (body.isShielded && state.journal.length === 0 && lease.hasSteps2) state.opening ??= lease.writer.open();
+    if (state.opening) {
       try {
-        await lease.writer.open();
+        await state.opening;
       } catch (error) {
         return void state.end(lease.isLost ? LEAVE : postpone(lease, `its journal cannot begin: ${messageOf(error)}`));
       }
@@ -87,7 +88,11 @@ export class Attempt {
     if (outcome.type !== "fail") return void state.end(outcome);
     if (isLockout(error)) return void state.end(postpone(lease, messageOf(error)));
     lease.log.warn(`A try of the step ${JSON.stringify(name)} has failed: ${outcome.reason}`);
-    const mayRetry = checkRetryOn(log, outcome, this.policy.retryOn);
+    const categories = [this.policy.retryOn ?? []].flat().map((listed) => {
+      if (typeof listed !== "function") return listed;
+      return error instanceof listed ? outcome.category : `class ${listed.name}`;
+    });
+    const mayRetry = checkRetryOn(log, outcome, categories);
     const sleep_ms = mayRetry ? pauseAfter(this.policy, retryCount) : undefined;
     const entry = this.#timed({ kind: "error", name, reason: outcome.reason, category: outcome.category, sleep_ms });
     if (sleep_ms === undefined) {
@@ -152,7 +157,7 @@ export class Attempt {
 }
 
 /** Returns the backoff after a failed try, or none if it is the last. */
-function pauseAfter(policy: Retries, count: number): number | undefined {
+function pauseAfter(policy: StepDefaults, count: number): number | undefined {
   const { retries = 3, backoff = { initial: { seconds: 1 } } } = policy;
   if (count >= retries) return undefined;
   const rule = backoffOf(backoff);

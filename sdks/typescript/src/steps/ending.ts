@@ -34,7 +34,8 @@ function isBug(error: unknown): boolean {
 }
 
 /** Returns true if no retry would follow. An older server does not send the limit, and a park is the safe guess. */
-function isLast({ lease: { task }, settings: { retryOn = [] } }: State, { category }: Failure): boolean {
+function isLast({ lease: { task } }: State, { category }: Failure): boolean {
+  const retryOn = task.terms?.retryable_categories ?? [];
   return task.retry_count >= (task.terms?.max_retries ?? 0) || (retryOn.length > 0 && !retryOn.includes(category));
 }
 

@@ -2,8 +2,7 @@
 //
 // Of the outcomes that the handler awaits, the earliest goes first. The handler then runs until no promise can go on.
 // A later run knows more entries, but they all lie behind those that this run knew, so it makes the same choices.
-import { builtin } from "../core/node.js";
-import { clearTimeout, setTimeout } from "../core/timers.js";
+import { clearTimeout, nextTick, setTimeout } from "../core/timers.js";
 import { comparePlaces, type Place, SAVED_WAIT } from "./journal.js";
 import type { State } from "./state.js";
 
@@ -20,8 +19,6 @@ export interface Delivery {
 }
 
 const RESOLVED = Promise.resolve();
-
-let nextTick: NodeJS.Process["nextTick"] | undefined;
 
 export class Order {
   /** The earliest is last. */
@@ -74,7 +71,7 @@ export class Order {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    void RESOLVED.then(() => (nextTick ??= builtin("node:process").nextTick.bind(process))(this.#deliverNext));
+    void RESOLVED.then(() => nextTick(this.#deliverNext));
   }
 
   readonly #deliverNext = (): void => {

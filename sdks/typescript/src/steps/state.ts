@@ -39,8 +39,6 @@ export interface Testing {
 }
 
 export interface Settings extends StepSettings {
-  /** The categories that the task retries. */
-  retryOn?: readonly string[];
   testing?: Testing;
 }
 
@@ -91,6 +89,8 @@ export class State {
   readonly finalErrors = new Map<string, NewEntry>();
   /** The steps whose body has failed for good in this run, and whose error the handler has not got. */
   readonly unraised = new Set<string>();
+  /** The write that creates the journal. Later bodies wait for it too, so that all start in the order of their calls. */
+  opening?: Promise<unknown>;
   /** The number of promises that hold the park off. */
   holds = 0;
   /** True once a step of this run has named an undo. */

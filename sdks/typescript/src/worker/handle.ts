@@ -75,11 +75,10 @@ async function dispatch(lease: Lease, deployment: Deployment, cache: Cache, cata
     }
     if (registration.takesSteps) {
       const start = (steps: Steps) => invoke(lease, registration, deployment.middleware, steps);
-      const { stepDefaults, onBug = deployment.onBug, policy } = registration.task;
+      const { stepDefaults, onBug = deployment.onBug } = registration.task;
       return drive(lease, journal, cache, start, {
         stepDefaults: { ...deployment.stepDefaults, ...stepDefaults },
         onBug,
-        retryOn: policy.retryOn,
         testing: deployment.testing,
       });
     }
