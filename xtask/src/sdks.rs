@@ -1,4 +1,4 @@
-//! `cargo xtask sdks`: the checks of the Python and TypeScript SDKs, and the scenarios with all drivers.
+//! `cargo xtask sdks`: the checks of the Python and TypeScript SDKs, and the scenarios and programs with all drivers.
 //!
 //! It uses the debug programs that `cargo xtask test --all` has built. The two languages are checked side by side.
 
@@ -12,7 +12,7 @@ use crate::languages::{self, Tools, shown};
 use crate::steps::{self, OnFailure, Step};
 use crate::workspace::{Workspace, execute};
 
-const USAGE: &str = "sdks [--programs FOLDER] [python | typescript | scenarios [ARGS...]]";
+const USAGE: &str = "sdks [--programs FOLDER] [python | typescript | interop | scenarios [ARGS...] | programs [ARGS...]]";
 
 /// Naming a test beside the programs keeps the features of the tests' build, so nothing is compiled again.
 const BUILD: &str = "build --workspace --bin leasehold --bin sdks --test rust";
@@ -36,6 +36,9 @@ const PYTHON: Lane = (
 const TYPESCRIPT: Lane =
     (languages::TYPESCRIPT, &["npm run lint", "npm run typecheck", "npm test", "../../examples/check.sh typescript"]);
 
+/// The TypeScript SDK with Jest and three ORMs. It takes minutes, so it runs only by name.
+const INTEROP: Lane = ("sdks/typescript/interop", &["npm ci --ignore-scripts --no-audit --no-fund", "npm test"]);
+
 /// The scripts of `bench peers`. They are checked with the tools of the TypeScript SDK, and without the peers.
 const PEERS: Lane = (
     "tests/bench/peers",
@@ -57,6 +60,8 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         [] => (&[PYTHON, TYPESCRIPT, PEERS], Some(part)),
         ["python"] => (&[PYTHON], None),
         ["typescript"] => (&[TYPESCRIPT, PEERS], None),
+        ["interop"] => (&[INTEROP], None),
+        ["programs", ..] => (&[], None),
         ["scenarios", args @ ..] => (&[], Some(args)),
         _ => return Err(Failure::usage(USAGE)),
     };
@@ -72,6 +77,10 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     if let Some(args) = scenarios {
         let mut runner = tools.command("", "sdks");
         steps.push(Step::new("scenarios", move || execute(runner.args(args))));
+    }
+    if let ["programs", args @ ..] | args @ [] = part {
+        let mut runner = tools.command("", "sdks programs");
+        steps.push(Step::new("programs", move || execute(runner.args(args))));
     }
     steps::run("sdks", steps, OnFailure::GoOn)
 }

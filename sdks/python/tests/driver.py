@@ -17,7 +17,7 @@ import threading
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import AsyncExitStack, suppress
 from datetime import UTC, datetime, timedelta
-from functools import cache
+from functools import cache, partial
 from typing import Any
 
 from pydantic import BaseModel, StrictInt
@@ -86,9 +86,14 @@ class Interpreter:
         number, answer = next(numbers), Future()
         answer.set_running_or_notify_cancel()
         answers[number] = answer
-        say({"ask": number, "worker": self.worker, "execution": braced(self.ctx.id), **question})
+        question |= {"ask": number, "worker": self.worker, "execution": braced(self.ctx.id)}
+        say(question)
         if IS_ASYNC:
-            return await asyncio.wrap_future(answer)
+            try:
+                return await asyncio.wrap_future(answer)
+            except asyncio.CancelledError:
+                say(question | {"abandoned": True})
+                raise
         while watches and not wait([answer], 0.01).done:
             if self.ctx.cancelled:
                 raise leasehold.Interrupted
@@ -109,7 +114,7 @@ class Interpreter:
 
     async def body(self, line, steps, step):
         effect = line.get("effect", line["run"])
-        count = await self.ask(effect=effect, key=step.key())
+        count = await self.ask(effect=effect, key=step.key(), step=step.name, attempt=self.ctx.attempt)
         if "emit" in line:
             await done(self.ctx.emit(line["emit"]))
         if "gate" in line:
@@ -117,6 +122,47 @@ class Interpreter:
         await self.lines(line.get("inner", []), steps)
         self.fail(line, effect, count)
         return "x" * line["bytes"] if "bytes" in line else line.get("value", f"{effect}#{count}")
+
+    async def run(self, line, steps):
+        options = policy(line.get("retry", {})) | {"returns": StrictInt if line.get("as_number") else Any}
+        if "undo" in line:
+            undo = json.dumps(line["undo"])
+            options["undo"] = lambda result: Child("scenario", json.loads(undo.replace("{result}", str(result))))
+        limit = line.get("limit_ms")
+        if timeout := line.get("timeout_ms", None if IS_ASYNC else limit):
+            options["timeout"] = span(timeout)
+        called = steps.run(line["run"], lambda step: native(self.body(line, steps, step)), **options)
+        return await (asyncio.wait_for(called, limit / 1000) if IS_ASYNC and limit else done(called))
+
+    async def race(self, line, steps):
+        async def rival(place):
+            return place, await self.line(line["race"][place], steps)
+
+        tasks = [asyncio.create_task(rival(place)) for place in range(len(line["race"]))]
+        if line.get("awaits_losers"):
+            ends = asyncio.as_completed(tasks)
+            place, values = await next(ends)
+            values += await self.lines(line["then"][place], steps)
+            return values + [value for end in ends for value in (await end)[1]]
+        ended, losers = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+        for loser in losers:
+            loser.cancel()
+        place, values = ended.pop().result()
+        return values + await self.lines(line["then"][place], steps)
+
+    def race_in_threads(self, line, steps):
+        """Runs the arm of the first thread that gets a lock. Nothing can cancel the others."""
+        prize, won, lost = threading.Lock(), [], []
+
+        def rival(head, arm):
+            values = native(self.line(head, steps))
+            if prize.acquire(blocking=False):
+                won.extend(values + native(self.lines(arm, steps)))
+            elif line.get("awaits_losers"):
+                lost.extend(values)
+
+        steps.gather(*[partial(rival, *pair) for pair in zip(line["race"], line["then"], strict=True)])
+        return won + lost
 
     async def together(self, branches, steps):
         if not IS_ASYNC:
@@ -148,11 +194,10 @@ class Interpreter:
     async def line(self, line, steps):
         ctx = self.ctx
         match line:
-            case {"run": name}:
-                options = policy(line.get("retry", {})) | {"returns": StrictInt if line.get("as_number") else Any}
-                if "undo" in line:
-                    options["undo"] = lambda _: Child("scenario", line["undo"])
-                return [await done(steps.run(name, lambda step: native(self.body(line, steps, step)), **options))]
+            case {"run": _}:
+                return [await self.run(line, steps)]
+            case {"load": effect}:
+                self.version = str(await self.ask(effect=effect))
             case {"effect": effect}:
                 self.fail(line, effect, await self.ask(effect=effect))
             case {"gate": _}:
@@ -201,7 +246,27 @@ class Interpreter:
                 options = {"timeout": span(line["timeout_ms"])} if "timeout_ms" in line else {}
                 asked = Wait.quorum(line["quorum"], line["of"], **options) if "of" in line else Wait.approval(**options)
                 return [(await done(steps.wait(name, asked))).is_approved]
-            case {"parallel": lists}:
+            case {"close": name, "topic": topic}:
+                return [await done(steps.close(name, topic))]
+            case {"busy": lines, "explicit": True}:
+                with steps.busy():
+                    return await self.lines(lines, steps)
+            case {"busy": lines}:
+                return await self.lines(lines, steps)
+            case {"parity": lines, "then": arms}:
+                values = await self.lines(lines, steps)
+                return values + await self.lines(arms[int(values[-1][-1]) % 2], steps)
+            case {"try": lines, "then": [passed, caught]}:
+                try:
+                    values = await self.lines(lines, steps)
+                except (StepFailed, TimeoutError):
+                    return await self.lines(caught, steps)
+                return values + await self.lines(passed, steps)
+            case {"race": _}:
+                return await self.race(line, steps) if IS_ASYNC else self.race_in_threads(line, steps)
+            case {"join": lists} if IS_ASYNC:
+                return [await asyncio.gather(*[self.lines(lines, steps) for lines in lists])]
+            case {"parallel": lists} | {"join": lists}:
                 return [await self.together([(lines, steps) for lines in lists], steps)]
             case {"repeat": count, "do": lines}:
                 rounds = [(lines, steps and steps.scope(number)) for number in range(count)]
@@ -230,7 +295,8 @@ def start_worker(start):
         lanes = [f"{fair['lane']}.{number}" for number in range(fair["count"])]
     times = {"lease": span(start["lease_ms"]), "grace": span(start["grace_ms"])}
     sizes = {"slots": start["slots"], "prefetch": start.get("prefetch", 0)}
-    worker = Worker(start["worker"], url=start["url"], lanes=lanes, **sizes, **times)
+    handling = {name: start[name] for name in ("step_defaults", "on_bug") if name in start}
+    worker = Worker(start["worker"], url=start["url"], lanes=lanes, **sizes, **times, **handling)
 
     async def scenario(lines, steps, ctx):
         return await Interpreter(start, ctx).handle(lines, steps)
@@ -282,14 +348,15 @@ def schedule(given):
 
 
 def submission(given):
-    same = ("lane", "priority", "tags", "idempotency_key", "quota", "quota_key", "singleton", "replacing")
+    same = ("lane", "priority", "tags", "idempotency_key", "keep_key", "quota", "quota_key", "singleton", "replacing")
     options = {name: given[name] for name in same if name in given} | policy(given.get("policy") or {})
     if "delay_ms" in given:
         options["delay"] = span(given["delay_ms"])
     if "budget" in given:
         options["budgets"] = [given["budget"]]
     if "debounce" in given:
-        options["debounce"] = Debounce(given["debounce"]["key"], span(given["debounce"]["ms"]))
+        debounce = dict(given["debounce"])
+        options["debounce"] = Debounce(debounce.pop("key"), span(debounce.pop("ms")), **debounce)
     if "fair_by" in given:
         options |= {"fair_by": given["fair_by"]["key"], "fair_lanes": given["fair_by"]["lanes"]}
     return given["kind"], base64.b64decode(given["bytes"]) if "bytes" in given else given.get("payload"), options

@@ -10,6 +10,8 @@ const KIND = "scenario";
 const ms = (milliseconds) => (milliseconds == null ? undefined : { milliseconds });
 const canonical = (id) => id.replace(/^fp(\d+)-/, "{fp:$1}:");
 const write = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
+/** Leaves out an option without a value, so that the driver also runs on a release that lacks it. */
+const option = (name, value) => (value === undefined ? {} : { [name]: value });
 const byName = (members) => Object.entries(members).sort(([a], [b]) => (a < b ? -1 : 1));
 
 const questions = new Map();
@@ -72,7 +74,7 @@ class Interpreter {
 
   async body(steps, line, step) {
     const effect = line.effect ?? line.run;
-    const count = await this.ask({ effect, key: step.key() });
+    const count = await this.ask({ effect, key: step.key(), step: step.name, attempt: this.ctx.attempt });
     if ("emit" in line) await this.ctx.emit(line.emit);
     if ("gate" in line) await this.ask({ gate: line.gate }, this.ctx.signal);
     await this.handle(steps, line.inner ?? []);
@@ -86,10 +88,18 @@ class Interpreter {
 const LINES = {
   async run(line, steps) {
     const returns = line.as_number ? z.int() : undefined;
-    const undo = line.undo && (() => child(KIND, line.undo));
-    return [
-      await steps.run(line.run, (step) => this.body(steps, line, step), { ...retries(line.retry), returns, undo }),
-    ];
+    const undo =
+      line.undo && ((result) => child(KIND, JSON.parse(JSON.stringify(line.undo).replace("{result}", result))));
+    const options = {
+      ...retries(line.retry),
+      returns,
+      undo,
+      ...option("timeout", ms(line.timeout_ms ?? line.limit_ms)),
+    };
+    return [await steps.run(line.run, (step) => this.body(steps, line, step), options)];
+  },
+  async load({ load }) {
+    this.version = await this.ask({ effect: load });
   },
   async effect(line) {
     judge(line, line.effect, await this.ask({ effect: line.effect }));
@@ -155,6 +165,31 @@ const LINES = {
   async parallel({ parallel }, steps) {
     return [await Promise.all(parallel.map((lines) => this.lines(steps, lines)))];
   },
+  join({ join }, steps) {
+    return this.lines(steps, [{ parallel: join }]);
+  },
+  async close({ close, topic }, steps) {
+    return [await steps.close(close, topic)];
+  },
+  busy({ busy }, steps) {
+    return steps.busy(this.lines(steps, busy));
+  },
+  async parity({ parity, then }, steps) {
+    const values = await this.lines(steps, parity);
+    return values.concat(await this.lines(steps, then[values.at(-1).at(-1) % 2]));
+  },
+  try({ try: lines, then: [passed, caught] }, steps) {
+    return this.lines(steps, lines).then(
+      async (values) => values.concat(await this.lines(steps, passed)),
+      (error) => (error instanceof StepFailed ? this.lines(steps, caught) : Promise.reject(error)),
+    );
+  },
+  async race({ race, then, awaits_losers }, steps) {
+    const rivals = race.map((line) => this.lines(steps, [line]));
+    const [place, values] = await Promise.race(rivals.map(async (rival, place) => [place, await rival]));
+    const arm = await this.lines(steps, then[place]);
+    return values.concat(arm, ...(awaits_losers ? await Promise.all(rivals.toSpliced(place, 1)) : []));
+  },
   async repeat(line, steps) {
     const rounds = [];
     for (let round = 0; round < line.repeat; round++) {
@@ -211,7 +246,8 @@ async function submit(client, given) {
   const run = await client.submit(given.kind, payloadOf(given), {
     ...policyOf(given),
     ...{ idempotencyKey: idempotency_key, delay: ms(delay_ms), singleton, replacing, fairBy: fair_by },
-    debounce: debounce && { key: debounce.key, wait: ms(debounce.ms) },
+    debounce: debounce && { key: debounce.key, wait: ms(debounce.ms), ...option("afterEnd", debounce.after_end) },
+    ...option("keepKey", given.keep_key),
   });
   return canonical(run.id);
 }
@@ -222,7 +258,16 @@ const CALLS = {
   async start_worker(call) {
     const { url, slots, prefetch, lease_ms, grace_ms, fair_lanes, schedules } = call;
     const lanes = fair_lanes ? [...(call.lanes ?? []), ...fairLanes(fair_lanes.lane, fair_lanes.count)] : call.lanes;
-    const worker = new Worker(call.worker, { url, slots, prefetch, lanes, lease: ms(lease_ms), grace: ms(grace_ms) });
+    const worker = new Worker(call.worker, {
+      url,
+      slots,
+      prefetch,
+      lanes,
+      lease: ms(lease_ms),
+      grace: ms(grace_ms),
+      ...option("stepDefaults", call.step_defaults),
+      ...option("onBug", call.on_bug),
+    });
     register(worker, call);
     if (schedules) worker.schedules(schedules.owner, schedules.schedules.map(toSchedule));
     workers.set(call.worker, worker);

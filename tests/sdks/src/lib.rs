@@ -1,6 +1,7 @@
-//! The runner of the scenarios that every SDK must pass, and the driver of the Rust SDK.
+//! The runner of the scenarios and programs that every SDK must pass, and the driver of the Rust SDK.
 //!
 //! `README.md` describes the scenarios and the contract between the two.
 
 pub mod driver;
+pub mod proof;
 pub mod runner;

@@ -1,4 +1,4 @@
-//! The program `sdks`. It runs the scenarios or the soak, and is also the Rust driver.
+//! The program `sdks`. It runs the scenarios, the drawn programs or the soak, and is also the Rust driver.
 
 #![expect(clippy::print_stderr, reason = "a command-line tool reports to its terminal")]
 
@@ -23,6 +23,8 @@ struct Arguments {
 enum Mode {
     /// Serves as the Rust driver.
     Driver,
+    /// Runs programs that are drawn from seeds, with faults, and judges their effects.
+    Programs(runner::Plan),
     /// Runs many executions while connections break, workers are killed and the server restarts.
     Soak {
         /// The executions for each driver.
@@ -36,6 +38,7 @@ fn main() -> ExitCode {
     let runtime = Builder::new_multi_thread().enable_all().build().expect("a runtime starts");
     let verdict = match mode {
         Some(Mode::Driver) => driver::serve(runtime.handle()),
+        Some(Mode::Programs(plan)) => runtime.block_on(runner::programs(options, plan)),
         Some(Mode::Soak { executions }) => runtime.block_on(runner::soak(options, executions)),
         None => runtime.block_on(runner::scenarios(options, &filters)),
     };

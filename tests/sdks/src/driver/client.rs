@@ -111,6 +111,7 @@ fn submission(client: &RemoteClient, members: &Value) -> Submission {
                 .fold(submission, |submission, (key, value)| submission.tag(key, value)),
             "policy" => submission.policy_json(value.to_string()),
             "idempotency_key" => submission.idempotency_key(text()),
+            "keep_key" => submission.keep_key(),
             "delay_ms" => submission.delay(Duration::from_millis(member(members, name))),
             "budget" => submission.budget(member(members, name)),
             "quota" => submission.quota(member(members, name)),
@@ -118,7 +119,9 @@ fn submission(client: &RemoteClient, members: &Value) -> Submission {
             "singleton" => submission.singleton(text()),
             "replacing" => submission.replacing(text()),
             "debounce" => {
-                submission.debounce(member::<String>(value, "key"), Duration::from_millis(member(value, "ms")))
+                let debounced =
+                    submission.debounce(member::<String>(value, "key"), Duration::from_millis(member(value, "ms")));
+                if value["after_end"] == true { debounced.after_end() } else { debounced }
             }
             "fair_by" => submission.fair_by(member::<String>(value, "key"), member(value, "lanes")),
             _ => submission,

@@ -1,7 +1,7 @@
 //! The one handler of all scenarios. It interprets its payload.
 
 use super::lines::{Body, Info, Line, Plain, Rival, Stepped};
-use futures::future::{BoxFuture, FutureExt, try_join_all};
+use futures::future::{BoxFuture, FutureExt, join_all, select_all, try_join_all};
 use leasehold_sdk::time::TimestampMs;
 use leasehold_sdk::{
     Branch, Call, Cancel, Child, Data, Frames, FromCall, HandlerError, HandlerOutcome, IntoOutcome, Json, Payload,
@@ -10,7 +10,7 @@ use leasehold_sdk::{
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The kind of the submitted execution, its children and its undos.
@@ -66,6 +66,8 @@ pub async fn plain(Payload(lines): Payload<Vec<Line>>, driver: Driver) -> Handle
 /// The other arguments of a handler.
 pub struct Driver {
     deployment: Data<Deployment>,
+    /// The version that the line `load` has given to this run.
+    loaded: OnceLock<u64>,
     task: TaskInfo,
     cancel: Cancel,
     frames: Frames,
@@ -76,6 +78,7 @@ impl FromCall for Driver {
     fn from_call(call: &Call) -> Result<Self, Rejection> {
         Ok(Self {
             deployment: Data::from_call(call)?,
+            loaded: OnceLock::new(),
             task: TaskInfo::from_call(call)?,
             cancel: Cancel::from_call(call)?,
             frames: Frames::from_call(call)?,
@@ -92,8 +95,12 @@ impl Driver {
     }
 
     /// Records an effect, and returns how often it has happened.
-    pub async fn record(&self, effect: &str, key: Option<String>) -> u64 {
-        self.ask(json!({"effect": effect, "key": key})).await.as_u64().expect("a count")
+    pub async fn record(&self, effect: &str, step: Option<&Step>) -> u64 {
+        let (key, step, attempt) = (step.map(Step::key), step.map(Step::name), self.task.claimed.attempt_index);
+        self.ask(json!({"effect": effect, "key": key, "step": step, "attempt": attempt}))
+            .await
+            .as_u64()
+            .expect("a count")
     }
 
     fn outcome(&self, values: Result<Vec<Value>, Stop>) -> HandlerOutcome {
@@ -134,6 +141,7 @@ impl Driver {
                     return Err(Stop::Cancelled);
                 }
             }
+            Plain::Load { load } => self.loaded.set(self.record(load, None).await).expect("a run loads once"),
             Plain::Block { block } => {
                 let path = self.ask(json!({"block": block})).await;
                 tokio::task::block_in_place(|| std::fs::File::open(path.as_str().expect("a path"))).map_err(failed)?;
@@ -205,6 +213,34 @@ impl Driver {
                 let branches: Vec<_> = parallel.iter().map(|lines| self.lines(Some(steps.clone()), lines)).collect();
                 values.push(try_join_all(branches).await?.into());
             }
+            Stepped::Close { close, topic } => values.push(Value::Array(steps.close(close, topic).await?)),
+            Stepped::Busy { busy, .. } => values.extend(steps.busy(nested(busy)).await?),
+            Stepped::Join { join } => {
+                let branches: Vec<_> = join.iter().map(|lines| self.lines(Some(steps.clone()), lines)).collect();
+                values.push(join_all(branches).await.into_iter().collect::<Result<_, _>>()?);
+            }
+            Stepped::Parity { parity, then } => {
+                values.extend(nested(parity).await?);
+                let digit = values.last().and_then(|value| value.as_str()?.bytes().last()).expect("a count");
+                values.extend(nested(&then[usize::from(digit % 2)]).await?);
+            }
+            Stepped::Try { r#try, then: [passed, caught] } => match nested(r#try).await {
+                Err(Stop::Step(_)) => values.extend(nested(caught).await?),
+                other => {
+                    values.extend(other?);
+                    values.extend(nested(passed).await?);
+                }
+            },
+            Stepped::Race { race, then, awaits_losers } => {
+                let rivals: Vec<_> = race.chunks(1).map(|line| self.lines(Some(steps.clone()), line)).collect();
+                let (won, place, mut losers) = select_all(rivals).await;
+                if !awaits_losers {
+                    losers.clear();
+                }
+                values.extend(won?);
+                values.extend(nested(&then[place]).await?);
+                values.extend(try_join_all(losers).await?.concat());
+            }
             Stepped::Repeat { repeat, r#do, at_once } => {
                 let rounds: Vec<_> = (0..*repeat).map(|round| self.lines(Some(steps.scope(round)), r#do)).collect();
                 if *at_once {
@@ -220,7 +256,8 @@ impl Driver {
                 other => values.extend(other?),
             },
             Stepped::Version { version } => {
-                values.extend(nested(&version[&self.deployment.version.to_string()]).await?);
+                let number = self.loaded.get().copied().unwrap_or(self.deployment.version.into());
+                values.extend(nested(&version[&number.to_string()]).await?);
             }
         }
         Ok(())
@@ -235,15 +272,21 @@ impl Driver {
         if let Some(policy) = &body.retry {
             run = run.retry_policy(policy.clone());
         }
+        if let Some(ms) = body.timeout_ms {
+            run = run.timeout(Duration::from_millis(ms));
+        }
         if let Some(undo) = &body.undo {
-            run = run.undo(move |_| Child::json(KIND, undo));
+            run = run.undo(move |result| {
+                let text = undo.to_string().replace("{result}", json!(result).as_str().unwrap_or_default());
+                Child::json(KIND, &text.parse::<Value>().expect("the result needs no escape"))
+            });
         }
         run.await
     }
 
     async fn body<T: DeserializeOwned>(&self, steps: &Steps, body: &Body, step: Step) -> Result<T, HandlerError> {
         let effect = body.effect.as_ref().unwrap_or(&body.run);
-        let count = self.record(effect, Some(step.key())).await;
+        let count = self.record(effect, Some(&step)).await;
         if let Some(text) = &body.emit {
             self.frames.send(text.clone()).await?;
         }

@@ -21,6 +21,7 @@ pub enum Line {
 pub enum Plain {
     Effect { effect: String, #[serde(default)] refuses: u64, #[serde(default)] fails: u64, #[serde(default)] throws: u64 },
     Gate { gate: String, on_cancel: Option<String> },
+    Load { load: String },
     Block { block: String },
     Emit { emit: String },
     Info { info: Info },
@@ -46,6 +47,12 @@ pub enum Stepped {
     Approval { approval: String, quorum: Option<u32>, #[serde(default)] of: Vec<String>, timeout_ms: Option<u64> },
     RestartUntil { restart_until: usize },
     Parallel { parallel: Vec<Vec<Line>> },
+    Close { close: String, topic: String },
+    Busy { busy: Vec<Line>, #[serde(default, rename = "explicit")] _explicit: bool },
+    Join { join: Vec<Vec<Line>> },
+    Parity { parity: Vec<Line>, then: [Vec<Line>; 2] },
+    Try { r#try: Vec<Line>, then: [Vec<Line>; 2] },
+    Race { race: Vec<Line>, then: Vec<Vec<Line>>, #[serde(default)] awaits_losers: bool },
     Repeat { repeat: u32, r#do: Vec<Line>, #[serde(default)] at_once: bool },
     Catch { catch: Vec<Line> },
     Version { version: BTreeMap<String, Vec<Line>> },
@@ -73,6 +80,8 @@ pub struct Body {
     #[serde(default)]
     pub as_number: bool,
     pub retry: Option<RetryPolicy>,
+    #[serde(alias = "limit_ms")]
+    pub timeout_ms: Option<u64>,
     pub undo: Option<Value>,
 }
 

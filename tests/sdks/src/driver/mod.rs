@@ -80,6 +80,31 @@ impl World for Questions {
         self.open.lock().unwrap().insert(number, waiter);
         question["ask"] = number.into();
         say(&question);
-        answer.map(|answer| answer.expect("each question has one answer")).boxed()
+        let mut awaited = Awaited(Some(question));
+        async move {
+            let answer = answer.await.expect("each question has one answer");
+            awaited.end();
+            answer
+        }
+        .boxed()
+    }
+}
+
+/// A question that is reported as abandoned if it is dropped before its answer.
+struct Awaited(Option<Value>);
+
+impl Awaited {
+    fn end(&mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for Awaited {
+    fn drop(&mut self) {
+        if let Some(question) = &mut self.0 {
+            question["abandoned"] = true.into();
+            // The runner may have ended.
+            _ = writeln!(stdout(), "{question}");
+        }
     }
 }

@@ -3,7 +3,7 @@
 use super::client::{addresses, schedule};
 use super::handler::{Deployment, Driver, KIND, World, handler, plain};
 use super::{Answer, member};
-use leasehold_sdk::{Json, Payload, PayloadBytes, RemoteError, RemoteWorker, Steps};
+use leasehold_sdk::{Json, OnBug, Payload, PayloadBytes, RemoteError, RemoteWorker, StepDefaults, Steps};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::HashMap;
@@ -43,6 +43,12 @@ impl Workers {
         }
         if let Some(fair) = call.get("fair_lanes") {
             worker = worker.fair_lanes(member::<String>(fair, "lane"), member(fair, "count"));
+        }
+        if let Some(defaults) = call.get("step_defaults") {
+            worker = worker.step_defaults(StepDefaults::new().retries(member(defaults, "retries")));
+        }
+        if call["on_bug"] == "park" {
+            worker = worker.on_bug(OnBug::Park);
         }
         if let Some(set) = call.get("schedules") {
             let schedules: Vec<Value> = member(set, "schedules");

@@ -1,6 +1,6 @@
 //! Compares the facts of a scenario with the server and the world.
 
-use super::server::items;
+use super::server::{Server, items};
 use super::stage::Stage;
 use super::table::{Expected, Members};
 use super::{Verdict, brief};
@@ -22,6 +22,15 @@ impl Executions {
     pub fn add(&mut self, name: &str, id: &Value) {
         id.as_str().unwrap_or_default().clone_into(&mut self.current);
         self.named.insert(name.to_owned(), self.current.clone());
+    }
+
+    /// Makes a named execution the current one, or else the current one's child or undo of that name.
+    pub async fn turn_to(&mut self, name: &str, server: &Server) -> Verdict {
+        let page = server.about(&self.current, "/steps").await?;
+        let spawn = items(&page["items"]).iter().rfind(|entry| entry["kind"] == "spawn" && entry["name"] == name);
+        let id = self.named.get(name).map(String::as_str).or_else(|| spawn?["child_id"].as_str());
+        id.ok_or("an unknown name")?.clone_into(&mut self.current);
+        Ok(())
     }
 }
 

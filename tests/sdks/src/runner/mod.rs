@@ -11,14 +11,17 @@
 
 mod facts;
 mod process;
+mod programs;
 mod proxy;
 mod script;
 mod server;
 mod soak;
 mod stage;
 mod table;
+mod waits;
 mod world;
 
+pub use programs::{Plan, programs};
 pub use soak::soak;
 
 use futures::stream::{self, StreamExt};

@@ -1,7 +1,8 @@
 //! Starts the processes of drivers, and talks to them.
 
 use super::world::World;
-use super::{Options, Verdict, brief};
+use super::{Options, Verdict};
+use futures::future::BoxFuture;
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::process::Stdio;
@@ -13,6 +14,9 @@ use tokio::sync::{mpsc, oneshot};
 
 /// The most lines of a log that a report shows.
 const LOG_LINES: usize = 60;
+
+/// The most characters that a log keeps of a line.
+const LINE_CHARS: usize = 1_000;
 
 /// A driver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, clap::ValueEnum)]
@@ -53,7 +57,7 @@ pub struct Log(Arc<Mutex<Vec<String>>>);
 
 impl Log {
     pub fn push(&self, line: impl ToString) {
-        self.0.lock().unwrap().push(brief(line));
+        self.0.lock().unwrap().push(line.to_string().chars().take(LINE_CHARS).collect());
     }
 
     /// Keeps the lines of a pipe until it closes.
@@ -66,11 +70,24 @@ impl Log {
         });
     }
 
+    pub fn lines_with(&self, part: &str) -> Vec<String> {
+        self.0.lock().unwrap().iter().filter(|line| line.contains(part)).cloned().collect()
+    }
+
     /// Removes all lines, and returns the last ones.
     pub fn take(&self) -> String {
         let lines = std::mem::take(&mut *self.0.lock().unwrap());
         lines[lines.len().saturating_sub(LOG_LINES)..].join("\n")
     }
+}
+
+/// The receiver of a driver's questions.
+pub trait Outside: Send + Sync {
+    /// Records a question at once, and returns the wait for its answer.
+    fn answer(&self, question: &Value) -> BoxFuture<'static, Value>;
+
+    /// Learns that the handler no longer waits for an answer.
+    fn abandon(&self, _question: &Value) {}
 }
 
 /// The `ok` or the `error` of a call.
@@ -89,11 +106,11 @@ struct Link {
     next: AtomicU64,
     /// The calls without an answer. None once the process has ended.
     open: Mutex<Option<HashMap<u64, oneshot::Sender<Answer>>>>,
-    world: Mutex<Arc<World>>,
+    world: Mutex<Arc<dyn Outside>>,
 }
 
 impl Process {
-    pub fn start(language: Language, options: &Options, world: &Arc<World>) -> Verdict<Self> {
+    pub fn start(language: Language, options: &Options, world: Arc<dyn Outside>) -> Verdict<Self> {
         let spawn = |mut command: Command| {
             command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true).spawn()
         };
@@ -101,7 +118,7 @@ impl Process {
         let mut child = child.map_err(|error| format!("the driver {} does not start: {error}", language.name()))?;
         let (log, (input, lines)) = (Log::default(), mpsc::unbounded_channel());
         let open = Mutex::new(Some(HashMap::new()));
-        let link = Arc::new(Link { input, next: AtomicU64::default(), open, world: Mutex::new(world.clone()) });
+        let link = Arc::new(Link { input, next: AtomicU64::default(), open, world: Mutex::new(world) });
         log.collect(child.stderr.take().expect("it is piped"));
         tokio::spawn(write(child.stdin.take().expect("it is piped"), lines));
         tokio::spawn(read(child.stdout.take().expect("it is piped"), link.clone(), log.clone()));
@@ -119,6 +136,10 @@ impl Process {
         (members["id"], members["call"]) = (id.into(), name.into());
         self.link.send(members);
         async { answer.await.map_err(|_| "the driver has ended".to_owned()) }
+    }
+
+    pub fn has_ended(&self) -> bool {
+        self.link.open.lock().unwrap().is_none()
     }
 
     pub async fn kill(&mut self) -> Verdict {
@@ -145,7 +166,9 @@ async fn read(output: ChildStdout, link: Arc<Link>, log: Log) {
     while let Ok(Some(line)) = lines.next_line().await {
         let mut message: Value = serde_json::from_str(&line).unwrap_or_default();
         let waiter = |id| link.open.lock().unwrap().as_mut()?.remove(&id);
-        if let Some(number) = message["ask"].as_u64() {
+        if message["abandoned"] == true {
+            link.world.lock().unwrap().abandon(&message);
+        } else if let Some(number) = message["ask"].as_u64() {
             let (value, link) = (link.world.lock().unwrap().answer(&message), link.clone());
             tokio::spawn(async move { link.send(json!({"answer": number, "value": value.await})) });
         } else if let Some(waiter) = message["id"].as_u64().and_then(waiter) {
@@ -174,7 +197,7 @@ impl<'a> Pool<'a> {
     /// Returns a process whose questions go to this world.
     pub fn take(&self, language: Language, world: &Arc<World>) -> Verdict<Process> {
         let idle = self.idle.lock().unwrap().get_mut(&language).and_then(Vec::pop);
-        let Some(process) = idle else { return Process::start(language, self.options, world) };
+        let Some(process) = idle else { return Process::start(language, self.options, world.clone()) };
         *process.link.world.lock().unwrap() = world.clone();
         process.log.take();
         Ok(process)

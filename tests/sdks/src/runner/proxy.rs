@@ -20,6 +20,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde_json::{Value, json};
+use std::collections::HashSet;
 use std::error::Error;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -44,18 +45,33 @@ pub struct Proxy {
     _serving: AbortOnDropHandle<std::io::Result<()>>,
 }
 
+/// The UUIDs of the executions whose next write or report loses its answer.
+pub type Targets = Arc<Mutex<HashSet<String>>>;
+
+/// The source of a proxy's faults. It holds polls only for a script.
+pub enum Faults {
+    Scripted,
+    /// Breaks one request in ten.
+    Chance(Box<Mutex<StdRng>>),
+    Aimed(Targets),
+}
+
+impl Faults {
+    pub fn by_chance(seed: u64) -> Self {
+        Self::Chance(Box::new(Mutex::new(StdRng::seed_from_u64(seed))))
+    }
+}
+
 struct Relay {
     world: Arc<World>,
     /// The name of the worker, or none for a client.
     worker: Option<String>,
-    /// With it the proxy breaks one request in ten, and holds no poll.
-    chance: Option<Mutex<StdRng>>,
+    faults: Faults,
     upstream: Client<HttpConnector, Full<Bytes>>,
 }
 
 impl Proxy {
-    /// Starts a proxy that follows a script, or with a seed one that follows chance.
-    pub async fn start(world: &Arc<World>, worker: Option<&str>, seed: Option<u64>) -> Verdict<Self> {
+    pub async fn start(world: &Arc<World>, worker: Option<&str>, faults: Faults) -> Verdict<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await.map_err(|error| error.to_string())?;
         let url = format!("http://{}", listener.local_addr().map_err(|error| error.to_string())?);
         let mut connector = HttpConnector::new();
@@ -63,7 +79,7 @@ impl Proxy {
         let relay = Arc::new(Relay {
             world: world.clone(),
             worker: worker.map(str::to_owned),
-            chance: seed.map(|seed| Mutex::new(StdRng::seed_from_u64(seed))),
+            faults,
             upstream: Client::builder(TokioExecutor::new()).build(connector),
         });
         Ok(Self { url, _serving: AbortOnDropHandle::new(tokio::spawn(serve(listener, relay))) })
@@ -105,6 +121,13 @@ impl Asked {
             last => vec![route(&head.method, last)],
         };
         Ok(Self { head, bytes, routes })
+    }
+
+    /// Removes the targets that it concerns. A poll is spared, because its tasks would wait for their leases to lapse.
+    fn hits(&self, targets: &Targets) -> bool {
+        let text = format!("{} {}", self.head.uri, String::from_utf8_lossy(&self.bytes));
+        let is_write = self.head.method == Method::POST && !self.has(POLL);
+        is_write && targets.lock().unwrap().extract_if(|uuid| text.contains(uuid.as_str())).count() > 0
     }
 
     fn has(&self, route: &str) -> bool {
@@ -155,7 +178,11 @@ impl Relay {
         if self.phase(&self.world.state.borrow()) == Phase::Killed {
             return refusal(401);
         }
-        if let Some(chance) = &self.chance {
+        if let Faults::Aimed(targets) = &self.faults {
+            let reply = self.send(&asked, asked.bytes.clone()).await?.map(Either::Right);
+            return if asked.hits(targets) { Err("the answer is lost".into()) } else { Ok(reply) };
+        }
+        if let Faults::Chance(chance) = &self.faults {
             let roll = chance.lock().unwrap().random_range(0..20);
             self.world.change(|state| state.broken = (state.broken.0 + usize::from(roll < 2), state.broken.1 + 1));
             if roll == 0 {
@@ -174,7 +201,9 @@ impl Relay {
 
     /// Removes the first fault that concerns this request, or its answer.
     fn take_fault(&self, asked: &Asked, of_answer: bool) -> Option<Fault> {
-        let fits = |fault: &Fault| asked.has(fault.route()) && matches!(fault, Fault::LoseAnswer(_)) == of_answer;
+        let fits = |fault: &Fault| {
+            asked.has(fault.route()) && matches!(fault, Fault::LoseAnswer(_) | Fault::HoldAnswer(..)) == of_answer
+        };
         let mut taken = None;
         self.world.state.send_if_modified(|state| {
             taken = state.faults.iter().position(fits).map(|place| state.faults.remove(place));
@@ -235,10 +264,15 @@ impl Relay {
             return Ok((Response::from_parts(head, body), true));
         }
         self.note(asked, format!("{} {}", head.status.as_u16(), brief(String::from_utf8_lossy(&bytes))));
-        let is_lost = self.take_fault(asked, true).is_some();
+        let fault = self.take_fault(asked, true);
+        if let Some(Fault::HoldAnswer(_, gate)) = &fault {
+            self.world.when(|state| state.open.contains(gate)).await;
+        }
+        let is_lost = fault.is_some();
         if let Some(name) = &self.worker {
             self.world.change(|state| {
                 state.worker(name).renewals += u64::from(is_good && !is_lost && asked.has("POST renew"));
+                state.has_errors |= String::from_utf8_lossy(&bytes).contains(r#""kind":"error""#);
                 for task in tasks {
                     claimed(state, name, task, is_lost);
                 }

@@ -80,6 +80,7 @@ impl<'a> Play<'a> {
             Action::Promote => _ = self.call("promote", none).await?,
             Action::Replay => _ = self.call("replay", none).await?,
             Action::ReplayFrom(step) => _ = self.call("replay_from", &merged(json!({"step": step}), &[])).await?,
+            Action::TurnTo(name) => self.executions.turn_to(name, &self.stage.server).await?,
             Action::Post { path, body } => _ = self.stage.server.post(path, body).await?,
             Action::StartWorker => self.stage.start_worker(self.worker("all")).await?,
             Action::StartStranger(handlers) => self.stage.start_worker(self.worker(handlers)).await?,

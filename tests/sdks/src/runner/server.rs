@@ -1,4 +1,4 @@
-//! Starts `leasehold dev --test`, and calls it without the proxy.
+//! Starts `leasehold dev --test` or the nodes of a cluster, and calls them without the proxy.
 
 use super::process::Log;
 use super::{Options, Verdict, brief, within};
@@ -6,8 +6,22 @@ use leasehold_client::{Client, Method, Request, encoded};
 use serde_json::Value;
 use std::path::Path;
 use std::process::Stdio;
+use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::{Child, Command};
+
+/// The settings of a cluster's node. Its lease outlasts the stalls of a busy machine.
+const NODE: [(&str, &str); 9] = [
+    ("LEASEHOLD_STORE__KIND", "postgres"),
+    ("LEASEHOLD_HTTP__LISTEN", "127.0.0.1:0"),
+    ("LEASEHOLD_CLUSTER__LISTEN", "127.0.0.1:0"),
+    ("LEASEHOLD_CLUSTER__SETTLE_MS", "500"),
+    ("LEASEHOLD_NODE__LEASE_MS", "120000"),
+    ("LEASEHOLD_NODE__HEARTBEAT_MS", "1000"),
+    ("LEASEHOLD_PARTITIONS__FLOW", "6"),
+    ("LEASEHOLD_PARTITIONS__BUDGET", "3"),
+    ("LEASEHOLD_PARTITIONS__QUOTA", "3"),
+];
 
 /// A server's process. Dropping it kills it.
 pub struct Server {
@@ -27,6 +41,32 @@ impl Server {
         if let Some(ms) = still_ms {
             command.args(["--still", "--now-ms", &ms.to_string()]);
         }
+        Self::spawn(options, command).await
+    }
+
+    /// Starts nodes on a PostgreSQL store, and waits until each has its share of the partitions.
+    pub async fn cluster(options: &Options, store: &str, count: usize) -> Verdict<Vec<Self>> {
+        let mut nodes = Vec::new();
+        for _ in 0..count {
+            let mut command = Command::new(&options.server);
+            command.arg("serve").env_clear().env("LEASEHOLD_STORE__POSTGRES__URL", store).envs(NODE);
+            nodes.push(Self::spawn(options, command).await?);
+        }
+        let balanced = async {
+            let mut looks = tokio::time::interval(Duration::from_millis(200));
+            let is_balanced = |view: Value| view["is_balanced"] == true && items(&view["items"]).len() == count;
+            for node in &nodes {
+                while !is_balanced(node.get("/v1/cluster").await?) {
+                    looks.tick().await;
+                }
+            }
+            Verdict::Ok(())
+        };
+        within(options.patience(), "the cluster's balance", balanced).await??;
+        Ok(nodes)
+    }
+
+    async fn spawn(options: &Options, mut command: Command) -> Verdict<Self> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         let program = options.server.display();
         let mut child =
@@ -38,8 +78,11 @@ impl Server {
         };
         let log = Log::default();
         log.collect(child.stderr.take().expect("it is piped"));
-        let ready: Value = serde_json::from_str(&line).map_err(|error| format!("{error}: {line}"))?;
-        let client = Client::new(ready["url"].as_str().unwrap_or_default(), None).map_err(|error| error.to_string())?;
+        tokio::spawn(async move { tokio::io::copy(&mut lines.into_inner(), &mut tokio::io::sink()).await });
+        let ready: Value = serde_json::from_str(&line).unwrap_or_default();
+        let url = ready["url"].as_str().or(line.strip_prefix("listening on "));
+        let client = Client::new(url.ok_or_else(|| format!("no address in {line:?}"))?, None)
+            .map_err(|error| error.to_string())?;
         Ok(Self { log, client, child })
     }
 

@@ -5,7 +5,7 @@
 
 use super::facts::same;
 use super::process::{Language, Process};
-use super::proxy::Proxy;
+use super::proxy::{Faults, Proxy};
 use super::server::{Server, items};
 use super::world::{Worker, World};
 use super::{Options, Verdict, within};
@@ -114,8 +114,8 @@ impl Soak<'_> {
 
     /// Submits through a proxy with faults. A caller may repeat a submission that has a key.
     async fn submit(&self, executions: usize) -> Verdict<Vec<String>> {
-        let client = Process::start(self.language, self.options, &self.world)?;
-        let proxy = Proxy::start(&self.world, None, Some(0)).await?;
+        let client = Process::start(self.language, self.options, self.world.clone())?;
+        let proxy = Proxy::start(&self.world, None, Faults::by_chance(0)).await?;
         let (all, mut ids): (Vec<_>, _) = ((0..executions).map(submission).collect(), Vec::new());
         for batch in all.chunks(BATCH) {
             let accepted = async {
@@ -137,8 +137,8 @@ impl Soak<'_> {
         self.started += 1;
         let name = format!("w{}", self.started);
         self.world.change(|state| state.workers.insert(name.clone(), Worker::default()));
-        let process = Process::start(self.language, self.options, &self.world)?;
-        let proxy = Proxy::start(&self.world, Some(&name), Some(self.started)).await?;
+        let process = Process::start(self.language, self.options, self.world.clone())?;
+        let proxy = Proxy::start(&self.world, Some(&name), Faults::by_chance(self.started)).await?;
         let members = json!({
             "worker": name, "url": proxy.url, "version": 1, "handlers": "all",
             "slots": 32, "lease_ms": LEASE_MS, "grace_ms": 0,

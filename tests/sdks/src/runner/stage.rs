@@ -1,15 +1,15 @@
 //! A server with a clock that stands, and the workers and the client of one scenario.
 //!
-//! The stage *rests* when each lease belongs to a handler at a gate, to a task that waits behind such handlers, or to
-//! no live handler, and the open poll of each worker has found no work since. Only then may the clock move.
-//! So no outcome depends on the speed of the machine.
+//! The stage *rests* when each lease belongs to a handler at a gate or in a backoff, to a task that waits behind
+//! gates, or to no live handler, and the open poll of each worker has found no work since. Only then may the clock
+//! move. So no outcome depends on the speed of the machine.
 
 use super::process::{Answer, Pool, Process};
-use super::proxy::Proxy;
+use super::proxy::{Faults, Proxy};
 use super::server::{Server, items};
 use super::table::Members;
 use super::world::{Phase, State, Worker, World};
-use super::{Language, Options, Verdict, within};
+use super::{Language, Options, Verdict, waits, within};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::sync::Arc;
@@ -57,6 +57,8 @@ pub struct Stage<'a> {
     now_ms: u64,
     /// The leases at the last look.
     leases: Vec<Value>,
+    /// The ids of those whose runs wait out a backoff, each with its end.
+    backoffs: Vec<(Value, u64)>,
 }
 
 /// The leases for which the server does not wait.
@@ -77,7 +79,7 @@ impl<'a> Stage<'a> {
         world.change(|state| state.server = server.url());
         let dead = TcpSocket::new_v4().and_then(|dead| dead.bind(([127, 0, 0, 1], 0).into()).map(|()| dead));
         Ok(Self {
-            clients: Proxy::start(&world, None, None).await?,
+            clients: Proxy::start(&world, None, Faults::Scripted).await?,
             dead: dead.map_err(|error| error.to_string())?,
             world,
             server,
@@ -88,6 +90,7 @@ impl<'a> Stage<'a> {
             killed: Vec::new(),
             now_ms: START_MS,
             leases: Vec::new(),
+            backoffs: Vec::new(),
         })
     }
 
@@ -139,7 +142,7 @@ impl<'a> Stage<'a> {
     pub async fn start_worker(&mut self, mut members: Members) -> Verdict {
         let name = format!("w{}", WORKERS.fetch_add(1, Ordering::Relaxed));
         self.world.change(|state| state.workers.insert(name.clone(), Worker::default()));
-        let proxy = Proxy::start(&self.world, Some(&name), None).await?;
+        let proxy = Proxy::start(&self.world, Some(&name), Faults::Scripted).await?;
         let slots = members["slots"].as_u64().unwrap_or_default() as usize;
         let prefetches = members.get("prefetch").is_some_and(|count| *count != 0);
         members.insert("worker".to_owned(), name.clone().into());
@@ -231,18 +234,31 @@ impl<'a> Stage<'a> {
         spared
     }
 
+    async fn find_backoffs(&mut self) -> Verdict {
+        let (lapse, has_errors) = (self.spared().lapse, self.world.state.borrow().has_errors);
+        self.backoffs.clear();
+        for lease in self.leases.iter().filter(|lease| has_errors && !lapse.contains(&lease["lease_id"])) {
+            let end = waits::backoff_end(&self.server, lease["execution_id"].as_str().unwrap_or_default()).await?;
+            self.backoffs.extend(end.filter(|end| *end > self.now_ms).map(|end| (lease["lease_id"].clone(), end)));
+        }
+        Ok(())
+    }
+
     /// Asks the server once, and returns true if it had nothing to wait for. With a goal, the clock makes one jump.
     async fn advance(&mut self, to_ms: Option<u64>) -> Verdict<bool> {
         loop {
-            let spared = self.spared();
-            let mut body = json!({"wait_ms": 0, "lanes": [], "keep": spared.keep, "lapse": spared.lapse});
+            let (spared, backoffs) = (self.spared(), self.backoffs.clone());
+            let keep: Vec<_> = spared.keep.iter().chain(backoffs.iter().map(|(lease, _)| lease)).collect();
+            let mut body = json!({"wait_ms": 0, "lanes": [], "keep": keep, "lapse": spared.lapse});
             if let Some(to_ms) = to_ms {
+                let to_ms = backoffs.iter().map(|(_, end)| *end).fold(to_ms, u64::min);
                 (body["to_ms"], body["max_jumps"]) = (to_ms.into(), 1.into());
             }
             let answer = self.server.post("/v1/test/advance", &body).await?;
             self.now_ms = answer["now_ms"].as_u64().ok_or("the server names no time")?;
             self.leases = items(&answer["leases"]).to_vec();
-            if to_ms.is_some() || self.spared() == spared {
+            self.find_backoffs().await?;
+            if to_ms.is_some() || (self.spared() == spared && self.backoffs == backoffs) {
                 return Ok(answer["outcome"] != "busy");
             }
         }
@@ -265,7 +281,7 @@ impl<'a> Stage<'a> {
         loop {
             let mut changes = self.world.state.subscribe();
             let claims = changes.borrow().claims;
-            if self.advance(None).await? {
+            if !waits::is_lingering(&self.server, &self.world).await? && self.advance(None).await? {
                 self.world.change(|state| state.round += 1);
                 let answered = self.world.when(|state| state.claims != claims || self.laggards(state).is_empty());
                 if timeout(ROUND_MAX, answered).await.is_ok() && changes.borrow().claims == claims {

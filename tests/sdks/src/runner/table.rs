@@ -58,6 +58,7 @@ pub enum Action {
     Promote,
     Replay,
     ReplayFrom(String),
+    TurnTo(String),
     Post { path: String, body: Value },
     StartWorker,
     StartStranger(String),
@@ -103,12 +104,15 @@ pub struct Call {
 pub enum Fault {
     LoseRequest(String),
     LoseAnswer(String),
+    /// Loses the answer once this gate is open.
+    HoldAnswer(String, String),
     Refuse(String, u16),
 }
 
 impl Fault {
     pub fn route(&self) -> &str {
-        let (Self::LoseRequest(route) | Self::LoseAnswer(route) | Self::Refuse(route, _)) = self;
+        let (Self::LoseRequest(route) | Self::LoseAnswer(route) | Self::HoldAnswer(route, _) | Self::Refuse(route, _)) =
+            self;
         route
     }
 }

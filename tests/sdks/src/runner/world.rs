@@ -1,7 +1,7 @@
 //! All that outlives workers and servers: effects, gates, and what the proxy has seen.
 
 use super::Verdict;
-use super::process::Log;
+use super::process::{Log, Outside};
 use super::table::Fault;
 use futures::future::{BoxFuture, FutureExt, ready};
 use serde_json::{Value, json};
@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use tokio::sync::watch;
 
 /// The count that a killed worker gets for an effect. It fails no line.
-const UNRECORDED: u32 = u32::MAX;
+pub const UNRECORDED: u32 = u32::MAX;
 
 pub struct World {
     pub state: watch::Sender<State>,
@@ -41,6 +41,8 @@ pub struct State {
     pub round: u64,
     /// The number of tasks that polls have returned.
     pub claims: u64,
+    /// True once a step has failed, after which a run may wait out a backoff.
+    pub has_errors: bool,
     /// The leases in answers that were lost.
     pub unknown_leases: BTreeSet<String>,
 }
@@ -109,8 +111,19 @@ impl World {
         async move { _ = states.wait_for(condition).await }
     }
 
-    /// Records a handler's question at once, and returns the wait for its answer.
-    pub fn answer(&self, question: &Value) -> BoxFuture<'static, Value> {
+    fn pipe(&self, name: &str) -> PathBuf {
+        let path = self.path(name);
+        // rustix cannot make a named pipe on macOS.
+        let made = Command::new("mkfifo").arg(&path).output();
+        if !made.as_ref().is_ok_and(|output| output.status.success()) {
+            self.traffic.push(format!("the pipe {name} was not made: {made:?}"));
+        }
+        path
+    }
+}
+
+impl Outside for World {
+    fn answer(&self, question: &Value) -> BoxFuture<'static, Value> {
         let text = |name| question[name].as_str().map(str::to_owned);
         let (worker, execution) = (text("worker").unwrap_or_default(), text("execution").unwrap_or_default());
         if self.state.borrow().is_dead(&worker) {
@@ -138,15 +151,5 @@ impl World {
             json!(state.counts.entry(effect).and_modify(|count| *count += 1).or_insert(1))
         });
         ready(value).boxed()
-    }
-
-    fn pipe(&self, name: &str) -> PathBuf {
-        let path = self.path(name);
-        // rustix cannot make a named pipe on macOS.
-        let made = Command::new("mkfifo").arg(&path).output();
-        if !made.as_ref().is_ok_and(|output| output.status.success()) {
-            self.traffic.push(format!("the pipe {name} was not made: {made:?}"));
-        }
-        path
     }
 }

@@ -1,0 +1,11 @@
+//! Programs that are drawn from a seed, the ledger of their effects, and the judge of both. Nothing here does I/O.
+
+pub(crate) mod draw;
+mod judge;
+pub(crate) mod ledger;
+mod path;
+pub(crate) mod program;
+
+pub use judge::{Findings, judge};
+pub use ledger::Ledger;
+pub use program::Line;

@@ -1,0 +1,97 @@
+//! Checks that the effects are those of one path through the program.
+
+use super::judge::Findings;
+use super::ledger::{Call, Ledger};
+use super::program::{BATCH, Choice, Line, ROUNDS, body};
+use std::slice;
+
+pub struct Walk<'a> {
+    pub ledger: &'a Ledger,
+    pub findings: &'a mut Findings,
+}
+
+impl<'a> Walk<'a> {
+    /// Checks lines in a scope. If the handler has passed them, each must have left its effect.
+    pub fn lines(&mut self, lines: &[Line], scope: &str, is_passed: bool) {
+        for line in lines {
+            match line {
+                Line::Run(body) if is_passed => {
+                    if !self.effects(slice::from_ref(line), scope).iter().any(|call| self.ledger.is_live(call)) {
+                        self.findings.add("missing effect", format!("{scope}{} has no live key", body.name));
+                    }
+                }
+                Line::Receive(topic) if is_passed => self.received(topic),
+                Line::Close(_) if is_passed => self.received(BATCH),
+                Line::Run(_) | Line::Pause(_) | Line::Sleep(..) | Line::Receive(_) | Line::Close(_) => {}
+                Line::Child(_, lines) => self.lines(lines, scope, is_passed),
+                Line::Loop(lines) => (0..ROUNDS).for_each(|round| self.lines(lines, &format!("{round}/"), is_passed)),
+                Line::Join(branches) | Line::Group(branches) => self.lines(&branches.concat(), scope, is_passed),
+                Line::Changed(versions) => {
+                    self.lines(&versions[usize::from(self.ledger.has_new_code)], scope, is_passed)
+                }
+                Line::Fork(choice, heads, arms) => {
+                    self.exclude(*choice, heads, arms, scope);
+                    // A try counts only where it has caught something.
+                    if self.follow(*choice, heads, arms, scope, is_passed) == 0 && *choice == Choice::Try {
+                        continue;
+                    }
+                }
+            }
+            self.findings.seen.extend(is_passed.then(|| line.kind()));
+        }
+    }
+
+    fn effects(&self, lines: &[Line], scope: &str) -> Vec<&'a Call> {
+        self.ledger
+            .effects()
+            .filter(|call| call.step.starts_with(scope) && body(lines, call.name()).is_some())
+            .collect()
+    }
+
+    fn received(&mut self, topic: &str) {
+        for (_, value) in self.ledger.messages.iter().filter(|(own, _)| own == topic) {
+            if !self.ledger.has_returned(value) {
+                self.findings.add("lost message", format!("the handler never got {value}"));
+            }
+        }
+    }
+
+    /// Walks a fork, and returns the arm that the handler's result shows.
+    fn follow(&mut self, choice: Choice, heads: &[Line], arms: &[Vec<Line>], scope: &str, is_passed: bool) -> usize {
+        let is_returned = |call: &&Call| self.ledger.has_returned(&call.receipt);
+        let taken = arms.iter().position(|arm| self.effects(arm, scope).iter().any(is_returned)).unwrap_or(0);
+        for (place, head) in heads.iter().enumerate() {
+            let has_ended = place == taken || matches!(choice, Choice::Parity | Choice::RaceToTheEnd);
+            self.lines(slice::from_ref(head), scope, is_passed && has_ended);
+        }
+        for (place, arm) in arms.iter().enumerate() {
+            self.lines(arm, scope, is_passed && place == taken);
+        }
+        taken
+    }
+
+    /// Finds effects in two arms of a fork.
+    fn exclude(&mut self, choice: Choice, heads: &[Line], arms: &[Vec<Line>], scope: &str) {
+        let ledger = self.ledger;
+        let is_reopened = self.effects(heads, scope).iter().any(|head| !ledger.is_live(head));
+        // Only a replay may choose anew. It cannot warn of an effect that was cut off before it was stored.
+        let may_follow = |first: &Call, second: &Call| {
+            ledger.replays.iter().filter(|replay| (first.start..second.start).contains(&replay.at)).any(|replay| {
+                let is_named =
+                    replay.warnings.iter().flat_map(|text| text.split('"')).any(|step| first.is_within(step));
+                let is_unknown = !ledger.is_stored(first) && (is_reopened || !replay.repeats.is_empty());
+                !ledger.is_live(first) || is_named || is_unknown
+            })
+        };
+        let (left, right) = (self.effects(&arms[0], scope), self.effects(&arms[1], scope));
+        let mut pairs = left.iter().flat_map(|one| right.iter().map(move |other| (one, other)));
+        if let Some((one, other)) = pairs.find(|(one, other)| !may_follow(one, other) && !may_follow(other, one)) {
+            let rule = if matches!(choice, Choice::Race | Choice::RaceToTheEnd) {
+                "both paths of a race"
+            } else {
+                "both paths"
+            };
+            self.findings.add(rule, format!("{one} and {other}"));
+        }
+    }
+}

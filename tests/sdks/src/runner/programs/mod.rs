@@ -1,0 +1,122 @@
+//! Runs drawn programs in real time, many at once on the same workers, and has each judged.
+
+mod operator;
+mod site;
+mod trial;
+
+use super::{Language, Options, Verdict};
+use crate::proof::draw;
+use crate::proof::program::{KINDS, NEW_KINDS};
+use futures::stream::{self, StreamExt};
+use site::Site;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use tokio::time::Instant;
+use trial::Trial;
+
+/// The faults and their consequences that each run must meet.
+#[rustfmt::skip]
+const FAULTS: [&str; 10] = [
+    "lost lease", "lost answer", "cancel", "replacement", "new code", "replay", "replay from a step", "undo",
+    "failed undo", "untaken message",
+];
+
+/// The choices of `sdks programs`.
+#[derive(Debug, clap::Args)]
+pub struct Plan {
+    /// The programs for each driver.
+    #[arg(long, default_value_t = 150)]
+    count: u64,
+    /// The seed of the first program. The others follow it.
+    #[arg(long, default_value_t = 0)]
+    first: u64,
+    /// So many of the programs run on three nodes with PostgreSQL. The others run on one node in memory.
+    #[arg(long, default_value_t = 0)]
+    on_cluster: u64,
+    /// Runs only the program of this seed, `--count` times.
+    #[arg(long, conflicts_with = "first")]
+    repeat: Option<u64>,
+    /// Leaves out the lines that the SDKs of 0.2.0 lack.
+    #[arg(long)]
+    released: bool,
+    /// The programs that run at once.
+    #[arg(long, default_value_t = 24, value_parser = clap::value_parser!(u16).range(1..))]
+    jobs: u16,
+}
+
+/// The counts of one driver's programs.
+#[derive(Default)]
+struct Tally {
+    failed: u64,
+    violations: BTreeMap<&'static str, u64>,
+    seen: BTreeMap<&'static str, u64>,
+}
+
+/// Runs the programs with each driver in turn.
+pub async fn programs(options: Options, plan: Plan) -> Verdict {
+    let end = plan.first.checked_add(plan.count).ok_or("--first is too large")?;
+    let split = plan.first + plan.count.checked_sub(plan.on_cluster).ok_or("--on-cluster exceeds --count")?;
+    let mut faults = Vec::new();
+    for &language in &options.driver {
+        let (begun, name, mut tally) = (Instant::now(), language.name(), Tally::default());
+        for (numbers, is_cluster) in [(plan.first..split, false), (split..end, true)] {
+            if !numbers.is_empty() {
+                run(&options, &plan, (language, is_cluster), numbers, &mut tally).await?;
+            }
+        }
+        let Tally { failed, violations, seen } = tally;
+        println!(
+            "{name}: {} programs hold, {failed} fail, in {:.0?}\n  {seen:?}",
+            plan.count - failed,
+            begun.elapsed()
+        );
+        if failed > 0 {
+            faults.push(format!("{name}: {violations:?}"));
+        }
+        let expected = KINDS.iter().chain(&FAULTS).filter(|kind| !(plan.released && NEW_KINDS.contains(kind)));
+        let missing: Vec<_> = expected.filter(|kind| !seen.contains_key(*kind)).collect();
+        if !missing.is_empty() && plan.repeat.is_none() {
+            faults.push(format!("{name}: these never occurred: {missing:?}"));
+        }
+    }
+    if faults.is_empty() { Ok(()) } else { Err(faults.join("\n")) }
+}
+
+async fn run(
+    options: &Options,
+    plan: &Plan,
+    (language, is_cluster): (Language, bool),
+    numbers: Range<u64>,
+    tally: &mut Tally,
+) -> Verdict {
+    let site = &Site::start(options, language, is_cluster, plan.jobs).await?;
+    let trials = stream::iter(numbers).map(|number| async move {
+        let seed = plan.repeat.unwrap_or(number);
+        let program = draw::program(seed, plan.released);
+        let mut trial = Trial::new(site, &program, number);
+        if let Err(fault) = trial.run(options.patience()).await {
+            trial.findings.add("no end", fault);
+        }
+        if !trial.findings.violations.is_empty() {
+            let (name, report) = (language.name(), trial.report().await);
+            let [server, python, root] = [&options.server, &options.python, &options.root].map(|path| path.display());
+            println!(
+                "\nFAILED {name}: seed {seed}\n{report}\n-- to repeat it\nsdks programs --driver {name} --repeat {seed} \
+                 --count 20{}{} --server {server} --python {python} --root {root}",
+                if is_cluster { " --on-cluster 20" } else { "" },
+                if plan.released { " --released" } else { "" },
+            );
+        }
+        trial.findings
+    });
+    let mut trials = trials.buffer_unordered(plan.jobs.into());
+    while let Some(findings) = trials.next().await {
+        tally.failed += u64::from(!findings.violations.is_empty());
+        findings.violations.into_keys().for_each(|kind| *tally.violations.entry(kind).or_default() += 1);
+        findings.seen.into_iter().for_each(|kind| *tally.seen.entry(kind).or_default() += 1);
+        if site.driver.has_ended() {
+            return Err(format!("the driver {} has ended:\n{}", language.name(), site.driver.log.take()));
+        }
+    }
+    Ok(())
+}
