@@ -33,6 +33,7 @@ mod states;
 mod steps;
 mod suite;
 mod suspension;
+mod tasks;
 mod timed;
 mod work;
 

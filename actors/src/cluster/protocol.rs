@@ -9,7 +9,7 @@ use crate::apps::fleet_control::{FleetOrder, FleetView};
 use crate::write::dispatcher::{Floors, Needs, WorkerSpec};
 use bytes::Bytes;
 use leasehold_backend::Owner;
-use leasehold_contract::{Assignment, EngineError, EngineResult, Task, TaskSteps};
+use leasehold_contract::{Assignment, EngineError, EngineResult, Task, TaskSteps, TaskTerms};
 
 use leasehold_core::event::EventId;
 use leasehold_core::ids::{ExecutionId, LaneId, NodeId, RequestId, WorkerId};
@@ -131,21 +131,26 @@ pub(crate) struct Claimed {
     /// The steps of each task, or nothing if no task has any.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     steps: Vec<Option<TaskSteps>>,
+    /// The limits of each task. An older node sends none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    terms: Vec<TaskTerms>,
     needs: Needs,
 }
 
 impl Claimed {
-    pub fn new(assignments: Vec<Assignment>, needs: Needs) -> Self {
+    pub fn new(mut assignments: Vec<Assignment>, needs: Needs) -> Self {
+        let terms = assignments.iter_mut().map_while(|one| one.terms.take()).collect();
         let (tasks, mut steps): (_, Vec<_>) = assignments.into_iter().map(Assignment::into_parts).unzip();
         if steps.iter().all(Option::is_none) {
             steps.clear();
         }
-        Self { tasks, steps, needs }
+        Self { tasks, steps, terms, needs }
     }
 
     pub fn into_parts(self) -> (Vec<Assignment>, Needs) {
-        let mut steps = self.steps.into_iter();
-        (self.tasks.into_iter().map(|task| Assignment::new(task, steps.next().flatten())).collect(), self.needs)
+        let (mut steps, mut terms) = (self.steps.into_iter(), self.terms.into_iter());
+        let join = |task| Assignment::new(task, steps.next().flatten()).with_terms(terms.next());
+        (self.tasks.into_iter().map(join).collect(), self.needs)
     }
 }
 

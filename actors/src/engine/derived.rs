@@ -3,6 +3,7 @@
 use super::EngineHandle;
 // Each topic of the table of operations, under its name there.
 use crate::services::limits::{budgets, quotas};
+use crate::services::workers::tasks;
 use crate::services::{
     access, bulk, events, lanes as controls, retention, schedules, search as looking, stats, steps, streams, upkeep,
     workers,

@@ -1,6 +1,7 @@
 //! Creating executions and changing them from outside.
 
-use crate::EngineResult;
+use crate::method::method;
+use crate::{EngineResult, ReplayAnswer};
 use async_trait::async_trait;
 use leasehold_core::command::{
     CancelExecution, Cancelled, ChangePriority, Changed, CreateExecution, CreateOutcome, ExpireExecution,
@@ -29,6 +30,12 @@ pub trait Executions: Send + Sync {
 
     /// Runs a terminal execution once more.
     async fn replay_execution(&self, args: ReplayExecution) -> EngineResult<Replayed>;
+
+    method! {
+        [extends(replay_execution)]
+        /// As [`Executions::replay_execution`], and also returns warnings about its steps.
+        replay_execution_with_warnings(ReplayExecution) -> ReplayAnswer
+    }
 
     /// Changes the priority of an eligible or delayed execution.
     async fn change_priority(&self, args: ChangePriority) -> EngineResult<Changed>;

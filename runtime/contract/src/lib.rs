@@ -37,12 +37,15 @@ mod operator;
 mod quota_keys;
 mod quotas;
 mod reads;
+mod replays;
 mod retention;
 mod schedules;
 mod stats;
 mod steps;
 mod streams;
 mod suspension;
+mod tasks;
+mod terms;
 mod throughput;
 mod upkeep;
 mod warnings;
@@ -75,6 +78,7 @@ pub use suspension::{
     PendingWaitpointPage, ResumeSignal, RotateHmacSecret, SeedHmacSecret, SuspendArgs, SuspendOutcome, SuspendedPage,
     Suspension, SuspensionView, WaitpointName, WaitpointTokenRead,
 };
+pub use terms::TaskTerms;
 pub use work::{Assignment, CREDITS_MAX, LEASE_TTL_MS_MAX, POLL_WAIT_MAX, PollTasks, Task, Work};
 
 pub use leasehold_core::command::flow::{

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 
 pub use leasehold_core::steps::{
     Awaited, Binary, ChildRequest, EntryKind, JsonText, ListSteps, MessageOutcome, MessageSent, NewEntry, ReplaySteps,
-    STEPS_CAPABILITY, SendMessage, StepEntry, StepPage, StepPark, StepsWritten, TaskSteps, WriteOutcome, WriteSteps,
+    STEPS_2_CAPABILITY, STEPS_CAPABILITY, SendMessage, StepEntry, StepPage, StepPark, StepsWritten, TaskSteps,
+    UNDO_TAG, WriteOutcome, WriteSteps,
 };
 
 /// Returns the `seq` from which [`Streams::replay_steps`] runs a step again, or all steps of a scope.

@@ -1,6 +1,6 @@
 //! Taking work: claims that wait, and the task they hand out.
 
-use crate::{EngineError, EngineResult, SuspensionView, TaskSteps};
+use crate::{EngineError, EngineResult, SuspensionView, TaskSteps, TaskTerms};
 use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_core::capability::CapabilitySet;
@@ -67,17 +67,25 @@ pub struct Assignment {
     pub steps: Option<TaskSteps>,
     /// The span that submitted the execution, if it was given.
     pub trace: Option<Box<TraceContext>>,
+    /// Its limits. An older server does not send them.
+    pub terms: Option<TaskTerms>,
 }
 
 impl Assignment {
     /// Takes a task as `poll_tasks` returns it, with the trace among its tags.
     pub fn new(mut task: Task, steps: Option<TaskSteps>) -> Self {
-        Self { trace: TraceContext::lift(&mut task.tags).map(Box::new), task, steps }
+        Self { trace: TraceContext::lift(&mut task.tags).map(Box::new), task, steps, terms: None }
+    }
+
+    /// Sets its limits.
+    #[must_use]
+    pub fn with_terms(self, terms: Option<TaskTerms>) -> Self {
+        Self { terms, ..self }
     }
 
     /// Returns the arguments of [`Self::new`].
     pub fn into_parts(self) -> (Task, Option<TaskSteps>) {
-        let Self { mut task, steps, trace } = self;
+        let Self { mut task, steps, trace, .. } = self;
         if let Some(trace) = trace {
             task.tags = trace.among(&task.tags);
         }

@@ -15,6 +15,7 @@ pub mod bulk;
 #[doc(hidden)]
 pub mod calendar;
 pub mod capability;
+pub mod catalogue;
 #[doc(hidden)]
 pub mod codec;
 pub mod command;

@@ -38,6 +38,7 @@ macro_rules! route {
             let mut args = arguments::<contract::$args>($row, request, &api).await?;
             crate::schedules::check_policies(&mut args)?;
             verbatim::check_policies(&mut args)?;
+            verbatim::expand_policies(&mut args);
             match select(api.engine.$name(args), pin!(stopped(closing))).await {
                 Either::Left((outcome, _)) => outcome.map(Json).map_err(Refusal::from),
                 Either::Right((refusal, _)) => Err(refusal),

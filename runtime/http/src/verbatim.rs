@@ -5,7 +5,7 @@
 use crate::api::Api;
 use crate::body::{IGNORED, Requested};
 use crate::error::Refusal;
-use leasehold_contract::{JsonText, WriteSteps};
+use leasehold_contract::{DeclareTasks, JsonText, WriteSteps};
 use leasehold_operations::Operation;
 use serde::de::DeserializeOwned;
 use serde_json::Map;
@@ -60,6 +60,15 @@ pub(crate) fn check_policies(args: &mut dyn Any) -> Result<(), Refusal> {
         }
     }
     Ok(())
+}
+
+/// Expands the short forms in declared policies, if the arguments declare tasks. The engine warns of an invalid one.
+pub(crate) fn expand_policies(args: &mut dyn Any) {
+    for task in args.downcast_mut::<DeclareTasks>().into_iter().flat_map(|declared| &mut declared.tasks) {
+        if let Some(Ok(policy)) = task.policy.as_ref().map(|policy| leasehold_input::policy(policy.bytes())) {
+            task.policy = JsonText::new(policy);
+        }
+    }
 }
 
 #[cfg(test)]

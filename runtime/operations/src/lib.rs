@@ -97,6 +97,7 @@ const INTERNAL: &[Operation] = &[
     Operation::internal("apply_lane_order").holder(),
     Operation::internal("settle_lane_order").holder(),
     Operation::internal("sweep_workers"),
+    Operation::internal("expire_declaration"),
     Operation::internal("remove_executions"),
     Operation::internal("purge_execution"),
     Operation::internal("remove_flow").touches_flow(),

@@ -30,6 +30,7 @@ macro_rules! derived_operations {
                 /// Return a claimed task to its queue.
                 ///
                 /// Unless it has `started`, it is as if it had not been claimed.
+                /// After a cancel or an expiry, it reports that the handler has stopped, so that undos may start.
                 command give_back(GiveBack) -> GivenBack:
                     POST "/v1/executions/{execution_id}/give-back" [needs(Work, Lease), added, by_fence, holder];
                 /// Show a lane's state, its open and its ready work, and which capabilities that needs.
@@ -50,7 +51,7 @@ macro_rules! derived_operations {
                     ];
                 /// Create a schedule, or replace its definition.
                 ///
-                /// A pause stays. A new timing counts from now.
+                /// A pause stays. A new timing keeps those due times that it has too.
                 call put_schedule(PutSchedule) -> ScheduleAnswer:
                     PUT "/v1/schedules/{name}" [
                         needs(Submit, New), redacts, topic(schedules), added, in_namespace, verbatim, body_kib(256),
@@ -79,7 +80,7 @@ macro_rules! derived_operations {
                         needs(Submit, Filter), redacts, topic(schedules), added, in_namespace, repeatable,
                         cli("schedule pause")
                     ];
-                /// Let a schedule count from now, after a pause or a step of the clock backwards.
+                /// Let a schedule run again, after a pause or a step of the clock backwards.
                 call resume_schedule(ResumeSchedule) -> ScheduleAnswer:
                     POST "/v1/schedules/{name}/resume" [
                         needs(Submit, Filter), redacts, topic(schedules), added, in_namespace, repeatable,
@@ -165,6 +166,11 @@ macro_rules! derived_operations {
                 /// Run an ended execution again from one of its steps.
                 ///
                 /// Earlier steps keep their results.
+                call replay_steps_with_warnings(ReplayStepsWithWarnings) -> ReplayAnswer:
+                    POST "/v1/executions/{execution_id}/steps/replay" [
+                        needs(Operate, Execution), topic(steps), extends(replay_steps), touches_flow
+                    ];
+                /// Run an ended execution again from one of its steps, and return no warnings.
                 call replay_steps(ReplaySteps) -> Replayed:
                     POST "/v1/executions/{execution_id}/steps/replay" [
                         needs(Operate, Execution), topic(steps), added, touches_flow
@@ -196,7 +202,7 @@ macro_rules! derived_operations {
                 call read_removal_horizon(ReadRemovalHorizon) -> RemovalHorizon:
                     GET "/v1/retention/horizon" [needs(Read, Server), cli("retention horizon")];
             }
-            /// The registry of live workers. It never affects a claim or a lease.
+            /// The registry of live workers and the catalogue of their tasks. Neither affects a claim.
             workers: Workers {
                 /// List an instance of a worker, or replace its description.
                 call register_worker(RegisterWorker) -> RegisterOutcome:
@@ -216,6 +222,24 @@ macro_rules! derived_operations {
                 /// List the live workers, with the executions that each runs.
                 call list_workers(ListWorkers) -> WorkerPage:
                     GET "/v1/workers" [needs(Read, Filter), everyday, cli("workers")];
+                /// Enter the tasks of a worker in the catalogue.
+                ///
+                /// A worker repeats this every hour. A declaration is kept for 30 days after its last worker.
+                call declare_tasks(DeclareTasks) -> TasksDeclared:
+                    POST "/v1/tasks" [
+                        needs(Work, Worker), topic(tasks), added, verbatim, body_kib(4096), grows, repeatable
+                    ];
+                /// List the declared tasks, with the number of live workers for each.
+                call list_tasks(ListTasks) -> TaskPage:
+                    GET "/v1/tasks" [needs(Read, Filter), topic(tasks), added, cli("tasks")];
+                /// Return a task for which the worker has no handler.
+                ///
+                /// An undo, an execution with a journal, and a kind that its lane knows all wait for a handler.
+                /// Any other fails ten minutes after its first decline.
+                call decline_task(DeclineTask) -> TaskDeclined:
+                    POST "/v1/executions/{execution_id}/decline" [
+                        needs(Work, Lease), topic(tasks), added, by_fence, holder, touches_flow
+                    ];
             }
             /// Checks and repairs of the store, API keys and the audit.
             upkeep: Upkeep {

@@ -19,9 +19,11 @@ macro_rules! operations {
                     summary("Cancel an execution, whatever its state.")];
                 cancel: POST "/v1/executions/{execution_id}/cancel" [needs(Work, Lease), holder, touches_flow,
                     summary("Cancel an execution as the holder of its lease.")];
-                replay_execution: POST "/v1/executions/{execution_id}/replay" [
-                    needs(Operate, Execution), everyday, touches_flow, cli("replay"),
+                replay_execution_with_warnings: POST "/v1/executions/{execution_id}/replay" [
+                    needs(Operate, Execution), extends(replay_execution), everyday, touches_flow, cli("replay"),
                     summary("Run an ended execution once more.")];
+                replay_execution: POST "/v1/executions/{execution_id}/replay" [needs(Operate, Execution), touches_flow,
+                    summary("Run an ended execution once more, and return no warnings.")];
                 change_priority: PUT "/v1/executions/{execution_id}/priority" [
                     needs(Operate, Execution), repeatable, cli("priority"),
                     summary("Change the priority of a waiting or delayed execution.")];

@@ -1,7 +1,7 @@
 //! The answer of a poll, whose tasks may come with their steps.
 
 use crate::work::TaskView;
-use leasehold_contract::{Assignment, EngineError, EngineResult, TaskSteps};
+use leasehold_contract::{Assignment, EngineError, EngineResult, TaskSteps, TaskTerms};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
@@ -17,12 +17,15 @@ pub struct AssignmentView {
     /// Its journal at the claim, if the poll offers the capability `leasehold.steps` and the store has format 4.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub steps: Option<TaskSteps>,
+    /// Its limits. An older server does not send them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub terms: Option<TaskTerms>,
 }
 
 impl AssignmentView {
-    /// Joins the two parts.
+    /// Returns a view without limits.
     pub const fn new(task: TaskView, steps: Option<TaskSteps>) -> Self {
-        Self { task, steps }
+        Self { task, steps, terms: None }
     }
 }
 
@@ -32,22 +35,19 @@ impl<'de> Deserialize<'de> for AssignmentView {
         #[derive(Deserialize)]
         struct Added {
             steps: Option<TaskSteps>,
+            terms: Option<TaskTerms>,
         }
         let json = <&RawValue>::deserialize(from)?.get();
-        let steps = if json.contains("\"steps\"") {
-            serde_json::from_str::<Added>(json).map_err(Error::custom)?.steps
-        } else {
-            None
-        };
-        Ok(Self { task: serde_json::from_str(json).map_err(Error::custom)?, steps })
+        let Added { steps, terms } = serde_json::from_str(json).map_err(Error::custom)?;
+        Ok(Self { task: serde_json::from_str(json).map_err(Error::custom)?, steps, terms })
     }
 }
 
 impl TryFrom<AssignmentView> for Assignment {
     type Error = EngineError;
 
-    fn try_from(AssignmentView { task, steps }: AssignmentView) -> EngineResult<Self> {
-        Ok(Self::new(task.try_into()?, steps))
+    fn try_from(AssignmentView { task, steps, terms }: AssignmentView) -> EngineResult<Self> {
+        Ok(Self::new(task.try_into()?, steps).with_terms(terms))
     }
 }
 

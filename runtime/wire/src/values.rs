@@ -90,9 +90,10 @@ pub fn unreadable(cause: impl std::fmt::Display) -> EngineError {
 
 /// Declares an answer that wraps a result of the contract in its one outcome, like `{"Completed": {…}}`.
 macro_rules! tagged {
-    ($answer:ident: $outcome:ident($result:ident)) => {
+    ($(#[$attribute:meta])* $answer:ident: $outcome:ident($result:ident)) => {
         /// An answer with one possible outcome.
         #[derive(Clone, Debug, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+        $(#[$attribute])*
         pub enum $answer {
             /// The call took effect.
             $outcome($result),

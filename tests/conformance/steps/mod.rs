@@ -2,5 +2,6 @@
 
 pub mod list_steps;
 pub mod replay_steps;
+pub mod replay_steps_with_warnings;
 pub mod send_message;
 pub mod write_steps;

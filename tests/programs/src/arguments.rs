@@ -2,7 +2,7 @@
 
 use crate::dice::Dice;
 use bytes::Bytes;
-use leasehold_contract::{CreateExecution, STEPS_CAPABILITY};
+use leasehold_contract::{CreateExecution, STEPS_2_CAPABILITY, STEPS_CAPABILITY};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace, WorkerId, WorkerInstanceId};
 use leasehold_core::partition::PartitionConfig;
@@ -28,7 +28,10 @@ pub fn worker(number: u64) -> (WorkerId, WorkerInstanceId, CapabilitySet) {
         0 => ("plain", &[]),
         1 => ("gpu", &["gpu"]),
         2 => ("cpu", &["cpu.big"]),
-        _ => (if number == 3 { "all" } else { "all-too" }, &["GPU", "cpu.big", "gpu", "zone-a", STEPS_CAPABILITY]),
+        _ => (
+            if number == 3 { "all" } else { "all-too" },
+            &["GPU", "cpu.big", "gpu", "zone-a", STEPS_2_CAPABILITY, STEPS_CAPABILITY],
+        ),
     };
     let offered = CapabilitySet::parse_offered(tokens.iter().copied()).expect("well-formed tokens");
     (WorkerId::new(name), WorkerInstanceId::new(name), offered)

@@ -28,6 +28,18 @@ macro_rules! command_of {
     };
 }
 
+macro_rules! call_from {
+    // An alias cannot have a conversion of its own.
+    (ReplayStepsWithWarnings) => {};
+    ($args:ident) => {
+        impl From<$args> for Call {
+            fn from(args: $args) -> Self {
+                Self::$args(args)
+            }
+        }
+    };
+}
+
 /// Defines [`Call`] and [`Reply`].
 ///
 /// An operation of the first list takes one struct, which names its variant. With `command` that struct is a command
@@ -57,11 +69,7 @@ macro_rules! calls {
             BackendLabel(&'static str),
         }
 
-        $(impl From<$args> for Call {
-            fn from(args: $args) -> Self {
-                Self::$args(args)
-            }
-        })*
+        $(call_from!($args);)*
 
         impl Call {
             /// Returns the name of the operation.

@@ -4,11 +4,12 @@ mod fields;
 mod operator;
 pub(crate) mod reads;
 pub(crate) mod reasons;
+pub(crate) mod replays;
 pub(crate) mod views;
 
 use crate::engine::EngineHandle;
 use async_trait::async_trait;
-use leasehold_contract::{BULK_MAX, EngineResult, Executions, Handle};
+use leasehold_contract::{BULK_MAX, EngineResult, Executions, Handle, ReplayAnswer};
 use leasehold_core::command::{
     CancelExecution, Cancelled, ChangePriority, Changed, CommandSource, CreateExecution, CreateOutcome,
     ExpireExecution, ExpireOutcome, Minted, Operation, ProgressUpdated, PromoteDelayed, PromoteOutcome,
@@ -48,6 +49,10 @@ impl Executions for EngineHandle {
 
     async fn replay_execution(&self, args: ReplayExecution) -> EngineResult<Replayed> {
         self.submit(args.execution_id, args).await
+    }
+
+    async fn replay_execution_with_warnings(&self, args: ReplayExecution) -> EngineResult<ReplayAnswer> {
+        replays::replay_with_warnings(self, args).await
     }
 
     async fn change_priority(&self, args: ChangePriority) -> EngineResult<Changed> {

@@ -10,7 +10,7 @@ use crate::write::partition;
 use crate::write::task_steps::of_task;
 use async_trait::async_trait;
 use bytes::Bytes;
-use leasehold_contract::{Assignment, EngineResult, PollTasks, Reads, Task, Work};
+use leasehold_contract::{Assignment, EngineResult, PollTasks, Reads, Task, TaskTerms, Work};
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, RequestId, WorkerInstanceId};
@@ -161,7 +161,8 @@ impl EngineHandle {
                 // The lease may have ended between the two reads.
                 if let Some(claimed) = held_by(&execution, request_id, &worker.worker_instance_id) {
                     let steps = of_task(&self.env, &worker.capabilities, &execution, None);
-                    tasks.push(Assignment::new(partition::task(&execution, claimed, payload), steps));
+                    let task = Assignment::new(partition::task(&execution, claimed, payload), steps);
+                    tasks.push(task.with_terms(Some(TaskTerms::of(&execution))));
                 }
             }
             let fitting = count_fitting(&tasks);

@@ -3,6 +3,7 @@
 pub(crate) mod check;
 mod page;
 
+pub(crate) use super::executions::replays::replay_steps_with_warnings;
 pub(crate) use page::list_steps;
 
 use crate::engine::EngineHandle;

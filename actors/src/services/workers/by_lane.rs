@@ -1,6 +1,6 @@
 //! Finds the workers of a lane, registered or not.
 
-use super::registry::{self, PAGES_MAX};
+use super::registry;
 use crate::engine::EngineHandle;
 use leasehold_contract::EngineResult;
 use leasehold_core::capability::CapabilitySet;
@@ -48,20 +48,10 @@ impl EngineHandle {
         for (instance, offered) in self.env.workers.pollers(lane, self.env.clock.monotonic()) {
             found.insert(instance.clone(), plain(&instance, &offered));
         }
-        let mut after = None;
-        for _ in 0..PAGES_MAX {
-            let page = registry::page(self, op, after.as_ref()).await?;
-            let now = self.env.time.now();
-            for worker in page.workers.iter().filter(|one| one.lanes.contains(lane) && one.lives(now, &page.dead_nodes))
-            {
-                let (kinds, slots, resting) = (worker.kinds.iter().cloned().collect(), worker.slots, worker.resting);
-                let serving = Serving { kinds, slots, resting, ..plain(&worker.instance, &worker.capabilities) };
-                found.insert(serving.instance.clone(), serving);
-            }
-            after = page.next;
-            if after.is_none() {
-                break;
-            }
+        for worker in registry::living(self, op).await?.iter().filter(|one| one.lanes.contains(lane)) {
+            let (kinds, slots, resting) = (worker.kinds.iter().cloned().collect(), worker.slots, worker.resting);
+            let serving = Serving { kinds, slots, resting, ..plain(&worker.instance, &worker.capabilities) };
+            found.insert(serving.instance.clone(), serving);
         }
         for fleet in self.fleets().iter().filter(|fleet| fleet.options().lanes.contains(lane)) {
             let own = fleet.registration();

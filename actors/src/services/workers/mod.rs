@@ -2,6 +2,7 @@
 
 mod by_lane;
 pub(crate) mod registry;
+pub(crate) mod tasks;
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{

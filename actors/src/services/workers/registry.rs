@@ -58,6 +58,21 @@ pub(crate) async fn page(engine: &EngineHandle, op: &'static str, after: Option<
     Ok(Page { next: workers.get(PAGE_MAX - 1).map(|last| last.key()), workers, dead_nodes })
 }
 
+/// Returns the live workers of all namespaces.
+pub(super) async fn living(engine: &EngineHandle, op: &'static str) -> EngineResult<Vec<Arc<Registration>>> {
+    let (mut found, mut after) = (Vec::new(), None);
+    for _ in 0..PAGES_MAX {
+        let Page { workers, dead_nodes, next } = page(engine, op, after.as_ref()).await?;
+        let now = engine.env.time.now();
+        found.extend(workers.into_iter().filter(|worker| worker.lives(now, &dead_nodes)));
+        after = next;
+        if after.is_none() {
+            break;
+        }
+    }
+    Ok(found)
+}
+
 /// Reads the leases of all partitions.
 pub(super) async fn holdings(engine: &EngineHandle, op: &'static str) -> EngineResult<Holdings> {
     let partitions = stream::iter(0..engine.partition_count());

@@ -7,7 +7,7 @@ use super::{ClaimRequest, ClaimSink};
 use crate::write::delivery;
 use crate::write::last_suspension;
 use crate::write::task_steps::of_task;
-use leasehold_contract::{Assignment, Task};
+use leasehold_contract::{Assignment, Task, TaskTerms};
 use leasehold_core::command::{Claim, ClaimOutcome, ClaimedExecution, Operation, Reply};
 use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::{AttemptId, ExecutionId, LeaseId, RequestId};
@@ -145,7 +145,7 @@ impl State {
                     let suspension = has_waited.then(|| last_suspension::cached(&self.hot, execution)).flatten();
                     let task = Task { suspension: suspension.map(Arc::new), ..task(execution, *claimed, payload) };
                     let steps = of_task(&self.env, &request.capabilities, execution, Some(&self.hot));
-                    Box::new(Assignment::new(task, steps))
+                    Box::new(Assignment::new(task, steps).with_terms(Some(TaskTerms::of(execution))))
                 });
                 return One::Decided(task, commit);
             }

@@ -37,7 +37,7 @@ names! {
     ExplainExecution ReadExecutionPolicy ListExecutionEvents
         => |args| vec![Execution(&mut args.execution_id)];
     ListSteps => |args| vec![Task(&mut args.execution_id)];
-    GiveBack AppendFrame WriteSteps => |args| vec![Lease(args.execution_id, Some(args.fence.lease_id))];
+    GiveBack DeclineTask AppendFrame WriteSteps => |args| vec![Lease(args.execution_id, Some(args.fence.lease_id))];
     SetFlowRetention => |args| vec![Flow(&mut args.flow_id)];
     WatchLane DescribeLane SetLaneState ReadLaneDemand => |args| vec![Lane(args.lane_id.clone())];
     ReadStats => |args| args.lane_id.clone().map(Lane).into_iter().collect();
@@ -45,9 +45,12 @@ names! {
 
     PutSchedule GetSchedule ListSchedules DeleteSchedule PauseSchedule ResumeSchedule TriggerSchedule BackfillSchedule
     DeclareSchedules HeartbeatWorker MarkWorkerDead ListWorkers FindExecutions SearchExecutions FindExecution
-    ListApprovals ListErrors
+    ListApprovals ListErrors ListTasks
         => |args| vec![Namespace(&mut args.namespace)];
     RegisterWorker => |args| args.lanes.iter().cloned().map(Lane).chain([Namespace(&mut args.namespace)]).collect();
+    DeclareTasks => |args| {
+        args.tasks.iter().map(|task| Lane(task.lane_id.clone())).chain([Namespace(&mut args.namespace)]).collect()
+    };
     Subscribe => |args| match args.family {
         Some(contract::EventFamily::Audit) => vec![Name::Scope(Scope::Admin), Name::Everything("the audit")],
         _ => vec![Namespace(&mut args.namespace)],

@@ -60,6 +60,9 @@ const FURTHER_READS: [&str; 5] = [
 /// The operations under `submit` that the audit records.
 const CANCELS: [&str; 3] = ["cancel_execution", "cancel_flow", "cancel_flow_header"];
 
+/// The operations that the audit and denials call by the name that they extend, because their routes had that name.
+const REPLAYS: [&str; 2] = ["replay_execution_with_warnings", "replay_steps_with_warnings"];
+
 /// An engine as one caller may use it. It is cheap to make and to clone.
 ///
 /// Make one for each request: only its feeds and long calls notice a revocation.
@@ -136,6 +139,7 @@ impl Guarded {
         row: &'static Operation,
         names: Vec<Name<'n>>,
     ) -> BoxFuture<'n, EngineResult<Visit<'g>>> {
+        let row = row.extends.filter(|_| REPLAYS.contains(&row.name)).map_or(row, leasehold_operations::named);
         Box::pin(async move {
             let mut visit = Visit { checked: &self.0, row, audit: None, traces: Traces::default() };
             match visit.check(names).await {

@@ -6,8 +6,8 @@ use super::Checked;
 use super::creates::taken;
 use futures::{StreamExt, TryStreamExt, stream};
 use leasehold_contract::{
-    Assignment, ClaimPolicy, EngineResult, Handle, HeartbeatOutcome, HeartbeatWorker, ListWorkers, MarkDeadOutcome,
-    MarkWorkerDead, PollTasks, RegisterOutcome, RegisterWorker, Task, WorkerPage,
+    Assignment, ClaimPolicy, DeclineTask, EngineResult, Handle, HeartbeatOutcome, HeartbeatWorker, ListWorkers,
+    MarkDeadOutcome, MarkWorkerDead, PollTasks, RegisterOutcome, RegisterWorker, Task, TaskDeclined, WorkerPage,
 };
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, RequestId, WorkerInstanceId};
@@ -86,6 +86,17 @@ impl Checked {
             return Ok(MarkDeadOutcome::NotRegistered);
         }
         self.engine().mark_worker_dead(args).await
+    }
+
+    /// A private lane may hold an execution of another namespace, whose lanes the reason would name.
+    pub(super) async fn decline_task(&self, args: DeclineTask) -> EngineResult<TaskDeclined> {
+        let is_foreign =
+            self.caller.confinement().is_some() && self.sees(args.execution_id, false).await? != Some(true);
+        let mut declined = self.engine().decline_task(args).await?;
+        if is_foreign {
+            "no handler for a task of another namespace".clone_into(&mut declined.reason);
+        }
+        Ok(declined)
     }
 
     /// A foreign worker that never registered may hold leases under the id of a listed one.

@@ -71,6 +71,7 @@ guard! { c::Executions {
     cancel_execution(args: CancelExecution) -> c::Cancelled = cancelling(&mut args);
     cancel(handle: &Handle, reason: String) -> c::Cancelled = vec![Name::Handle(handle, false)];
     replay_execution(args: c::ReplayExecution) -> c::Replayed = execution!(args.execution_id);
+    replay_execution_with_warnings(args: c::ReplayExecution) -> c::ReplayAnswer = execution!(args.execution_id);
     change_priority(args: c::ChangePriority) -> c::Changed = execution!(args.execution_id);
     progress(handle: &Handle, percent: Option<u8>, message: Option<String>) -> c::ProgressUpdated = held(handle);
     expire_execution(args: c::ExpireExecution) -> c::ExpireOutcome = execution!(args.execution_id);

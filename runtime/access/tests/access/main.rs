@@ -6,5 +6,6 @@ mod limits;
 mod program;
 mod scopes;
 mod secrets;
+mod tasks;
 mod two_worlds;
 mod world;

@@ -102,8 +102,13 @@ impl Program {
                 self.maybe_namespace(&mut args.namespace);
                 args.lanes.iter_mut().for_each(|one| self.lane(one));
             }
+            Call::DeclareTasks(args) => {
+                self.maybe_namespace(&mut args.namespace);
+                args.tasks.iter_mut().for_each(|one| self.lane(&mut one.lane_id));
+            }
             Call::HeartbeatWorker(HeartbeatWorker { namespace, .. })
             | Call::MarkWorkerDead(MarkWorkerDead { namespace, .. })
+            | Call::ListTasks(ListTasks { namespace, .. })
             | Call::ListWorkers(ListWorkers { namespace, .. })
             | Call::FindExecution(FindExecution { namespace, .. })
             | Call::ListApprovals(ListApprovals { namespace, .. }) => self.maybe_namespace(namespace),

@@ -4,14 +4,14 @@ use super::{HttpEngine, held};
 use async_trait::async_trait;
 use leasehold_contract::{
     CancelExecution, Cancelled, ChangePriority, Changed, CreateExecution, CreateOutcome, EngineError, EngineResult,
-    Executions, ExpireExecution, ExpireOutcome, Handle, ProgressUpdated, PromoteDelayed, PromoteOutcome,
+    Executions, ExpireExecution, ExpireOutcome, Handle, ProgressUpdated, PromoteDelayed, PromoteOutcome, ReplayAnswer,
     ReplayExecution, Replayed, SetExecutionTag, TagSet,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_wire::{
     CancelExecutionAnswer, CancelExecutionRequest, ChangePriorityAnswer, ChangePriorityRequest, CreateExecutionAnswer,
     CreateExecutionRequest, CreateExecutionsAnswer, CreateExecutionsRequest, CreatedItem, ExpireExecutionRequest,
-    ProgressAnswer, ProgressRequest, ReplayExecutionAnswer, ReplayExecutionRequest, SetExecutionTagAnswer,
+    ProgressAnswer, ProgressRequest, ReplayExecutionRequest, ReplayWithWarningsAnswer, SetExecutionTagAnswer,
     SetExecutionTagRequest, TagAnswer,
 };
 
@@ -47,8 +47,12 @@ impl Executions for HttpEngine {
     }
 
     async fn replay_execution(&self, args: ReplayExecution) -> EngineResult<Replayed> {
+        self.replay_execution_with_warnings(args).await.map(Into::into)
+    }
+
+    async fn replay_execution_with_warnings(&self, args: ReplayExecution) -> EngineResult<ReplayAnswer> {
         let call = call!(replay_execution, args.execution_id).json(&ReplayExecutionRequest::from(args));
-        self.call::<ReplayExecutionAnswer>(call).await.map(Into::into)
+        self.call::<ReplayWithWarningsAnswer>(call).await.map(Into::into)
     }
 
     async fn change_priority(&self, args: ChangePriority) -> EngineResult<Changed> {

@@ -112,9 +112,12 @@ impl<'a> Routes<'a> {
     }
 }
 
-/// Returns true if a repeat finds the first execution. Under `replace` and `debounce`, only its id ensures that.
+/// Returns true if a repeat finds the first execution. Under singleton, replace and debounce, that needs an id or a token.
 fn is_identified(request: &wire::CreateExecutionRequest) -> bool {
     let policy = request.policy.as_deref().map_or("", |policy| policy.get());
-    let keeps = || Duplicates::from_policy(policy.as_bytes()).is_ok_and(|mode| !mode.changes_holder());
+    // A singleton frees its key at its end, which may come before the repeat.
+    let is_singleton = || serde_json::from_str::<Value>(policy).is_ok_and(|policy| policy["dedup_window_ms"] == 1);
+    let is_safe = |mode: Duplicates| mode.has_token() || !(mode.changes_holder() || is_singleton());
+    let keeps = || Duplicates::from_policy(policy.as_bytes()).is_ok_and(is_safe);
     request.execution_id.is_some() || (super::is_key(request.idempotency_key.as_deref()) && keeps())
 }

@@ -49,7 +49,12 @@ impl GiveBack {
     }
 }
 
-fn held(view: &mut View<'_>, context: &Context, id: ExecutionId, fence: LeaseFence) -> Result<Held, Rejection> {
+pub(super) fn held(
+    view: &mut View<'_>,
+    context: &Context,
+    id: ExecutionId,
+    fence: LeaseFence,
+) -> Result<Held, Rejection> {
     fencing::validate(view, context, id, &fence.into(), &Source::LeaseHolder, Override::Nobody, OnLapse::Report)
 }
 
@@ -59,6 +64,9 @@ impl Decide for GiveBack {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<GivenBack, Rejection> {
+        if let Some(public_state) = super::steps::let_go(view, context, self.execution_id, self.fence)? {
+            return Ok(GivenBack { public_state });
+        }
         let held = held(view, context, self.execution_id, self.fence)?;
         let mut next = (*held.execution).clone();
         if self.started || has_written(&next)? || (began_attempt(&next)? && has_traces(view, &next)) {

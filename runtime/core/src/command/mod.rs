@@ -20,6 +20,8 @@ mod complete_execution;
 mod create_execution;
 mod create_waitpoint;
 mod declare;
+mod declare_tasks;
+mod decline_task;
 mod deferred;
 mod delay;
 mod deliver_approval_signal;
@@ -90,6 +92,10 @@ pub use complete_execution::{CompleteExecution, Completed};
 pub use create_execution::{CreateExecution, CreateOutcome, PAYLOAD_BYTES_MAX};
 pub use create_waitpoint::{CreateWaitpoint, PendingWaitpoint};
 #[doc(hidden)]
+pub use declare_tasks::ExpireDeclaration;
+#[doc(hidden)]
+pub use decline_task::AwaitHandler;
+#[doc(hidden)]
 pub use deferred::{Defer, Ran, RunDeferred};
 pub use delay::{Delay, Delayed};
 pub use deliver_approval_signal::DeliverApprovalSignal;
@@ -152,6 +158,7 @@ pub use workers::{
     SweepWorkers, WORKER_KINDS_MAX, WORKER_TTL_MS,
 };
 
+use crate::catalogue::{DeclareTasks, TaskDeclined, TasksDeclared};
 use crate::decision::{ChangeSet, Context};
 use crate::error::EngineError;
 use crate::format::Format;
@@ -229,6 +236,7 @@ commands! {
         CancelExecution => Cancelled, "cancel_execution", THREE;
         Delay => Delayed, "delay", THREE;
         GiveBack => GivenBack, "give_back", FOUR;
+        AwaitHandler => TaskDeclined, "decline_task", FIVE;
         WaitChildren => Delayed, "wait_children", THREE;
         RevokeLease => RevokeOutcome, "revoke_lease", THREE;
         MarkLeaseExpired => MarkExpiredOutcome, "mark_lease_expired_if_due", THREE;
@@ -299,6 +307,8 @@ commands! {
         HeartbeatWorker => HeartbeatOutcome, "heartbeat_worker", THREE;
         MarkWorkerDead => MarkDeadOutcome, "mark_worker_dead", THREE;
         SweepWorkers => usize, "sweep_workers", THREE;
+        DeclareTasks => TasksDeclared, "declare_tasks", FIVE;
+        ExpireDeclaration => (), "expire_declaration", FIVE;
         StoreSchedule => schedules::ScheduleKept, "put_schedule", FOUR;
         ChangeSchedule => schedules::ScheduleKept, "change_schedule", FOUR;
         FireSchedule => schedules::ScheduleFired, "fire_schedule", FOUR;
@@ -453,7 +463,7 @@ fn run(command: &Command, mut view: FlowView<'_>, on: &On<'_>) -> Verdict {
 fn follow(view: &mut FlowView<'_>, command: &Command, context: &Context) -> Result<(), Halt> {
     waiting::close_what_ended(&mut view.view, context.now);
     view.view.follow_waits();
-    steps::follow(&mut view.view, context.now)?;
+    steps::follow(&mut view.view, context)?;
     limits::keep_slots(&mut view.view, command, context)?;
     limits::follow(&mut view.view)?;
     member_step::count(view, context)?;

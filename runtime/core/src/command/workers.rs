@@ -21,9 +21,9 @@ pub const WORKER_KINDS_MAX: usize = 256;
 /// The default time that a worker stays listed after its last heartbeat.
 pub const WORKER_TTL_MS: u64 = 30_000;
 
-const NAMESPACE: &str = "default";
+pub(super) const NAMESPACE: &str = "default";
 
-const REGISTRY: Subject = Subject::Partition(Partition::SYSTEM);
+pub(super) const REGISTRY: Subject = Subject::Partition(Partition::SYSTEM);
 
 /// Arguments of `register_worker`. Refused with `invalid_input`, also for a live instance of another worker.
 #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
@@ -95,7 +95,7 @@ impl RegisterWorker {
     }
 }
 
-fn within(field: &str, value: u64, range: RangeInclusive<u64>) -> Result<(), EngineError> {
+pub(super) fn within(field: &str, value: u64, range: RangeInclusive<u64>) -> Result<(), EngineError> {
     if range.contains(&value) {
         return Ok(());
     }

@@ -172,6 +172,9 @@ kinds! {
     80 Registration: super::Registration, since(3).listed();
     81 LaneOrder: super::LaneOrder, since(3).listed();
     82 LaneVersion: super::LaneVersion, since(3);
+    83 DeclaredTask: crate::catalogue::DeclaredTask, since(5).listed().cold();
+    84 DeclaredKind: crate::catalogue::DeclaredKind, since(5).cold();
+    85 DeclaredCount: crate::catalogue::DeclaredCount, since(5).cold();
     88 StreamHead: crate::stream::StreamHead, since(3).under_execution(Execution::has_stream);
     89 StreamSummary: crate::stream::StreamSummary, since(3).under_execution(Execution::has_stream);
     90 StoredFrame: crate::stream::StoredFrame, since(3).under_execution(Execution::has_stream).uncached().grows();

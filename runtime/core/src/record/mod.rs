@@ -180,6 +180,7 @@ impl Record {
             Self::Named(NamedRecord::RetentionRules(rules)) => Some(&rules.extensions),
             Self::Named(NamedRecord::Schedule(schedule)) => Some(&schedule.extensions),
             Self::Named(NamedRecord::ScheduleSet(set)) => Some(&set.extensions),
+            Self::Named(NamedRecord::DeclaredTask(task)) => Some(&task.extensions),
             Self::Named(NamedRecord::ApiKey(key)) => Some(&key.extensions),
             Self::Named(NamedRecord::AuditEntry(entry)) => Some(&entry.extensions),
             Self::Named(NamedRecord::StreamHead(head)) => Some(&head.extensions),

@@ -6,6 +6,7 @@ mod asks;
 mod budgets;
 mod calendar;
 mod cancel;
+mod catalogue;
 mod claim;
 mod codec;
 mod create;

@@ -7,6 +7,7 @@ pub(crate) mod promote_delayed;
 
 // Operations that share the route of another.
 pub(crate) use cancel_execution as cancel;
+pub(crate) use replay_execution_with_warnings as replay_execution;
 
 use crate::body::Body;
 use crate::error::Refusal;
@@ -17,7 +18,7 @@ use axum::Json;
 use leasehold_contract::{ChangePriority, ExpireExecution, ExpirePhase, ReplayExecution, SetExecutionTag};
 use leasehold_wire::{
     ChangePriorityAnswer, ChangePriorityRequest, ExpireExecutionAnswer, ExpireExecutionRequest, ProgressAnswer,
-    ProgressRequest, ReplayExecutionAnswer, ReplayExecutionRequest, SetExecutionTagAnswer, SetExecutionTagRequest,
+    ProgressRequest, ReplayExecutionRequest, ReplayWithWarningsAnswer, SetExecutionTagAnswer, SetExecutionTagRequest,
     TagAnswer,
 };
 
@@ -46,9 +47,9 @@ handlers! {
         )
         -> Json<ProgressAnswer>;
 
-    replay_execution(Target(execution_id = body.execution_id), Body<ReplayExecutionRequest>(body))
+    replay_execution_with_warnings(Target(execution_id = body.execution_id), Body<ReplayExecutionRequest>(body))
         calls(ReplayExecution { execution_id, requested_by: body.requested_by, reason: body.reason })
-        -> Json<ReplayExecutionAnswer>;
+        -> Json<ReplayWithWarningsAnswer>;
 
     set_execution_tag(
         Target(execution_id = body.execution_id),

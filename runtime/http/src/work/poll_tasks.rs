@@ -65,7 +65,8 @@ pub(crate) async fn answer(
 }
 
 /// Shows a task. Its `suspension` is null if none applies, and absent if the worker must read it.
-async fn view(api: &Api, assignment: Assignment, with_json: bool) -> AssignmentView {
+async fn view(api: &Api, mut assignment: Assignment, with_json: bool) -> AssignmentView {
+    let terms = assignment.terms.take();
     let (task, steps) = assignment.into_parts();
     let execution_id = task.claimed.execution_id;
     let has_none = task.suspension.is_none()
@@ -76,7 +77,9 @@ async fn view(api: &Api, assignment: Assignment, with_json: bool) -> AssignmentV
     if has_none {
         view.deny_suspension();
     }
-    AssignmentView::new(view, steps)
+    let mut view = AssignmentView::new(view, steps);
+    view.terms = terms;
+    view
 }
 
 #[cfg(test)]

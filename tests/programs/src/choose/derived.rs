@@ -41,6 +41,7 @@ const DRAWS: &[fn(&Chooser<'_>, ExecutionId) -> Call] = &[
     |draw, _| draw.lane_state(),
     |draw, _| draw.registry(),
     |draw, _| draw.registry(),
+    |draw, _| draw.catalogue(),
     |draw, id| draw.looking(id),
     |draw, id| draw.bulk(id),
     |_, execution_id| leasehold_contract::ReleaseHold { execution_id }.into(),

@@ -66,6 +66,11 @@ impl Chooser<'_> {
             args.started = dice.one_in(3);
             return args.into();
         }
+        if dice.one_in(24) {
+            let mut args = leasehold_contract::DeclineTask::new(lease.execution_id, lease.fence());
+            args.patience_ms = dice.pick(&[None, Some(0), Some(500), Some(u64::MAX)]);
+            return args.into();
+        }
         let (fence, source) = (self.fence(&held), self.source());
         let attempt_index = (!dice.one_in(3)).then_some(lease.attempt_index);
         let result = (!dice.one_in(4)).then(|| self.bytes());

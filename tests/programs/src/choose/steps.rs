@@ -5,8 +5,8 @@ use crate::call::Call;
 use crate::model::State;
 use crate::{arguments, ending};
 use leasehold_contract::{
-    CheckJournals, ChildRequest, CreateExecution, EntryKind, IssueGrantAndClaim, ListSteps, NewEntry, ReplaySteps,
-    SendMessage, StepPark, WriteSteps,
+    CheckJournals, ChildRequest, CreateExecution, EntryKind, GiveBack, IssueGrantAndClaim, ListSteps, NewEntry,
+    ReplaySteps, SendMessage, StepPark, WriteSteps,
 };
 use leasehold_core::ids::{ExecutionId, LeaseEpoch, LeaseFence};
 
@@ -48,7 +48,13 @@ impl Chooser<'_> {
         write.park = dice.one_in(2).then(|| StepPark::new(6));
         let (list, end) = (ListSteps::new(execution_id), ending::cancel(execution_id));
         let (first, replay) = (SendMessage::new(execution_id, "news"), ReplaySteps::new(execution_id, 2));
-        vec![create.into(), first.into(), claim.into(), write.into(), list.into(), end, replay.into()]
+        let mut late = WriteSteps::new(execution_id, write.fence, 1, 1);
+        (late.entries, late.linger_ms) = (vec![self.result(dice.one_in(2))], Some(1000));
+        let letting_go = [late.into(), GiveBack::new(execution_id, write.fence).into(), replay.into()];
+        [create.into(), first.into(), claim.into(), write.into(), list.into(), end]
+            .into_iter()
+            .chain(letting_go)
+            .collect()
     }
 
     /// Chooses an execution that has a journal, most likely in this state.
@@ -90,7 +96,7 @@ impl Chooser<'_> {
 
     fn entry(&self, seen: u64, unwinds: bool) -> NewEntry {
         let (dice, mut entry) = (self.dice, NewEntry::named(EntryKind::Sleep, self.name()));
-        match dice.below(12) {
+        match dice.below(14) {
             0 | 1 => entry.sleep_ms = Some(dice.below(3000)),
             2 | 3 => {
                 (entry.kind, entry.reason) = (EntryKind::Error, Some(self.text()));
@@ -99,7 +105,12 @@ impl Chooser<'_> {
             4 => (entry.kind, entry.names) = (EntryKind::Forget, entry.name.take().map(|name| vec![name])),
             5 => (entry.kind, entry.name, entry.from) = (EntryKind::Forget, None, Some(dice.below(seen + 1) + 1)),
             6 => return NewEntry::new(EntryKind::Woke),
-            7 | 8 if unwinds => return self.spawn(),
+            7 | 8 if unwinds => {
+                entry = self.spawn();
+                entry.of = (seen > 0 && dice.one_in(2)).then(|| 1 + dice.below(seen));
+            }
+            9 => entry.kind = EntryKind::GaveUp,
+            10 => (entry.kind, entry.topic) = (EntryKind::Close, Some("news".to_owned())),
             _ => return self.result(unwinds && dice.one_in(2)),
         }
         entry

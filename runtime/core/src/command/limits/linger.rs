@@ -29,6 +29,7 @@ fn caller(command: &Command) -> Option<(ExecutionId, LeaseEpoch)> {
         Command::AppendFrame(args) => Some(args.fence.lease_epoch),
         Command::AppendSteps(args) => Some(args.write.fence.lease_epoch),
         Command::GiveBack(args) => Some(args.fence.lease_epoch),
+        Command::AwaitHandler(args) => Some(args.call.fence.lease_epoch),
         Command::SettleDelivery(args) if !args.is_delivered => Some(args.fence.lease_epoch),
         // The holder has learnt of the breach from the answer to its own report.
         Command::StopLease(stop) => stop.0.lease_epoch,

@@ -1,10 +1,11 @@
 //! Stands in for the engine: turns calls into commands, fires timers, and shows the records to the generator.
 
 use leasehold_core::capability::CapabilitySet;
+use leasehold_core::catalogue::Handlers;
 use leasehold_core::command::schedules::{BackfillRuns, ChangeSchedule, ScheduleChange, StoreSchedule, TriggerRun};
 use leasehold_core::command::{
-    Admit, AppendSteps, CancelExecution, Claim, Command, CompleteExecution, CreateWaitpoint, Delay, ExpireSuspension,
-    FailExecution, Operation, RenewLease, Settle, StoreRenewal, UpdateProgress, WaitChildren,
+    Admit, AppendSteps, AwaitHandler, CancelExecution, Claim, Command, CompleteExecution, CreateWaitpoint, Delay,
+    ExpireSuspension, FailExecution, Operation, RenewLease, Settle, StoreRenewal, UpdateProgress, WaitChildren,
 };
 use leasehold_core::decision::ChangeSet;
 use leasehold_core::handle::{BackendTag, Handle, HandleKind, HandlePayload};
@@ -44,6 +45,7 @@ pub fn command(call: Call, draw: &Chooser<'_>) -> Option<Command> {
             let child_ids = (0..write.spawns()).map(|_| dice.uuid()).collect();
             AppendSteps::new(write, child_ids).into_command()
         }
+        Call::DeclineTask(call) => AwaitHandler { call, handlers: Handlers::default() }.into_command(),
         Call::SendMessage(args) => args.into_command(),
         Call::ReplaySteps(args) => args.into_command(),
         call => call.command().or_else(|| of_schedule(call, dice))?,
@@ -62,15 +64,21 @@ fn of_schedule(call: Call, dice: &Dice) -> Option<Command> {
             let conduct = Conduct { overlap, catch_up, catch_up_window_ms: args.catch_up_window_ms, jitter_ms };
             let target = args.execution.map(Target::Execution).or(args.flow.map(Target::Flow))?;
             let definition = Definition::new(&timing, conduct, &target).ok()?;
-            StoreSchedule { address: address(args.name), definition, salt: dice.uuid(), set_number: None }
-                .into_command()
+            StoreSchedule {
+                address: address(args.name),
+                definition,
+                salt: dice.uuid(),
+                set_number: None,
+                is_rollback: None,
+            }
+            .into_command()
         }
         Call::PauseSchedule(args) => change(args.name, ScheduleChange::Pause),
         Call::ResumeSchedule(args) => change(args.name, ScheduleChange::Resume),
         Call::DeleteSchedule(args) => change(args.name, ScheduleChange::Delete),
         Call::TriggerSchedule(args) => {
             let key = args.idempotency_key.unwrap_or_else(|| dice.uuid().to_string());
-            TriggerRun { address: address(args.name), key, minted_at: None }.into_command()
+            TriggerRun { address: address(args.name), key, minted_at: None, trace: None }.into_command()
         }
         Call::BackfillSchedule(args) => {
             let (from_at, until_at) = (args.from_at.0, args.until_at.0);

@@ -20,6 +20,7 @@ operations! {
         CountAmounts TieLease EndReservations StopLimit SetResetCalendar
         SpendBudget CheckBudget TakeSlots TakeGuard Admitted HoldBack ApplyEffects StopLease WakeWaiters AuditSlots
         AdjustKey
+        DeclareTasks ExpireDeclaration AwaitHandler
         GiveBack SettleDelivery FreeSlot
         AppendSteps SendMessage ReplaySteps AdvanceJournal
         StoreSchedule ChangeSchedule FireSchedule TriggerRun BackfillRuns DeclareSet

@@ -1,6 +1,7 @@
 //! The binary form between nodes. The fixture also sends the commands that a test decides through it.
 
 mod access;
+mod catalogue;
 mod enums;
 mod protocols;
 mod refusals;
@@ -73,9 +74,10 @@ fn every_command_reply_and_error_arrives_unchanged() {
         check_outcome(Outcome::Decided(Reply::Flow(draw.any())));
         check_outcome(draw.any());
     }
-    // Few commands hold keys of records, which have many variants.
+    // Few commands hold keys of records or the policies of joins, which have many variants.
     for _ in 0..2_000 {
         forward(&draw.any::<leasehold_core::command::SweepWorkers>().into_command());
+        forward(&Command::Flow(draw.any()));
     }
     let missed: Vec<_> = draw.known.take().difference(&draw.reached.borrow()).copied().collect();
     assert_eq!(missed, [""; 0], "these variants were never drawn");

@@ -50,6 +50,8 @@ fn an_unknown_field_refuses_a_request_and_is_ignored_in_an_answer() {
         let (command, outcome): (Command, Outcome) = draw.any();
         for later in with_a_later_field(&request(&command)) {
             let detail = refusal(&later.bytes());
+            // A trace context refuses the field by itself, and also lists its own.
+            let detail = detail.trim_end_matches(", expected `traceparent` or `tracestate`");
             assert!(detail.contains("unknown field") && detail.ends_with("later_field`"), "{detail}");
             requests += 1;
         }

@@ -197,7 +197,7 @@ samples! {
 /// Samples of structs that only their constructors can make.
 macro_rules! filled {
     ($draw:ident; $($type:ty = $make:expr => { $($field:ident)* })+) => {
-        samples! { $draw; $($type => {
+        $crate::wire::sample::samples! { $draw; $($type => {
             #[allow(unused_mut, reason = "a constructor may take all fields")]
             let mut value: Self = $make;
             $(value.$field = $draw.any();)*
@@ -206,14 +206,16 @@ macro_rules! filled {
     };
 }
 
+pub(super) use filled;
+
 filled! {
     draw;
     leasehold_core::command::AppendSteps = Self::new(draw.any(), draw.any()) => {}
-    steps::WriteSteps = Self::new(draw.any(), draw.any(), draw.any(), draw.any()) => { entries park }
+    steps::WriteSteps = Self::new(draw.any(), draw.any(), draw.any(), draw.any()) => { entries park linger_ms }
     steps::StepPark = Self::new(draw.any()) => { wake_at waits_for }
     steps::Awaited = Self::new(draw.any(), "") => { name }
     steps::NewEntry = Self::new(draw.any()) => {
-        name value value_base64 took_ms undo of reason category sleep_ms wake_at child names from floor
+        name value value_base64 took_ms undo of reason category sleep_ms wake_at child names from floor topic
     }
     steps::StepEntry = Self::new(draw.any()) => {
         seq at name value value_base64 took_ms undo of reason category wake_at child_id undoes names from floor outcome
@@ -229,7 +231,9 @@ filled! {
     steps::ReplaySteps = Self::new(draw.any(), draw.any()) => { requested_by reason }
     steps::JsonText = Self::new(draw.pick("1", &["null", "{ \"a\" : 1e400 }"])).unwrap() => {}
     steps::Binary = Self::new(draw.any::<Bytes>()) => {}
-    steps::EntryKind = draw.dice.pick(&[Self::Result, Self::Spawn, Self::Forget, Self::Message, Self::Unknown]) => {}
+    steps::EntryKind = draw.dice.pick(&[
+        Self::Result, Self::Spawn, Self::Forget, Self::Message, Self::GaveUp, Self::Close, Self::Kept, Self::Unknown,
+    ]) => {}
     steps::WriteOutcome = draw.dice.pick(&[Self::Written, Self::Parked]) => {}
     steps::MessageOutcome = draw.dice.pick(&[Self::Sent, Self::Duplicate]) => {}
 }

@@ -207,3 +207,14 @@ async fn a_duplicate_of_a_removed_execution_is_not_called_equal() {
     assert!(refused.body["message"].as_str().unwrap().contains("cannot be compared"), "{}", refused.body);
     assert_eq!(create(12, false).await.body["Duplicate"]["differs"], json!(["unknown"]));
 }
+
+#[tokio::test]
+async fn a_submit_token_is_no_difference() {
+    let api = Harness::new().await;
+    for (token, differs) in [("first", Value::Null), ("first", json!([])), ("second", json!([]))] {
+        let policy = json!({"dedup_window_ms": 1, "submit_token": token});
+        let body = json!({"kind": "a", "idempotency_key": "k", "refuse_different": true, "policy": policy});
+        let answer = api.send(Method::POST, "/v1/executions", Some(body)).await.body;
+        assert_eq!(answer["Duplicate"]["differs"], differs, "{answer}");
+    }
+}

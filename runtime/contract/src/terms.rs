@@ -1,0 +1,54 @@
+//! The limits that a task brings to its worker.
+
+use leasehold_core::ids::{BudgetId, QuotaPolicyId};
+use leasehold_core::record::Execution;
+use leasehold_core::time::TimestampMs;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The limits of a claimed execution.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct TaskTerms {
+    /// The most reclaims in a row.
+    pub max_reclaim_count: u32,
+    /// The most retries.
+    #[serde(default)]
+    pub max_retries: u32,
+    /// The categories of failure that are retried; empty means all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub retryable_categories: Vec<String>,
+    /// The quota policy that has admitted it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub quota_policy_id: Option<QuotaPolicyId>,
+    /// The budgets that it draws on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub budget_ids: Vec<BudgetId>,
+    /// The time at which this attempt times out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub attempt_timeout_at: Option<TimestampMs>,
+    /// The time at which the execution expires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deadline_at: Option<TimestampMs>,
+}
+
+impl TaskTerms {
+    /// Returns the terms of a leased execution.
+    pub fn of(execution: &Execution) -> Self {
+        let retries = execution.spec.policy.as_ref().and_then(|policy| policy.retry_policy.as_ref());
+        Self {
+            max_reclaim_count: execution.reclaim_cap(None),
+            max_retries: retries.map_or(0, |retries| retries.max_retries),
+            retryable_categories: retries.map(|retries| retries.retryable_categories.clone()).unwrap_or_default(),
+            quota_policy_id: execution.quota_policy_id(),
+            budget_ids: execution.budget_ids().to_vec(),
+            attempt_timeout_at: execution.attempt_timeout_at(),
+            deadline_at: execution.deadline_at,
+        }
+    }
+
+    /// Returns true if the task may wait in a worker's buffer. Rates and time limits count from the claim.
+    pub const fn may_wait(&self) -> bool {
+        self.quota_policy_id.is_none() && self.attempt_timeout_at.is_none() && self.deadline_at.is_none()
+    }
+}

@@ -1,0 +1,120 @@
+//! Defines the arguments and the outcome of `declare_tasks`.
+
+use crate::ids::{LaneId, Namespace};
+use crate::policy::ExecutionPolicy;
+use crate::record::Extras;
+use crate::steps::JsonText;
+use crate::text::KIND_BYTES_MAX;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use utoipa::ToSchema;
+
+/// The most tasks in one call of `declare_tasks`.
+pub const DECLARE_TASKS_MAX: usize = 256;
+
+const POLICY_BYTES_MAX: usize = 4 * 1024;
+const SCHEMA_BYTES_MAX: usize = 32 * 1024;
+
+/// Readers of JSON limit its depth, so one deep document could make the whole list unreadable.
+const DEPTH_MAX: usize = 64;
+
+/// A kind that a worker serves in a lane.
+// Stores keep these fields by position. A further one goes into a tag of `DeclaredTask`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, bincode::Encode, bincode::Decode)]
+#[non_exhaustive]
+pub struct TaskDeclaration {
+    /// The kind.
+    #[serde(alias = "kind")]
+    pub execution_kind: String,
+    /// The lane.
+    #[serde(alias = "lane")]
+    pub lane_id: LaneId,
+    /// A sentence for people. It is cut to its first line and to 256 bytes.
+    pub description: Option<String>,
+    /// The priority with which the task is submitted.
+    pub priority: Option<i32>,
+    /// The policy with which the task is submitted, at most 4 KiB. Absent means unknown.
+    #[schema(value_type = Option<Value>)]
+    pub policy: Option<JsonText>,
+    /// The JSON Schema of the payload, at most 32 KiB. The server checks no payload against it.
+    #[schema(value_type = Option<Value>)]
+    pub payload_schema: Option<JsonText>,
+}
+
+impl TaskDeclaration {
+    /// Returns a declaration without options.
+    pub fn new(execution_kind: impl Into<String>, lane_id: LaneId) -> Self {
+        let execution_kind = execution_kind.into();
+        Self { execution_kind, lane_id, description: None, priority: None, policy: None, payload_schema: None }
+    }
+
+    /// Returns the parts that can be stored. A refusal would leave the kind undeclared, and its executions could fail.
+    pub(crate) fn fitted(&self, warnings: &mut Vec<String>) -> Self {
+        let mut keep = |field: &str, json: Option<&JsonText>, check: fn(&[u8]) -> Result<(), String>| {
+            let Err(fault) = check(json?.bytes()) else { return json.cloned() };
+            warnings.push(format!("the task {:?} is declared without its {field}: {fault}", self.execution_kind));
+            None
+        };
+        Self {
+            description: self.description.as_deref().and_then(first_line),
+            policy: keep("policy", self.policy.as_ref(), check_policy),
+            payload_schema: keep("payload_schema", self.payload_schema.as_ref(), |json| check(json, SCHEMA_BYTES_MAX)),
+            ..self.clone()
+        }
+    }
+}
+
+fn first_line(text: &str) -> Option<String> {
+    let line = text.trim().lines().next()?;
+    Some(line[..line.floor_char_boundary(KIND_BYTES_MAX)].replace(char::is_control, " "))
+}
+
+fn check_policy(json: &[u8]) -> Result<(), String> {
+    check(json, POLICY_BYTES_MAX)?;
+    ExecutionPolicy::from_json(json).and_then(|_| Extras::check_members(json)).map_err(|error| error.to_string())
+}
+
+fn check(json: &[u8], bytes_max: usize) -> Result<(), String> {
+    if json.len() > bytes_max {
+        return Err(format!("{} bytes, at most {bytes_max}", json.len()));
+    }
+    if depth(&serde_json::from_slice(json).map_err(|error| error.to_string())?) > DEPTH_MAX {
+        return Err(format!("nested more than {DEPTH_MAX} deep"));
+    }
+    Ok(())
+}
+
+fn depth(value: &Value) -> usize {
+    match value {
+        Value::Array(items) => 1 + items.iter().map(depth).max().unwrap_or(0),
+        Value::Object(members) => 1 + members.values().map(depth).max().unwrap_or(0),
+        _ => 0,
+    }
+}
+
+/// Arguments of `declare_tasks`. Refused with `invalid_input` for too many tasks or a malformed kind.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct DeclareTasks {
+    /// The namespace in which they are listed; `default` if absent.
+    pub namespace: Option<Namespace>,
+    /// The tasks, at most 256. Each replaces the declaration with the same kind and lane.
+    pub tasks: Vec<TaskDeclaration>,
+}
+
+impl DeclareTasks {
+    /// Returns arguments for the default namespace.
+    pub const fn new(tasks: Vec<TaskDeclaration>) -> Self {
+        Self { namespace: None, tasks }
+    }
+}
+
+/// Outcome of `declare_tasks`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct TasksDeclared {
+    /// The number of declarations that were new, changed or a day old.
+    pub written: u32,
+    /// A sentence for each part that was left out.
+    pub warnings: Vec<String>,
+}
