@@ -2,10 +2,11 @@
 
 use super::socket::Socket;
 use leasehold_backend::{Clock, SystemClock};
+use leasehold_link::Reloading;
 use std::fmt;
 use std::io::{self, ErrorKind};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use thiserror::Error;
 use tokio::io::AsyncWriteExt;
@@ -31,19 +32,7 @@ pub struct TlsError(String);
 
 /// The certificate of a server. While it serves, changed files are loaded within ten seconds.
 #[derive(Clone)]
-pub struct Tls(Arc<Pair>, Arc<dyn Clock>);
-
-struct Pair {
-    /// The certificate chain and the key.
-    paths: [PathBuf; 2],
-    loaded: Mutex<Loaded>,
-}
-
-struct Loaded {
-    acceptor: TlsAcceptor,
-    /// The content of the files at the last look, usable or not. Times and sizes would miss a swapped link.
-    seen: [Option<Vec<u8>>; 2],
-}
+pub struct Tls(Arc<Reloading<TlsAcceptor, 2>>, Arc<dyn Clock>);
 
 impl Tls {
     /// Reads a certificate with its intermediates, and its private key. Each file is PEM or DER.
@@ -52,9 +41,8 @@ impl Tls {
     ///
     /// A file cannot be read, or the two do not belong together.
     pub fn from_files(certificate: impl Into<PathBuf>, key: impl Into<PathBuf>) -> Result<Self, TlsError> {
-        let paths = [certificate.into(), key.into()];
-        let loaded = Loaded { seen: contents(&paths), acceptor: acceptor(&paths)? };
-        Ok(Self(Arc::new(Pair { paths, loaded: Mutex::new(loaded) }), Arc::new(SystemClock::default())))
+        let files = Reloading::new([certificate.into(), key.into()], acceptor).map_err(TlsError)?;
+        Ok(Self(files, Arc::new(SystemClock::default())))
     }
 
     /// Sets the clock that paces the looks at the files; the default is the machine's.
@@ -63,32 +51,11 @@ impl Tls {
         Self(self.0, clock)
     }
 
-    fn loaded(&self) -> MutexGuard<'_, Loaded> {
-        self.0.loaded.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Loads the files whenever they have changed. It never ends.
     pub(super) async fn follow(&self) {
         loop {
             self.1.sleep(LOOK_EVERY).await;
-            let tls = self.clone();
-            if let Err(error) = tokio::task::spawn_blocking(move || tls.reload()).await {
-                tracing::warn!(%error, "the certificate's files were not looked at");
-            }
-        }
-    }
-
-    fn reload(&self) {
-        let seen = contents(&self.0.paths);
-        if std::mem::replace(&mut self.loaded().seen, seen.clone()) == seen {
-            return;
-        }
-        match acceptor(&self.0.paths) {
-            Ok(acceptor) => {
-                self.loaded().acceptor = acceptor;
-                tracing::info!(file = %self.0.paths[0].display(), "loaded a new certificate");
-            }
-            Err(error) => tracing::warn!(%error, "the certificate's files have changed; the old certificate stays"),
+            self.0.refresh().await;
         }
     }
 
@@ -100,8 +67,7 @@ impl Tls {
                 socket.shutdown().await?;
                 return Err(io::Error::new(ErrorKind::InvalidInput, "the client does not speak TLS"));
             }
-            let acceptor = self.loaded().acceptor.clone();
-            acceptor.accept(socket).await
+            self.0.current().accept(socket).await
         };
         tokio::time::timeout(HANDSHAKE_MAX, handshake).await?
     }
@@ -109,17 +75,12 @@ impl Tls {
 
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Tls").field(&self.0.paths).finish()
+        f.debug_tuple("Tls").field(&self.0).finish()
     }
 }
 
-/// A file that cannot be read has no content. Loading it then names the cause.
-fn contents(paths: &[PathBuf; 2]) -> [Option<Vec<u8>>; 2] {
-    paths.each_ref().map(|path| std::fs::read(path).ok())
-}
-
-fn acceptor([certificate, key]: &[PathBuf; 2]) -> Result<TlsAcceptor, TlsError> {
-    let mut config = leasehold_link::public_server(certificate, key).map_err(TlsError)?;
+fn acceptor([certificate, key]: &[PathBuf; 2]) -> Result<TlsAcceptor, String> {
+    let mut config = leasehold_link::public_server(certificate, key)?;
     config.alpn_protocols = vec![b"http/1.1".to_vec(), b"http/1.0".to_vec()];
     Ok(Arc::new(config).into())
 }

@@ -1,8 +1,10 @@
 //! The network of real sockets.
 
 mod files;
+mod reload;
 mod tls;
 
+pub use reload::Reloading;
 pub use tls::{Tls, public_server};
 
 use crate::{Duplex, Incoming, Network};

@@ -1,6 +1,6 @@
 //! Mutual TLS between nodes.
 
-use super::files;
+use super::{Reloading, files};
 use crate::Duplex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
@@ -11,9 +11,8 @@ use rustls::version::TLS13;
 use rustls::{
     ClientConfig, DigitallySignedStruct, Error, InvalidMessage, RootCertStore, ServerConfig, SignatureScheme,
 };
-use std::fmt;
 use std::io::{self, ErrorKind};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
@@ -23,8 +22,13 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 /// Each side verifies the other's chain against the configured CA, **but not its name**: addresses of pods change.
 /// Any certificate of that CA passes, so use a CA of the cluster's own.
 /// A certificate that lists extended key usages needs both `serverAuth` and `clientAuth`.
+///
+/// Each new connection uses the files as they are then, or else as they were last usable.
+#[derive(Clone, Debug)]
+pub struct Tls(Arc<Reloading<Sides, 3>>);
+
 #[derive(Clone)]
-pub struct Tls {
+struct Sides {
     connector: TlsConnector,
     acceptor: TlsAcceptor,
 }
@@ -34,7 +38,10 @@ impl Tls {
     ///
     /// A file is DER or PEM. PEM may have a byte-order mark, UTF-16 or CRLF.
     pub fn from_files(cert: impl AsRef<Path>, key: impl AsRef<Path>, ca: impl AsRef<Path>) -> Result<Self, String> {
-        let (cert, key, ca) = (cert.as_ref(), key.as_ref(), ca.as_ref());
+        Reloading::new([cert.as_ref(), key.as_ref(), ca.as_ref()].map(Path::to_owned), Self::load).map(Self)
+    }
+
+    fn load([cert, key, ca]: &[PathBuf; 3]) -> Result<Sides, String> {
         let (chain, private, roots) = (files::chain(cert)?, files::key(key)?, Arc::new(files::authorities(ca)?));
         let (unusable, provider) = (|error| unusable(cert, key, error), provider());
         let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
@@ -54,22 +61,22 @@ impl Tls {
             })
             .map_err(unusable)?;
         client.resumption = Resumption::disabled();
-        Ok(Self { connector: Arc::new(client).into(), acceptor: Arc::new(server).into() })
+        Ok(Sides { connector: Arc::new(client).into(), acceptor: Arc::new(server).into() })
+    }
+
+    /// Looks at the files for each handshake. Nodes keep their connections, so that is rare.
+    async fn sides(&self) -> Sides {
+        self.0.refresh().await;
+        self.0.current()
     }
 
     pub(super) async fn connect(&self, socket: TcpStream) -> io::Result<Box<dyn Duplex>> {
         let name = ServerName::from(socket.peer_addr()?.ip());
-        Ok(Box::new(self.connector.connect(name, socket).await.map_err(explain)?))
+        Ok(Box::new(self.sides().await.connector.connect(name, socket).await.map_err(explain)?))
     }
 
     pub(super) async fn accept(&self, socket: TcpStream) -> io::Result<Box<dyn Duplex>> {
-        Ok(Box::new(self.acceptor.accept(socket).await.map_err(explain)?))
-    }
-}
-
-impl fmt::Debug for Tls {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tls").finish_non_exhaustive()
+        Ok(Box::new(self.sides().await.acceptor.accept(socket).await.map_err(explain)?))
     }
 }
 
@@ -95,7 +102,9 @@ fn unusable(cert: &Path, key: &Path, error: Error) -> String {
     let (cert, key) = (cert.display(), key.display());
     match error {
         Error::InconsistentKeys(_) => format!("the key file {key} does not belong to the certificate file {cert}"),
-        error => format!("the key file {key} cannot be used ({error}); use an ECDSA, Ed25519 or RSA key"),
+        error => format!(
+            "the key file {key} cannot be used ({error}); use ECDSA on P-256 or P-384, Ed25519, or RSA of 2048 to 4096 bits"
+        ),
     }
 }
 

@@ -63,6 +63,48 @@ async fn the_caller_learns_what_differs_in_tls() {
 }
 
 #[tokio::test]
+async fn each_side_uses_renewed_files_and_keeps_the_old_ones_while_they_do_not_fit() {
+    let (old, new) = (Authority::new().unwrap(), Authority::new().unwrap());
+    for is_caller in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let paths = ["cert", "key", "ca"].map(|name| folder.path().join(name));
+        let install = |of: &Authority, files: usize| {
+            for (from, to) in
+                [of.server_certificate(), of.server_key(), of.certificate()].iter().zip(&paths).take(files)
+            {
+                fs::copy(from, to).unwrap();
+            }
+        };
+        install(&old, 3);
+        let renewed = Some(Tls::from_files(&paths[0], &paths[1], &paths[2]).unwrap());
+        for (files, other, works) in [
+            (1, tls(&old, &old), true),
+            (2, tls(&old, &new), true),
+            (3, tls(&new, &new), true),
+            (3, tls(&old, &new), false),
+        ] {
+            install(&new, files);
+            let (caller, server) = if is_caller { (renewed.clone(), other) } else { (other, renewed.clone()) };
+            let answer = start(caller, server).await.0.call(Lane::Control, "echo", HELLO).await;
+            assert_eq!(answer.is_ok(), works, "{is_caller} {files}: {answer:?}");
+        }
+    }
+}
+
+#[test]
+fn a_key_on_another_curve_is_told_the_curves_that_work() {
+    let (authority, folder) = (Authority::new().unwrap(), tempfile::tempdir().unwrap());
+    let key = folder.path().join("key");
+    // SEC 1 in DER: version 1, the secret, and the OID 1.3.132.0.N of P-521 or secp256k1.
+    for (bytes, curve) in [(66_u8, 35), (32, 10)] {
+        let (head, oid) = ([0x30, bytes + 14, 2, 1, 1, 4, bytes], [0xa0, 7, 6, 5, 0x2b, 0x81, 4, 0, curve]);
+        fs::write(&key, [&head[..], &vec![1; bytes.into()], &oid].concat()).unwrap();
+        let text = Tls::from_files(authority.server_certificate(), &key, authority.certificate()).unwrap_err();
+        assert!(text.contains("ECDSA on P-256 or P-384"), "{text}");
+    }
+}
+
+#[tokio::test]
 async fn files_are_read_as_editors_save_them() {
     let (authority, folder) = (Authority::new().unwrap(), tempfile::tempdir().unwrap());
     let encodings: [fn(&str) -> Vec<u8>; 3] = [

@@ -1,0 +1,64 @@
+//! Loads TLS settings again when their files have changed.
+
+use crate::lock;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+
+type Load<T, const N: usize> = fn(&[PathBuf; N]) -> Result<T, String>;
+
+/// The settings that some files held when they were last usable. The first file is the certificate.
+pub struct Reloading<T, const N: usize> {
+    paths: [PathBuf; N],
+    load: Load<T, N>,
+    /// The content of the files at the last look, usable or not. Times and sizes would miss a swapped link.
+    seen: Mutex<[Option<Vec<u8>>; N]>,
+    current: Mutex<T>,
+}
+
+impl<T: Clone + Send + 'static, const N: usize> Reloading<T, N> {
+    /// Loads the files for the first time.
+    pub fn new(paths: [PathBuf; N], load: Load<T, N>) -> Result<Arc<Self>, String> {
+        let (seen, current) = (Mutex::new(contents(&paths)), Mutex::new(load(&paths)?));
+        Ok(Arc::new(Self { paths, load, seen, current }))
+    }
+
+    /// Returns the settings, without reading a file.
+    pub fn current(&self) -> T {
+        lock(&self.current).clone()
+    }
+
+    /// Loads the files if they have changed. Unusable ones are logged once, and change nothing.
+    pub async fn refresh(self: &Arc<Self>) {
+        let this = self.clone();
+        if let Err(error) = tokio::task::spawn_blocking(move || this.reload()).await {
+            tracing::warn!(%error, "the certificate's files were not looked at");
+        }
+    }
+
+    fn reload(&self) {
+        // The lock is held throughout, so that a second caller waits for the new settings.
+        let mut seen = lock(&self.seen);
+        if std::mem::replace(&mut *seen, contents(&self.paths)) == *seen {
+            return;
+        }
+        match (self.load)(&self.paths) {
+            Ok(settings) => {
+                *lock(&self.current) = settings;
+                tracing::info!(file = %self.paths[0].display(), "loaded a new certificate");
+            }
+            Err(error) => tracing::warn!(%error, "the certificate's files have changed; the old certificate stays"),
+        }
+    }
+}
+
+impl<T, const N: usize> fmt::Debug for Reloading<T, N> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.paths.fmt(f)
+    }
+}
+
+/// A file that cannot be read has no content. Loading it then names the cause.
+fn contents<const N: usize>(paths: &[PathBuf; N]) -> [Option<Vec<u8>>; N] {
+    paths.each_ref().map(|path| std::fs::read(path).ok())
+}
