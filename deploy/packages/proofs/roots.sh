@@ -69,6 +69,8 @@ prove_image() {
   "$CACHE/programs/usr/bin/umoci" unpack --image "layout:$VERSION" bundle
   mv bundle/rootfs root
   [ "$(grep -c 'BEGIN CERTIFICATE' root/etc/ssl/certs/ca-certificates.crt)" -gt 100 ]
+  grep -q '^ID=' root/etc/os-release
+  [ -s root/etc/debian_version ]
 
   # The user, the folder, the variables and the command are those that an engine would read.
   mapfile -t settings < <(python3 -c '

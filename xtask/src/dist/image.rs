@@ -15,6 +15,9 @@ const USER: u32 = 65534;
 /// The Debian packages whose libraries the image takes from this machine.
 const LIBRARY_PACKAGES: [&str; 2] = ["libc6", "libgcc-s1"];
 
+/// The files that name the system of those packages. Scanners skip the packages without them.
+const RELEASE_FILES: [&str; 3] = ["etc/os-release", "etc/debian_version", "etc/lsb-release"];
+
 /// Packs `leasehold-VERSION-ARCHITECTURE.oci.tar`.
 pub fn pack(contents: &Contents) -> Outcome {
     let (image, architecture) = (contents.stage("image"), contents.platform.architecture());
@@ -79,6 +82,10 @@ fn write_layer(contents: &Contents, layer: &Path) -> Outcome {
         let name = format!("{package}:{}", contents.platform.architecture());
         let status = output(Command::new("dpkg-query").args(["--status", &name]))?;
         write(&root.join("var/lib/dpkg/status.d").join(package), status, 0o644)?;
+    }
+    // Ubuntu has `lsb-release`, and Debian does not.
+    for file in RELEASE_FILES.into_iter().filter(|file| Path::new("/").join(file).exists()) {
+        copy(&Path::new("/").join(file), &root.join(file), 0o644)?;
     }
     // This machine's own bundle may hold private authorities.
     copy(&contents.tools.join("ssl/cacert.pem"), &root.join("etc/ssl/certs/ca-certificates.crt"), 0o644)?;
