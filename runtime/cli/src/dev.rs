@@ -22,6 +22,9 @@ pub struct DevArgs {
     /// Restart the command when a file in this folder changes. May be repeated.
     #[arg(long, value_name = "DIR", requires = "command")]
     pub watch: Vec<PathBuf>,
+    /// Do not watch files or folders whose path ends like this, such as out or '*.csv'. May be repeated.
+    #[arg(long, value_name = "PATTERN", requires = "watch")]
+    pub ignore: Vec<String>,
     /// Serve one test: in memory, on a free port, with a clock that can skip. Ends when its input closes.
     #[arg(long, conflicts_with = "command")]
     pub test: bool,

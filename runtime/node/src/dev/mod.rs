@@ -1,6 +1,7 @@
 //! `leasehold dev`: a server on loopback without configuration, and the command that is being developed.
 
 mod group;
+mod ignore;
 mod test;
 mod watch;
 
@@ -9,7 +10,7 @@ use crate::options::{Edge, edge};
 use crate::serve::process::{Stop, raise_handle_limit};
 use crate::serve::words;
 use group::Group;
-use leasehold::testing::skip::held_leases;
+use leasehold::testing::skip::{Held, held_leases};
 use leasehold::{Node, NodeBuilder, health_check, http_extras, readiness_check};
 use leasehold_backend::SystemEntropy;
 use leasehold_cli::{DevArgs, output};
@@ -57,7 +58,7 @@ async fn start(args: &DevArgs) -> Result<ExitCode, String> {
     crate::log::init(&Log { filter: "warn".to_owned(), ..Log::default() })?;
     raise_handle_limit();
     let mut stop = Stop::new().map_err(|error| format!("signals cannot be received: {error}"))?;
-    let watch = Watch::begin(args.watch.clone()).await?;
+    let watch = Watch::begin(args.watch.clone(), &args.ignore).await?;
     let config = config(args);
     let edge = edge(&config)?;
     let (listener, address) = listen(args.port.unwrap_or(if args.test { 0 } else { PORT })).await?;
@@ -203,7 +204,12 @@ async fn supervise(
                 changed = watch.changed() => break changed?,
             }
         };
-        output::note(&output::printable(&format!("leasehold: {} has changed; restarting", changed.display())));
+        output::note(&output::printable(&format!("leasehold: {} has changed; restarting", changed[0].display())));
+        // A stopping worker gives its leases back, so look before. A server that is never idle has work too.
+        let interrupts_work = leases(node).await.is_none_or(|leases| !leases.is_empty());
+        if let Some(note) = watch.outputs.restarted(&changed, interrupts_work) {
+            output::note(&output::printable(&format!("leasehold: {note}")));
+        }
         if let Some(mut group) = group {
             group.stop(Signal::TERM, RESTART_GRACE).await;
         }
@@ -223,8 +229,8 @@ fn exit_code(status: ExitStatus) -> ExitCode {
     ExitCode::from(status.code().or(status.signal().map(|signal| 128 + signal)).unwrap_or(1) as u8)
 }
 
-/// Revokes all leases, so that the next run need not wait for them. A lease does not name its process.
-async fn revoke_leases(node: &Node) {
+/// Returns all leases, or `None` if the server stays busy.
+async fn leases(node: &Node) -> Option<Vec<Held>> {
     let loaded_by = Instant::now() + LOAD_WAIT;
     while node.engine().loading_partitions() > 0 && Instant::now() < loaded_by {
         tokio::time::sleep_until(Instant::now() + IDLE_WAIT.1).await;
@@ -237,7 +243,12 @@ async fn revoke_leases(node: &Node) {
             tokio::time::sleep_until(Instant::now() + IDLE_WAIT.1).await;
         }
     };
-    let Ok(leases) = timeout(IDLE_WAIT.0, idle).await else {
+    timeout(IDLE_WAIT.0, idle).await.ok()
+}
+
+/// Revokes all leases, so that the next run need not wait for them. A lease does not name its process.
+async fn revoke_leases(node: &Node) {
+    let Some(leases) = leases(node).await else {
         return tracing::warn!("the server is busy, so the leases of the last run expire in their time");
     };
     let revoked = leases.into_iter().map(|held| {

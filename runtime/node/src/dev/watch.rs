@@ -1,6 +1,7 @@
 //! Notices changes of source files by comparing listings. Unlike events, that also works on shared and remote mounts.
 
-use std::collections::BTreeMap;
+use super::ignore::{Outputs, Pattern};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, Metadata};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -33,46 +34,54 @@ type Listing = BTreeMap<PathBuf, (u64, u64, i64, i64)>;
 
 pub(super) struct Watch {
     roots: Vec<PathBuf>,
+    patterns: Vec<Pattern>,
+    pub outputs: Outputs,
     known: Listing,
     pause: Duration,
 }
 
 impl Watch {
-    pub async fn begin(roots: Vec<PathBuf>) -> Result<Self, String> {
+    pub async fn begin(roots: Vec<PathBuf>, ignore: &[String]) -> Result<Self, String> {
         for root in &roots {
             let opened = if root.is_file() { Ok(()) } else { fs::read_dir(root).map(drop) };
             opened.map_err(|error| format!("--watch {}: {error}; name a folder that can be read", root.display()))?;
         }
-        let mut watch = Self { roots, known: Listing::new(), pause: PAUSE };
+        let patterns = ignore.iter().map(|text| Pattern::new(text)).collect::<Result<_, _>>()?;
+        let mut watch = Self { roots, patterns, outputs: Outputs::default(), known: Listing::new(), pause: PAUSE };
         if !watch.roots.is_empty() {
             watch.known = watch.list().await?;
         }
         Ok(watch)
     }
 
-    /// Returns a file that has changed, come or gone, once the files rest. Dropping the call loses no change.
-    pub async fn changed(&mut self) -> Result<PathBuf, String> {
+    /// Returns the files that have changed, come or gone, once they rest. Dropping the call loses no change.
+    pub async fn changed(&mut self) -> Result<Vec<PathBuf>, String> {
         if self.roots.is_empty() {
             return std::future::pending().await;
         }
+        self.known.retain(|path, _| !self.outputs.contains(path));
         let (mut last, mut burst) = (None, 0);
         loop {
             tokio::time::sleep_until(Instant::now() + self.pause).await;
-            let found = self.list().await?;
+            let mut found = self.list().await?;
+            found.retain(|path, _| !self.outputs.contains(path));
             let differs = |path: &&PathBuf| found.get(*path) != self.known.get(*path);
-            let Some(path) = found.keys().chain(self.known.keys()).find(differs).cloned() else { continue };
+            let paths: BTreeSet<_> = found.keys().chain(self.known.keys()).filter(differs).cloned().collect();
+            if paths.is_empty() {
+                continue;
+            }
             burst += 1;
             if burst >= BURST_MAX || last.as_ref() == Some(&found) {
                 self.known = found;
-                return Ok(path);
+                return Ok(paths.into_iter().collect());
             }
             last = Some(found);
         }
     }
 
     async fn list(&mut self) -> Result<Listing, String> {
-        let (roots, began) = (self.roots.clone(), Instant::now());
-        let listed = tokio::task::spawn_blocking(move || list(roots)).await;
+        let (roots, patterns, began) = (self.roots.clone(), self.patterns.clone(), Instant::now());
+        let listed = tokio::task::spawn_blocking(move || list(roots, &patterns)).await;
         self.pause = PAUSE.max(began.elapsed() * PAUSE_FACTOR);
         listed.map_err(|error| format!("--watch: {error}"))?
     }
@@ -87,7 +96,7 @@ fn is_filled_by_tools(folder: &Path, name: &str) -> bool {
 }
 
 /// Lists the files below the roots. What cannot be read counts as absent, and links to folders are not followed.
-fn list(mut open: Vec<PathBuf>) -> Result<Listing, String> {
+fn list(mut open: Vec<PathBuf>, patterns: &[Pattern]) -> Result<Listing, String> {
     // Each restart writes to the files that this process's output goes to.
     let outputs: Vec<_> = ["/dev/stdout", "/dev/stderr"].into_iter().flat_map(fs::metadata).collect();
     let is_output = |file: &Metadata| outputs.iter().any(|own| (own.dev(), own.ino()) == (file.dev(), file.ino()));
@@ -104,7 +113,8 @@ fn list(mut open: Vec<PathBuf>) -> Result<Listing, String> {
                     Ok(kind) => !kind.is_symlink() || path.is_file(),
                     Err(_) => false,
                 };
-                open.extend((is_wanted && !is_ignored(&name)).then_some(path));
+                let is_left_out = is_ignored(&name) || patterns.iter().any(|pattern| pattern.matches(&path));
+                open.extend((is_wanted && !is_left_out).then_some(path));
             }
         }
         if listing.len() > FILES_MAX {
@@ -129,7 +139,7 @@ mod tests {
             fs::write(path, "").unwrap();
         }
         std::os::unix::fs::symlink(dir.path(), dir.path().join("src/circle")).unwrap();
-        let listed = |root: &str| list(vec![dir.path().join(root)]).unwrap().into_keys().collect::<Vec<_>>();
+        let listed = |root: &str| list(vec![dir.path().join(root)], &[]).unwrap().into_keys().collect::<Vec<_>>();
         assert_eq!(listed(""), sources.map(|name| dir.path().join(name)));
         assert_eq!(listed("target"), [dir.path().join("target/a")], "a folder that is named is watched");
     }

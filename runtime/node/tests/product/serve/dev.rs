@@ -122,6 +122,30 @@ async fn a_change_restarts_the_command_and_frees_its_work() {
 }
 
 #[tokio::test]
+async fn neither_an_ignored_file_nor_one_that_keeps_interrupting_work_restarts_the_command() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::create_dir(dir.path().join("out")).unwrap();
+    let flags = ["--memory", "--watch", ".", "--ignore", "./out/", "--ignore", "*.pdf"];
+    let mut dev = Dev::start(dir.path(), &flags, "echo $LEASEHOLD_URL; exec tail -f /dev/null");
+    let client = HttpClient::new(&dev.line().await.unwrap(), None).unwrap();
+    post(&client, "/v1/executions", json!({"execution_kind": "k", "lane_id": "l"})).await;
+    // The note names the first changed file in the order of the alphabet.
+    let files = ["a.pdf", "out/a", "report.csv", "work.py"];
+    for (round, last) in [2, 2, 2, 3].into_iter().enumerate() {
+        claim(&client).await;
+        for file in &files[..=last] {
+            std::fs::write(dir.path().join(file), "x".repeat(round)).unwrap();
+        }
+        let note = dev.log.until("has changed").await;
+        assert!(note.contains(files[last]), "{round}: {note}");
+        if round == 2 {
+            dev.log.until("no longer watching ./report.csv").await;
+        }
+        dev.line().await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn the_command_and_the_server_end_with_each_other() {
     let dir = tempfile::tempdir().unwrap();
     let mut dev = Dev::start(dir.path(), &["--memory"], WORKER);
