@@ -27,6 +27,10 @@ impl SkippingClock {
 }
 
 impl Clock for SkippingClock {
+    fn skips(&self) -> bool {
+        true
+    }
+
     fn now(&self) -> TimestampMs {
         self.start.plus(self.monotonic().as_millis() as u64)
     }
