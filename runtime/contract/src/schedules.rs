@@ -5,6 +5,7 @@
 use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
 use leasehold_core::schedule::{PastRun, RunId, Schedule};
 use leasehold_core::time::{Rfc3339, TimestampMs};
+use leasehold_core::trace::TraceContext;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -36,6 +37,9 @@ pub struct PutSchedule {
     /// The rule for a time at which the last run is open; by default `skip`.
     #[serde(default)]
     pub overlap: Overlap,
+    /// Cancels a last run that no worker has started, in favour of the next time. Not with `allow` or `all`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replace_unclaimed: bool,
     /// The rule for several due times; by default `latest`. `all` needs the overlap `allow` or `queue`.
     #[serde(default)]
     pub catch_up: CatchUp,
@@ -96,6 +100,9 @@ by_name! {
     TriggerSchedule {
         /// Makes a repeat safe for as long as the run is stored.
         idempotency_key: Option<String>,
+        /// The span of the caller, which the run gets as that of its submit.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        trace_context: Option<TraceContext>,
     }
 }
 
@@ -242,6 +249,9 @@ pub struct ScheduleView {
     pub every_ms: Option<u64>,
     /// The rule for a time at which the last run is open.
     pub overlap: Overlap,
+    /// True if a last run that no worker has started gives way to the next time.
+    #[serde(default)]
+    pub replace_unclaimed: bool,
     /// The rule for several due times.
     pub catch_up: CatchUp,
     /// A time that has been due for longer is dropped.
@@ -262,6 +272,9 @@ pub struct ScheduleView {
     pub counts: ScheduleCounts,
     /// The cause of the last refusal, until a time gets a run.
     pub refusal: Option<String>,
+    /// Sentences for people: it drops time after time, is behind, or has a definition that is probably a mistake.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// Its last ten runs, newest first.
     pub runs: Vec<ScheduleRun>,
     /// The time of its creation.
@@ -289,6 +302,7 @@ impl ScheduleView {
             time_zone: timing.time_zone.clone(),
             every_ms: timing.every_ms,
             overlap: conduct.overlap,
+            replace_unclaimed: schedule.replaces_unclaimed(),
             catch_up: conduct.catch_up,
             catch_up_window_ms: conduct.catch_up_window_ms,
             jitter_ms: conduct.jitter_ms,
@@ -299,6 +313,7 @@ impl ScheduleView {
             ahead_at: schedule.ahead(now).map(Rfc3339),
             counts: schedule.counts,
             refusal: schedule.refusal.clone(),
+            warnings: schedule.warnings(now),
             runs: schedule.runs.iter().map(ScheduleRun::from).collect(),
             created_at: Rfc3339(schedule.created_at),
             updated_at: Rfc3339(schedule.updated_at),
@@ -395,11 +410,14 @@ pub struct SchedulesDeclared {
     pub retired: Vec<String>,
     /// From this time a repeat of a superseded declaration wins, unless the present set is declared before.
     pub wins_at: Option<Rfc3339>,
+    /// Sentences for people about definitions that are probably a mistake.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 impl SchedulesDeclared {
     /// Returns an answer without changes.
     pub const fn new(outcome: ScheduleOutcome) -> Self {
-        Self { outcome, changed: Vec::new(), retired: Vec::new(), wins_at: None }
+        Self { outcome, changed: Vec::new(), retired: Vec::new(), wins_at: None, warnings: Vec::new() }
     }
 }

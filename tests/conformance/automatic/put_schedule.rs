@@ -50,7 +50,7 @@ pub async fn an_open_run_is_replaced_or_waited_for_and_a_closed_lane_drops_the_t
     assert_eq!((queued.is_queued, queued.next_at.unwrap().0), (true, case.now().plus(2000)));
     let [open] = runs(case, "queue").await[..] else { panic!("one run") };
     case.engine.cancel_execution(cancellation(open)).await.unwrap();
-    case.pass(2000).await;
+    case.pass(1).await;
     assert_eq!(runs(case, "queue").await.len(), 2);
 }
 
@@ -91,7 +91,18 @@ pub async fn a_step_of_the_clock_is_an_outage_forwards_and_repeats_nothing_backw
     assert_eq!(shown(case, "a").await.counts.started, before.started + 1);
 }
 
+pub async fn an_unclaimed_run_causes_a_warning_unless_it_gives_way(case: &mut Case) {
+    for (name, replaces) in [("stuck", false), ("fresh", true)] {
+        put(case, name, &json!({"every_ms": 1000, "replace_unclaimed": replaces})).await;
+    }
+    case.pass(4000).await;
+    let (stuck, fresh) = (shown(case, "stuck").await, shown(case, "fresh").await);
+    assert!(stuck.warnings.concat().starts_with("stuck has dropped 3 times in a row"), "{stuck:?}");
+    assert_eq!((fresh.replace_unclaimed, fresh.counts.started, fresh.warnings.len()), (true, 4, 0));
+}
+
 crate::suite::cases! {
+    an_unclaimed_run_causes_a_warning_unless_it_gives_way
     each_time_fires_once_across_a_kill
     an_open_run_is_replaced_or_waited_for_and_a_closed_lane_drops_the_time
     jitter_delays_a_run_and_the_window_drops_old_times

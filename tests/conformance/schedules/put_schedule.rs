@@ -58,11 +58,13 @@ pub async fn each_timing_has_its_times_also_where_the_clock_changes(case: &mut C
     }
 }
 
-pub async fn a_new_timing_counts_from_now_and_a_new_target_keeps_the_due_time(case: &mut Case) {
+pub async fn a_due_time_outlives_a_new_target_and_a_timing_that_has_it_too(case: &mut Case) {
     let start = case.now();
     put(case, "a", &json!({})).await;
     case.advance(25_000);
-    for (fields, next_ms) in [(of_flow(), 10_000), (json!({"every_ms": 4000}), 28_000)] {
+    for (fields, next_ms) in
+        [(of_flow(), 10_000), (json!({"every_ms": 4000}), 20_000), (json!({"every_ms": 8000}), 32_000)]
+    {
         assert_eq!(put(case, "a", &fields).await.schedule.unwrap().next_at.unwrap().0, start.plus(next_ms));
     }
 }
@@ -72,5 +74,5 @@ crate::suite::cases! {
     the_answer_has_the_outcome_and_the_next_five_times
     a_bad_definition_stores_nothing
     each_timing_has_its_times_also_where_the_clock_changes
-    a_new_timing_counts_from_now_and_a_new_target_keeps_the_due_time
+    a_due_time_outlives_a_new_target_and_a_timing_that_has_it_too
 }

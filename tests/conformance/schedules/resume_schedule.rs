@@ -1,4 +1,4 @@
-//! `resume_schedule`: lets a schedule count from now.
+//! `resume_schedule`: ends a pause, and counts its times.
 
 use crate::case::Case;
 use crate::timed::{put, shown};
@@ -14,7 +14,8 @@ pub async fn the_times_of_the_pause_stay_dropped(case: &mut Case) {
     for (name, outcome) in [("a", Resumed), ("a", Unchanged), ("b", NotFound)] {
         assert_eq!(case.engine.resume_schedule(ResumeSchedule::new(name)).await.unwrap().outcome, outcome);
     }
-    assert_eq!(shown(case, "a").await.next_at.unwrap().0, start.plus(30_000));
+    let schedule = shown(case, "a").await;
+    assert_eq!((schedule.next_at.unwrap().0, schedule.counts.skipped), (start.plus(30_000), 2));
 }
 
 crate::suite::cases! {

@@ -6,6 +6,7 @@ use leasehold_contract::ScheduleOutcome::{Duplicate, NotFound, Started};
 use leasehold_contract::{DeleteSchedule, PauseSchedule, ScheduleTriggered, SetLaneState, TriggerSchedule};
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
+use leasehold_core::trace::TraceContext;
 use serde_json::json;
 
 async fn trigger(case: &Case, name: &str, key: Option<&str>) -> ScheduleTriggered {
@@ -43,8 +44,17 @@ pub async fn it_ignores_a_pause_and_its_id_depends_on_a_secret_of_the_schedule(c
     }
 }
 
+pub async fn its_run_gets_its_trace(case: &mut Case) {
+    put(case, "a", &json!({})).await;
+    let mut args = TriggerSchedule::new("a");
+    args.trace_context = Some(TraceContext::new(&format!("00-{:032x}-{:016x}-01", 1, 2), Some("a=1")).unwrap());
+    let id = case.engine.trigger_schedule(args.clone()).await.unwrap().execution_id.unwrap();
+    assert_eq!(case.record(id).await.extras.get().unwrap().trace_context, args.trace_context);
+}
+
 crate::suite::cases! {
     codes [invalid_input]
+    its_run_gets_its_trace
     a_key_makes_one_run_and_no_key_one_for_each_call
     a_closed_lane_refuses_it
     it_ignores_a_pause_and_its_id_depends_on_a_secret_of_the_schedule

@@ -13,6 +13,7 @@ use leasehold_contract::{
 use leasehold_core::command::schedules::{
     BackfillRuns, ChangeSchedule, DeclareSet, ScheduleChange, ScheduleKept, StoreSchedule, TriggerRun,
 };
+use leasehold_core::format::Format;
 use leasehold_core::ids::Namespace;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Record;
@@ -41,7 +42,7 @@ fn address(
     Ok(Address::new(engine.partition_count(), or_default(namespace), name))
 }
 
-fn definition(args: PutSchedule) -> EngineResult<Definition> {
+fn definition(engine: &EngineHandle, args: PutSchedule) -> EngineResult<Definition> {
     let PutSchedule { cron, time_zone, every_ms, overlap, catch_up, catch_up_window_ms, jitter_ms, .. } = args;
     let [starts_at, ends_at] = [args.starts_at, args.ends_at].map(|at| at.map(|at| at.0));
     let target = match (args.execution, args.flow) {
@@ -50,7 +51,12 @@ fn definition(args: PutSchedule) -> EngineResult<Definition> {
         _ => return Err(EngineError::invalid_input("execution and flow: give exactly one of them")),
     };
     let timing = Timing { cron, time_zone, every_ms, starts_at, ends_at };
-    Definition::new(&timing, Conduct { overlap, catch_up, catch_up_window_ms, jitter_ms }, &target)
+    let definition = Definition::new(&timing, Conduct { overlap, catch_up, catch_up_window_ms, jitter_ms }, &target)?;
+    if !args.replace_unclaimed {
+        return Ok(definition);
+    }
+    engine.env.format.in_force().require(Format::FIVE, "replace_unclaimed")?;
+    definition.replacing_unclaimed()
 }
 
 fn answer(engine: &EngineHandle, kept: ScheduleKept) -> EngineResult<ScheduleAnswer> {
@@ -67,8 +73,9 @@ fn answer(engine: &EngineHandle, kept: ScheduleKept) -> EngineResult<ScheduleAns
 pub(crate) async fn put_schedule(engine: &EngineHandle, args: PutSchedule) -> EngineResult<ScheduleAnswer> {
     let address = address(engine, "put_schedule", args.namespace.clone(), args.name.clone())?;
     check_name("name", &address.name)?;
-    let (definition, salt) = (definition(args)?, engine.env.entropy.uuid());
-    answer(engine, engine.router.submit(StoreSchedule { address, definition, salt, set_number: None }).await?)
+    let (definition, salt) = (definition(engine, args)?, engine.env.entropy.uuid());
+    let store = StoreSchedule { address, definition, salt, set_number: None, is_rollback: None };
+    answer(engine, engine.router.submit(store).await?)
 }
 
 pub(crate) async fn get_schedule(engine: &EngineHandle, args: GetSchedule) -> EngineResult<ScheduleAnswer> {
@@ -108,7 +115,9 @@ pub(crate) async fn trigger_schedule(engine: &EngineHandle, args: TriggerSchedul
         Some(key) => (key, None),
         None => (engine.env.entropy.uuid().to_string(), Some(engine.env.time.now())),
     };
-    let (outcome, run) = engine.router.submit(TriggerRun { address, key, minted_at }).await?;
+    // An older node would refuse the field, and a run matters more than its trace.
+    let trace = args.trace_context.filter(|_| engine.env.format.in_force() >= Format::FIVE);
+    let (outcome, run) = engine.router.submit(TriggerRun { address, key, minted_at, trace }).await?;
     Ok(ScheduleTriggered::new(outcome, run))
 }
 
@@ -147,13 +156,15 @@ pub(crate) async fn declare_schedules(
         let checked = check_name("name", &name).and_then(|()| match &member.namespace {
             _ if members.contains_key(&name) => Err(EngineError::invalid_input(format!("name: {name} is taken"))),
             Some(own) if *own != namespace => Err(EngineError::invalid_input("namespace: not the set's; leave it out")),
-            _ => definition(member),
+            _ => definition(engine, member),
         });
         members.insert(name, checked.map_err(|error| within(&format!("schedules[{index}]"), error))?);
     }
+    let warnings = members.iter().flat_map(|(name, one)| one.warnings(&format!("{}:{name}", args.owner))).collect();
     let (partitions, salt) = (engine.partition_count(), engine.env.entropy.uuid());
     let declared = engine.router.submit(DeclareSet { namespace, owner: args.owner, members, partitions, salt }).await?;
     let mut answer = SchedulesDeclared::new(declared.outcome);
+    answer.warnings = warnings;
     (answer.changed, answer.retired, answer.wins_at) =
         (declared.changed, declared.retired, declared.wins_at.map(Rfc3339));
     Ok(answer)

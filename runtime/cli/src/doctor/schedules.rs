@@ -1,4 +1,4 @@
-//! Warns of schedules that rest because the clock has stepped back.
+//! Warns of schedules that rest because the clock has stepped back, and repeats the server's warnings about others.
 
 use super::{Finding, in_time, is_out_of_reach, remedy_of};
 use crate::error::CliError;
@@ -42,8 +42,18 @@ fn judge(schedules: &[ScheduleView], has_more: bool) -> Option<Finding> {
     let awake = schedules.iter().filter(|one| !matches!(one.state, ScheduleState::Paused | ScheduleState::Retired));
     let resting: Vec<_> = awake.filter_map(|schedule| Some((schedule, schedule.ahead_at?))).collect();
     let Some((first, until)) = resting.first() else {
+        let warnings: Vec<_> =
+            schedules.iter().filter_map(|one| Some((&one.namespace, one.warnings.last()?))).collect();
+        if let Some((namespace, text)) = warnings.first() {
+            let detail = format!("{} of {seen} with a warning; in {namespace}, {text}{unread}", warnings.len());
+            return Some(Finding::warning(
+                CHECK,
+                output::printable(&detail),
+                "`leasehold schedule list` shows all warnings",
+            ));
+        }
         return (!schedules.is_empty())
-            .then(|| Finding::ok(CHECK, format!("none of {seen} is ahead of the clock{unread}")));
+            .then(|| Finding::ok(CHECK, format!("none of {seen} is held up or ahead of the clock{unread}")));
     };
     let example = output::printable(&format!("{} in {} until {until}", first.name, first.namespace));
     let detail = format!("the clock has stepped back, so {} of {seen} rest, such as {example}{unread}", resting.len());
@@ -71,7 +81,10 @@ mod tests {
         let mut schedules = vec![schedule("active", None), schedule("paused", ahead)];
         assert_eq!((judge(&[], false), judge(&schedules, false).unwrap().verdict), (None, Verdict::Ok));
         assert!(
-            judge(&schedules, true).unwrap().detail.contains("first 2 is ahead of the clock; the others were not read")
+            judge(&schedules, true)
+                .unwrap()
+                .detail
+                .contains("first 2 is held up or ahead of the clock; the others were not read")
         );
         schedules.push(schedule("active", ahead));
         let found = judge(&schedules, false).unwrap();

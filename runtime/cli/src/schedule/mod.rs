@@ -54,7 +54,7 @@ enum Verb {
     Delete(Named),
     /// Drop the times of a schedule until it is resumed.
     Pause(Named),
-    /// Let a schedule count from now.
+    /// Let a paused schedule run again.
     Resume(Named),
     /// Create one run now, and print its id.
     Trigger {
@@ -218,7 +218,10 @@ async fn apply(server: &Server, path: &Path, scope: &Scope) -> Result<(), CliErr
         return Err(invalid("--namespace", format!("the file names {own}; leave out one of the two")));
     }
     set.namespace = set.namespace.or_else(|| scope.namespace.clone());
-    let answer = server.ask(server.engine.declare_schedules(set)).await?;
+    let mut answer = server.ask(server.engine.declare_schedules(set)).await?;
+    if !scope.connection.json {
+        show::warnings(&std::mem::take(&mut answer.warnings));
+    }
     render::show(&answer, scope.connection.json);
     match answer.wins_at.filter(|_| answer.outcome == ScheduleOutcome::Superseded) {
         Some(at) => Err(CliError::Failed(format!(

@@ -31,6 +31,9 @@ pub(super) struct Definition {
     /// The rule for a time at which the last run is open.
     #[arg(long, default_value = "skip", ignore_case = true, value_parser = word(Overlap::ALL, Overlap::as_str))]
     overlap: Overlap,
+    /// Cancel a last run that no worker has started, in favour of the next time.
+    #[arg(long)]
+    replace_unclaimed: bool,
     /// Which of several due times get a run, as after an outage.
     #[arg(long, default_value = "latest", ignore_case = true, value_parser = word(CatchUp::ALL, CatchUp::as_str))]
     catch_up: CatchUp,
@@ -91,7 +94,7 @@ impl Definition {
         let mut args = PutSchedule::new(named.name.as_str());
         args.namespace.clone_from(&named.scope.namespace);
         (args.cron, args.time_zone, args.every_ms) = (self.cron.clone(), self.time_zone.clone(), self.every);
-        (args.overlap, args.catch_up) = (self.overlap, self.catch_up);
+        (args.overlap, args.replace_unclaimed, args.catch_up) = (self.overlap, self.replace_unclaimed, self.catch_up);
         (args.catch_up_window_ms, args.jitter_ms) = (self.catch_up_window, self.jitter.unwrap_or(0));
         args.flow = self.flow.as_deref().map(|path| file::read(path, "`flow_kind` and `members`")).transpose()?;
         args.execution =

@@ -66,8 +66,16 @@ pub(super) fn run_id(execution: Option<ExecutionId>, flow: Option<FlowId>) -> St
     execution.map(|id| id.plain()).or(flow.map(|id| id.to_string())).unwrap_or_default()
 }
 
-/// Warns of a schedule that rests or whose runs are refused.
+/// Prints the server's warnings.
+pub(super) fn warnings(texts: &[String]) {
+    for text in texts {
+        output::note(&output::printable(&format!("warning: {text}")));
+    }
+}
+
+/// Warns of a schedule that rests, is held up or whose runs are refused.
 fn warn(schedule: &ScheduleView) {
+    warnings(&schedule.warnings);
     let name = quoted(&schedule.name);
     let note = |text: String| output::note(&output::printable(&format!("warning: {name} {text}")));
     if schedule.ahead_at.is_some() {
@@ -115,6 +123,7 @@ fn definition(answer: &ScheduleAnswer, schedule: &ScheduleView) -> Vec<(&'static
         ("starts at", utc(schedule.starts_at)),
         ("ends at", utc(schedule.ends_at)),
         ("overlap", schedule.overlap.to_string()),
+        ("unclaimed run", if schedule.replace_unclaimed { "is replaced" } else { "" }.to_owned()),
         ("catch up", schedule.catch_up.to_string()),
         ("catch up window", schedule.catch_up_window_ms.map(span).unwrap_or_default()),
         ("jitter", Some(schedule.jitter_ms).filter(|ms| *ms > 0).map(span).unwrap_or_default()),

@@ -25,6 +25,13 @@ pub(crate) fn names_zone(text: &str) -> bool {
     text.lines().any(|line| line.split('#').next().is_some_and(|fields| fields.contains('=')))
 }
 
+/// Returns true if a clean text restricts both day fields, and one opens with `*`. Vixie cron then needs both to match.
+pub(crate) fn differs_from_vixie(text: &str) -> bool {
+    let [.., day, _, weekday] = text.split(' ').collect::<Vec<_>>()[..] else { return false };
+    let days = [day, weekday];
+    days.iter().all(|field| !matches!(*field, "*" | "*/1" | "?")) && days.iter().any(|field| field.starts_with('*'))
+}
+
 /// An ascending series of times. Each search takes bounded time, whatever the distance.
 #[derive(Clone, Debug)]
 pub struct Calendar(Series);

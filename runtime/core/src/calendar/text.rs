@@ -123,7 +123,9 @@ pub(super) fn plain(pasted: &str) -> String {
 }
 
 fn parse(fields: &[&str]) -> Option<croner::Cron> {
-    CronParser::builder().sloppy_ranges(true).build().parse(&fields.join(" ")).ok()
+    // `croner` reads a SUN that ends a range as 7, which turns a range from Sunday into the whole week.
+    let text = fields.join(" ").replace("SUN-SUN", "0-0").replace("0-SUN", "0-0");
+    CronParser::builder().sloppy_ranges(true).build().parse(&text).ok()
 }
 
 fn nickname(word: &str, rest: &[&str]) -> Result<&'static str, String> {

@@ -1,6 +1,7 @@
 //! Defines the records of schedules and of their declared sets.
 
-use super::{Extensions, KeptKind, Named, RecordKey};
+use super::{Extension, Extensions, KeptKind, Named, RecordKey};
+use crate::error::EngineError;
 use crate::ids::{ExecutionId, FlowId, Namespace};
 use crate::partition::{PartitionConfig, PartitionFamily};
 use crate::state::wire_enum;
@@ -157,15 +158,15 @@ pub struct PastRun {
     pub cause: RunCause,
 }
 
-/// Counts nominal times by their result. The times of a pause, triggers and backfills are not counted.
+/// Counts nominal times by their result. Triggers and backfills are not counted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, utoipa::ToSchema)]
 #[non_exhaustive]
 pub struct ScheduleCounts {
     /// The times that got a run.
     pub started: u64,
-    /// The times at which the last run was open, or which already had a run.
+    /// The times at which the last run was open, or which already had a run. The times of a pause join them at its end.
     pub skipped: u64,
-    /// The times that `catch_up` or its window dropped. One outage adds at most 10,000 times of a cron text.
+    /// The times that `catch_up`, its window or a new timing dropped. One outage adds at most 10,000 times of a cron text.
     pub missed: u64,
     /// The times whose run was refused, as by a lane that takes no submissions.
     pub refused: u64,
@@ -208,7 +209,56 @@ pub struct Schedule {
     pub extensions: Extensions,
 }
 
+/// The spans after the cursor that hold no time, because they fell into a pause or under another timing.
+///
+/// Each excludes its first instant and includes its second. The oldest comes first.
+#[derive(Default, Encode, Decode)]
+pub(crate) struct Holes(pub Vec<(TimestampMs, TimestampMs)>);
+
+impl Extension for Holes {
+    const TAG: u16 = 110;
+}
+
+/// The instant up to which a paused or retired schedule still owes its times. Without it, that is the cursor.
+#[derive(Encode, Decode)]
+pub(crate) struct RestsSince(pub TimestampMs);
+
+impl Extension for RestsSince {
+    const TAG: u16 = 111;
+}
+
+/// The number of times that were dropped while the last run was open.
+#[derive(Encode, Decode)]
+pub(crate) struct DroppedInARow(pub u64);
+
+impl Extension for DroppedInARow {
+    const TAG: u16 = 112;
+}
+
+/// Marks a schedule whose last run gives way to the next time, unless a worker has started it.
+#[derive(Encode, Decode)]
+pub(crate) struct ReplaceUnclaimed;
+
+impl Extension for ReplaceUnclaimed {
+    const TAG: u16 = 113;
+}
+
 impl Schedule {
+    /// Returns true if a run that no worker has started gives way to the next time.
+    pub fn replaces_unclaimed(&self) -> bool {
+        self.extensions.contains::<ReplaceUnclaimed>()
+    }
+
+    /// Returns the instant from which a paused or retired schedule drops its times.
+    pub(crate) fn rests_since(&self) -> Result<TimestampMs, EngineError> {
+        Ok(self.extensions.get()?.map_or(self.cursor, |RestsSince(since)| since.max(self.cursor)))
+    }
+
+    /// Returns the number of times that were dropped while the last run was open.
+    pub(crate) fn dropped_in_a_row(&self) -> Result<u64, EngineError> {
+        Ok(self.extensions.get()?.map_or(0, |DroppedInARow(count)| count))
+    }
+
     /// Returns true unless it is paused or retired.
     pub const fn is_active(&self) -> bool {
         !self.is_paused && !self.is_retired
@@ -227,7 +277,7 @@ impl Named for Schedule {
     }
 
     fn weight(&self) -> usize {
-        1200
+        1200 + self.extensions.weight()
     }
 }
 

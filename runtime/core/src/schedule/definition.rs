@@ -5,7 +5,8 @@ use super::{SCHEDULE_SET_BYTES_MAX, SCHEDULE_SET_MAX, SCHEDULE_TARGET_BYTES_MAX}
 use crate::calendar::Calendar;
 use crate::codec::Stored;
 use crate::error::{EngineError, ValidationKind};
-use crate::record::schedule::{CatchUp, Conduct, Overlap, Timing};
+use crate::record::Extensions;
+use crate::record::schedule::{CatchUp, Conduct, Overlap, ReplaceUnclaimed, Timing};
 use crate::text;
 use std::collections::BTreeMap;
 
@@ -19,6 +20,8 @@ pub struct Definition {
     pub(crate) conduct: Conduct,
     /// The JSON of a [`Target`].
     pub(crate) target: String,
+    /// The options that the schedule keeps as tags. It stays the last field.
+    pub(crate) extensions: Extensions,
 }
 
 impl Stored for Definition {
@@ -52,7 +55,23 @@ impl Definition {
         }
         target.check()?;
         let [cron, time_zone] = [calendar.text(), calendar.time_zone()].map(|text| text.map(str::to_owned));
-        Ok(Self { timing: Timing { cron, time_zone, every_ms, starts_at, ends_at }, conduct, target: json })
+        let timing = Timing { cron, time_zone, every_ms, starts_at, ends_at };
+        Ok(Self { timing, conduct, target: json, extensions: Extensions::default() })
+    }
+
+    /// Lets a run that no worker has started give way to the next time.
+    ///
+    /// # Errors
+    ///
+    /// `invalid_input` beside rules that promise a run to each time.
+    pub fn replacing_unclaimed(mut self) -> Result<Self, EngineError> {
+        if self.conduct.overlap == Overlap::Allow || self.conduct.catch_up == CatchUp::All {
+            return Err(EngineError::invalid_input(
+                "replace_unclaimed: it cancels runs; set overlap to `skip` or `queue`, and catch_up to `latest`",
+            ));
+        }
+        self.extensions.set(&ReplaceUnclaimed)?;
+        Ok(self)
     }
 }
 

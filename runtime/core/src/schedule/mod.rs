@@ -8,6 +8,7 @@
 mod definition;
 mod target;
 mod times;
+mod warnings;
 
 #[doc(hidden)]
 pub use crate::record::schedule::{
@@ -16,10 +17,10 @@ pub use crate::record::schedule::{
 pub use crate::record::schedule::{CatchUp, Overlap, RunCause, ScheduleCounts};
 #[doc(hidden)]
 pub use definition::{Definition, check_full_name, check_name, check_set};
-pub(crate) use target::marks;
 pub use target::{MemberRun, ScheduledEdge, ScheduledExecution, ScheduledFlow, ScheduledMember};
 #[doc(hidden)]
 pub use target::{Target, within};
+pub(crate) use target::{marks, member_id};
 #[doc(hidden)]
 pub use times::Times;
 
@@ -59,7 +60,7 @@ wire_enum!(
         Found = "found",
         /// It is paused now.
         Paused = "paused",
-        /// It counts from now.
+        /// It runs again.
         Resumed = "resumed",
         /// It is gone now.
         Deleted = "deleted",

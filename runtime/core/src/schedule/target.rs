@@ -148,6 +148,11 @@ fn beside(run: Uuid, salt: &[u8], word: &str) -> Uuid {
     uuid::Builder::from_custom_bytes(bytes).into_uuid()
 }
 
+/// Returns the id of a member of a scheduled flow.
+pub(crate) fn member_id(flow: Uuid, salt: &[u8], index: usize) -> Uuid {
+    beside(flow, salt, &format!("member {index}"))
+}
+
 /// Puts the place of a fault before its detail.
 pub fn within(place: &str, error: EngineError) -> EngineError {
     match error {
@@ -287,7 +292,7 @@ impl ScheduledFlow {
     ) -> Result<BuildFlow, EngineError> {
         let mut nodes = Vec::new();
         for (index, member) in self.members.iter().enumerate() {
-            let node = member.node(address, beside(id, salt, &format!("member {index}")), time);
+            let node = member.node(address, member_id(id, salt, index), time);
             nodes.push(node.map_err(|error| within(&format!("members[{index}]"), error))?);
         }
         let edge = |(index, (ends, data_passing_ref)): (usize, (ShapeEdge, _))| NewEdge {

@@ -1,9 +1,9 @@
-//! Bounds the times of a calendar by a schedule's start and end, and adds its jitter.
+//! Bounds the times of a calendar by a schedule's start, end and holes, and adds its jitter.
 
 use super::digest;
 use crate::calendar::Calendar;
 use crate::error::EngineError;
-use crate::record::schedule::Schedule;
+use crate::record::schedule::{Holes, Schedule};
 use crate::time::TimestampMs;
 
 /// The times of one schedule. Each call takes bounded time, whatever the distance.
@@ -13,6 +13,7 @@ pub struct Times {
     /// The instant before the start.
     opens: TimestampMs,
     closes: TimestampMs,
+    holes: Vec<(TimestampMs, TimestampMs)>,
     name: String,
     jitter_ms: u64,
 }
@@ -33,12 +34,24 @@ impl Times {
         })?;
         let opens = timing.starts_at.map_or(TimestampMs(i64::MIN), |start| start.minus(1));
         let closes = timing.ends_at.unwrap_or(TimestampMs(i64::MAX));
-        Ok(Self { calendar, opens, closes, name, jitter_ms: schedule.conduct.jitter_ms })
+        let Holes(holes) = schedule.extensions.get()?.unwrap_or_default();
+        Ok(Self { calendar, opens, closes, holes, name, jitter_ms: schedule.conduct.jitter_ms })
+    }
+
+    /// Returns all times of the timing, whether the schedule owes them or not.
+    pub(crate) fn without_holes(self) -> Self {
+        Self { holes: Vec::new(), ..self }
     }
 
     /// Returns the first nominal time after an instant.
     pub fn next_after(&self, at: TimestampMs) -> Option<TimestampMs> {
-        self.calendar.next_after(at.max(self.opens)).filter(|time| *time <= self.closes)
+        let mut time = self.calendar.next_after(at.max(self.opens))?;
+        for &(after, until) in &self.holes {
+            if after < time && time <= until {
+                time = self.calendar.next_after(until)?;
+            }
+        }
+        (time <= self.closes).then_some(time)
     }
 
     /// Iterates over the nominal times after an instant.
@@ -57,7 +70,13 @@ impl Times {
 
     /// Returns the last nominal time up to and including an instant.
     pub(crate) fn latest(&self, at: TimestampMs) -> Option<TimestampMs> {
-        self.calendar.latest_at_or_before(at.min(self.closes)).filter(|time| *time > self.opens)
+        let mut time = self.calendar.latest_at_or_before(at.min(self.closes))?;
+        for &(after, until) in self.holes.iter().rev() {
+            if after < time && time <= until {
+                time = self.calendar.latest_at_or_before(after)?;
+            }
+        }
+        (time > self.opens).then_some(time)
     }
 
     /// Returns the newest nominal time that is due at an instant.
@@ -66,9 +85,15 @@ impl Times {
         if self.due_at(time) <= at { Some(time) } else { self.latest(time.minus(1)) }
     }
 
-    /// Counts the nominal times after an instant, up to and including one before the end.
+    /// Counts the nominal times after an instant, up to and including another.
     pub(crate) fn count(&self, after: TimestampMs, until: TimestampMs) -> u64 {
-        let after = after.max(self.opens);
-        if after < until { self.calendar.count_between(after, until) } else { 0 }
+        let (mut after, until, mut count) = (after.max(self.opens), until.min(self.closes), 0);
+        for (start, end) in self.holes.iter().copied().chain([(until, until)]) {
+            if after < start.min(until) {
+                count += self.calendar.count_between(after, start.min(until));
+            }
+            after = after.max(end);
+        }
+        count
     }
 }

@@ -115,9 +115,7 @@ impl Act {
 
     /// Waits until all calls are answered, and nothing is open or unwinds.
     async fn rest(&mut self) -> bool {
-        let is_busy = |found: &Arc<Execution>| {
-            !found.vector().is_terminal() || found.journal().expect(CALM).is_some_and(|head| head.is_unwinding())
-        };
+        let is_busy = |found: &Arc<Execution>| !found.is_settled().expect(CALM);
         let mut busy = Vec::new();
         for step in 1..=ENDING_STEPS {
             self.step().await;
@@ -151,6 +149,7 @@ pub(super) async fn play(mut world: World, outcome: &mut Outcome) {
         })
         .await;
     let calls = orders::calls(&dice, &ledger).into_iter().chain(keys::calls(&dice, &ledger));
+    let calls = calls.chain([schedules::calls(&ledger, first)]);
     let callers = calls.map(|calls| Caller { calls: calls.into(), sending: None }).collect();
     world.disturb_slowly(seed, 0.1);
     let mut act = Act { seed, world, ledger, callers, workers: Vec::new() };

@@ -1,13 +1,13 @@
 //! `put_schedule` stores a definition. `change_schedule` pauses, resumes, retires, deletes or checks a schedule.
 
 use super::fire::{arm, next_due};
-use super::{find, home, loaded};
+use super::{find, home, loaded, owed};
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Step, Subject};
 use crate::error::EngineError;
 use crate::log::Notice;
-use crate::record::schedule::{Address, Schedule, ScheduleCounts, ScheduleTarget};
-use crate::record::{Extensions, RecordKey, Timer};
+use crate::record::schedule::{Address, ReplaceUnclaimed, Schedule, ScheduleCounts, ScheduleTarget};
+use crate::record::{RecordKey, Timer};
 use crate::schedule::{Definition, ScheduleOutcome, Times};
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -25,6 +25,9 @@ pub struct StoreSchedule {
     pub salt: Uuid,
     /// The number of the set that declares it. The command is ignored unless it is the highest so far.
     pub set_number: Option<u64>,
+    /// True if that set was in force before. It needs format 5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub is_rollback: Option<bool>,
 }
 
 /// A change that leaves the definition as it is.
@@ -77,11 +80,6 @@ fn tell(view: &mut View<'_>, address: &Address, change: &str, now: TimestampMs) 
     view.notify(now, Notice::ScheduleChanged { namespace, name, change: change.to_owned() });
 }
 
-/// Drops the times so far. A cursor that is only a little ahead stays, so that its time does not come again.
-fn count_from(now: TimestampMs, schedule: &mut Schedule) {
-    schedule.cursor = if schedule.ahead(now).is_some() { now } else { schedule.cursor.max(now) };
-}
-
 /// Stages a changed schedule with its timer and its event.
 fn save(view: &mut View<'_>, mut schedule: Schedule, change: &str, now: TimestampMs) -> Result<Arc<Schedule>, Halt> {
     let at = if schedule.is_active() { next_due(&schedule, &Times::of(&schedule)?) } else { None };
@@ -110,7 +108,7 @@ impl StoreSchedule {
             refusal: None,
             created_at: now,
             updated_at: now,
-            extensions: Extensions::default(),
+            extensions: self.definition.extensions.clone(),
         }
     }
 }
@@ -141,11 +139,13 @@ impl Step for StoreSchedule {
         };
         let mut next = (*stored).clone();
         (next.timing, next.conduct, next.is_retired) = (definition.timing.clone(), definition.conduct, false);
+        next.extensions.keep(definition.extensions.get::<ReplaceUnclaimed>()?.as_ref())?;
         if has_same_target && next == *stored {
             return Ok(kept(ScheduleOutcome::Unchanged, Some(stored)));
         }
         if next.timing != stored.timing || stored.is_retired {
-            count_from(now, &mut next);
+            let from = if self.is_rollback == Some(true) { owed::rolled_back_to(&stored, now) } else { now };
+            owed::carry(view, &stored, &mut next, from, now)?;
         }
         Ok(kept(ScheduleOutcome::Updated, Some(save(view, next, "updated", now)?)))
     }
@@ -203,7 +203,7 @@ impl Step for ChangeSchedule {
             }
             ScheduleChange::Resume if stored.is_paused || stored.ahead(now).is_some() => {
                 next.is_paused = false;
-                count_from(now, &mut next);
+                owed::carry(view, &stored, &mut next, now, now)?;
                 (ScheduleOutcome::Resumed, "resumed")
             }
             ScheduleChange::Retire(number) => {
@@ -217,6 +217,9 @@ impl Step for ChangeSchedule {
                 return Ok(kept(ScheduleOutcome::Unchanged, Some(stored)));
             }
         };
+        if stored.is_active() {
+            owed::mark_rest(view, &mut next, now)?;
+        }
         Ok(kept(outcome, Some(save(view, next, change, now)?)))
     }
 }

@@ -1,20 +1,22 @@
 //! `fire_schedule`: deals with the due times of a schedule, and sets its next timer.
 
+use super::overlap::LastRun;
 use super::runs::{self, Run};
-use super::{find, home, loaded};
+use super::{find, home, loaded, log_dropped, owed};
 use crate::command::deferred::is_fault;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Step, Subject};
 use crate::error::EngineError;
-use crate::log::Notice;
-use crate::record::schedule::{Address, CatchUp, Overlap, RunCause, Schedule, ScheduleCounts};
+use crate::format::Format;
+use crate::record::schedule::{Address, CatchUp, DroppedInARow, Overlap, RunCause, Schedule, ScheduleCounts};
 use crate::record::{RecordKey, StoredCommand, Timer};
 use crate::schedule::Times;
 use crate::text;
-use crate::time::{Rfc3339, TimestampMs};
+use crate::time::TimestampMs;
 use crate::view::View;
 
 /// The first and the longest pause between two looks at the open run before a queued time.
+/// From format 5 on, the end of that run fires the schedule too.
 const QUEUED_MS: (u64, u64) = (1_000, 60_000);
 
 /// The command of a schedule's timer. A repeat finds nothing due.
@@ -90,33 +92,37 @@ impl Due {
         stored: &Schedule,
         refusal: Option<&EngineError>,
     ) -> Result<ScheduleFired, Halt> {
-        let (now, overlap) = (on.context.now, stored.conduct.overlap);
-        let looks = overlap != Overlap::Allow && !self.runs.is_empty();
-        let open = stored.last_run.filter(|id| looks && runs::is_open(&mut view.view, *id) == Some(true));
+        let now = on.context.now;
+        let last = self.runs.first().map_or(Ok(None), |next| LastRun::of(&mut view.view, stored, next, now))?;
+        let rule = last.as_ref().and_then(|last| last.rule);
         loaded(&view.view)?;
         let mut schedule = Schedule { cursor: self.dropped_until, queued_ms: 0, ..stored.clone() };
         let mut fired = ScheduleFired::default();
         for run in &self.runs {
-            if open.is_some() && overlap == Overlap::Queue {
-                schedule.queued_ms = (stored.queued_ms * 2).clamp(QUEUED_MS.0, QUEUED_MS.1);
-                break;
-            }
-            schedule.cursor = run.time;
             // After a step of the clock, a time may come a second time.
-            if (open.is_some() && overlap == Overlap::Skip) || run.stored(&mut view.view).is_some() {
+            if rule == Some(Overlap::Skip) || run.stored(&mut view.view).is_some() {
                 fired.counts.skipped += 1;
             } else if let Some(error) = refusal {
                 schedule.refusal = Some(text::fitted(&error.to_string(), text::KIND_BYTES_MAX));
                 fired.counts.refused += 1;
+            } else if let Some(last) = &last
+                && !last.make_way(view, on, run)?
+            {
+                let fire = StoredCommand::of(&FireSchedule { address: stored.address.clone() })?;
+                last.fire_afterwards(&mut view.view, fire)?;
+                schedule.queued_ms = (stored.queued_ms * 2).clamp(QUEUED_MS.0, QUEUED_MS.1);
+                break;
             } else {
-                if let Some(open) = open {
-                    runs::cancel(view, on, open)?;
+                let id = run.create(view, on, &mut schedule, RunCause::Time)?;
+                if let Some(last) = &last {
+                    last.precede(&mut view.view, id)?;
                 }
-                schedule.last_run = Some(run.create(view, on, &mut schedule, RunCause::Time)?);
+                schedule.last_run = Some(id);
                 schedule.refusal = None;
                 fired.counts.started += 1;
                 fired.lags_ms.push(now.since(self.times.due_at(run.time)));
             }
+            schedule.cursor = run.time;
         }
         let view = &mut view.view;
         let at =
@@ -129,6 +135,13 @@ impl Due {
         let (sum, new) = (&mut schedule.counts, fired.counts);
         (sum.started, sum.skipped) = (sum.started + new.started, sum.skipped + new.skipped);
         (sum.missed, sum.refused) = (sum.missed + new.missed, sum.refused + new.refused);
+        let is_held_up = rule == Some(Overlap::Skip) || schedule.queued_ms > 0;
+        if new.started > 0 {
+            schedule.extensions.remove::<DroppedInARow>();
+        } else if is_held_up && view.format() >= Format::FIVE {
+            schedule.extensions.set(&DroppedInARow(stored.dropped_in_a_row()? + new.skipped + new.missed))?;
+        }
+        owed::trim(&mut schedule)?;
         if schedule != *stored {
             view.put_named(schedule);
         }
@@ -142,11 +155,7 @@ impl Due {
             ("overlap", counts.skipped, schedule.cursor),
             ("refused", counts.refused, schedule.cursor),
         ];
-        for (reason, count, until) in dropped.into_iter().filter(|(_, count, _)| *count > 0) {
-            let Address { namespace, name, .. } = schedule.address.clone();
-            let time = Rfc3339(self.times.latest(until).unwrap_or(until)).to_string();
-            view.notify(now, Notice::ScheduleSkipped { namespace, name, reason: reason.to_owned(), count, time });
-        }
+        log_dropped(view, &schedule.address, &self.times, &dropped, now);
     }
 }
 

@@ -4,6 +4,8 @@
 
 mod change;
 mod fire;
+mod overlap;
+mod owed;
 mod runs;
 mod set;
 mod start;
@@ -15,8 +17,11 @@ pub use start::{BackfillRuns, RunsBackfilled, TriggerRun};
 
 use super::Subject;
 use super::flow::Halt;
+use crate::log::Notice;
 use crate::partition::Partition;
 use crate::record::schedule::{Address, Schedule};
+use crate::schedule::Times;
+use crate::time::{Rfc3339, TimestampMs};
 use crate::view::View;
 use std::sync::Arc;
 
@@ -32,4 +37,19 @@ const fn loaded(view: &View<'_>) -> Result<(), Halt> {
 fn find(view: &mut View<'_>, address: &Address) -> Result<Option<Arc<Schedule>>, Halt> {
     let found = view.named(&address.key());
     loaded(view).map(|()| found)
+}
+
+/// Logs times that got no run. Each item has a reason, a count and the instant up to which the times lie.
+fn log_dropped(
+    view: &mut View<'_>,
+    address: &Address,
+    times: &Times,
+    dropped: &[(&str, u64, TimestampMs)],
+    now: TimestampMs,
+) {
+    for &(reason, count, until) in dropped.iter().filter(|(_, count, _)| *count > 0) {
+        let Address { namespace, name, .. } = address.clone();
+        let time = Rfc3339(times.latest(until).unwrap_or(until)).to_string();
+        view.notify(now, Notice::ScheduleSkipped { namespace, name, reason: reason.to_owned(), count, time });
+    }
 }

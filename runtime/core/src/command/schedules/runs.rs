@@ -1,9 +1,10 @@
 //! Creates, finds and cancels the runs of a schedule.
 
 use super::loaded;
-use crate::command::flow::{CancelFlow, DecideFlow, FlowView, Halt, On, SetFlowTag, member_step};
+use crate::command::flow::{CancelFlow, DecideFlow, FlowCommand, FlowView, Halt, On, SetFlowTag, member_step};
 use crate::command::{CancelExecution, Command, CommandSource, FenceTriple, Operation};
 use crate::error::EngineError;
+use crate::flow::StateCounts;
 use crate::ids::{ExecutionId, FlowId};
 use crate::log::Notice;
 use crate::record::flow::{CancellationPolicy, FlowKey, FlowRecord};
@@ -12,6 +13,7 @@ use crate::record::{Record, RecordKey};
 use crate::retention::RemovedFlow;
 use crate::schedule::{SCHEDULE_FLOW_ITEMS_MAX, Target, digest, marks};
 use crate::time::TimestampMs;
+use crate::trace::TraceContext;
 use crate::view::{Need, View};
 use uuid::Uuid;
 
@@ -37,10 +39,15 @@ pub(super) fn per_commit(target: &Target) -> usize {
 pub(super) fn is_open(view: &mut View<'_>, id: RunId) -> Option<bool> {
     match id {
         RunId::Execution(id) => view.find_execution(id).map(|execution| !execution.vector().is_terminal()),
-        RunId::Flow(id) => match view.get(&FlowKey::Summary(id).into())? {
-            Record::Flow(FlowRecord::Summary(summary)) => Some(summary.counts.ended() < summary.counts.total()),
-            _ => None,
-        },
+        RunId::Flow(id) => counts(view, id).map(|counts| counts.ended() < counts.total()),
+    }
+}
+
+/// Returns the states of the members of a stored flow.
+pub(super) fn counts(view: &mut View<'_>, id: FlowId) -> Option<StateCounts> {
+    match view.get(&FlowKey::Summary(id).into())? {
+        Record::Flow(FlowRecord::Summary(summary)) => Some(summary.counts.clone()),
+        _ => None,
     }
 }
 
@@ -94,6 +101,27 @@ impl Run {
         };
         let ids = [RunId::Execution(ExecutionId::from_parts(address.partition, id)), RunId::Flow(FlowId::from(id))];
         Ok(Self { time, ids, command })
+    }
+
+    /// Returns the number of its members, if it is a flow.
+    pub fn members(&self) -> Option<usize> {
+        match &self.command {
+            Command::Flow(FlowCommand::BuildFlow(build)) => Some(build.nodes.len()),
+            _ => None,
+        }
+    }
+
+    /// Gives a trace to each of its executions whose policy names none.
+    pub fn attach(&mut self, trace: &TraceContext) {
+        match &mut self.command {
+            Command::CreateExecution(create) => trace.attach(&mut create.policy_json),
+            Command::Flow(FlowCommand::BuildFlow(build)) => {
+                for node in &mut build.nodes {
+                    trace.attach(&mut node.create.policy_json);
+                }
+            }
+            _ => {}
+        }
     }
 
     /// Asks for all that the run reads. One load must do, because a later try may meet a later time.

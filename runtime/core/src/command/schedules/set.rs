@@ -8,6 +8,7 @@ use crate::codec::encode;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Step, Subject};
 use crate::error::EngineError;
+use crate::format::Format;
 use crate::ids::Namespace;
 use crate::partition::Partition;
 use crate::record::schedule::{Address, EarlierSet, ScheduleSet};
@@ -91,8 +92,10 @@ impl DeclareSet {
         members: BTreeMap<String, u64>,
     ) -> Result<SetDeclared, EngineError> {
         let mut declared = SetDeclared::new(ScheduleOutcome::Created, None);
+        let (old, new) = (digest_of(&set.members), digest_of(&members));
+        let is_earlier = set.earlier.iter().any(|earlier| earlier.digest == new);
+        let is_rollback = (is_earlier && view.format() >= Format::FIVE).then_some(true);
         if set.number > 0 {
-            let (old, new) = (digest_of(&set.members), digest_of(&members));
             let others = set.earlier.iter().map(|earlier| earlier.digest).filter(|digest| *digest != new);
             let digests = std::iter::once(old).chain(others).take(EARLIER_MAX);
             set.earlier = digests.map(|digest| EarlierSet { digest, challenged_at: None }).collect();
@@ -104,7 +107,8 @@ impl DeclareSet {
             let (address, definition) = (address(name), definition.clone());
             let salt = Uuid::from_u128(digest(&[self.salt.as_bytes(), name.as_bytes()]));
             declared.changed.push(address.name.clone());
-            view.send(StoredCommand::of(&StoreSchedule { address, definition, salt, set_number: Some(set.number) })?);
+            let store = StoreSchedule { address, definition, salt, set_number: Some(set.number), is_rollback };
+            view.send(StoredCommand::of(&store)?);
         }
         for address in set.members.keys().filter(|name| !members.contains_key(*name)).map(address) {
             declared.retired.push(address.name.clone());

@@ -11,6 +11,7 @@ use crate::retention::Horizon;
 use crate::schedule::{ScheduleOutcome, Times};
 use crate::text;
 use crate::time::{Rfc3339, TimestampMs};
+use crate::trace::TraceContext;
 use std::sync::Arc;
 
 /// Arguments of `trigger_schedule`.
@@ -22,6 +23,9 @@ pub struct TriggerRun {
     pub key: String,
     /// The time of a call without a key. The id then sorts among those of that time.
     pub minted_at: Option<TimestampMs>,
+    /// The span of the caller. It needs format 5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trace: Option<TraceContext>,
 }
 
 impl Step for TriggerRun {
@@ -37,7 +41,10 @@ impl Step for TriggerRun {
         text::name("idempotency_key", &self.key)?;
         let Some(schedule) = find(&mut view.view, &self.address)? else { return Ok((ScheduleOutcome::NotFound, None)) };
         let (target, order) = (runs::target(&mut view.view, &schedule)?, self.minted_at.unwrap_or(schedule.created_at));
-        let run = Run::new(&schedule, &target, on.context.now, order, Some(&self.key))?;
+        let mut run = Run::new(&schedule, &target, on.context.now, order, Some(&self.key))?;
+        if let Some(trace) = &self.trace {
+            run.attach(trace);
+        }
         run.expect(&mut view.view);
         loaded(&view.view)?;
         if let Some(id) = run.stored(&mut view.view) {
@@ -90,10 +97,13 @@ impl Step for BackfillRuns {
             return Err(EngineError::invalid_input("until_at: give a time after from_at").into());
         }
         let Some(schedule) = find(&mut view.view, &self.address)? else { return Ok(None) };
-        let (times, target) = (Times::of(&schedule)?, runs::target(&mut view.view, &schedule)?);
+        let (times, target) = (Times::of(&schedule)?.without_holes(), runs::target(&mut view.view, &schedule)?);
         // The timer still owes the times after the cursor. It would repeat one whose run was removed meanwhile.
-        let past = if schedule.is_active() { schedule.cursor.min(on.context.now) } else { on.context.now };
-        let mut left = times.after(self.from_at.minus(1)).take_while(|time| *time < self.until_at && *time <= past);
+        let (after, now) = (self.from_at.minus(1), on.context.now);
+        let owed_until = if schedule.is_active() { now } else { schedule.rests_since()? };
+        let cursor = schedule.cursor;
+        let past = times.after(after).take_while(|time| *time <= cursor).chain(times.after(after.max(owed_until)));
+        let mut left = past.take_while(|time| *time < self.until_at && *time <= now);
         let taken = left.by_ref().take(runs::per_commit(&target).min(self.limit as usize));
         let runs = taken.map(|time| Run::of_time(&schedule, &target, time)).collect::<Result<Vec<_>, _>>()?;
         for run in &runs {

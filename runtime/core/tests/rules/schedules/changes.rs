@@ -21,13 +21,13 @@ fn another_spelling_of_the_same_definition_writes_nothing() {
 }
 
 #[test]
-fn a_new_timing_counts_from_now_and_a_new_target_keeps_due_times() {
+fn a_new_timing_keeps_the_due_times_that_it_has_too_and_a_new_target_keeps_due_times() {
     let mut w = world(&every(10), all(), &job());
     w.now = second(25);
     let mut other = w.clone();
     assert_eq!(put(&mut w, &every(4), all(), &job()), Updated);
     pass_until(&mut w, second(30));
-    assert_eq!(seconds(&w), [28]);
+    assert_eq!((seconds(&w), counts(&w)), (vec![20, 28], [2, 0, 1, 0]));
     assert_eq!(put(&mut other, &every(10), all(), &chain()), Updated);
     pass_until(&mut other, second(25));
     assert_eq!(seconds(&other), [10, 10, 20, 20]);
@@ -43,7 +43,7 @@ fn a_pause_drops_its_times_outlasts_a_put_and_ends_no_run() {
     w.run(FireSchedule { address: address("a") }).unwrap();
     assert_eq!([Resume, Resume].map(|resume| change(&mut w, "a", resume)), [Ok(Resumed), Ok(Unchanged)]);
     pass_until(&mut w, second(45));
-    assert_eq!((seconds(&w), counts(&w)), (vec![10, 45], [2, 0, 0, 0]));
+    assert_eq!((seconds(&w), counts(&w)), (vec![10, 45], [2, 6, 0, 0]));
     assert_eq!(executions(&w)[0].vector().public_state(), PublicState::Waiting);
 }
 
@@ -102,7 +102,7 @@ fn format_three_has_no_schedules() {
     w.format = Format::THREE;
     let (definition, salt) = (define(&every(10), all(), &job()).unwrap(), w.mint());
     crate::fixture::refused(
-        w.run(StoreSchedule { address: address("a"), definition, salt, set_number: None }),
+        w.run(StoreSchedule { address: address("a"), definition, salt, set_number: None, is_rollback: None }),
         "unavailable",
     );
     crate::fixture::refused(change(&mut w, "a", Pause), "unavailable");

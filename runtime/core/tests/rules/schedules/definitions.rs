@@ -30,6 +30,9 @@ fn a_definition_that_could_never_work_is_refused_with_its_cause() {
         (execution("tags", json!(tags)), "65 tags"),
         (execution("policy", json!({"delay_until": 5})), "drop delay_until"),
         (execution("policy", json!({"retry_policy": 5})), "invalid_policy_json"),
+        (execution("policy", json!({"submit_token": "t"})), "submit_token"),
+        (execution("policy", json!({"keep_key": true})), "keep_key"),
+        (flow(json!([{"name": "a", "kind": "job", "policy": {"debounce_waits": true}}])), "debounce_waits"),
         (flow(json!([])), "at least one"),
         (flow((0..97).map(|name| member(&name.to_string(), &[])).collect()), "schedule a handler"),
         (flow(json!([member("a", &[]), member("a", &[])])), "members[1]: name: a is taken"),
@@ -58,8 +61,22 @@ fn a_payload_keeps_its_text_and_null_is_one() {
         let definition = Definition::new(&every(10), Conduct::default(), &target.unwrap()).unwrap();
         let mut w = World::new();
         let salt = w.mint();
-        w.run(StoreSchedule { address: address("a"), definition, salt, set_number: None }).unwrap();
+        w.run(StoreSchedule { address: address("a"), definition, salt, set_number: None, is_rollback: None }).unwrap();
         leap(&mut w, second(10));
         assert_eq!(w.payload(last_run(&w)), Some(payload.into()));
+    }
+}
+
+#[test]
+fn a_text_that_vixie_cron_reads_otherwise_and_a_name_with_outer_space_get_a_warning() {
+    let warnings = |name, text| define(&cron(text), Conduct::default(), &job()).unwrap().warnings(name).concat();
+    for text in ["0 6 1-7 * */7", "0 0 6 */2 * mon"] {
+        assert!(warnings("a", text).contains("SUN#1"), "{text}");
+    }
+    for name in ["billing :a", "\u{a0}billing:a", "a "] {
+        assert!(warnings(name, "@daily").contains("white space"), "{name}");
+    }
+    for text in ["0 6 1-7 * 0-6/7", "0 6 */2 * *", "0 6 */1 * MON", "0 6 */2 * ?", "@weekly"] {
+        assert_eq!(warnings("my shop:a", text), "", "{text}");
     }
 }

@@ -5,9 +5,11 @@ use crate::fixture::refused;
 use leasehold_core::command::schedules::{BackfillRuns, TriggerRun};
 use leasehold_core::record::{Kinded, RecordKey};
 use leasehold_core::retention::Horizon;
+use leasehold_core::trace::TraceContext;
 
 fn trigger(w: &mut World, key: &str) -> (ScheduleOutcome, RunId) {
-    let (outcome, id) = w.run(TriggerRun { address: address("a"), key: key.to_owned(), minted_at: None }).unwrap();
+    let (outcome, id) =
+        w.run(TriggerRun { address: address("a"), key: key.to_owned(), minted_at: None, trace: None }).unwrap();
     (outcome, id.unwrap())
 }
 
@@ -63,4 +65,26 @@ fn a_time_up_to_the_horizon_needs_again() {
     assert_eq!(backfill(&mut w, 21, 50, false), Ok((1, 1, None)));
     assert_eq!(backfill(&mut w, 20, 50, true), Ok((1, 2, None)));
     assert_eq!(backfill(&mut w, 20, 50, false), Ok((0, 3, None)), "a stored run needs no judgement");
+}
+
+#[test]
+fn a_backfill_of_a_pause_leaves_the_times_that_were_due_before_it() {
+    let mut w = world(&every(10), conduct(Overlap::Allow, CatchUp::All), &job());
+    w.now = second(25);
+    change(&mut w, "a", ScheduleChange::Pause).unwrap();
+    w.now = second(35);
+    assert_eq!((backfill(&mut w, 10, 100, false), seconds(&w)), (Ok((1, 0, None)), vec![30]));
+    w.now = second(45);
+    change(&mut w, "a", ScheduleChange::Resume).unwrap();
+    leap(&mut w, second(45));
+    assert_eq!((backfill(&mut w, 10, 100, false), seconds(&w)), (Ok((1, 3, None)), vec![10, 20, 30, 40]));
+}
+
+#[test]
+fn each_member_of_a_triggered_flow_gets_the_trace() {
+    let mut w = world(&every(10), Conduct::default(), &chain());
+    let trace = Some(TraceContext::new(&format!("00-{:032x}-{:016x}-01", 1, 2), None).unwrap());
+    w.run(TriggerRun { address: address("a"), key: "k".to_owned(), minted_at: None, trace: trace.clone() }).unwrap();
+    let found: Vec<_> = executions(&w).iter().map(|run| run.extras.get()?.trace_context.clone()).collect();
+    assert_eq!(found, [trace.clone(), trace]);
 }

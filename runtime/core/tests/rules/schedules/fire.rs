@@ -65,8 +65,9 @@ fn skip_drops_a_time_while_the_last_run_is_open() {
 }
 
 #[test]
-fn queue_looks_again_with_doubling_pauses_and_loses_no_time() {
+fn under_format_four_queue_looks_again_with_doubling_pauses_and_loses_no_time() {
     let mut w = world(&every(100), conduct(Overlap::Queue, CatchUp::All), &job());
+    w.format = leasehold_core::format::Format::FOUR;
     pass_until(&mut w, second(200));
     for pause in [1, 2, 4, 8, 16, 32, 60, 60] {
         let next = w.now.plus(pause * 1000);
@@ -87,7 +88,7 @@ fn queue_keeps_only_the_newest_time_by_default() {
     pass_until(&mut w, second(45));
     w.cancel(last_run(&w));
     pass_until(&mut w, second(51));
-    assert_eq!((seconds(&w), counts(&w)), (vec![10, 50], [2, 0, 3, 0]));
+    assert_eq!((seconds(&w), counts(&w)), (vec![10, 40], [2, 0, 2, 0]));
 }
 
 #[test]

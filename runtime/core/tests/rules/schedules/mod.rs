@@ -4,6 +4,8 @@ mod changes;
 mod definitions;
 mod demand;
 mod fire;
+mod overlap;
+mod owed;
 mod sets;
 
 use crate::fixture::{START, World};
@@ -12,7 +14,7 @@ use leasehold_core::command::{Command, RunDeferred};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::log::Notice;
-use leasehold_core::record::{Execution, Record, Timer};
+use leasehold_core::record::{AT_ONCE, Execution, Record, Timer};
 use leasehold_core::schedule::{
     Address, CatchUp, Conduct, Definition, Overlap, RunId, SCHEDULE_TIME_TAG, Schedule, ScheduleOutcome, Target, Timing,
 };
@@ -67,7 +69,9 @@ fn world(timing: &Timing, conduct: Conduct, target: &Value) -> World {
 
 fn put(w: &mut World, timing: &Timing, conduct: Conduct, target: &Value) -> ScheduleOutcome {
     let (definition, salt) = (define(timing, conduct, target).unwrap(), w.mint());
-    w.run(StoreSchedule { address: address("a"), definition, salt, set_number: None }).unwrap().outcome
+    w.run(StoreSchedule { address: address("a"), definition, salt, set_number: None, is_rollback: None })
+        .unwrap()
+        .outcome
 }
 
 fn change(w: &mut World, name: &str, change: ScheduleChange) -> Result<ScheduleOutcome, EngineError> {
@@ -88,14 +92,15 @@ fn counts(w: &World) -> [u64; 4] {
     [counts.started, counts.skipped, counts.missed, counts.refused]
 }
 
-/// Returns the timers by time, after checking that they are exactly those that the schedules name.
+/// Returns the timers by time, after checking that those with a date are exactly those that the schedules name.
 fn timers(w: &World) -> Vec<Arc<Timer>> {
     let mut timers: Vec<_> = w.records.values().filter_map(Record::named::<Timer>).collect();
     timers.sort_by_key(|timer| (timer.at, timer.name.clone()));
     let schedules = w.records.values().filter_map(Record::named::<Schedule>);
     let mut named: Vec<_> = schedules.filter_map(|one| Some((one.timer_at?, one.address.timer_name()))).collect();
     named.sort();
-    assert_eq!(timers.iter().map(|timer| (timer.at, timer.name.clone())).collect::<Vec<_>>(), named);
+    let own = timers.iter().filter(|timer| timer.at != AT_ONCE);
+    assert_eq!(own.map(|timer| (timer.at, timer.name.clone())).collect::<Vec<_>>(), named);
     timers
 }
 
@@ -127,9 +132,10 @@ fn time_of(execution: &Execution) -> TimestampMs {
     serde_json::from_value::<Rfc3339>(json!(execution.tags[SCHEDULE_TIME_TAG])).unwrap().0
 }
 
-/// Returns all executions by their nominal time.
+/// Returns the executions of all runs by their nominal time.
 fn executions(w: &World) -> Vec<Arc<Execution>> {
     let mut all: Vec<_> = w.records.values().filter_map(Record::as_execution).cloned().collect();
+    all.retain(|execution| execution.tags.contains_key(SCHEDULE_TIME_TAG));
     all.sort_by_key(|execution| (time_of(execution), execution.lane_id.clone()));
     all
 }

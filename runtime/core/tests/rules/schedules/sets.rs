@@ -136,3 +136,24 @@ fn a_set_beyond_its_limits_is_refused_whole() {
     }
     assert!(w.records.is_empty());
 }
+
+#[test]
+fn a_rollback_catches_up_unless_the_release_has_run_a_time_or_is_a_week_old() {
+    const WEEK: i64 = 7 * 86_400;
+    for (release, wins_at, runs, skipped) in [
+        (&[][..], 1100, vec![1000], 0),
+        (&[("a", 5000)], 1100, vec![1000], 0),
+        (&[("a", 1900)], 1100, vec![900], 0),
+        (&[], WEEK + 1100, vec![], 605),
+    ] {
+        let mut w = World::new();
+        declare(&mut w, &[("a", 1000)]);
+        w.now = second(880);
+        declare(&mut w, release);
+        assert_eq!(declare(&mut w, &[("a", 1000)]), Superseded);
+        pass_until(&mut w, second(wins_at));
+        assert_eq!(declare(&mut w, &[("a", 1000)]), Updated);
+        pass_until(&mut w, second(wins_at));
+        assert_eq!((seconds(&w), find(&w, "app:a").unwrap().counts.skipped), (runs, skipped), "{release:?}");
+    }
+}

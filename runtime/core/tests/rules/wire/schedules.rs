@@ -11,10 +11,10 @@ use leasehold_core::schedule::{
 };
 
 structs! {
-    StoreSchedule { address definition salt set_number }
+    StoreSchedule { address definition salt set_number is_rollback }
     ChangeSchedule { address change }
     FireSchedule { address }
-    TriggerRun { address key minted_at }
+    TriggerRun { address key minted_at trace }
     BackfillRuns { address from_at until_at again limit }
     DeclareSet { namespace owner members partitions salt }
     ScheduleKept { outcome schedule }
@@ -40,6 +40,7 @@ samples! {
     draw;
     [u8; 16] => draw.any::<uuid::Uuid>().into_bytes();
     Overlap, CatchUp, RunCause, ScheduleOutcome => Self::ALL[usize::from(draw.any::<u8>()) % Self::ALL.len()];
+    leasehold_core::trace::TraceContext => Self::new(&format!("00-{:032x}-{:016x}-01", 1, 2), Some("a=1")).unwrap();
     ScheduleCounts => {
         let mut counts = Self::default();
         (counts.started, counts.skipped) = draw.any();

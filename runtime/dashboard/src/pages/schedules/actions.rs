@@ -83,7 +83,7 @@ pub(super) async fn resume(cx: &Cx) -> Answer {
     let mut args = ResumeSchedule::new(name);
     args.namespace = namespace;
     found(cx.engine.resume_schedule(args).await?.outcome)?;
-    Reply::done(cx.back(cx.links.schedules()), format!("Resumed the schedule {name}. It counts from now."))
+    Reply::done(cx.back(cx.links.schedules()), format!("Resumed the schedule {name}."))
 }
 
 pub(super) async fn ask_trigger(cx: &Cx) -> Answer {

@@ -81,6 +81,7 @@ const fn label(schedule: &ScheduleView) -> Option<(&'static str, Tone, &'static 
         ScheduleState::Retired => Some(("cancelled", Tone::Idle, "Retired")),
         ScheduleState::Ended => Some(("completed", Tone::Idle, "Ended")),
         _ if schedule.refusal.is_some() => Some(("failed", Tone::Bad, "Refused")),
+        _ if !schedule.warnings.is_empty() => Some(("delayed", Tone::Late, "Warning")),
         _ => None,
     }
 }

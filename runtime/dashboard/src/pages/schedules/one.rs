@@ -21,8 +21,8 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     let counts = schedule.counts;
     let cells = [
         ("Started", count(counts.started), html! { "times got a run" }),
-        ("Skipped", count(counts.skipped), html! { "the last run was still open" }),
-        ("Missed", count(counts.missed), html! { "were due for too long" }),
+        ("Skipped", count(counts.skipped), html! { "an open run, or a pause" }),
+        ("Missed", count(counts.missed), html! { "too late, or a new timing" }),
         ("Refused", count(counts.refused), html! { "the run could not be created" }),
     ];
     let body = html! {
@@ -39,6 +39,7 @@ pub(super) async fn show(cx: &Cx) -> Answer {
         @if let Some(cause) = &schedule.refusal {
             (notice(Tone::Bad, html! { b { "Its last run was refused." } " " (cause) }))
         }
+        @for warning in &schedule.warnings { (notice(Tone::Late, html! { (warning) })) }
         @if schedule.is_queued {
             (notice(Tone::Late, html! { "A time is due, and waits for the end of the last run." }))
         }
@@ -140,6 +141,7 @@ fn details(cx: &Cx, schedule: &ScheduleView) -> Markup {
                 Overlap::Replace => "Cancels an open run",
                 _ => "Skips a time while a run is open",
             } }
+            @if schedule.replace_unclaimed { dt { "Unclaimed run" } dd { "Gives way to the next time" } }
             dt { "Catch-up" }
             dd {
                 @if schedule.catch_up == CatchUp::All { "Runs every due time" } @else { "Runs the latest due time" }

@@ -48,6 +48,19 @@ async fn a_file_declares_the_same_set_however_it_is_saved() {
     apply(b"").await.says(1, "`owner` and `schedules`");
     assert!(apply(br#"{"owner": "billing", "schedules": []}"#).await.data.contains("retired"));
     apply(plain.as_bytes()).await.says(1, "to roll back");
+    apply(plain.replace("billing", "billing ").as_bytes()).await.says(0, "warning: 'billing :a' has white space");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn set_show_list_and_the_doctor_print_a_warning() {
+    const WARNING: &str = "a runs when either the day or the weekday";
+    let server = Server::start().await;
+    for line in ["schedule|set|a|mail|--cron|0 6 1-7 * */7|--replace-unclaimed", "schedule|show|a", "schedule|list"] {
+        server.run(&line.split('|').collect::<Vec<_>>()).await.says(0, WARNING);
+    }
+    assert_eq!(server.json(&["schedule", "show", "a"]).await["schedule"]["replace_unclaimed"], true);
+    let found = server.run(&["doctor", "--json"]).await.data;
+    assert!(found.contains(WARNING), "{found}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,0 +1,91 @@
+//! Decides what the last run of a schedule means for its next time.
+//!
+//! No run starts before the last one has unwound. An execution after an execution is created at once, and waits as
+//! its successor. A successor has only one predecessor, so with a flow on either side the time waits instead.
+
+use super::loaded;
+use super::runs::{self, Run};
+use crate::command::flow::{FlowView, Halt, On};
+use crate::command::steps::succession;
+use crate::error::EngineError;
+use crate::ids::ExecutionId;
+use crate::record::schedule::{Overlap, RunId, Schedule};
+use crate::record::{Execution, StoredCommand};
+use crate::schedule::{SCHEDULE_FLOW_ITEMS_MAX, member_id};
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::sync::Arc;
+
+/// The last run, as a due time finds it.
+pub(super) struct LastRun {
+    id: RunId,
+    /// The rule that applies to it; `None` once it has ended.
+    pub rule: Option<Overlap>,
+    /// Those of its executions that are open or unwind.
+    unsettled: Vec<Arc<Execution>>,
+}
+
+/// Reads the executions that a schedule has created for a run.
+fn executions(view: &mut View<'_>, schedule: &Schedule, id: RunId, expected: usize) -> Vec<Arc<Execution>> {
+    let flow = match id {
+        RunId::Execution(id) => return view.find_execution(id).into_iter().collect(),
+        RunId::Flow(id) => id,
+    };
+    let member =
+        |index| ExecutionId::from_parts(schedule.address.partition, member_id(flow.as_uuid(), &schedule.salt, index));
+    // The members load together with the flow, unless the target has shrunk since.
+    let count = runs::counts(view, flow).map_or(expected, |counts| counts.total() as usize);
+    (0..count.min(SCHEDULE_FLOW_ITEMS_MAX)).filter_map(|index| view.find_execution(member(index))).collect()
+}
+
+impl LastRun {
+    /// Reads the run before `next`. Returns `None` if there is none, or if runs may overlap.
+    pub fn of(view: &mut View<'_>, schedule: &Schedule, next: &Run, now: TimestampMs) -> Result<Option<Self>, Halt> {
+        let overlap = schedule.conduct.overlap;
+        let Some(id) = schedule.last_run.filter(|_| overlap != Overlap::Allow) else { return Ok(None) };
+        let is_open = runs::is_open(view, id) == Some(true);
+        let executions = executions(view, schedule, id, next.members().unwrap_or(0));
+        loaded(view)?;
+        let gives_way = schedule.replaces_unclaimed()
+            && executions.iter().all(|one| one.total_attempt_count == 0 && one.live_grant(now).is_none());
+        let mut unsettled = Vec::new();
+        for execution in executions {
+            if !execution.is_settled()? {
+                unsettled.push(execution);
+            }
+        }
+        let rule = is_open.then_some(if gives_way { Overlap::Replace } else { overlap });
+        Ok(Some(Self { id, rule, unsettled }))
+    }
+
+    /// Cancels it if its rule says so. Returns true if `next` may be created in this commit.
+    pub fn make_way(&self, view: &mut FlowView<'_>, on: &On<'_>, next: &Run) -> Result<bool, Halt> {
+        match self.rule {
+            Some(Overlap::Replace) => runs::cancel(view, on, self.id)?,
+            Some(_) => return Ok(false),
+            None => {}
+        }
+        if matches!(self.id, RunId::Flow(_)) || next.members().is_some() {
+            for execution in &self.unsettled {
+                if execution.has_journal() || execution.predecessor()?.is_some() {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
+    }
+
+    /// Fires the schedule when its last unsettled execution settles. That fire looks at the others again.
+    pub fn fire_afterwards(&self, view: &mut View<'_>, fire: StoredCommand) -> Result<(), EngineError> {
+        let Some(execution) = self.unsettled.last() else { return Ok(()) };
+        succession::when_settled(view, execution.id, fire)
+    }
+
+    /// Makes a new run wait until this one has unwound.
+    pub fn precede(&self, view: &mut View<'_>, next: RunId) -> Result<(), EngineError> {
+        match (self.id, next) {
+            (RunId::Execution(last), RunId::Execution(next)) => succession::start_after(view, last, next),
+            _ => Ok(()),
+        }
+    }
+}

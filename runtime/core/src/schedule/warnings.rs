@@ -1,0 +1,78 @@
+//! Words the warnings about a schedule that is valid, but probably does not do what its author wants.
+
+use super::{Definition, Times};
+use crate::calendar;
+use crate::error::EngineError;
+use crate::explain::quoted;
+use crate::record::schedule::{RunId, Schedule, Timing};
+use crate::time::{Rfc3339, TimestampMs};
+
+/// The number of dropped or waiting times from which a schedule is reported. One slow run causes fewer.
+const TIMES_MIN: u64 = 3;
+
+fn of_definition(name: &str, timing: &Timing) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if name.split(':').any(|part| part != part.trim()) {
+        warnings.push(format!(
+            "{} has white space at an end of its name or owner, so it runs beside the schedule without it; \
+             delete it, or declare the set of this owner without it",
+            quoted(name)
+        ));
+    }
+    if let Some(text) = timing.cron.as_deref().filter(|text| calendar::differs_from_vixie(text)) {
+        warnings.push(format!(
+            "{} runs when either the day or the weekday of `{text}` matches, where Vixie cron needs both; \
+             write a weekday like SUN#1 for the first Sunday, or a range in place of the step's * to keep these times",
+            quoted(name)
+        ));
+    }
+    warnings
+}
+
+impl Definition {
+    /// Returns the warnings about a schedule with this definition and this full name.
+    pub fn warnings(&self, name: &str) -> Vec<String> {
+        of_definition(name, &self.timing)
+    }
+}
+
+impl Schedule {
+    /// Returns true if its last run has cost it several times in a row. [`Self::warnings`] reports a damaged count.
+    pub fn keeps_skipping(&self) -> bool {
+        self.dropped_in_a_row().is_ok_and(|count| count >= TIMES_MIN)
+    }
+
+    /// Returns its warnings, each with its name. It has none while it has no next time.
+    pub fn warnings(&self, now: TimestampMs) -> Vec<String> {
+        if self.timer_at.is_none() {
+            return Vec::new();
+        }
+        let mut warnings = of_definition(&self.address.name, &self.timing);
+        // One damaged schedule must not fail a whole list.
+        let delay = self.delay(now).unwrap_or_else(|error| Some(format!("cannot be read: {error}")));
+        warnings.extend(delay.map(|text| format!("{} {text}", quoted(&self.address.name))));
+        warnings
+    }
+
+    /// Describes how its runs hold it up.
+    fn delay(&self, now: TimestampMs) -> Result<Option<String>, EngineError> {
+        let command = match self.last_run {
+            Some(RunId::Execution(id)) => format!("leasehold explain {}", id.plain()),
+            Some(RunId::Flow(id)) => format!("leasehold flow show {id}"),
+            None => return Ok(None),
+        };
+        if let count @ TIMES_MIN.. = self.dropped_in_a_row()? {
+            return Ok(Some(format!(
+                "has dropped {count} times in a row, because its last run was open; see `{command}`"
+            )));
+        }
+        if self.queued_ms == 0 {
+            return Ok(None);
+        }
+        let times = Times::of(self)?;
+        let is_behind = times.after(self.cursor).nth(TIMES_MIN as usize - 1).is_some_and(|time| time <= now);
+        Ok(times.next_after(self.cursor).filter(|_| is_behind).map(|oldest| {
+            format!("is behind: its times since {} wait for its last run; see `{command}`", Rfc3339(oldest))
+        }))
+    }
+}
