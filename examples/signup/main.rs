@@ -8,7 +8,7 @@ mod tests;
 
 use leasehold::ids::ExecutionId;
 use leasehold::transact::sqlx::{self, SqlitePool};
-use leasehold::{Data, HandlerError, Json, Node, Payload, Steps, transact};
+use leasehold::{Data, HandlerError, Json, Node, OnBug, Payload, StepDefaults, Steps, transact};
 use std::time::Duration;
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
@@ -25,7 +25,7 @@ async fn signup(
     let account: i64 = steps
         .transact("open", &db, async |mut tx| sqlx::query_scalar(insert).bind(&name).fetch_one(&mut *tx).await)
         .await?;
-    steps.run("welcome", |step| mail(&name, "Your trial has begun", step.key())).retries(10).await?;
+    steps.run("welcome", |step| mail(&name, "Your trial has begun", step.key())).await?;
 
     let paid: Option<String> = steps.receive_within("payment", "paid", TRIAL).await?;
     let plan = paid.unwrap_or_else(|| "lapsed".to_owned());
@@ -51,13 +51,15 @@ async fn start(node: &Node, database: &str) -> Outcome<SqlitePool> {
         .execute(&db)
         .await?;
     transact::create_tables(&db).await?;
-    node.worker("accounts").data(db.clone()).on("signup", signup).start().await?;
+    let worker = node.worker("accounts").step_defaults(StepDefaults::new().retries(10)).on_bug(OnBug::Park);
+    worker.data(db.clone()).on("signup", signup).start().await?;
     Ok(db)
 }
 
-/// A second call with the same name returns the first execution.
+/// A second call with the same name returns the first execution, for as long as that is stored.
 async fn sign_up(node: &Node, name: &str) -> Outcome<ExecutionId> {
-    Ok(node.client().submit_json("signup", &name).idempotency_key(name).await?.execution_id)
+    let submission = node.client().submit_json("signup", &name).idempotency_key(format!("signup:{name}"));
+    Ok(submission.keep_key().refuse_different().await?.execution_id)
 }
 
 /// Signs up and pays, with the engine's store and the accounts in a folder.

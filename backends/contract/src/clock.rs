@@ -34,6 +34,11 @@ pub trait Clock: Send + Sync + 'static {
     fn sleep(&self, duration: Duration) -> Sleep {
         self.sleep_until(self.monotonic() + duration)
     }
+
+    /// Returns true for a clock of tests that skips time only while no handler runs. Every backoff then parks.
+    fn skips(&self) -> bool {
+        false
+    }
 }
 
 /// The machine's clock, waiting on tokio's timer.

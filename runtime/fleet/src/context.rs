@@ -9,12 +9,14 @@ use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_contract::{
     AppendFrame, AppendFrameOutcome, EngineError, EngineResult, Frame, Handle, ProgressUpdated, SuspendArgs,
-    SuspendOutcome, Task,
+    SuspendOutcome, Task, TaskTerms,
 };
 use leasehold_core::ids::{ExecutionId, LeaseFence};
 use leasehold_core::time::TimestampMs;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 /// A host with its own type of handler.
@@ -47,7 +49,28 @@ impl<H: Host + ?Sized> HandlerContext<H> {
 
     /// Repeats a call to the engine during an outage, until the lease has lapsed.
     pub async fn repeat<T, F: Future<Output = EngineResult<T>>>(&self, call: impl FnMut() -> F) -> EngineResult<T> {
+        let _calling = Calling::begin(&self.lease);
         settle::repeat(&self.pool, &self.lease, call).await
+    }
+
+    /// Returns true while a call of this context is in flight. A park would cut its caller off.
+    pub fn is_calling(&self) -> bool {
+        self.lease.calls.load(Ordering::Acquire) > 0
+    }
+
+    /// Returns the limits of the execution. A server before 0.3.0 names none.
+    pub fn terms(&self) -> Option<&TaskTerms> {
+        self.lease.terms.as_ref()
+    }
+
+    /// Returns true if the execution is known to be cancelled or expired.
+    pub fn has_ended(&self) -> bool {
+        self.lease.has_ended()
+    }
+
+    /// Returns the fleet's [`cancel_grace`](crate::FleetOptions::cancel_grace).
+    pub fn cancel_grace(&self) -> Duration {
+        self.pool.options.cancel_grace
     }
 
     /// Cancelled when the lease is lost, the execution is suspended or parked, or the
@@ -115,6 +138,7 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     /// `invalid_input` for a percentage over 100, what the fence refuses, and
     /// the retryable errors of the machinery.
     pub async fn progress(&self, percent: Option<u8>, message: Option<String>) -> EngineResult<ProgressUpdated> {
+        let _calling = Calling::begin(&self.lease);
         self.host.engine().progress(&self.handle(), percent, message).await.inspect_err(|error| self.lease.learn(error))
     }
 
@@ -184,6 +208,22 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     /// is not suspended is given back, and its next run starts over at once.
     pub async fn leave(&self) -> Infallible {
         self.lease.pausing.leave().await
+    }
+}
+
+/// Counts a call as in flight until it is dropped.
+struct Calling<'a>(&'a Lease);
+
+impl<'a> Calling<'a> {
+    fn begin(lease: &'a Lease) -> Self {
+        lease.calls.fetch_add(1, Ordering::AcqRel);
+        Self(lease)
+    }
+}
+
+impl Drop for Calling<'_> {
+    fn drop(&mut self) {
+        self.0.calls.fetch_sub(1, Ordering::AcqRel);
     }
 }
 

@@ -4,7 +4,7 @@ use crate::context::{HandlerContext, RunsHandlers};
 use crate::intensity::Intensity;
 use crate::options::{self, FleetOptions, FleetProfile};
 use crate::pool::{FleetStatus, Pool};
-use crate::{intake, presence, renewals, run};
+use crate::{catalogue, intake, presence, renewals, run};
 use futures::FutureExt;
 use leasehold_contract::{EngineResult, RegisterWorker};
 use std::panic::AssertUnwindSafe;
@@ -52,6 +52,7 @@ async fn supervise(running: Running) {
         pool.closed();
     }));
     loops.spawn(restarting(pool.clone(), "renewals", renewals::run, |_| {}));
+    loops.spawn(catalogue::run(pool.clone()));
     tokio::spawn(presence::run(pool.clone()));
     pool.over.run_until_cancelled(pool.host.stopped()).await;
 }

@@ -2,9 +2,10 @@
 
 use crate::Host;
 use crate::pausing::Pausing;
-use leasehold_contract::{Assignment, TaskSteps};
+use leasehold_contract::{Assignment, TaskSteps, TaskTerms};
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::{ContentionKind, EngineError, Entity, StateKind};
+use leasehold_core::state::TerminalOutcome;
 use leasehold_core::time::TimestampMs;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use tokio_util::sync::CancellationToken;
@@ -33,6 +34,16 @@ pub(crate) struct Lease {
     pub(crate) steps: Option<TaskSteps>,
     /// The sequence number of the last write of steps. Its lock keeps writes in order.
     pub(crate) writes: tokio::sync::Mutex<u64>,
+    /// The limits of the execution, unless the server is too old to name them.
+    pub(crate) terms: Option<TaskTerms>,
+    /// The steady time at which the task reached the fleet.
+    pub(crate) arrived_at: TimestampMs,
+    /// It has used half its reclaims.
+    pub(crate) is_suspect: bool,
+    /// The number of the handler's calls to the engine that are in flight.
+    pub(crate) calls: AtomicU32,
+    /// The execution was cancelled or has expired.
+    ended: AtomicBool,
     expires_at_ms: AtomicI64,
     lapses_at_ms: AtomicI64,
     renew_at_ms: AtomicI64,
@@ -55,6 +66,11 @@ impl Lease {
             settling: AtomicBool::new(false),
             trace: assignment.trace.take(),
             steps: assignment.steps.take(),
+            arrived_at: host.steady_now(),
+            is_suspect: crate::suspects::is_suspect(assignment),
+            terms: assignment.terms.take(),
+            calls: AtomicU32::new(0),
+            ended: AtomicBool::new(false),
             writes: tokio::sync::Mutex::default(),
             appends: tokio::sync::Mutex::default(),
             expires_at_ms: AtomicI64::new(expires_at.0),
@@ -65,6 +81,11 @@ impl Lease {
             lost: AtomicBool::new(false),
             claimed,
         }
+    }
+
+    /// Returns true unless a rate or a time limit counts from its claim.
+    pub(crate) fn may_wait(&self) -> bool {
+        self.terms.as_ref().is_none_or(TaskTerms::may_wait)
     }
 
     /// When it lapses, as last promised.
@@ -124,10 +145,25 @@ impl Lease {
 
     /// Notes what an error of the engine says of it.
     pub(crate) fn learn(&self, error: &EngineError) {
+        if let EngineError::Contention { kind: ContentionKind::ExecutionNotActive(state) } = error.root()
+            && matches!(state.terminal_outcome, TerminalOutcome::Cancelled | TerminalOutcome::Expired)
+        {
+            self.ended.store(true, Ordering::Release);
+        }
         if means_lost(error) && !self.is_lost() {
             tracing::debug!(execution = %self.claimed.execution_id, %error, "a lease is lost");
             self.lose();
         }
+    }
+
+    /// Returns true after a cancel or an expiry. The engine may then wait for this lease before it unwinds the execution.
+    pub(crate) fn has_ended(&self) -> bool {
+        self.ended.load(Ordering::Acquire)
+    }
+
+    /// Records that the engine waits for an ended lease until this steady time.
+    pub(crate) fn lingers(&self, until: TimestampMs) {
+        self.lapses_at_ms.store(until.0, Ordering::Release);
     }
 
     /// Returns true if the lease is known to be lost.

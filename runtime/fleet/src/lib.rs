@@ -9,6 +9,7 @@
 //!  ├── intake         grants credits, starts handlers
 //!  ├── renewals       one loop renews every lease of the fleet
 //!  ├── presence       keeps the fleet in the registry of workers
+//!  ├── catalogue      declares its tasks
 //!  └── handler × n    one tokio task per execution, at most `slots`
 //! ```
 //!
@@ -36,8 +37,11 @@
 //! A handler that hangs loses its lease at the attempt timeout, and its token is cancelled. Its slot stays
 //! occupied until its future ends.
 //!
+//! After a cancel or an expiry the fleet gives the lease back once the handler has ended. Undos wait for that.
+//!
 //! A completion with an unknown outcome is retried until the lease expires. The engine recognises the duplicate.
 
+mod catalogue;
 mod context;
 mod handle;
 mod intake;
@@ -46,6 +50,7 @@ mod lease;
 mod options;
 mod outcome;
 mod pausing;
+mod places;
 mod pool;
 mod prefetch;
 mod presence;
@@ -54,6 +59,7 @@ mod renewals;
 mod run;
 mod settle;
 mod steps;
+mod suspects;
 
 pub use context::{HandlerContext, RunsHandlers};
 pub use handle::{DrainReport, FleetHandle};
@@ -70,7 +76,7 @@ use leasehold_contract::{
     Assignment, ClaimedExecution, CommandSource, Engine, EngineError, EngineResult, Handle, RegisterWorker,
     SuspendArgs, SuspendOutcome,
 };
-use leasehold_core::error::ContentionKind;
+use leasehold_core::error::{ContentionKind, ValidationKind};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 use tokio::sync::mpsc;
@@ -182,5 +188,15 @@ impl Fault {
             EngineError::Validation { .. } => Self::Content,
             _ => Self::State,
         }
+    }
+}
+
+/// Returns true for a lasting fault of the store or the engine. It says nothing about the call that met it.
+#[doc(hidden)]
+pub fn is_breakdown(error: &EngineError) -> bool {
+    match error.root() {
+        EngineError::Transport { .. } => !error.is_retryable(),
+        EngineError::Bug { .. } | EngineError::Validation { kind: ValidationKind::Corruption, .. } => true,
+        _ => false,
     }
 }

@@ -1,9 +1,10 @@
 //! Defines the options of a fleet.
 
-use leasehold_contract::{CREDITS_MAX, EngineResult, PollTasks, STEPS_CAPABILITY};
+use leasehold_contract::{CREDITS_MAX, EngineResult, PollTasks, STEPS_CAPABILITY, TaskDeclaration};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::{LaneId, WorkerId, WorkerInstanceId};
+use leasehold_core::steps::STEPS_2_CAPABILITY;
 use std::time::Duration;
 
 /// The most slots a fleet may have.
@@ -60,13 +61,14 @@ impl FleetOptions {
         self.poll(self.slots, Duration::ZERO).validate()
     }
 
-    /// Adds the capability `leasehold.steps`. The fleet's tasks then come with their journals.
+    /// Adds the capabilities `leasehold.steps` and `leasehold.steps.2`. The fleet's tasks then come with their journals.
     ///
     /// # Errors
     ///
     /// `invalid_input` if the set of capabilities is full.
     pub fn offer_steps(&mut self) -> EngineResult<()> {
-        self.capabilities = CapabilitySet::parse_offered(self.capabilities.iter().chain([STEPS_CAPABILITY]))?;
+        self.capabilities =
+            CapabilitySet::parse_offered(self.capabilities.iter().chain([STEPS_CAPABILITY, STEPS_2_CAPABILITY]))?;
         Ok(())
     }
 
@@ -104,6 +106,10 @@ pub struct FleetProfile {
     pub is_single: bool,
     /// The number of tasks that it claims beyond its slots, at most [`SLOTS_MAX`].
     pub prefetch: u32,
+    /// Its entries in the catalogue of tasks.
+    pub tasks: Vec<TaskDeclaration>,
+    /// True if it claims nothing, as a worker that only declares schedules.
+    pub has_no_handler: bool,
 }
 
 impl FleetProfile {
@@ -111,7 +117,7 @@ impl FleetProfile {
     pub fn new(kinds: impl IntoIterator<Item = impl AsRef<str>>, version: Option<&str>) -> Self {
         let mut kinds: Vec<_> = kinds.into_iter().map(|kind| kind.as_ref().to_owned()).collect();
         kinds.sort_unstable();
-        Self { kinds, version: version.map(|version| version.trim().to_owned()), is_single: false, prefetch: 0 }
+        Self { kinds, version: version.map(|version| version.trim().to_owned()), ..Self::default() }
     }
 
     pub(crate) fn validate(&self) -> EngineResult<()> {

@@ -4,12 +4,13 @@ use crate::intensity::Intensity;
 use crate::lease::Lease;
 use crate::options::{FleetOptions, FleetProfile};
 use crate::outcome::HandlerOutcome;
+use crate::places::{State, count};
 use crate::prefetch::{Held, Prefetched};
+use crate::suspects::Suspects;
 use crate::{Host, Intake};
 use futures::future::BoxFuture;
 use leasehold_contract::{Assignment, RegisterWorker, Task};
 use leasehold_core::command::WORKER_KINDS_MAX;
-use leasehold_core::ids::LeaseId;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -64,26 +65,7 @@ type Start = Box<dyn Fn(Task, Arc<Pool>, Arc<Lease>) -> BoxFuture<'static, Handl
 pub(crate) struct Halts {
     pub is_paused: bool,
     pub is_on_standby: bool,
-}
-
-struct State {
-    health: FleetHealth,
-    halts: Halts,
-    slots: u32,
-    prefetch: u32,
-    /// Number of handlers that have a slot.
-    handlers: u32,
-    waiting: Prefetched,
-    /// Credits at the intake and tasks on their way.
-    offered: u32,
-    intake: Option<Arc<dyn Intake>>,
-    /// Tasks may still come in, or have to be given back.
-    taking: bool,
-    leases: BTreeMap<LeaseId, Arc<Lease>>,
-    /// Number of leases whose handler has ended and whose outcome is still in flight.
-    settling: u32,
-    panics: Intensity,
-    openings: u64,
+    pub has_no_handler: bool,
 }
 
 /// The shared state of a fleet.
@@ -91,7 +73,8 @@ pub(crate) struct Pool {
     pub(crate) host: Arc<dyn Host>,
     pub(crate) handler: Start,
     pub(crate) options: FleetOptions,
-    profile: FleetProfile,
+    pub(crate) profile: FleetProfile,
+    pub(crate) suspects: Suspects,
     /// A resize may start handlers from any thread.
     pub(crate) runtime: tokio::runtime::Handle,
     /// The number of slots or a halt has changed.
@@ -118,9 +101,12 @@ impl Pool {
     pub(crate) fn new(host: Arc<dyn Host>, options: FleetOptions, profile: FleetProfile, handler: Start) -> Self {
         let state = State {
             health: FleetHealth::Claiming,
-            halts: Halts { is_paused: false, is_on_standby: profile.is_single },
+            halts: Halts { is_paused: false, is_on_standby: profile.is_single, has_no_handler: profile.has_no_handler },
             slots: options.slots,
             prefetch: profile.prefetch,
+            prefetch_from: TimestampMs(0),
+            has_limited: false,
+            isolates: false,
             handlers: 0,
             waiting: Prefetched::default(),
             offered: 0,
@@ -137,6 +123,7 @@ impl Pool {
             handler,
             options,
             profile,
+            suspects: Suspects::default(),
             runtime: tokio::runtime::Handle::current(),
             resized: Notify::new(),
             leaving: CancellationToken::new(),
@@ -220,9 +207,19 @@ impl Pool {
         }
         state.offered = state.offered.saturating_sub(count(tasks.len()));
         state.leases.extend(tasks.iter().map(|held| (held.lease.claimed.lease_id, held.lease.clone())));
-        let surplus = tasks.split_off(tasks.len().min(wanted));
+        if self.profile.prefetch > 0 {
+            state.limit_prefetch(&tasks, self.profile.prefetch, self.host.steady_now());
+            self.fit_credits(&mut state);
+        }
+        let mut surplus = tasks.split_off(tasks.len().min(wanted));
         for held in tasks {
-            state.waiting.push(held);
+            if !held.lease.is_suspect || self.suspects.admit(&held.lease) {
+                state.waiting.push(held);
+            } else {
+                state.isolates = true;
+                self.fit_credits(&mut state);
+                surplus.push(held);
+            }
         }
         surplus.into_iter().map(|held| held.lease).collect()
     }
@@ -236,7 +233,7 @@ impl Pool {
         {
             // After a pause of this process, other workers may have all prefetched tasks.
             let is_stale =
-                held.lease.is_lost() || state.prefetch > 0 && self.host.steady_now() >= held.lease.lapses_at();
+                held.lease.is_lost() || self.profile.prefetch > 0 && self.host.steady_now() >= held.lease.lapses_at();
             if is_stale || !state.claims() {
                 unwanted.push(held.lease);
             } else {
@@ -245,7 +242,19 @@ impl Pool {
                 started.push(held);
             }
         }
+        if std::mem::take(&mut state.has_limited) {
+            unwanted.extend(state.waiting.remove(|lease| !lease.may_wait()));
+        }
         (started, unwanted)
+    }
+
+    /// Claims again once no suspect keeps others out.
+    pub(crate) fn end_isolation(&self) {
+        let mut state = self.lock();
+        if state.isolates && !self.suspects.has_one(self.host.steady_now()) {
+            state.isolates = false;
+            state.offer();
+        }
     }
 
     /// Removes the waiting tasks whose lease is lost.
@@ -280,9 +289,13 @@ impl Pool {
         let mut state = self.lock();
         state.slots = slots;
         self.resized.notify_one();
+        self.fit_credits(&mut state);
+    }
+
+    fn fit_credits(&self, state: &mut State) {
         if state.offered > state.free() {
             // Credits cannot be taken back one by one.
-            self.open_anew(&mut state);
+            self.open_anew(state);
         } else {
             state.offer();
         }
@@ -440,60 +453,5 @@ impl Pool {
     /// Waits in the engine's time.
     pub(crate) async fn sleep(&self, duration: Duration) {
         self.host.clock().sleep(duration).await;
-    }
-}
-
-impl State {
-    fn claims(&self) -> bool {
-        self.health == FleetHealth::Claiming && self.halts == Halts::default()
-    }
-
-    fn is_quiet(&self) -> bool {
-        self.leases.is_empty() && !self.taking
-    }
-
-    /// Counts the places without a task.
-    fn free(&self) -> u32 {
-        let places = self.slots + self.prefetch;
-        places.saturating_sub(taken(count(self.leases.len()), self.settling, places))
-    }
-
-    /// Frees the slot of a lease, if it still has one.
-    fn vacate(&mut self, lease: &Lease) {
-        self.handlers -= u32::from(lease.has_slot.swap(false, Ordering::Relaxed));
-        self.offer();
-    }
-
-    /// Gives the intake a credit for every place that is free.
-    fn offer(&mut self) {
-        let room = self.free().saturating_sub(self.offered);
-        if room > 0
-            && let Some(intake) = &self.intake
-        {
-            intake.grant(room);
-            self.offered += room;
-        }
-    }
-}
-
-/// Counts occupied places. Up to `places` finished handlers may await the engine's answer without occupying one.
-fn taken(unsettled: u32, settling: u32, places: u32) -> u32 {
-    unsettled.saturating_sub(settling).max(unsettled.saturating_sub(places))
-}
-
-fn count(length: usize) -> u32 {
-    u32::try_from(length).unwrap_or(u32::MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::taken;
-
-    #[test]
-    fn a_handler_that_has_ended_takes_no_slot_until_too_many_wait_for_the_engine() {
-        assert_eq!(taken(4, 0, 4), 4);
-        assert_eq!(taken(4, 3, 4), 1);
-        assert_eq!(taken(6, 6, 4), 2);
-        assert_eq!(taken(8, 8, 4), 4, "twice as many leases as slots are the most");
     }
 }

@@ -38,10 +38,11 @@ pub(crate) async fn run(pool: Arc<Pool>) {
             answers.push(renew(&pool, lease, ttl_ms));
         }
         run::give_back(&pool, pool.take_lost());
+        pool.end_isolation();
     }
 }
 
-async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
+pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
     let args = RenewLease {
         execution_id: lease.claimed.execution_id,
         attempt_index: lease.claimed.attempt_index,

@@ -7,6 +7,7 @@ use crate::outcome::{CATEGORY_PANIC, HandlerOutcome};
 use crate::pausing::Pause;
 use crate::pool::Pool;
 use crate::prefetch::Held;
+use crate::renewals;
 use crate::settle::{self, Settled};
 use futures::FutureExt;
 use leasehold_contract::Task;
@@ -18,6 +19,9 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use tracing::{Instrument, Span};
 
+/// The wait after which a prefetched task is renewed before it starts.
+const FRESH_MS: u64 = 1000;
+
 /// Frees the slot at the latest when everything about an execution has ended,
 /// in whatever way.
 struct Slot {
@@ -27,6 +31,10 @@ struct Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
+        if self.lease.is_suspect {
+            self.pool.suspects.release(&self.lease);
+            self.pool.end_isolation();
+        }
         self.pool.release(&self.lease);
         advance(&self.pool);
     }
@@ -54,6 +62,16 @@ pub(crate) fn advance(pool: &Arc<Pool>) {
 /// what it wanted to wait for is there already.
 async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
     let slot = Slot { pool: pool.clone(), lease: lease.clone() };
+    if lease.is_suspect {
+        pool.suspects.alone().await;
+    }
+    // It may have been cancelled or replaced while it waited.
+    if pool.profile.prefetch > 0 && pool.host.steady_now() > lease.arrived_at.plus(FRESH_MS) {
+        renewals::renew(&pool, lease.clone(), lease.claimed.lease_ttl_ms).await;
+        if lease.token.is_cancelled() {
+            return settle::give_back(&pool, &lease, false).await;
+        }
+    }
     lease.pausing.enter();
     let mut task = task;
     let span = span(&task, lease.trace.as_deref());
@@ -86,6 +104,7 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
             advance(&pool);
         }
         match settle::settle(&pool, &lease, outcome).await {
+            Settled::Ended if lease.has_ended() => break settle::give_back(&pool, &lease, true).await,
             Settled::Ended => break,
             Settled::Satisfied if pool.abandon.is_cancelled() => break settle::give_back(&pool, &lease, true).await,
             Settled::Satisfied => {
@@ -103,6 +122,7 @@ fn span(task: &Task, trace: Option<&TraceContext>) -> Span {
     tracing::info_span!(
         parent: None,
         "run",
+        otel.kind = "consumer",
         execution_id = %task.claimed.execution_id,
         attempt = task.claimed.attempt_index.0,
         kind = &*task.execution_kind,

@@ -36,7 +36,8 @@ pub(crate) async fn repeat<T, F: Future<Output = EngineResult<T>>>(
     mut call: impl FnMut() -> F,
 ) -> EngineResult<T> {
     let mut pause = PAUSE_MIN;
-    let mut last = lease.is_lost();
+    let is_gone = || lease.is_lost() && !lease.has_ended();
+    let mut last = is_gone();
     loop {
         let error = match call().await {
             Ok(answer) => return Ok(answer),
@@ -53,7 +54,7 @@ pub(crate) async fn repeat<T, F: Future<Output = EngineResult<T>>>(
         pause = (pause * 2).min(PAUSE_MAX);
         // Once more after the lease is gone: if an earlier try was carried
         // out, that is what ended the lease, and this one is recognised.
-        last = lease.is_lost() || pool.host.steady_now() >= lease.lapses_at();
+        last = is_gone() || pool.host.steady_now() >= lease.lapses_at();
     }
 }
 
@@ -131,7 +132,7 @@ pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
     let send = || async {
         match engine.give_back(args.clone()).await {
             // An older server, its proxy and a store of format 3 refuse the operation, each in its own way.
-            Err(error) if !means_lost(&error) && !is_passing(&error) => {
+            Err(error) if !lease.has_ended() && !means_lost(&error) && !is_passing(&error) => {
                 // The time of the claim is past on the engine's clock, whatever this one says.
                 let claimed_at = claimed.lease_expires_at.minus(claimed.lease_ttl_ms);
                 engine.delay(&pool.host.handle(claimed), claimed_at).await.map(drop)
@@ -140,6 +141,8 @@ pub(crate) async fn give_back(pool: &Pool, lease: &Lease, started: bool) {
         }
     };
     match repeat(pool, lease, send).await {
+        // An engine that does not wait for an ended lease refuses it.
+        _ if lease.has_ended() => {}
         Ok(()) => pool.gave_back(),
         Err(error) => {
             lost(lease, &error);

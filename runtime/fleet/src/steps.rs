@@ -6,6 +6,7 @@ use futures::FutureExt;
 use leasehold_contract::{
     EngineResult, ListSteps, NewEntry, StepPage, StepPark, StepsWritten, TaskSteps, WriteOutcome, WriteSteps,
 };
+use leasehold_core::steps::LINGER_MS_MAX;
 
 impl<H: Host + ?Sized> HandlerContext<H> {
     /// Returns the journal as it was at the claim.
@@ -43,6 +44,22 @@ impl<H: Host + ?Sized> HandlerContext<H> {
             self.lease.lose();
         }
         Ok(written)
+    }
+
+    /// Appends the results of bodies after [the end](Self::has_ended), and delays the unwinding by one more lease.
+    ///
+    /// # Errors
+    ///
+    /// The refusals of [`WriteSteps`].
+    pub async fn linger(&self, seen: u64, entries: Vec<NewEntry>) -> EngineResult<()> {
+        let mut sequence = self.lease.writes.lock().await;
+        *sequence += 1;
+        let (sent, linger_ms) = (self.host.steady_now(), self.lease.claimed.lease_ttl_ms.min(LINGER_MS_MAX));
+        let mut args = WriteSteps::new(self.execution_id(), self.fence(), *sequence, seen);
+        (args.entries, args.linger_ms) = (entries, Some(linger_ms));
+        self.repeat(|| self.host.engine().write_steps(args.clone())).await?;
+        self.lease.lingers(sent.plus(linger_ms));
+        Ok(())
     }
 
     /// Reads a page of the journal after a `seq`. Repeats the call during an outage.

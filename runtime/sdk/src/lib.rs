@@ -31,6 +31,7 @@
 pub mod client;
 #[cfg(any(feature = "engine", feature = "remote"))]
 mod fair;
+mod json;
 #[cfg(feature = "remote")]
 pub mod remote;
 pub mod steps;
@@ -45,12 +46,12 @@ pub use client::{Flow, Message, Outcome, Schedule, ScheduleHandle, Signal, Submi
 pub use worker::{ActorHandler, ActorTask, Context, Worker, WorkerBuilder, WorkerRuntime};
 pub use worker::{
     Call, Cancel, Data, FenceOf, Frames, FromCall, HandlerError, IntoHandler, IntoOutcome, Json, Payload, PayloadBytes,
-    Rejection, Reserved, Spend, SpendError, TaskInfo, Trace, Upstreams, category,
+    Rejection, Reserved, Spend, SpendError, TaskInfo, TaskOptions, Trace, Upstreams, category,
 };
 
 #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
 pub use steps::transact;
-pub use steps::{Branch, Child, Spawned, Step, StepFailed, Steps, Won};
+pub use steps::{Branch, Child, OnBug, Spawned, Step, StepDefaults, StepFailed, Steps, Won};
 pub use waits::{Answer, Halt, How, Issued, Resumed, Wait, Waits};
 #[cfg(feature = "remote")]
 pub use {client::RemoteClient, remote::RemoteError, remote::RemoteWorker};

@@ -41,6 +41,24 @@ impl Submission {
         self
     }
 
+    /// Lets [`Self::debounce`] start a new execution only after the last one of its key has ended.
+    pub const fn after_end(mut self) -> Self {
+        self.draft.keys.debounce_waits = true;
+        self
+    }
+
+    /// Keeps its [idempotency key](Self::idempotency_key) for as long as the execution is stored.
+    pub const fn keep_key(mut self) -> Self {
+        self.draft.keys.keep_key = true;
+        self
+    }
+
+    /// Fails with `invalid_input` if it is a duplicate of another kind, payload, lane or policy.
+    pub const fn refuse_different(mut self) -> Self {
+        self.draft.refuses_different = true;
+        self
+    }
+
     /// Puts it into one of 1 to 64 lanes by a hash of the key: for 16 and the lane `mail`, `mail.0` to `mail.15`.
     ///
     /// Workers poll them all with `fair_lanes`. A flood of one key then holds up only the keys of its lane.

@@ -14,13 +14,21 @@ pub(super) struct Keys {
     /// The mode and its key, with the name of the method that set them.
     pub mode: Option<(&'static str, KeyMode, String)>,
     pub debounce_max: Option<Duration>,
+    pub debounce_waits: bool,
+    pub keep_key: bool,
+    /// Identifies one call, so that the server recognises its repeat.
+    pub token: Option<uuid::Uuid>,
     pub fair: Option<(String, NonZeroU8)>,
 }
 
 impl Keys {
     /// Returns true if [`Self::attach`] has something to add.
     pub const fn change_policy(&self) -> bool {
-        self.quota.is_some() || self.mode.is_some() || self.debounce_max.is_some()
+        self.quota.is_some()
+            || self.mode.is_some()
+            || self.debounce_max.is_some()
+            || self.debounce_waits
+            || self.keep_key
     }
 
     /// Adds them to the policy, and sets the idempotency key that they need.
@@ -30,6 +38,14 @@ impl Keys {
         }
         if let Some(most) = self.debounce_max {
             policy["debounce_max_ms"] = u64::try_from(most.as_millis()).unwrap_or(u64::MAX).into();
+        }
+        for (member, is_set) in [("debounce_waits", self.debounce_waits), ("keep_key", self.keep_key)] {
+            if is_set {
+                policy[member] = true.into();
+            }
+        }
+        if let Some(token) = self.token {
+            policy["submit_token"] = token.to_string().into();
         }
         let Some((method, mode, key)) = &self.mode else { return Ok(()) };
         if args.idempotency_key.is_some() {

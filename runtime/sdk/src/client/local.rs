@@ -1,8 +1,9 @@
 //! The client of an engine in the same process.
 
 use super::draft::{Draft, FlowDraft};
-use super::outcome::{Outcome, Submitted, SubmittedFlow, submitted};
+use super::outcome::{Created, Outcome, SubmittedFlow, created};
 use super::target::{Target, in_order, sendable};
+use super::warnings::SeenLimits;
 use super::{Flow, Submission};
 use async_trait::async_trait;
 use leasehold_actors::EngineHandle;
@@ -13,6 +14,7 @@ use leasehold_contract::{
     SignalOutcome, SubmitFlowOutcome, Suspension,
 };
 use leasehold_core::command::Operation;
+use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,12 +25,12 @@ pub struct Client {
     pub(super) target: Arc<Local>,
 }
 
-pub(super) struct Local(EngineHandle);
+pub(super) struct Local(EngineHandle, SeenLimits);
 
 impl Client {
     /// A client of an engine.
     pub fn new(engine: EngineHandle) -> Self {
-        Self { target: Arc::new(Local(engine)) }
+        Self { target: Arc::new(Local(engine, SeenLimits::default())) }
     }
 
     /// The engine.
@@ -80,7 +82,15 @@ impl Submission {
     ///
     /// `invalid_input` and its kin for what it was filled with. `unavailable` if a remote client has made it.
     pub fn into_create(self) -> EngineResult<CreateExecution> {
-        let (args, _) = place(self.target.local().ok_or(EngineError::Unavailable { op: "into_create" })?, self.draft)?;
+        if self.draft.refuses_different {
+            return Err(EngineError::invalid_input("refuse_different: the inbox compares no duplicate; leave it out"));
+        }
+        let engine = self.target.local().ok_or(EngineError::Unavailable { op: "into_create" })?;
+        if self.draft.keys.keep_key || self.draft.keys.debounce_waits {
+            // The inbox would refuse it only after the application's commit.
+            engine.env().format.in_force().require(Format::FIVE, "keep_key and after_end")?;
+        }
+        let (args, _) = place(engine, self.draft)?;
         args.check()?;
         Ok(args)
     }
@@ -136,17 +146,20 @@ impl Target for Local {
         Some(&self.0)
     }
 
-    async fn create(&self, submission: Draft) -> EngineResult<Submitted> {
-        let (args, minted) = place(&self.0, submission)?;
-        if minted { self.0.create_new_execution(args).await } else { self.0.create_execution(args).await }
-            .map(submitted)
+    fn seen_limits(&self) -> &SeenLimits {
+        &self.1
     }
 
-    async fn create_batch(&self, submissions: Vec<Draft>) -> Vec<EngineResult<Submitted>> {
+    async fn create(&self, submission: Draft) -> EngineResult<Created> {
+        let (args, minted) = place(&self.0, submission)?;
+        if minted { self.0.create_new_execution(args).await } else { self.0.create_execution(args).await }.map(created)
+    }
+
+    async fn create_batch(&self, submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {
         let (commands, places) = sendable(submissions.into_iter().map(|submission| place(&self.0, submission)));
         let count = commands.len();
         let replies = self.0.create_new_executions(commands).await.unwrap_or_else(|error| vec![Err(error); count]);
-        in_order(places, replies.into_iter().map(|reply| reply.map(submitted)))
+        in_order(places, replies.into_iter().map(|reply| reply.map(created)))
     }
 
     async fn submit_flow(&self, flow: FlowDraft) -> EngineResult<SubmittedFlow> {

@@ -19,6 +19,8 @@ mod draft;
 mod events;
 mod flow;
 mod follow;
+#[cfg(feature = "remote")]
+mod key_order;
 mod keys;
 mod lanes;
 #[cfg(feature = "engine")]
@@ -34,6 +36,7 @@ mod signal;
 mod steps;
 mod submission;
 mod target;
+mod warnings;
 
 pub use crate::DEFAULT_LANE;
 pub use flow::Flow;
@@ -45,6 +48,7 @@ pub use schedules::ScheduleHandle;
 pub use signal::Signal;
 pub use steps::Message;
 pub use submission::Submission;
+pub(crate) use warnings::log_warnings;
 #[cfg(feature = "engine")]
 pub use {events::forward_events, local::Client};
 
@@ -75,7 +79,7 @@ both_clients!(
         /// As [`Self::submit`], with a payload that is written as JSON. What
         /// cannot be written is told when the submission is sent.
         pub fn submit_json(&self, kind: impl Into<Arc<str>>, payload: &impl Serialize) -> Submission {
-            match serde_json::to_vec(payload) {
+            match crate::json::to_vec(payload) {
                 Ok(json) => self.submit(kind, json).payload_encoding("json"),
                 Err(error) => {
                     self.submit(kind, Bytes::new()).refuse(EngineError::invalid_input(format!("payload: {error}")))
@@ -139,7 +143,7 @@ both_clients!(
             self.engine().cancel_execution(args).await
         }
 
-        /// Runs an execution that has ended once more.
+        /// Runs an execution that has ended once more, and logs the warnings of the engine.
         ///
         /// # Errors
         ///
@@ -151,7 +155,7 @@ both_clients!(
                 requested_by: Some(CREATOR.to_owned()),
                 reason: Some(reason.into()),
             };
-            self.engine().replay_execution(args).await
+            self.engine().replay_execution_with_warnings(args).await.map(warnings::replayed)
         }
     }
 );

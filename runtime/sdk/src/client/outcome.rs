@@ -18,11 +18,20 @@ pub struct Submitted {
     pub duplicate: bool,
 }
 
-pub(super) fn submitted(outcome: CreateOutcome) -> Submitted {
-    match outcome {
+/// The answer of a target.
+#[derive(Clone)]
+pub(super) struct Created {
+    pub submitted: Submitted,
+    /// The parts in which a duplicate differs, if the answer names them.
+    pub differs: Option<Vec<String>>,
+}
+
+pub(super) fn created(outcome: CreateOutcome) -> Created {
+    let submitted = match outcome {
         CreateOutcome::Created { execution_id, .. } => Submitted { execution_id, duplicate: false },
         CreateOutcome::Duplicate { execution_id } => Submitted { execution_id, duplicate: true },
-    }
+    };
+    Created { submitted, differs: None }
 }
 
 /// The result of submitting a whole flow.

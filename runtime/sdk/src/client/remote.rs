@@ -3,20 +3,23 @@
 //! Only the server knows its partitions, so it chooses the ids of executions. Delays count from its clock.
 
 use super::draft::{Draft, FlowDraft};
-use super::outcome::{Outcome, Submitted, SubmittedFlow, submitted};
+use super::key_order::KeyOrder;
+use super::outcome::{Created, Outcome, SubmittedFlow, created};
 use super::target::{Target, in_order, sendable};
+use super::warnings::SeenLimits;
 use crate::remote::{Addresses, RemoteError};
 use async_trait::async_trait;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::HttpEngine;
 use leasehold_client::wire::{
-    CreateExecutionRequest, CreateExecutionsRequest, CreateFlowAnswer, CreateFlowRequest, CreatedItem, ReadTokenAnswer,
-    unreadable,
+    CreateExecutionAnswer, CreateExecutionRequest, CreateExecutionsRequest, CreateFlowAnswer, CreateFlowRequest,
+    CreatedItem, ReadTokenAnswer, unreadable,
 };
 use leasehold_contract::{DeliverSignal, Engine, EngineResult, Maintenance, Reads, SignalOutcome, Suspension, Work};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// The bytes of payloads and policies in one request. Its body stays near the 1 MiB that many proxies allow.
@@ -25,13 +28,16 @@ const BATCH_BYTES: usize = 512 << 10;
 /// The time beyond a wait's limit that the server has for its answer.
 const ANSWER_GRACE: Duration = Duration::from_secs(2);
 
+/// The seconds for which a client sends no token after a server has refused one.
+const WITHOUT_TOKENS_S: u64 = 60;
+
 /// Submits executions to a server and reads them, with the builders of the local `Client`.
 ///
 /// Clones are cheap and share their connections. [`HttpEngine`] lists the errors that the network adds.
 ///
 /// A request without an answer is sent again only if that cannot create a second execution.
 /// A submission without an idempotency key or an id returns `outcome_unknown` instead.
-/// So does one that replaces or debounces.
+/// So does a singleton, a replacement or a debounce, on a server before 0.3.0.
 #[derive(Clone, Debug)]
 pub struct RemoteClient {
     pub(super) target: Arc<Remote>,
@@ -42,6 +48,10 @@ pub(super) struct Remote {
     engine: HttpEngine,
     clock: SystemClock,
     entropy: SystemEntropy,
+    seen_limits: SeenLimits,
+    order: KeyOrder,
+    /// The monotonic second from which submissions carry a token again.
+    tokens_from_s: AtomicU64,
 }
 
 impl RemoteClient {
@@ -88,7 +98,8 @@ impl RemoteClient {
 
     fn of(addresses: Addresses) -> Self {
         let (engine, clock, entropy) = (addresses.engine(), SystemClock::default(), SystemEntropy::default());
-        Self { target: Arc::new(Remote { addresses, engine, clock, entropy }) }
+        let (seen_limits, order, tokens_from_s) = Default::default();
+        Self { target: Arc::new(Remote { addresses, engine, clock, entropy, seen_limits, order, tokens_from_s }) }
     }
 }
 
@@ -98,10 +109,63 @@ impl Remote {
         if is_needed { self.engine.server_time_ms().await } else { Ok(self.clock.now()) }
     }
 
-    async fn send_batch(&self, executions: Vec<CreateExecutionRequest>) -> Vec<EngineResult<Submitted>> {
+    /// Lets the server recognise a repeat of this call. Returns the submission as it was, if it has got a token.
+    fn add_token(&self, submission: &mut Draft) -> Option<Box<Draft>> {
+        submission.keys.mode.as_ref()?;
+        if self.clock.monotonic().as_secs() < self.tokens_from_s.load(Ordering::Relaxed) {
+            return None;
+        }
+        let plain = Box::new(submission.clone());
+        submission.keys.token = Some(self.entropy.uuid());
+        Some(plain)
+    }
+
+    /// Sends a submission again if an older server or store format has refused its token. That has created nothing.
+    async fn or_without_token(
+        &self,
+        answer: EngineResult<Created>,
+        plain: Option<Box<Draft>>,
+    ) -> EngineResult<Created> {
+        match (answer, plain) {
+            (Err(error), Some(plain)) if matches!(error.code(), "invalid_policy_json" | "unavailable") => {
+                let created = self.send_one(*plain).await?;
+                self.tokens_from_s.store(self.clock.monotonic().as_secs() + WITHOUT_TOKENS_S, Ordering::Relaxed);
+                Ok(created)
+            }
+            (answer, _) => answer,
+        }
+    }
+
+    async fn send_one(&self, submission: Draft) -> EngineResult<Created> {
+        let now = self.now(submission.needs_now()).await?;
+        let (request, _) = request(submission, now)?;
+        self.engine.routes().create_execution(&request).await.map(compared)
+    }
+
+    async fn send_many(&self, submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {
+        let now = match self.now(submissions.iter().any(Draft::needs_now)).await {
+            Ok(now) => now,
+            Err(error) => return vec![Err(error); submissions.len()],
+        };
+        let (mut requests, places) = sendable(submissions.into_iter().map(|submission| request(submission, now)));
+        let mut replies = Vec::with_capacity(requests.len());
+        while !requests.is_empty() {
+            let mut sum = 0;
+            let fitting = requests.iter().take_while(|(_, bytes)| {
+                sum += bytes;
+                sum <= BATCH_BYTES
+            });
+            let count = fitting.count().max(1);
+            let batch = requests.drain(..count).map(|(request, _)| request).collect();
+            replies.extend(self.send_batch(batch).await);
+        }
+        in_order(places, replies.into_iter())
+    }
+
+    async fn send_batch(&self, executions: Vec<CreateExecutionRequest>) -> Vec<EngineResult<Created>> {
         let count = executions.len();
         let reply = |item| match item {
-            CreatedItem::Accepted(answer) => Ok(submitted(answer.into())),
+            CreatedItem::Accepted(answer) => Ok(compared(answer)),
             CreatedItem::Refused { error } => Err(error.into_error("create_executions")),
         };
         match self.engine.routes().create_executions(&CreateExecutionsRequest { executions }).await {
@@ -110,6 +174,14 @@ impl Remote {
             Err(error) => vec![Err(error); count],
         }
     }
+}
+
+fn compared(answer: CreateExecutionAnswer) -> Created {
+    let differs = match &answer {
+        CreateExecutionAnswer::Duplicate { differs, .. } => Some(differs.clone()),
+        CreateExecutionAnswer::Created { .. } => None,
+    };
+    Created { differs, ..created(answer.into()) }
 }
 
 /// Returns the request of a submission, and the bytes of its payload and policy.
@@ -140,30 +212,24 @@ impl Target for Remote {
         &self.entropy
     }
 
-    async fn create(&self, submission: Draft) -> EngineResult<Submitted> {
-        let now = self.now(submission.needs_now()).await?;
-        let (request, _) = request(submission, now)?;
-        Ok(submitted(self.engine.routes().create_execution(&request).await?.into()))
+    fn seen_limits(&self) -> &SeenLimits {
+        &self.seen_limits
     }
 
-    async fn create_batch(&self, submissions: Vec<Draft>) -> Vec<EngineResult<Submitted>> {
-        let now = match self.now(submissions.iter().any(Draft::needs_now)).await {
-            Ok(now) => now,
-            Err(error) => return vec![Err(error); submissions.len()],
-        };
-        let (mut requests, places) = sendable(submissions.into_iter().map(|submission| request(submission, now)));
-        let mut replies = Vec::with_capacity(requests.len());
-        while !requests.is_empty() {
-            let mut sum = 0;
-            let fitting = requests.iter().take_while(|(_, bytes)| {
-                sum += bytes;
-                sum <= BATCH_BYTES
-            });
-            let count = fitting.count().max(1);
-            let batch = requests.drain(..count).map(|(request, _)| request).collect();
-            replies.extend(self.send_batch(batch).await);
+    async fn create(&self, mut submission: Draft) -> EngineResult<Created> {
+        let _turn = self.order.enter(std::slice::from_ref(&submission)).await;
+        let plain = self.add_token(&mut submission);
+        self.or_without_token(self.send_one(submission).await, plain).await
+    }
+
+    async fn create_batch(&self, mut submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {
+        let _turns = self.order.enter(&submissions).await;
+        let plain: Vec<_> = submissions.iter_mut().map(|submission| self.add_token(submission)).collect();
+        let mut answers = Vec::with_capacity(plain.len());
+        for (answer, plain) in self.send_many(submissions).await.into_iter().zip(plain) {
+            answers.push(self.or_without_token(answer, plain).await);
         }
-        in_order(places, replies.into_iter())
+        answers
     }
 
     async fn submit_flow(&self, flow: FlowDraft) -> EngineResult<SubmittedFlow> {

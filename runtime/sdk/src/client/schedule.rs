@@ -85,6 +85,12 @@ impl Schedule {
         self
     }
 
+    /// Cancels a last run that no worker has started, in favour of the next time.
+    pub const fn replace_unclaimed(mut self) -> Self {
+        self.args.replace_unclaimed = true;
+        self
+    }
+
     /// Drops a time that has been due for longer than this.
     pub fn catch_up_window(mut self, window: Duration) -> Self {
         self.args.catch_up_window_ms = Some(ms(window));
@@ -112,7 +118,7 @@ impl Schedule {
     /// Makes each run an execution of this kind, with a payload that is written as JSON.
     pub fn submit(mut self, kind: impl Into<String>, payload: &impl Serialize) -> Self {
         // The keys of a `HashMap` come in another order in each process. As a `Value` they are sorted.
-        let json = serde_json::to_value(payload).and_then(|value| to_raw_value(&value));
+        let json = crate::json::check(payload).and_then(|()| to_raw_value(&serde_json::to_value(payload)?));
         self.work().payload = self.checked("payload", json);
         self.work().execution_kind = kind.into();
         self

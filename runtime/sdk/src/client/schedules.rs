@@ -2,6 +2,7 @@
 
 use super::schedule::Schedule;
 use super::target::Target;
+use super::warnings::log_warnings;
 use leasehold_contract::{
     BackfillSchedule, Controls, DeleteSchedule, EngineResult, GetSchedule, ListSchedules, PauseSchedule,
     ResumeSchedule, ScheduleAnswer, ScheduleBackfilled, SchedulePage, ScheduleTriggered, SchedulesDeclared,
@@ -9,13 +10,16 @@ use leasehold_contract::{
 };
 use leasehold_core::ids::Namespace;
 use leasehold_core::time::TimestampMs;
+use leasehold_core::trace::TraceContext;
 use std::sync::Arc;
 
 both_clients!(
     impl Clients {
         /// Creates a schedule, or replaces its definition. The answer has the next five times.
         pub async fn put_schedule(&self, schedule: Schedule) -> EngineResult<ScheduleAnswer> {
-            self.engine().put_schedule(schedule.finish()?).await
+            let answer = self.engine().put_schedule(schedule.finish()?).await?;
+            log_warnings(answer.schedule.iter().flat_map(|schedule| &schedule.warnings));
+            Ok(answer)
         }
 
         /// Declares all schedules of an owner once, and retires its others.
@@ -25,7 +29,7 @@ both_clients!(
             schedules: impl IntoIterator<Item = Schedule>,
         ) -> EngineResult<SchedulesDeclared> {
             let set = Schedule::set(owner.into(), schedules.into_iter().collect())?;
-            self.engine().declare_schedules(set).await
+            self.engine().declare_schedules(set).await.inspect(|answer| log_warnings(&answer.warnings))
         }
 
         /// Returns a page of schedules. Only an absent `next` marks the end.
@@ -35,7 +39,7 @@ both_clients!(
 
         /// Names a stored schedule, without sending anything. A declared one is `owner:name`.
         pub fn schedule(&self, name: impl Into<String>) -> ScheduleHandle {
-            ScheduleHandle { target: self.target.clone(), name: name.into(), namespace: None }
+            ScheduleHandle { target: self.target.clone(), name: name.into(), namespace: None, trace: None }
         }
     }
 );
@@ -47,6 +51,7 @@ pub struct ScheduleHandle {
     target: Arc<dyn Target>,
     name: String,
     namespace: Option<String>,
+    trace: Option<TraceContext>,
 }
 
 /// Builds the arguments of a call on the schedule of a handle.
@@ -65,6 +70,12 @@ impl ScheduleHandle {
         self
     }
 
+    /// Names the span that calls [`Self::trigger`]. The handler extracts it as [`Trace`](crate::Trace).
+    pub fn trace(mut self, trace: impl Into<Option<TraceContext>>) -> Self {
+        self.trace = trace.into();
+        self
+    }
+
     /// Returns the definition, the next five times and the last ten runs.
     pub async fn get(&self) -> EngineResult<ScheduleAnswer> {
         self.target.engine().get_schedule(args!(self, GetSchedule)).await
@@ -80,7 +91,7 @@ impl ScheduleHandle {
         self.target.engine().pause_schedule(args!(self, PauseSchedule)).await
     }
 
-    /// Lets it count from now.
+    /// Ends a pause. Times that were due before it stay due.
     pub async fn resume(&self) -> EngineResult<ScheduleAnswer> {
         self.target.engine().resume_schedule(args!(self, ResumeSchedule)).await
     }
@@ -89,7 +100,15 @@ impl ScheduleHandle {
     pub async fn trigger(&self, idempotency_key: Option<&str>) -> EngineResult<ScheduleTriggered> {
         let mut args = args!(self, TriggerSchedule);
         args.idempotency_key = idempotency_key.map(str::to_owned);
-        self.target.engine().trigger_schedule(args).await
+        args.trace_context.clone_from(&self.trace);
+        match self.target.engine().trigger_schedule(args.clone()).await {
+            // An older server has started nothing.
+            Err(error) if error.to_string().contains("unknown field `trace_context`") => {
+                args.trace_context = None;
+                self.target.engine().trigger_schedule(args).await
+            }
+            answer => answer,
+        }
     }
 
     /// Creates the missing runs of all past times in a range. After an error, the same call finishes the work.

@@ -78,7 +78,7 @@ impl Signal {
 
     /// Sets the payload to a value encoded as JSON.
     pub fn json(self, payload: &impl Serialize) -> Self {
-        match serde_json::to_vec(payload) {
+        match crate::json::to_vec(payload) {
             Ok(json) => self.payload(json),
             Err(error) => {
                 let refused = self.refused.or_else(|| Some(EngineError::invalid_input(format!("payload: {error}"))));

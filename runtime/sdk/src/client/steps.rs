@@ -23,7 +23,7 @@ both_clients!(
         ///
         /// The execution keeps it until a step takes it. One that has ended refuses it with `execution_not_active`.
         pub fn send(&self, id: ExecutionId, topic: impl Into<String>, value: &(impl Serialize + ?Sized)) -> Message {
-            let json = serde_json::to_vec(value).map_err(|error| EngineError::invalid_input(format!("value: {error}")));
+            let json = crate::json::to_vec(value).map_err(|error| EngineError::invalid_input(format!("value: {error}")));
             Message { target: self.target.clone(), args: json.map(|json| SendMessage::new(id, topic).with_value(json)) }
         }
 
@@ -48,7 +48,7 @@ both_clients!(
         pub async fn replay_from(&self, id: ExecutionId, name: &str) -> EngineResult<Replayed> {
             let mut args = ReplaySteps::new(id, find_step(self.engine(), id, name).await?);
             args.requested_by = Some(CREATOR.to_owned());
-            self.engine().replay_steps(args).await
+            self.engine().replay_steps_with_warnings(args).await.map(super::warnings::replayed)
         }
     }
 );

@@ -3,6 +3,7 @@
 use super::draft::Draft;
 use super::outcome::Submitted;
 use super::target::Target;
+use super::warnings::{Review, compare};
 use bytes::Bytes;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::EngineResult;
@@ -150,8 +151,10 @@ impl Submission {
         self.check("deadline_at", instant_ms(at.0))
     }
 
-    /// A repeat with the same key and namespace within the deduplication
-    /// window finds the first one, whatever its content.
+    /// Makes a repeat with the same key and namespace a duplicate. One whose content differs is logged.
+    ///
+    /// By default the key lasts a day from the first submission, or until the end if that is later.
+    /// See [`Self::keep_key`] and [`Self::refuse_different`].
     pub fn idempotency_key(mut self, key: impl Into<Arc<str>>) -> Self {
         self.draft.args.idempotency_key = Some(key.into());
         self
@@ -190,7 +193,7 @@ impl Submission {
     /// `invalid_input` and its kin for what it was filled with, and the
     /// retryable errors of the machinery.
     pub async fn send(self) -> EngineResult<Submitted> {
-        self.target.create(self.draft).await
+        Review::of(&self.draft).judge(&*self.target, self.target.create(self.draft).await).await
     }
 
     /// Sends it, and names the parts in which a duplicate differs from the existing execution:
@@ -200,17 +203,12 @@ impl Submission {
     ///
     /// As [`Self::send`].
     pub async fn send_compared(self) -> EngineResult<(Submitted, Vec<&'static str>)> {
-        // Times are not compared.
-        let (target, request) = (self.target.clone(), self.draft.clone().finish(TimestampMs(0))?);
+        let (target, draft) = (self.target.clone(), self.draft.clone());
         let submitted = self.send().await?;
         if !submitted.duplicate {
             return Ok((submitted, Vec::new()));
         }
-        match target.engine().compare_execution(submitted.execution_id, &request).await {
-            // A key may outlive its execution.
-            Err(EngineError::NotFound { .. }) => Ok((submitted, vec![leasehold_contract::DIFFERS_UNKNOWN])),
-            differs => Ok((submitted, differs?)),
-        }
+        Ok((submitted, compare(&*target, submitted.execution_id, draft).await?))
     }
 }
 

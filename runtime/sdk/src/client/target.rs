@@ -1,7 +1,8 @@
 //! Defines what differs between an engine in this process and a server, and the loops that both share.
 
 use super::draft::{Draft, FlowDraft};
-use super::outcome::{Outcome, Submitted, SubmittedFlow};
+use super::outcome::{Created, Outcome, Submitted, SubmittedFlow};
+use super::warnings::{Review, SeenLimits};
 use async_trait::async_trait;
 use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::{DeliverSignal, Engine, EngineError, EngineResult, SignalOutcome};
@@ -26,16 +27,18 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
 
     fn entropy(&self) -> &dyn Entropy;
 
+    fn seen_limits(&self) -> &SeenLimits;
+
     /// Returns the engine if it is in this process.
     #[cfg(feature = "engine")]
     fn local(&self) -> Option<&leasehold_actors::EngineHandle> {
         None
     }
 
-    async fn create(&self, submission: Draft) -> EngineResult<Submitted>;
+    async fn create(&self, submission: Draft) -> EngineResult<Created>;
 
     /// Returns an answer for each submission, in order.
-    async fn create_batch(&self, submissions: Vec<Draft>) -> Vec<EngineResult<Submitted>>;
+    async fn create_batch(&self, submissions: Vec<Draft>) -> Vec<EngineResult<Created>>;
 
     async fn submit_flow(&self, flow: FlowDraft) -> EngineResult<SubmittedFlow>;
 
@@ -53,7 +56,11 @@ pub(super) async fn submit_many(
     let mut submissions = submissions.peekable();
     let mut answers = Vec::with_capacity(submissions.size_hint().0);
     while submissions.peek().is_some() {
-        answers.extend(target.create_batch(submissions.by_ref().take(BATCH_MAX).collect()).await);
+        let batch: Vec<_> = submissions.by_ref().take(BATCH_MAX).collect();
+        let reviews: Vec<_> = batch.iter().map(Review::of).collect();
+        for (review, created) in reviews.into_iter().zip(target.create_batch(batch).await) {
+            answers.push(review.judge(target, created).await);
+        }
     }
     answers
 }
@@ -68,8 +75,8 @@ pub(super) fn sendable<T>(items: impl Iterator<Item = EngineResult<T>>) -> (Vec<
 /// Puts the replies into the places that [`sendable`] has left for them.
 pub(super) fn in_order(
     places: Vec<EngineResult<()>>,
-    mut replies: impl Iterator<Item = EngineResult<Submitted>>,
-) -> Vec<EngineResult<Submitted>> {
+    mut replies: impl Iterator<Item = EngineResult<Created>>,
+) -> Vec<EngineResult<Created>> {
     let mut next = || replies.next().unwrap_or(Err(EngineError::OutcomeUnknown { op: "create_executions" }));
     places.into_iter().map(|place| place.and_then(|()| next())).collect()
 }

@@ -32,6 +32,7 @@ pub use error::RemoteError;
 
 use crate::worker::declarations::{Declarations, Declaring};
 use crate::worker::{Handlers, IntoHandler, Origin};
+use crate::{OnBug, StepDefaults, TaskOptions};
 use leasehold_contract::EngineResult;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, WorkerId, WorkerInstanceId};
@@ -154,8 +155,8 @@ impl RemoteWorker {
 
     /// Claims up to `count` tasks beyond the slots, so that a free slot need not wait for a commit. The default is 0.
     ///
-    /// A waiting task is renewed, and goes back when the worker stops. Its attempt's time limit runs already.
-    /// At most [`SLOTS_MAX`](crate::SLOTS_MAX).
+    /// A waiting task is renewed, and goes back when the worker stops.
+    /// One with a quota or a time limit never waits. At most [`SLOTS_MAX`](crate::SLOTS_MAX).
     #[must_use]
     pub fn prefetch(mut self, count: u32) -> Self {
         self.prefetch = count;
@@ -184,11 +185,11 @@ impl RemoteWorker {
         self
     }
 
-    /// Gives a task of an unknown kind back for 5 s at a time, until its execution has this age. Ten minutes suit
-    /// most deployments, in which a newer worker may be starting. By default such an attempt fails at once.
+    /// Leaves a task of an unknown kind to other workers for this time, or without end if one has declared that kind.
+    /// Ten minutes suit most deployments. By default a plain task of an unknown kind fails its attempt at once.
     #[must_use]
-    pub fn wait_for_handlers(mut self, age: Duration) -> Self {
-        self.handlers.unknown_age_max = age;
+    pub fn wait_for_handlers(mut self, patience: Duration) -> Self {
+        self.handlers.patience = patience;
         self
     }
 
@@ -201,8 +202,33 @@ impl RemoteWorker {
 
     /// Registers the handler of a kind.
     #[must_use]
-    pub fn on<Marker>(mut self, kind: impl Into<Arc<str>>, handler: impl IntoHandler<Marker>) -> Self {
-        self.handlers.by_kind.insert(kind.into(), handler.into_handler());
+    pub fn on<Marker>(self, kind: impl Into<Arc<str>>, handler: impl IntoHandler<Marker>) -> Self {
+        self.on_with(kind, TaskOptions::new(), handler)
+    }
+
+    /// Registers the handler of a kind with its own options.
+    #[must_use]
+    pub fn on_with<Marker>(
+        mut self,
+        kind: impl Into<Arc<str>>,
+        options: TaskOptions,
+        handler: impl IntoHandler<Marker>,
+    ) -> Self {
+        self.handlers.by_kind.insert(kind.into(), (handler.into_handler(), options));
+        self
+    }
+
+    /// Sets the options of steps for which neither they nor their task set any.
+    #[must_use]
+    pub fn step_defaults(mut self, defaults: StepDefaults) -> Self {
+        self.handlers.step_defaults = defaults;
+        self
+    }
+
+    /// Sets the reaction to a bug outside the body of a step, for tasks that set none.
+    #[must_use]
+    pub fn on_bug(mut self, on_bug: OnBug) -> Self {
+        self.handlers.on_bug = on_bug;
         self
     }
 
@@ -256,8 +282,9 @@ impl RemoteWorker {
             cancel_grace: self.cancel_grace,
         };
         self.handlers.offer_steps(&mut options)?;
-        let declaring = self.schedules.begin(&server, &options).await?;
-        let mut profile = leasehold_fleet::FleetProfile::new(self.handlers.by_kind.keys(), self.version.as_deref());
+        let declaring = self.schedules.begin(&server, &options, !self.handlers.by_kind.is_empty()).await?;
+        let mut profile = self.handlers.profile(&options, self.version.as_deref());
+        profile.has_no_handler = declaring.is_only_work;
         profile.prefetch = self.prefetch;
         let handler =
             move |task, context: HandlerContext<Server>| self.handlers.run(task, Origin::Remote(context.erased()));

@@ -18,7 +18,7 @@ use leasehold_contract::{
 use leasehold_core::error::{BackendErrorKind, ValidationKind};
 use leasehold_core::handle::BackendTag;
 use leasehold_core::time::TimestampMs;
-use leasehold_fleet::{Fault, FleetOptions, HandlerContext, HandlerOutcome, Host, Intake, RunsHandlers};
+use leasehold_fleet::{Fault, FleetOptions, HandlerContext, HandlerOutcome, Host, Intake, RunsHandlers, is_breakdown};
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -205,10 +205,8 @@ impl Host for Server {
         match error.root() {
             EngineError::Validation { kind: ValidationKind::Unauthorized, .. } => Fault::Caller,
             // A restart of the server or of its proxy may cure these.
-            EngineError::Transport { .. }
-            | EngineError::Unavailable { .. }
-            | EngineError::Bug { .. }
-            | EngineError::Validation { kind: ValidationKind::Corruption, .. } => Fault::Outage,
+            EngineError::Unavailable { .. } => Fault::Outage,
+            other if is_breakdown(other) => Fault::Outage,
             other => Fault::of(other),
         }
     }

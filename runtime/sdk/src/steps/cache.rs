@@ -3,7 +3,8 @@
 use super::journal::Journal;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::panic::Location;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio_util::sync::CancellationToken;
 
@@ -24,6 +25,8 @@ struct Shelf {
     bytes: usize,
     /// The runs that are parking. Each token is cancelled when the journal is back.
     parking: HashMap<Key, CancellationToken>,
+    /// The calls for which the worker has logged a branch that a park cuts off.
+    warned: HashSet<&'static Location<'static>>,
 }
 
 /// Announces a journal until it is dropped. The next run may be claimed before the last one has its answer.
@@ -65,6 +68,11 @@ impl Cache {
     /// Returns a token that is cancelled when the announced journal is back.
     pub(super) fn announced(&self, key: Key) -> Option<CancellationToken> {
         self.lock().parking.get(&key).cloned()
+    }
+
+    /// Returns true the first time for each line.
+    pub(super) fn is_new(&self, line: &'static Location<'static>) -> bool {
+        self.lock().warned.insert(line)
     }
 
     fn lock(&self) -> MutexGuard<'_, Shelf> {

@@ -32,7 +32,7 @@ impl Child {
 
     /// Returns a child of a kind, with a payload that is written as JSON.
     pub fn json(kind: impl Into<String>, payload: &(impl Serialize + ?Sized)) -> Self {
-        match serde_json::to_vec(payload) {
+        match crate::json::to_vec(payload) {
             Ok(json) => Self::new(kind, json),
             Err(error) => Self::new(kind, Bytes::new()).refuse(format!("the payload is no JSON: {error}")),
         }
@@ -98,7 +98,7 @@ impl Child {
         self
     }
 
-    /// Lets the child run on when its parent ends without success. Such a child may also be replayed.
+    /// Lets the child run on when its parent ends without success.
     pub const fn detached(mut self) -> Self {
         self.request.detached = true;
         self

@@ -6,21 +6,24 @@ use super::failed::StepFailed;
 use super::handle::Steps;
 use super::journal::{Journal, Stored};
 use super::name::StepName;
+use super::order::Place;
 use super::site::{Blocked, Site};
 use super::state::{Need, Source, refusal_entry};
 use bytes::Bytes;
 use futures::FutureExt;
+use leasehold_core::command::fitted;
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::steps::{EntryKind, NewEntry};
+use leasehold_core::steps::{EntryKind, NAME_BYTES_MAX, NewEntry};
 use serde::de::DeserializeOwned;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The remedy for a child's result that does not decode.
 const REMEDY: &str = "let the child return Json of that type, or read its result with Spawned::bytes";
 
 /// A child that was spawned. Awaiting it waits until the child exists, not until it ends.
 #[derive(Clone)]
-pub struct Spawned(pub(super) Site);
+pub struct Spawned(pub(super) Site, Arc<AtomicU32>);
 
 impl Steps {
     /// Creates a child, exactly once. The child is stored before this run parks or reports, also if nobody awaits it.
@@ -46,9 +49,12 @@ impl Steps {
         children: impl IntoIterator<Item = Spawned>,
     ) -> StepFuture<Vec<T>> {
         let (site, children) = (self.unnamed("all"), children.into_iter().collect::<Vec<_>>());
+        let wait = children.first().map(Spawned::next_wait);
         async move {
+            let Some(wait) = wait else { return Ok(Vec::new()) };
+            let values = wait.awaiting().await?.end(all(&site, &children).await)?;
             let mut results = Vec::with_capacity(children.len());
-            for (value, child) in all(&site, &children).await?.into_iter().zip(&children) {
+            for (value, child) in values.into_iter().zip(&children) {
                 results.push(child.0.decode(value, REMEDY).await?);
             }
             Ok(results)
@@ -60,11 +66,12 @@ impl Steps {
 impl Spawned {
     fn new(site: Site, child: Child) -> Self {
         let mut state = site.run.state();
+        let orphan = state.journal.orphans.get(&site.name).copied().filter(|_| state.has_version_2);
         match state.journal.stored(&site.name) {
             None if state.stop.is_none() => state.queue.push_back(match child.into_request() {
                 Ok(request) => {
                     let mut entry = NewEntry::named(EntryKind::Spawn, &*site.name);
-                    entry.child = Some(request);
+                    (entry.child, entry.of) = (Some(request), orphan);
                     entry
                 }
                 Err(reason) => refusal_entry(&site.name, &reason),
@@ -77,19 +84,22 @@ impl Spawned {
             }
         }
         drop(state);
-        Self(site)
+        Self(site, Arc::default())
     }
 
     /// Returns the child's id, once the child exists.
     pub fn id(&self) -> StepFuture<ExecutionId> {
         let site = self.0.clone();
         async move {
-            site.until(|state| match state.journal.stored(&site.name) {
-                None => Err(Blocked::Need(Need::Write(site.name.clone()))),
-                Some(Stored::Child { id: Some(id), .. }) => Ok(*id),
-                Some(other) => Err(Blocked::other(&site.name, other)),
-            })
-            .await
+            let id = site
+                .until(|state| match state.journal.stored(&site.name) {
+                    None => Err(Blocked::Need(Need::Write(site.name.clone()))),
+                    Some(Stored::Child { id: Some(id), .. }) => Ok(*id),
+                    Some(other) => Err(Blocked::other(&site.name, other)),
+                })
+                .await;
+            let spawn = site.run.state().journal.record(&site.name).map_or(0, |record| record.seq);
+            site.deliver(Place::of(spawn), id).await
         }
         .boxed()
     }
@@ -102,8 +112,18 @@ impl Spawned {
 
     /// Waits for the child's result, and returns it unchanged.
     pub fn bytes(&self) -> StepFuture<Option<Bytes>> {
-        let site = self.0.clone();
-        async move { site.until(|state| outcome(&state.journal, &site.name)).await }.boxed()
+        let (site, wait) = (self.0.clone(), self.next_wait());
+        async move { wait.awaiting().await?.end(site.outcome(|state| outcome(&state.journal, &site.name)).await) }
+            .boxed()
+    }
+
+    /// Names one wait for the child. A handler may give that wait up, and wait for the child again.
+    fn next_wait(&self) -> Site {
+        let (mut site, count) = (self.0.clone(), self.1.fetch_add(1, Ordering::Relaxed) + 1);
+        if count > 1 {
+            site.name = format!("{}#{count}", fitted(&site.name, NAME_BYTES_MAX - 11)).into();
+        }
+        site
     }
 }
 
@@ -136,21 +156,24 @@ pub(super) fn outcome(journal: &Journal, name: &super::Name) -> Result<Option<By
 async fn all(site: &Site, children: &[Spawned]) -> Result<Vec<Option<Bytes>>, StepFailed> {
     let sources: Arc<[Source]> = children.iter().map(|child| (EntryKind::Spawn, child.0.name.clone())).collect();
     let mut open = 0;
-    site.until(|state| {
-        open += sources[open..].iter().take_while(|(_, name)| state.journal.ended_by(name).is_some()).count();
-        if open < sources.len() {
-            return Err(Blocked::Need(Need::All(sources.clone(), open)));
-        }
-        let (mut values, mut failed) = (Vec::with_capacity(open), None::<Box<StepFailed>>);
-        for (_, name) in sources.iter() {
-            match (outcome(&state.journal, name), &mut failed) {
-                (Ok(value), _) => values.push(value),
-                (Err(Blocked::Failed(first)), None) => failed = Some(first),
-                (Err(Blocked::Failed(other)), Some(first)) => first.others.push(*other),
-                (Err(blocked), _) => return Err(blocked),
+    let values = site
+        .until(|state| {
+            open += sources[open..].iter().take_while(|(_, name)| state.journal.ended_by(name).is_some()).count();
+            if open < sources.len() {
+                return Err(Blocked::Need(Need::All(sources.clone(), open)));
             }
-        }
-        failed.map_or(Ok(values), |failed| Err(Blocked::Failed(failed)))
-    })
-    .await
+            let (mut values, mut failed) = (Vec::with_capacity(open), None::<Box<StepFailed>>);
+            for (_, name) in sources.iter() {
+                match (outcome(&state.journal, name), &mut failed) {
+                    (Ok(value), _) => values.push(value),
+                    (Err(Blocked::Failed(first)), None) => failed = Some(first),
+                    (Err(Blocked::Failed(other)), Some(first)) => first.others.push(*other),
+                    (Err(blocked), _) => return Err(blocked),
+                }
+            }
+            failed.map_or(Ok(values), |failed| Err(Blocked::Failed(failed)))
+        })
+        .await;
+    let last = children.iter().map(|child| child.0.place()).max();
+    site.deliver(last.unwrap_or(Place::of(0)), values).await
 }

@@ -5,6 +5,7 @@ use super::failed::StepFailed;
 use super::handle::Steps;
 use super::journal::{Journal, Stored};
 use super::name::StepName;
+use super::order::Place;
 use super::site::{Blocked, Site};
 use super::state::{Need, Source, State, refusal_entry};
 use super::{Name, StepFuture};
@@ -25,7 +26,7 @@ const MESSAGE: &str = "message";
 const TIMEOUT: &str = "timeout";
 
 /// The remedy for a message that an earlier run has read, and that no longer decodes.
-const REMEDY: &str = "keep the type readable for the messages that were taken";
+pub(super) const REMEDY: &str = "keep the type readable for the messages that were taken";
 
 /// The value of a choice's `result`.
 #[derive(Serialize, Deserialize)]
@@ -39,9 +40,9 @@ enum Chosen {
 }
 
 /// Returns the reason why a message does not decode.
-type Check = fn(Option<Bytes>) -> Option<String>;
+pub(super) type Check = fn(Option<Bytes>) -> Option<String>;
 
-fn misfit<T: DeserializeOwned>(message: Option<Bytes>) -> Option<String> {
+pub(super) fn misfit<T: DeserializeOwned>(message: Option<Bytes>) -> Option<String> {
     let error = serde_json::from_slice::<T>(message.as_deref().unwrap_or(b"null")).err()?;
     Some(fitted(&format!("the message is not a {}: {error}", std::any::type_name::<T>()), REASON_BYTES_MAX))
 }
@@ -142,7 +143,13 @@ impl Steps {
         topic: impl Into<String>,
     ) -> StepFuture<T> {
         let choice = Choice::new(self.site(name.into()), vec![(MESSAGE.to_owned(), self.message(topic))], misfit::<T>);
-        async move { choice.site.decode(choice.make().await?.value, REMEDY).await }.boxed()
+        async move {
+            let won = choice.make().await?;
+            let remedy =
+                if won.name == TIMEOUT { "it timed out under earlier code; receive an Option" } else { REMEDY };
+            choice.site.decode(won.value, remedy).await
+        }
+        .boxed()
     }
 
     /// As [`Self::receive`], but returns none after a timeout.
@@ -188,14 +195,20 @@ impl Steps {
 }
 
 async fn sleep(site: Site, when: When) -> Result<(), StepFailed> {
-    let mut when = Some(when);
-    site.until(|state| {
+    let (awaiting, mut when) = (site.awaiting().await?, Some(when));
+    let slept = site.outcome(|state| {
         if state.journal.stored(&site.name).is_none() {
             state.queue.extend(when.take().map(|when| when.entry(&site.name)));
         }
         slept(&state.journal, &site.name)
-    })
-    .await
+    });
+    awaiting.end(slept.await)
+}
+
+pub(super) fn check_topic(site: &Site, topic: &str) {
+    if topic.is_empty() || topic.len() > NAME_BYTES_MAX {
+        site.misuse(&mut site.run.state(), &format!("a topic has 1 to {NAME_BYTES_MAX} bytes"));
+    }
 }
 
 fn slept(journal: &Journal, name: &Name) -> Result<(), Blocked> {
@@ -233,35 +246,59 @@ impl Choice {
         }
         if labels.is_empty() || labels.iter().collect::<HashSet<_>>().len() < labels.len() {
             site.misuse(&mut site.run.state(), "give it at least one branch, and each branch its own name");
-        } else if sources.iter().any(|(_, topic)| topic.is_empty() || topic.len() > NAME_BYTES_MAX) {
-            site.misuse(&mut site.run.state(), &format!("a topic has 1 to {NAME_BYTES_MAX} bytes"));
+        }
+        for (_, topic) in &sources {
+            check_topic(&site, topic);
         }
         Self { site, labels, sources: sources.into(), timers, check }
     }
 
     async fn make(&self) -> Result<Won, StepFailed> {
-        let (name, mut are_timers_set, mut is_chosen) = (&self.site.name, false, false);
-        let check = |state: &mut State| {
-            match state.journal.stored(name) {
-                Some(Stored::Result { value, of }) => return self.won(&state.journal, value.as_ref(), *of),
-                Some(other) => return Err(Blocked::other(name, other)),
-                None => is_chosen = is_chosen || self.choose(state),
-            }
-            if is_chosen {
-                return Err(Blocked::Need(Need::Write(name.clone())));
-            }
-            if !std::mem::replace(&mut are_timers_set, true) {
-                let new = self.timers.iter().filter(|(name, _)| state.journal.stored(name).is_none());
-                state.queue.extend(new.map(|(name, when)| when.entry(name)));
-            }
-            Err(Blocked::Need(Need::Any(self.sources.clone())))
-        };
-        self.site.until(check).await
+        self.site.awaiting().await?.end(self.outcome().await)
     }
 
-    /// Queues the choice, if a branch has ended.
-    fn choose(&self, state: &mut State) -> bool {
-        let Some((branch, seq)) = earliest(&state.journal, &self.sources, &state.taking) else { return false };
+    async fn outcome(&self) -> Result<Won, StepFailed> {
+        let (site, name, mut are_timers_set) = (&self.site, &self.site.name, false);
+        // The choice is made in its turn, so that the loser of a race takes no message.
+        while let Some((place, branch)) = site.until(|state| self.candidate(state, &mut are_timers_set)).await? {
+            site.turn(place, false).await?;
+            let mut state = site.run.state();
+            if earliest(&state.journal, &self.sources) == Some((place, branch)) {
+                self.choose(&mut state, branch, place.0);
+                break;
+            }
+        }
+        let mut place = None;
+        let won = site.until(|state| match state.journal.stored(name) {
+            Some(Stored::Result { value, of }) => {
+                let ends = self.sources.iter().filter(|(kind, _)| *kind != EntryKind::Message);
+                place = of.map(Place::of).or_else(|| ends.filter_map(|(_, name)| state.journal.place(name)).min());
+                self.won(&state.journal, value.as_ref(), *of)
+            }
+            Some(other) => Err(Blocked::other(name, other)),
+            None => Err(Blocked::Need(Need::Choice(name.clone()))),
+        });
+        let won = won.await;
+        let won = site.deliver(place.unwrap_or_else(|| site.place()), won).await;
+        site.run.state().choosing.remove(name);
+        won
+    }
+
+    /// Returns the branch that has ended first, or none if the choice is stored.
+    fn candidate(&self, state: &mut State, are_timers_set: &mut bool) -> Result<Option<(Place, usize)>, Blocked> {
+        if state.journal.stored(&self.site.name).is_some() {
+            return Ok(None);
+        }
+        let first = earliest(&state.journal, &self.sources);
+        if first.is_none() && !std::mem::replace(are_timers_set, true) {
+            let new = self.timers.iter().filter(|(name, _)| state.journal.stored(name).is_none());
+            state.queue.extend(new.map(|(name, when)| when.entry(name)));
+        }
+        first.map(Some).ok_or_else(|| Blocked::Need(Need::Any(self.sources.clone())))
+    }
+
+    /// Queues the choice of a branch that the entry `seq` has ended.
+    fn choose(&self, state: &mut State, branch: usize, seq: u64) {
         let of = (self.sources[branch].0 == EntryKind::Message).then_some(seq);
         let chosen = match of.and_then(|of| (self.check)(state.journal.message(of))) {
             Some(unreadable) => Chosen::Unreadable { unreadable },
@@ -270,9 +307,8 @@ impl Choice {
         let value = serde_json::json!(chosen).to_string();
         let mut entry = NewEntry::named(EntryKind::Result, &*self.site.name).with_value(value);
         entry.of = of;
-        state.taking.extend(entry.of);
+        state.choosing.insert(self.site.name.clone());
         state.queue.push_back(entry);
-        true
     }
 
     /// Reads a stored choice. Its entries are forgotten with a failure that has decided it.
@@ -301,6 +337,10 @@ impl Choice {
             (Some((label, (EntryKind::Sleep, name))), None) if journal.ended_by(name).is_some() => {
                 (label, slept(journal, name).map(|()| None))
             }
+            // New code has dropped the timeout of a `receive` that had timed out.
+            (None, None) if self.labels == [MESSAGE] && label.is_some_and(|label| label == TIMEOUT) => {
+                return Ok(Won { name: TIMEOUT.to_owned(), value: None });
+            }
             _ => {
                 let reason = "the stored choice is none of its branches; give the changed step a new name";
                 return Err(Blocked::Misuse(reason.to_owned()));
@@ -310,16 +350,13 @@ impl Choice {
     }
 }
 
-/// Returns the branch whose deciding entry has the lowest `seq`, and that `seq`. In a tie the earliest timer wins.
-fn earliest(journal: &Journal, sources: &[Source], taking: &HashSet<u64>) -> Option<(usize, u64)> {
-    let ended = sources.iter().enumerate().filter_map(|(branch, (kind, name))| {
-        Some(match (kind, journal.stored(name)) {
-            (EntryKind::Message, _) => (journal.oldest_message(name, taking)?, i64::MAX, branch),
-            (_, Some(Stored::Sleep(timer))) => (timer.ended_by?, timer.wake_at.0, branch),
-            _ => (journal.ended_by(name)?, i64::MAX, branch),
-        })
+/// Returns the first place at which a branch has ended, and that branch.
+fn earliest(journal: &Journal, sources: &[Source]) -> Option<(Place, usize)> {
+    let ended = sources.iter().enumerate().filter_map(|(branch, (kind, name))| match kind {
+        EntryKind::Message => Some((Place::of(journal.untaken_of(name).next()?), branch)),
+        _ => Some((journal.place(name)?, branch)),
     });
-    ended.min().map(|(seq, _, branch)| (branch, seq))
+    ended.min()
 }
 
 #[cfg(test)]
@@ -347,7 +384,8 @@ mod tests {
             (format!("{message},\"at\":49\n\"kind\":\"woke\",\"at\":99"), Some((0, 4))),
             (format!("{message},\"at\":99"), Some((3, 4))),
         ] {
-            assert_eq!(earliest(&journal(&format!("{begun}\n{news}")), &sources, &HashSet::new()), winner, "{news}");
+            let found = earliest(&journal(&format!("{begun}\n{news}")), &sources);
+            assert_eq!(found.map(|(place, branch)| (branch, place.0)), winner, "{news}");
         }
     }
 }

@@ -1,20 +1,22 @@
 //! Drives one run of a handler with steps: sends its writes one at a time, parks it, and reports its outcome.
 
 use super::cache::{Cache, Handover, Key};
+use super::ending::{Start, handle, warn_of_leftovers};
+use super::holds::Hold;
+use super::linger::linger;
 use super::link::{self, News};
+use super::options::{OnBug, StepDefaults};
 use super::plan::{Move, Write};
 use super::site::{BODY, Shared};
-use super::state::{State, Stop};
+use super::state::Stop;
 use super::turns::Turns;
-use crate::worker::{HandlerError, IntoOutcome, category, with_raised};
-use futures::future::{BoxFuture, FutureExt};
-use leasehold_contract::{EngineError, EngineResult, Task};
-use leasehold_core::error::ValidationKind;
-use leasehold_core::steps::{EntryKind, NewEntry, StepsWritten, WriteOutcome};
+use crate::worker::{HandlerError, IntoOutcome, category};
+use futures::future::{BoxFuture, FutureExt, OptionFuture};
+use leasehold_contract::{DeclineOutcome, EngineError, EngineResult, Task};
+use leasehold_core::steps::{EntryKind, NewEntry, StepEntry, StepsWritten, WriteOutcome};
 use leasehold_core::time::TimestampMs;
-use leasehold_fleet::{Fault, HandlerContext, HandlerOutcome};
+use leasehold_fleet::{Fault, HandlerContext, HandlerOutcome, is_breakdown};
 use std::ops::ControlFlow::{self, Break, Continue};
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -24,19 +26,36 @@ const GIVE_BACK_MS: u64 = 5_000;
 /// The pause before a write is sent again to a full or broken store.
 const STORE_PAUSE: Duration = Duration::from_secs(1);
 
-/// Calls the handler of a run.
-type Start = Box<dyn FnOnce(Arc<Shared>) -> BoxFuture<'static, HandlerOutcome> + Send>;
+/// The time without a body and a wait after which a run is logged.
+const SILENCE: Duration = Duration::from_mins(1);
 
 /// Runs a handler that takes steps, once its journal is known.
-pub(crate) async fn drive(context: HandlerContext, task: Task, cache: Arc<Cache>, start: Start) -> HandlerOutcome {
+pub(crate) async fn drive(
+    context: HandlerContext,
+    task: Task,
+    cache: Arc<Cache>,
+    defaults: StepDefaults,
+    on_bug: OnBug,
+    start: Start,
+) -> HandlerOutcome {
     let key = (task.claimed.execution_id, task.created_at);
     let journal = match link::load(&context, &cache, key).await {
         Ok(journal) => journal,
         Err(error) => return unreadable(&context, &task, &error),
     };
-    let run = Arc::new(Shared::new(context.clone(), task, journal));
-    let turns = Turns::new(BODY.scope(None, handle(run.clone(), start)).boxed());
-    let stop = Driver { run, turns, cache: &cache, key, handover: None }.finish().await;
+    let run = Arc::new(Shared::new(context.clone(), task, journal, defaults));
+    let turns = Turns::new(run.clone(), BODY.scope(None, handle(run.clone(), start, on_bug)).boxed());
+    let driver = Driver {
+        run,
+        turns,
+        cache: &cache,
+        key,
+        handover: None,
+        stalled: None,
+        was_cancelled: false,
+        was_silent: false,
+    };
+    let stop = driver.finish().await;
     match stop {
         Stop::Report(outcome) => outcome,
         Stop::Panic(panic) => std::panic::resume_unwind(panic),
@@ -56,6 +75,21 @@ pub(crate) async fn give_back_if_begun(context: &HandlerContext, task: &Task, ca
         }
         Ok(_) => None,
         Err(error) => Some(unreadable(context, task, &error)),
+    }
+}
+
+/// Leaves a task without a handler to other workers. Returns only if the engine has not taken it back.
+pub(crate) async fn decline(context: &HandlerContext, patience: Option<Duration>) {
+    let execution = context.execution_id();
+    match context.decline(patience).await {
+        Ok(declined) => {
+            if declined.is_first || declined.outcome == DeclineOutcome::Failed {
+                tracing::warn!(%execution, reason = declined.reason, "a task has no handler in this worker");
+            }
+            match context.leave().await {}
+        }
+        // An older server lacks the operation.
+        Err(error) => tracing::debug!(%execution, %error, "a task was not declined"),
     }
 }
 
@@ -82,52 +116,33 @@ pub(crate) fn engine_time(context: &HandlerContext, task: &Task) -> TimestampMs 
     context.lease_expires_at().minus(task.claimed.lease_ttl_ms)
 }
 
-/// Awaits the handler, and makes its end the end of the run.
-async fn handle(run: Arc<Shared>, start: Start) {
-    let (ended, raised) = with_raised(AssertUnwindSafe(async { start(run.clone()).await }).catch_unwind()).await;
-    let mut state = run.state();
-    if state.stop.is_some() {
-        return;
-    }
-    if matches!(ended, Err(_) | Ok(HandlerOutcome::Fail { .. })) {
-        let failed = std::mem::take(&mut state.failed);
-        state.forget([failed, raised].concat());
-    }
-    let stop = match ended {
-        Ok(HandlerOutcome::Fail { reason, category, .. }) if is_bad_deployment(&state, &category) => {
-            Stop::Misuse(format!("the handler's arguments no longer fit: {reason}"))
-        }
-        Ok(HandlerOutcome::Suspend(_)) => Stop::Misuse("a handler with steps suspends by Steps::wait".to_owned()),
-        Ok(outcome) => Stop::Report(outcome),
-        Err(panic) => Stop::Panic(panic),
-    };
-    state.stop(stop);
-}
-
-/// Returns true if an extractor refuses a task on which an earlier run has worked.
-fn is_bad_deployment(state: &State, failure: &str) -> bool {
-    let rejections = [category::EXTRACTOR_PAYLOAD_DECODE, category::EXTRACTOR_MISSING_STATE];
-    state.journal.is_begun && state.named.is_empty() && rejections.contains(&failure)
-}
-
 struct Driver<'a> {
     run: Arc<Shared>,
     turns: Turns,
     cache: &'a Cache,
     key: Key,
     handover: Option<Handover<'a>>,
+    /// Lets stalled bodies outlast a short wait, after which the handler may poll them again.
+    stalled: Option<Hold>,
+    was_cancelled: bool,
+    was_silent: bool,
 }
 
 impl Driver<'_> {
     /// Drives the run to its end. The result is a report, a panic or `Leave`.
     async fn finish(mut self) -> Stop {
         let write = match self.advance().await {
+            Stop::Leave if self.run.context.has_ended() => {
+                linger(&self.run, &mut self.turns).await;
+                return Stop::Leave;
+            }
             Stop::Misuse(reason) => {
                 tracing::error!(execution = %self.key.0, reason, "steps are misused; the execution waits for new code");
                 self.run.state().misuse_write(&reason)
             }
             Stop::Restart(carried) => self.run.state().restart_write(carried),
             stop @ Stop::Report(HandlerOutcome::Complete(_)) => {
+                warn_of_leftovers(&self.run);
                 // No run follows, so the cache gets nothing.
                 std::mem::take(&mut self.run.state().journal);
                 return stop;
@@ -138,30 +153,40 @@ impl Driver<'_> {
     }
 
     async fn advance(&mut self) -> Stop {
-        let context = self.run.context.clone();
+        let (run, context) = (self.run.clone(), self.run.context.clone());
         // Outlives the turns of the handler, so that a busy body cannot put the news off.
         let mut news: Option<BoxFuture<'_, EngineResult<News>>> = None;
+        let mut silent_until = None;
         loop {
             self.turns.beside(std::future::ready(())).await;
-            let is_idle = self.run.state().is_idle();
-            let is_quiet = is_idle && self.turns.settle().await;
-            let next = self.run.state().plan(is_quiet);
+            if context.has_ended() && (!run.state().bodies.is_empty() || run.state().is_waiting()) {
+                return Stop::Leave;
+            }
+            let is_idle = self.is_idle();
+            let is_quiet = is_idle && self.turns.settle().await && self.is_idle() && !self.turns.is_woken();
+            let next = run.state().plan(is_quiet);
             let flow = match next {
                 Move::End(stop) => Break(stop),
                 Move::Write(write) => {
-                    news = None;
+                    (news, silent_until) = (None, None);
                     let parks = write.park.is_some();
+                    if parks {
+                        self.warn_of_cut_branch();
+                    }
                     self.write(write, parks).await
                 }
                 // The handler may have come to rest with its last turn.
                 Move::Rest if is_idle && !is_quiet => continue,
                 Move::Rest => {
-                    if news.is_none() {
-                        let state = self.run.state();
-                        let look = || link::news(&context, state.journal.length, state.wake_at()).boxed();
-                        news = (state.is_waiting() && !state.is_idle()).then(look);
-                    }
-                    let Some(heard) = self.turns.rest(news.as_mut()).await else { continue };
+                    let is_silent = {
+                        let state = run.state();
+                        if news.is_none() && state.is_waiting() && !is_idle {
+                            news = Some(link::news(&context, state.journal.length, state.wake_at()).boxed());
+                        }
+                        state.bodies.is_empty() && !state.is_waiting() && state.holds.is_empty()
+                    };
+                    silent_until = is_silent.then(|| silent_until.unwrap_or_else(|| run.now() + SILENCE));
+                    let Some(heard) = self.rest(news.as_mut(), silent_until).await else { continue };
                     news = None;
                     self.hear(heard)
                 }
@@ -169,6 +194,42 @@ impl Driver<'_> {
             if let Break(stop) = flow {
                 return stop;
             }
+        }
+    }
+
+    /// Waits for a turn of the handler, for news, or for the end of the lease.
+    async fn rest<T>(&mut self, news: Option<&mut BoxFuture<'_, T>>, silent_until: Option<Duration>) -> Option<T> {
+        let context = &self.run.context;
+        let silence = silent_until.filter(|_| !self.was_silent).map(|at| context.engine().clock().sleep_until(at));
+        tokio::select! {
+            biased;
+            heard = self.turns.rest(news) => return heard,
+            () = context.token().cancelled(), if !self.was_cancelled => self.was_cancelled = true,
+            Some(()) = OptionFuture::from(silence) => {
+                self.was_silent = true;
+                let remedy = "it may wait for a lock; put slow work into a step";
+                tracing::warn!(execution = %self.key.0, remedy, "a run has had no body and no wait for a minute");
+            }
+        }
+        None
+    }
+
+    /// Returns true if the run can only wait, and nothing holds its park off.
+    fn is_idle(&mut self) -> bool {
+        if !self.run.state().is_idle() {
+            self.stalled = None;
+            return false;
+        }
+        let has_stalled = self.run.state().bodies.has_stalled();
+        self.stalled = has_stalled.then(|| self.stalled.unwrap_or_else(|| Hold::Until(self.run.patience())));
+        !self.run.is_held(self.stalled, self.turns.awaits_more().unwrap_or(true))
+    }
+
+    fn warn_of_cut_branch(&self) {
+        let line = self.run.state().line;
+        if let Some(line) = line.filter(|line| self.turns.awaits_more() == Some(true) && self.cache.is_new(line)) {
+            let remedy = "wrap it in Steps::busy if it must go on; race a wait with Steps::sleep to limit its time";
+            tracing::warn!(execution = %self.key.0, %line, remedy, "a park drops a future that is no step");
         }
     }
 
@@ -198,7 +259,7 @@ impl Driver<'_> {
             }
         };
         link::restore_values(&mut answer.items, write.entries);
-        run.state().learn(&answer.items);
+        self.learn_own(&answer.items);
         if answer.outcome != WriteOutcome::Written {
             return Break(Stop::Leave);
         }
@@ -206,17 +267,32 @@ impl Driver<'_> {
         loop {
             let known = run.state().journal.length;
             if known >= answer.length {
+                run.state().written();
                 return Continue(());
             }
             match self.turns.beside(link::next_page(&run.context, known)).await {
-                Ok(entries) => run.state().learn(&entries),
+                Ok(entries) => self.learn_own(&entries),
                 Err(error) => return Break(self.leave(&error)),
             }
         }
     }
 
+    /// Learns the entries of an answer, and logs each child that the engine could not adopt.
+    fn learn_own(&self, entries: &[StepEntry]) {
+        for StepEntry { name, reason, .. } in entries.iter().filter(|entry| entry.kind == EntryKind::Spawn) {
+            if let Some(reason) = reason {
+                tracing::warn!(execution = %self.key.0, step = name, reason, "a child starts anew, under new keys");
+            }
+        }
+        self.run.state().learn(entries);
+    }
+
     fn refused(&self, write: Write, error: &EngineError) -> ControlFlow<Stop> {
         let context = &self.run.context;
+        if context.has_ended() {
+            self.run.state().requeue(write.entries);
+            return Break(Stop::Leave);
+        }
         if context.is_lease_lost()
             || is_breakdown(error)
             || matches!(context.engine().fault(error), Fault::Outage | Fault::Caller)
@@ -248,15 +324,6 @@ impl Drop for Driver<'_> {
         let mut state = self.run.state();
         state.stop(Stop::Leave);
         self.cache.put(self.key, std::mem::take(&mut state.journal));
-    }
-}
-
-/// Returns true for a lasting fault of the store or the engine. It says nothing about a step, so it must not fail one.
-fn is_breakdown(error: &EngineError) -> bool {
-    match error.root() {
-        EngineError::Transport { .. } => !error.is_retryable(),
-        EngineError::Bug { .. } | EngineError::Validation { kind: ValidationKind::Corruption, .. } => true,
-        _ => false,
     }
 }
 

@@ -19,12 +19,14 @@ pub struct StepFailed {
     pub others: Vec<StepFailed>,
     /// The entries of the choice that this failure has decided. They are forgotten with it.
     pub(super) choice: Box<[String]>,
+    /// The number of tries of a body, or 0.
+    pub(super) tries: u32,
 }
 
 impl StepFailed {
     pub(super) fn new(name: &str, reason: &str, category: &str) -> Self {
         let (name, reason, category) = (name.to_owned(), reason.to_owned(), category.to_owned());
-        Self { name, reason, category, others: Vec::new(), choice: Box::default() }
+        Self { name, reason, category, others: Vec::new(), choice: Box::default(), tries: 0 }
     }
 
     /// Returns the names that a replay must run again.
@@ -45,6 +47,10 @@ impl Display for StepFailed {
 
 impl From<StepFailed> for HandlerError {
     fn from(failed: StepFailed) -> Self {
-        Self::permanent(failed.to_string()).raising(failed.names()).with_category(failed.category)
+        let message = match failed.tries {
+            0 | 1 => failed.to_string(),
+            tries => format!("{failed} (after {tries} tries; the task's retries do not apply to steps)"),
+        };
+        Self::permanent(message).raising(failed.names()).with_category(failed.category)
     }
 }

@@ -18,7 +18,7 @@ use std::sync::Arc;
 /// The steps of one run of a handler; see the [module](super).
 #[derive(Clone)]
 pub struct Steps {
-    run: Arc<Shared>,
+    pub(super) run: Arc<Shared>,
     /// The scopes, each followed by a slash.
     prefix: String,
 }
@@ -79,7 +79,9 @@ impl Steps {
     /// Begins the call of a step.
     #[track_caller]
     pub(super) fn site(&self, name: StepName) -> Site {
-        let site = self.unnamed(&format!("{}{}", self.prefix, name.0));
+        let mut name = name.0;
+        name.insert_str(0, &self.prefix);
+        let site = self.unnamed(&name);
         site.claim(&site.name);
         site
     }
@@ -97,7 +99,7 @@ pub(super) fn encode(value: &impl Serialize) -> Result<Bytes, String> {
         let json = json.map_err(|error| format!("the value is no JSON: {error}"))?;
         check_size("the value", json.len()).map(|()| json.into())
     }
-    checked(serde_json::to_vec(value))
+    checked(crate::json::to_vec(value))
 }
 
 /// Applies the engine's limit before sending. A server may hang up on a large body instead of refusing it.

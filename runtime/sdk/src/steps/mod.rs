@@ -25,7 +25,7 @@
 //!
 //! * Effects belong in steps.
 //! * Code between steps runs again on every run.
-//! * A parallel branch awaits only steps, because a park cuts other work off. Use `join!` or `join_all`, not `spawn`.
+//! * Join or race branches in the handler's own task. Wrap their other awaits in [`Steps::busy`].
 //!
 //! # Misuse
 //!
@@ -35,27 +35,36 @@
 //! * A name is used twice in one run, is empty, or has more than 256 bytes.
 //! * A step is called in the body of a step, or in a spawned task.
 //! * A stored entry no longer fits its call, or a stored value no longer decodes.
+//! * The handler waits only for a step that it has given up, or for a topic that it has closed.
 //! * [`Steps::wait`] stands beside another wait, or the handler also takes [`Waits`](crate::Waits).
 //!
 //! # Model
 //!
 //! ```text
-//! steps    check the journal, queue entries, and state their needs     handle, run, children, choice, suspend
-//! state    plans the next write or park from the queue and the needs   state, plan
-//! driver   polls the handler, sends one write at a time, reads news    driver, link, cache
+//! steps    check the journal, queue entries, and state their needs     handle, run, children, choice, close, suspend
+//! state    plans the next write or park from the queue and the needs   state, plan, order, bodies, holds, give_up
+//! driver   polls the handler, sends one write at a time, reads news    driver, turns, link, cache, ending, linger
 //! journal  folds entries into the outcome of each name                 journal
 //! ```
 
+mod bodies;
 mod cache;
 mod child;
 mod children;
 mod choice;
+mod close;
 mod driver;
+mod ending;
 mod failed;
+mod give_up;
 mod handle;
+mod holds;
 mod journal;
+mod linger;
 mod link;
 mod name;
+mod options;
+mod order;
 mod plan;
 mod run;
 mod site;
@@ -71,10 +80,11 @@ pub use choice::{Branch, When, Won};
 pub use failed::StepFailed;
 pub use handle::Steps;
 pub use name::{Step, StepName};
+pub use options::{OnBug, StepDefaults};
 pub use run::Run;
 pub(crate) use {
     cache::Cache,
-    driver::{drive, engine_time, give_back, give_back_if_begun},
+    driver::{decline, drive, engine_time, give_back, give_back_if_begun},
     site::Shared,
 };
 

@@ -1,6 +1,6 @@
 //! Decides the next move of a run: a write, a park, a suspension or its end.
 
-use super::state::{Need, State, Stop, error_entry, refusal_entry};
+use super::state::{Need, Source, State, Stop, error_entry, refusal_entry};
 use crate::worker::category;
 use leasehold_core::steps::{
     AWAITED_MAX, Awaited, EntryKind, NewEntry, StepPark, VALUE_BYTES_MAX, WRITE_ENTRIES_MAX, WRITE_SPAWNS_MAX,
@@ -30,12 +30,22 @@ pub(super) enum Move {
 impl State {
     /// Returns the next move. `is_quiet` says that every branch that can run has run.
     pub fn plan(&mut self, is_quiet: bool) -> Move {
+        if self.bodies.is_empty() {
+            self.queue.extend(self.final_errors.drain(..));
+        }
+        if let Some(names) = self.forgetting.take_if(|_| self.queue.is_empty()) {
+            self.forget(names);
+        }
         let entries = self.next_entries();
-        // The final error of a refused child or sleep ends the wait for it.
-        let is_final = |entry: &NewEntry| entry.kind == EntryKind::Error && entry.sleep_ms.is_none();
-        let may_wait = is_quiet && self.is_idle() && self.queue.is_empty() && !entries.iter().any(is_final);
+        // The final error of a refused child or sleep ends the wait for it, and a `forget` may free a message.
+        let is_final =
+            |entry: &NewEntry| matches!(entry.kind, EntryKind::Error | EntryKind::Forget) && entry.sleep_ms.is_none();
+        let may_wait = is_quiet
+            && self.is_idle()
+            && self.queue.is_empty()
+            && !entries.iter().any(|entry| is_final(entry) || entry.kind == EntryKind::Woke);
         let park = if may_wait { self.park_or_suspend(entries.len()) } else { None };
-        if !entries.is_empty() || park.is_some() {
+        if !entries.is_empty() || park.is_some() || self.must_write {
             return Move::Write(Write { entries, park });
         }
         self.stop.take_if(|_| self.bodies.is_empty()).map_or(Move::Rest, Move::End)
@@ -48,14 +58,22 @@ impl State {
         timers.filter_map(|(_, name)| self.journal.wake_at(name)).min()
     }
 
+    /// Returns the entries of a refused write to the front of the queue.
+    pub fn requeue(&mut self, entries: Vec<NewEntry>) {
+        entries.into_iter().rev().for_each(|entry| self.queue.push_front(entry));
+    }
+
     /// Narrows a refused write down to one entry, and fails the step of that entry. Returns false if it has no step.
     pub fn refuse(&mut self, mut entries: Vec<NewEntry>, reason: &str) -> bool {
         if entries.len() > 1 {
             self.suspects = entries.len();
-            entries.into_iter().rev().for_each(|entry| self.queue.push_front(entry));
+            self.requeue(entries);
             return true;
         }
-        let Some(NewEntry { name: Some(name), category, .. }) = entries.pop() else { return false };
+        let Some(NewEntry { name: Some(name), category, .. }) = entries.pop().filter(|it| it.kind != EntryKind::GaveUp)
+        else {
+            return false;
+        };
         if category.as_deref() == Some(category::STEP_REFUSED) {
             self.stop(Stop::Misuse(format!("no entry of step {name:?} can be stored: {reason}")));
         } else {
@@ -81,7 +99,7 @@ impl State {
     }
 
     /// Takes as many queued entries as one write holds.
-    fn next_entries(&mut self) -> Vec<NewEntry> {
+    pub fn next_entries(&mut self) -> Vec<NewEntry> {
         let most = if self.suspects > 0 { 1 } else { WRITE_ENTRIES_MAX };
         self.suspects = self.suspects.saturating_sub(1);
         let (mut spawns, mut bytes) = (0, 0);
@@ -95,10 +113,31 @@ impl State {
         self.queue.drain(..count).collect()
     }
 
+    /// Returns the cause and the remedy if nothing can meet a need.
+    fn dead_end(&self, need: &Need) -> Option<String> {
+        let is_closed = |(kind, topic): &Source| *kind == EntryKind::Message && self.journal.closed.contains_key(topic);
+        match need {
+            Need::GivenUp(name, line) => Some(format!(
+                "step {name:?} at {line}: an earlier run gave it up, and now nothing else can move; \
+                 keep its race or time limit, or give the step a new name"
+            )),
+            Need::Any(sources) if sources.iter().all(is_closed) => {
+                let (_, topic) = sources.first()?;
+                Some(format!("the topic {topic:?} is closed and empty; receive before Steps::close, or with a timeout"))
+            }
+            _ => None,
+        }
+    }
+
     /// Returns the park of an idle run whose write has `written` entries, unless the run suspends instead.
     fn park_or_suspend(&mut self, written: usize) -> Option<StepPark> {
         let is_backoff = |need: &Need| matches!(need, Need::One((EntryKind::Error, _)));
-        let waits: Vec<&Need> = self.needs().filter(|need| !matches!(need, Need::Calm)).collect();
+        let waits: Vec<&Need> = self.needs().filter(|need| self.dead_end(need).is_none()).collect();
+        if waits.is_empty() {
+            let reason = self.needs().find_map(|need| self.dead_end(need))?;
+            self.stop(Stop::Misuse(reason));
+            return None;
+        }
         if let Some(Need::Suspension(name)) = waits.iter().find(|need| matches!(need, Need::Suspension(_))) {
             if waits.iter().filter(|need| !is_backoff(need)).count() > 1 {
                 let reason = format!("step {name:?} suspends beside another wait; put one of them into a child");

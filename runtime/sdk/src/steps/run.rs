@@ -3,9 +3,11 @@
 use super::child::Child;
 use super::failed::StepFailed;
 use super::handle::{Steps, encode};
-use super::journal::{Record, Stored};
+use super::journal::{Journal, Record, Stored};
 use super::name::{Step, StepName};
-use super::site::{BODY, Blocked, Shared, Site};
+use super::options::StepDefaults;
+use super::order::Place;
+use super::site::{Blocked, Site};
 use super::state::{Need, Stop, error_entry};
 use crate::worker::{HandlerError, IntoOutcome, category};
 use bytes::Bytes;
@@ -19,10 +21,14 @@ use serde::de::DeserializeOwned;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 use tracing::Instrument;
 
 /// The remedy for a stored result that does not decode.
 pub(super) const RENAME: &str = "give the changed step a new name, or keep its type readable";
+
+/// A timeout from this length on means none. Adding it to a time could overflow.
+const ENDLESS: Duration = Duration::from_hours(100 * 365 * 24);
 
 type Body<'a, T> = Box<dyn FnMut(Step) -> BoxFuture<'a, Result<T, HandlerError>> + Send + 'a>;
 
@@ -32,7 +38,9 @@ type Undo<'a, T> = Box<dyn FnOnce(&T) -> Child + Send + 'a>;
 #[must_use = "a step does nothing until it is awaited"]
 pub struct Run<'a, T> {
     call: Option<(Site, Body<'a, T>)>,
-    policy: RetryPolicy,
+    options: StepDefaults,
+    /// True for a body with an undo or a transaction.
+    pub(super) is_shielded: bool,
     undo: Option<Undo<'a, T>>,
     running: BoxFuture<'a, Result<T, StepFailed>>,
 }
@@ -43,7 +51,7 @@ impl Steps {
     /// The value is stored as JSON, and every run gets the decoded form. A body runs at least once:
     /// pass [`Step::key`] to outside services.
     ///
-    /// A failed try is repeated by [`RetryPolicy::default`], and uses none of the execution's retries.
+    /// A failed try is repeated by the [`StepDefaults`], and uses none of the execution's retries.
     /// A permanent error, the last error and a value that cannot be stored are a [`StepFailed`].
     #[track_caller]
     pub fn run<'a, T, E, Fut>(&self, name: impl Into<StepName>, body: impl FnMut(Step) -> Fut + Send + 'a) -> Run<'a, T>
@@ -65,24 +73,32 @@ impl<'a, T> Run<'a, T> {
     {
         let body: Body<'a, T> = Box::new(move |step| body(step).map(|tried| tried.map_err(Into::into)).boxed());
         let running = std::future::pending().boxed();
-        Self { call: Some((site, body)), policy: RetryPolicy::default(), undo: None, running }
+        Self { call: Some((site, body)), options: StepDefaults::new(), is_shielded: false, undo: None, running }
     }
 
     /// Sets the number of tries after the first. The default is 3.
     pub const fn retries(mut self, retries: u32) -> Self {
-        self.policy.max_retries = retries;
+        self.options.retries = Some(retries);
         self
     }
 
     /// Sets the pauses between tries. By default they double from a second to a minute.
     pub const fn backoff(mut self, backoff: Backoff) -> Self {
-        self.policy.backoff = backoff;
+        self.options.backoff = Some(backoff);
         self
     }
 
     /// Sets the retries, the backoff and the categories that are retried.
     pub fn retry_policy(mut self, policy: RetryPolicy) -> Self {
-        self.policy = policy;
+        self.options = self.options.retry_policy(policy);
+        self
+    }
+
+    /// Limits the time of each try. A try that exceeds it is dropped, and fails with the category `step_timeout`.
+    ///
+    /// A body with an undo or a transaction also gets the worker's `cancel_grace`. Its result in that time counts.
+    pub const fn timeout(mut self, timeout: Duration) -> Self {
+        self.options.timeout = Some(timeout);
         self
     }
 
@@ -91,6 +107,7 @@ impl<'a, T> Run<'a, T> {
     /// It is stored with the result, so the engine starts it without this handler. It has at most 64 KiB.
     pub fn undo(mut self, undo: impl FnOnce(&T) -> Child + Send + 'a) -> Self {
         self.undo = Some(Box::new(undo));
+        self.is_shielded = true;
         self
     }
 }
@@ -100,7 +117,9 @@ impl<'a, T: Serialize + DeserializeOwned + Send + 'a> Future for Run<'a, T> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         if let Some((site, body)) = self.call.take() {
-            self.running = run(site, body, std::mem::take(&mut self.policy), self.undo.take()).boxed();
+            let (options, is_shielded, undo) = (std::mem::take(&mut self.options), self.is_shielded, self.undo.take());
+            self.running =
+                async move { site.awaiting().await?.end(run(&site, body, &options, is_shielded, undo).await) }.boxed();
         }
         self.running.as_mut().poll(cx)
     }
@@ -108,19 +127,20 @@ impl<'a, T: Serialize + DeserializeOwned + Send + 'a> Future for Run<'a, T> {
 
 impl<T> std::fmt::Debug for Run<'_, T> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Run").field("policy", &self.policy).finish_non_exhaustive()
+        f.debug_struct("Run").field("options", &self.options).finish_non_exhaustive()
     }
 }
 
 async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
-    site: Site,
+    site: &Site,
     mut body: Body<'a, T>,
-    policy: RetryPolicy,
+    options: &StepDefaults,
+    is_shielded: bool,
     mut undo: Option<Undo<'a, T>>,
 ) -> Result<T, StepFailed> {
     let mut queued = None;
     loop {
-        let step = match site.next_try(queued).await? {
+        let step = match site.next_try(queued, is_shielded).await? {
             Next::Return(value) => return site.decode(value, RENAME).await,
             Next::Try(step) => step,
         };
@@ -130,7 +150,8 @@ async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
             entry.undo = undo.take().map(|undo| undo(&value).into_request()).transpose().map_err(unstorable)?;
             Ok(entry)
         };
-        queued = Some(site.attempt(&step, &policy, tried.boxed()).await?);
+        // The box keeps the future of a stored step small.
+        queued = Some(Box::pin(site.attempt(&step, options.or(&site.run.defaults), is_shielded, tried.boxed())).await?);
     }
 }
 
@@ -148,6 +169,11 @@ pub(super) fn storable<T: Serialize + DeserializeOwned>(value: &T) -> Result<Byt
     }
 }
 
+/// Turns the panic of a body into a failed try.
+pub(super) fn panicked<T>(panic: Box<dyn std::any::Any + Send>) -> Result<T, HandlerError> {
+    Err(HandlerError::transient(panic_message(&*panic)).with_category(category::HANDLER_PANIC))
+}
+
 fn unstorable(reason: String) -> HandlerError {
     HandlerError::permanent(reason).with_category(category::STEP_REFUSED)
 }
@@ -162,96 +188,114 @@ pub(super) enum Next {
 pub(super) struct Queued {
     /// The `seq` of the step's entry before it.
     after: Option<u64>,
-    is_backoff: bool,
-}
-
-/// Counts a body as running until it is dropped.
-pub(super) struct Running<'a>(&'a Shared, u64);
-
-impl<'a> Running<'a> {
-    pub fn begin(run: &'a Shared) -> Self {
-        Self(run, run.state().begin_body())
-    }
-}
-
-impl Drop for Running<'_> {
-    fn drop(&mut self) {
-        self.0.state().end_body(self.1);
-    }
+    backoff: Option<Duration>,
+    took: Duration,
 }
 
 impl Site {
-    /// Waits until the step has an outcome, or its next try is due.
-    pub async fn next_try(&self, queued: Option<Queued>) -> Result<Next, StepFailed> {
-        let (name, task) = (&self.name, &self.run.task);
+    /// Waits for the turn of the step's outcome, or for that of its next try.
+    pub async fn next_try(&self, queued: Option<Queued>, is_shielded: bool) -> Result<Next, StepFailed> {
+        let (name, mut place) = (&self.name, Place::START);
         let backoff = || Blocked::Need(Need::One((EntryKind::Error, name.clone())));
-        self.until(|state| {
+        let _holding = queued.and_then(|queued| self.run.wait_out(queued.backoff?, queued.took));
+        let next = self.until(|state| {
             let record = state.journal.record(name);
             if let Some(queued) = queued.filter(|queued| queued.after == record.map(|record| record.seq)) {
                 // A backoff is a wait at once, so that its entry and the park share a write.
-                return Err(if queued.is_backoff { backoff() } else { Blocked::Need(Need::Write(name.clone())) });
+                return Err(if queued.backoff.is_some() {
+                    backoff()
+                } else {
+                    Blocked::Need(Need::Write(name.clone()))
+                });
             }
             let retry_count = match record {
                 None => 0,
-                Some(Record { stored: Stored::Result { value, of: None }, .. }) => {
+                Some(Record { stored: Stored::Result { value, of: None }, seq, .. }) => {
+                    place = Place::of(*seq);
                     return Ok(Next::Return(value.clone()));
                 }
                 Some(Record { stored: Stored::Backoff(timer), errors, .. }) => {
                     timer.ended_by.map(|_| *errors).ok_or_else(backoff)?
                 }
+                Some(Record { stored: Stored::Failed(failure), seq, errors }) => {
+                    place = Place::of(*seq);
+                    let failed = StepFailed::new(name, &failure.reason, &failure.category);
+                    return Err(Blocked::Failed(Box::new(StepFailed { tries: *errors, ..failed })));
+                }
                 Some(other) => return Err(Blocked::other(name, &other.stored)),
             };
-            let (execution_id, generation) = (task.claimed.execution_id, state.journal.generation(name));
-            Ok(Next::Try(Step {
-                execution_id,
-                created_at: task.created_at,
-                name: name.clone(),
-                generation,
-                retry_count,
-            }))
-        })
-        .await
+            // After a cancel the engine waits only for the bodies of an execution that has a journal.
+            state.must_write |= is_shielded && state.has_version_2 && !state.has_journal;
+            Ok(Next::Try(self.step(&state.journal, retry_count)))
+        });
+        let next = next.await;
+        self.deliver(place, next).await
+    }
+
+    pub fn step(&self, journal: &Journal, retry_count: u32) -> Step {
+        let (task, name, generation) = (&self.run.task, self.name.clone(), journal.generation(&self.name));
+        Step { execution_id: task.claimed.execution_id, created_at: task.created_at, name, generation, retry_count }
+    }
+
+    /// Waits until a try has used its time, and returns its error.
+    async fn time_out(&self, timeout: Option<Duration>, is_shielded: bool) -> HandlerError {
+        let Some(timeout) = timeout.filter(|timeout| *timeout < ENDLESS) else { return std::future::pending().await };
+        let grace = if is_shielded { self.run.context.cancel_grace() } else { Duration::ZERO };
+        self.run.context.engine().clock().sleep(timeout + grace).await;
+        HandlerError::transient(format!("the try took longer than {timeout:?}")).with_category(category::STEP_TIMEOUT)
     }
 
     /// Runs one try, and queues its `result` or its `error`.
     pub async fn attempt(
         &self,
         step: &Step,
-        policy: &RetryPolicy,
+        options: StepDefaults,
+        is_shielded: bool,
         body: BoxFuture<'_, Result<NewEntry, HandlerError>>,
     ) -> Result<Queued, StepFailed> {
         let (context, host) = (&self.run.context, self.run.context.engine());
         if context.token().is_cancelled() {
             return self.end(Stop::Leave).await;
         }
-        let (running, begun) = (Running::begin(&self.run), host.clock().monotonic());
-        let body = BODY.scope(Some(running.1), AssertUnwindSafe(body).catch_unwind());
-        let tried = body.instrument(tracing::info_span!("step", name = step.name())).await.unwrap_or_else(|panic| {
-            Err(HandlerError::transient(panic_message(&*panic)).with_category(category::HANDLER_PANIC))
-        });
+        let (begun, span) = (self.run.now(), tracing::info_span!("step", name = step.name()));
+        let tried = tokio::select! {
+            biased;
+            tried = self.as_body(is_shielded, AssertUnwindSafe(body).catch_unwind().instrument(span)) => tried,
+            error = self.time_out(options.timeout, is_shielded) => Ok(Err(error)),
+        };
+        let tried = tried.unwrap_or_else(panicked);
         // The error of a body that was cancelled or misused must not use up a retry.
         let counts = !context.token().is_cancelled() && !matches!(self.run.state().stop, Some(Stop::Misuse(_)));
         let entry = match tried.map_err(IntoOutcome::into_outcome) {
             Ok(entry) => Ok(entry),
             Err(HandlerOutcome::Fail { reason, category, class }) if counts => {
-                let mut entry = error_entry(Some(step.name()), &reason, &category);
-                if should_retry(Some(policy), step.retry_count, Some(class), &category) {
+                let (mut entry, policy) = (error_entry(Some(step.name()), &reason, &category), options.into_policy());
+                if should_retry(Some(&policy), step.retry_count, Some(class), &category) {
                     entry.sleep_ms = Some(delay_ms(&policy.backoff, step.retry_count, host.entropy().unit()));
                 }
                 Ok(entry)
             }
-            Err(HandlerOutcome::Fail { .. }) => Err(Stop::Leave),
+            Err(HandlerOutcome::Fail { reason, .. }) => {
+                if is_shielded && context.is_lease_lost() {
+                    self.warn(&format!("a try that failed after its lease is dropped, and has no undo: {reason}"));
+                }
+                Err(Stop::Leave)
+            }
             // A spent budget delays the whole execution.
             Err(delay) => Err(Stop::Report(delay)),
         };
-        drop(running);
         let mut entry = match entry {
             Ok(entry) => entry,
             Err(stop) => return self.end(stop).await,
         };
-        entry.took_ms = u64::try_from(host.clock().monotonic().saturating_sub(begun).as_millis()).ok();
-        let (mut state, is_backoff) = (self.run.state(), entry.sleep_ms.is_some());
-        state.queue.push_back(entry);
-        Ok(Queued { after: state.journal.record(&self.name).map(|record| record.seq), is_backoff })
+        let (took, backoff) = (self.run.now().saturating_sub(begun), entry.sleep_ms.map(Duration::from_millis));
+        entry.took_ms = u64::try_from(took.as_millis()).ok();
+        let mut state = self.run.state();
+        if entry.kind == EntryKind::Error && backoff.is_none() {
+            state.final_errors.push(entry);
+        } else {
+            state.queue.push_back(entry);
+        }
+        Ok(Queued { after: state.journal.record(&self.name).map(|record| record.seq), backoff, took })
     }
 }

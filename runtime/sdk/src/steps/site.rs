@@ -3,6 +3,8 @@
 use super::Name;
 use super::failed::StepFailed;
 use super::journal::{Failure, Journal, Stored};
+use super::options::StepDefaults;
+use super::order::{Place, Turn};
 use super::state::{Need, State, Stop, Ticket};
 use crate::worker::category;
 use bytes::Bytes;
@@ -14,6 +16,7 @@ use serde::de::DeserializeOwned;
 use std::panic::Location;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 tokio::task_local! {
     /// Set while a handler with steps is polled. It holds the number of the body that is polled, if any.
@@ -24,12 +27,20 @@ tokio::task_local! {
 pub(crate) struct Shared {
     pub(super) context: HandlerContext,
     pub(super) task: Task,
+    pub(super) defaults: StepDefaults,
+    /// The monotonic time at which half of the attempt timeout is used.
+    pub(super) half_time: Duration,
+    /// True if an earlier run has given up a step.
+    pub(super) has_given_up: bool,
     state: Mutex<State>,
 }
 
 impl Shared {
-    pub(super) fn new(context: HandlerContext, task: Task, journal: Journal) -> Self {
-        Self { context, task, state: Mutex::new(State::new(journal)) }
+    pub(super) fn new(context: HandlerContext, task: Task, journal: Journal, defaults: StepDefaults) -> Self {
+        let (half_time, has_given_up) = (super::holds::half_time(&context, &task), !journal.given_up.is_empty());
+        let mut state = State::new(journal);
+        state.has_version_2 = context.steps().is_some_and(|steps| steps.version >= Some(2));
+        Self { context, task, defaults, half_time, has_given_up, state: Mutex::new(state) }
     }
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
@@ -62,6 +73,7 @@ impl Blocked {
             Stored::Result { .. } => "the result of another kind of step",
             Stored::Backoff(_) => "a failed try",
             Stored::Sleep(_) => "a sleep",
+            Stored::Closed => "the close of a topic",
             Stored::Child { .. } => "a child",
         };
         Self::Misuse(format!("the journal has {kind} under {name:?}; give the changed step a new name"))
@@ -87,11 +99,23 @@ impl Drop for Waiting<'_> {
     }
 }
 
+/// Withdraws the turn of a branch that is dropped.
+struct Queueing<'a>(&'a Shared, Option<Turn>);
+
+impl Drop for Queueing<'_> {
+    fn drop(&mut self) {
+        if let Some(turn) = self.1 {
+            self.0.state().order.leave(turn);
+        }
+    }
+}
+
 impl Site {
     /// Reserves a name for this call.
     pub fn claim(&self, name: &Name) {
         let mut state = self.run.state();
         self.check_place(&mut state);
+        state.give_up();
         state.failed.clear();
         if name.is_empty() || name.len() > NAME_BYTES_MAX {
             let reason = format!("the name has {} bytes; use 1 to {NAME_BYTES_MAX}", name.len());
@@ -118,10 +142,47 @@ impl Site {
         .await
     }
 
+    /// Acts as [`Self::until`], and then waits for the turn of this step's outcome.
+    pub async fn outcome<T>(&self, check: impl FnMut(&mut State) -> Result<T, Blocked>) -> Result<T, StepFailed> {
+        let outcome = self.until(check).await;
+        self.deliver(self.place(), outcome).await
+    }
+
+    /// Returns the place of this step's outcome. Only a misused step has none.
+    pub fn place(&self) -> Place {
+        self.run.state().journal.place(&self.name).unwrap_or(Place::START)
+    }
+
+    /// Returns an outcome in its turn.
+    pub async fn deliver<T>(&self, place: Place, outcome: Result<T, StepFailed>) -> Result<T, StepFailed> {
+        self.turn(place, outcome.is_err()).await?;
+        outcome.inspect_err(|failed| self.run.state().failed.extend(failed.names()))
+    }
+
+    /// Waits until the handler is quiet, and has all awaited outcomes before `place`.
+    pub fn turn(&self, place: Place, is_failure: bool) -> impl Future<Output = Result<(), StepFailed>> {
+        let mut queueing = Queueing(&self.run, None);
+        std::future::poll_fn(move |cx| {
+            let mut state = queueing.0.state();
+            std::task::ready!(self.enter(&mut state))?;
+            let turn = *queueing.1.get_or_insert_with(|| Turn { place, number: state.number(), is_failure });
+            if !state.order.take(turn, cx.waker()) {
+                return Poll::Pending;
+            }
+            (queueing.1, state.bodies.may_have_stalled) = (None, true);
+            Poll::Ready(Ok(()))
+        })
+    }
+
+    pub fn warn(&self, message: &str) {
+        let execution = self.run.context.execution_id();
+        tracing::warn!(%execution, step = &*self.name, line = %self.line, "{message}");
+    }
+
     /// Ends the run. Only a call from a spawned task returns.
     pub async fn end<T>(&self, stop: Stop) -> Result<T, StepFailed> {
         self.run.state().stop(stop);
-        self.until(|_| Err(Blocked::Need(Need::Calm))).await
+        self.until(|_| Err(Blocked::Need(Need::Write(self.name.clone())))).await
     }
 
     /// Decodes a stored value, where none counts as `null`. A value that does not fit is misuse.
@@ -147,30 +208,31 @@ impl Site {
         let mut state = self.run.state();
         if let Some(ticket) = waiting.1.take() {
             state.unblock(&ticket);
+        } else {
+            state.bodies.may_have_stalled = true;
         }
-        if !self.check_place(&mut state) {
-            // A park cannot drop that task, so it must end by itself.
-            return Poll::Ready(Err(StepFailed::new(&self.name, "called in a spawned task", category::STEP_MISUSED)));
-        }
-        if state.stop.is_some() {
-            return Poll::Pending;
-        }
+        std::task::ready!(self.enter(&mut state))?;
         let need = match check(&mut state) {
             Ok(()) => return Poll::Ready(Ok(())),
-            Err(Blocked::Failed(failed)) if state.bodies.is_empty() => {
-                state.failed.extend(failed.names());
-                return Poll::Ready(Err(*failed));
-            }
-            // Raising the failure now could cut a sibling short.
-            Err(Blocked::Failed(_)) => Need::Calm,
+            Err(Blocked::Failed(failed)) => return Poll::Ready(Err(*failed)),
             Err(Blocked::Need(need)) => need,
             Err(Blocked::Misuse(reason)) => {
                 self.misuse(&mut state, &reason);
                 return Poll::Pending;
             }
         };
+        state.line = Some(self.line);
         waiting.1 = Some(state.block(need, cx.waker().clone()));
         Poll::Pending
+    }
+
+    /// Returns `Ready(Ok)` if a step may go on here and now.
+    fn enter(&self, state: &mut State) -> Poll<Result<(), StepFailed>> {
+        if !self.check_place(state) {
+            // A park cannot drop that task, so it must end by itself.
+            return Poll::Ready(Err(StepFailed::new(&self.name, "called in a spawned task", category::STEP_MISUSED)));
+        }
+        if state.stop.is_some() { Poll::Pending } else { Poll::Ready(Ok(())) }
     }
 
     /// Stops the run if the call is in a body or outside the handler's task. Returns false for the latter.
@@ -180,7 +242,7 @@ impl Site {
             Ok(Some(body)) => {
                 self.misuse(state, "it is called in the body of another step; move it out of that body");
                 // That body never ends.
-                state.end_body(body);
+                state.bodies.end(body);
                 true
             }
             Err(_) => {

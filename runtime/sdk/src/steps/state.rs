@@ -1,13 +1,18 @@
 //! Holds the state of one run: its journal, the entries that are not stored yet, and the needs of its branches.
 
 use super::Name;
+use super::bodies::Bodies;
+use super::give_up::Dropped;
+use super::holds::Hold;
 use super::journal::Journal;
+use super::order::{Order, Place};
 use crate::worker::category;
 use leasehold_core::command::{KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
-use leasehold_core::steps::{EntryKind, FORGET_NAMES_MAX, NewEntry, StepEntry};
+use leasehold_core::steps::{EntryKind, NewEntry, StepEntry};
 use leasehold_fleet::HandlerOutcome;
 use std::any::Any;
 use std::collections::{BTreeMap, HashSet, VecDeque};
+use std::panic::Location;
 use std::sync::Arc;
 use std::task::Waker;
 
@@ -20,6 +25,8 @@ pub(super) type Source = (EntryKind, Name);
 pub(super) enum Need {
     /// The run's own entry of this name must become durable.
     Write(Name),
+    /// The same for a step whose turn has come. No later outcome may overtake it.
+    Choice(Name),
     /// One source must end.
     One(Source),
     /// One of these sources must end.
@@ -28,8 +35,8 @@ pub(super) enum Need {
     All(Arc<[Source]>, usize),
     /// The step wants to suspend the execution, and must be the only wait.
     Suspension(Name),
-    /// All bodies must end.
-    Calm,
+    /// An earlier run has given the step up, so it never ends.
+    GivenUp(Name, &'static Location<'static>),
 }
 
 impl Need {
@@ -38,16 +45,16 @@ impl Need {
             Self::One(source) => std::slice::from_ref(source),
             Self::Any(sources) => sources,
             Self::All(sources, open) => &sources[*open..],
-            Self::Write(_) | Self::Suspension(_) | Self::Calm => &[],
+            Self::Write(_) | Self::Choice(_) | Self::Suspension(_) | Self::GivenUp(..) => &[],
         }
     }
 
     /// Returns the name whose change wakes the branch. Without one, every change does.
     fn watched(&self) -> Option<Name> {
         match self {
-            Self::Write(name) | Self::One((_, name)) => Some(name.clone()),
+            Self::Write(name) | Self::Choice(name) | Self::One((_, name)) => Some(name.clone()),
             Self::All(sources, open) => Some(sources[*open].1.clone()),
-            Self::Any(_) | Self::Suspension(_) | Self::Calm => None,
+            Self::Any(_) | Self::Suspension(_) | Self::GivenUp(..) => None,
         }
     }
 }
@@ -70,13 +77,31 @@ pub(super) struct State {
     pub journal: Journal,
     /// The names that this run has used.
     pub named: HashSet<Name>,
-    /// The messages that this run has chosen.
-    pub taking: HashSet<u64>,
+    /// The steps that have queued their choice, and have not returned it yet.
+    pub choosing: HashSet<Name>,
     pub queue: VecDeque<NewEntry>,
+    /// The final errors that are queued once no body runs. Their place is thus the one at which they are raised.
+    pub final_errors: Vec<NewEntry>,
+    /// The failed steps to forget, once the queue is stored.
+    pub forgetting: Option<Vec<String>>,
+    /// True if the engine takes `gave_up`, `close`, adoptions and writes after the end.
+    pub has_version_2: bool,
+    /// True once a worker has written to the journal, even without entries.
+    pub has_journal: bool,
+    /// True if no body may start before the next write is answered.
+    pub must_write: bool,
+    pub order: Order,
+    pub holds: BTreeMap<u64, Hold>,
+    pub dropped: Vec<Dropped>,
+    /// The number of dropped steps whose `gave_up` was queued.
+    pub given_up: usize,
+    /// The keys of the suspensions whose outcome this run stores or has found.
+    pub waited: HashSet<String>,
+    /// The call that has last begun to wait.
+    pub line: Option<&'static Location<'static>>,
     /// The number of queued entries that are sent one by one, to find the one that the engine refuses.
     pub suspects: usize,
-    /// The bodies that are running.
-    pub bodies: HashSet<u64>,
+    pub bodies: Bodies,
     /// The failed steps that the handler has seen since it last called a step.
     pub failed: Vec<String>,
     /// True if the step that needs a suspension may begin it.
@@ -86,6 +111,8 @@ pub(super) struct State {
     blocked: BTreeMap<Ticket, (Need, Waker)>,
     /// The number of blocked branches that need a write.
     writers: usize,
+    /// The number of blocked branches that need the write of a choice.
+    choices: usize,
     /// The number of blocked branches that need a source or a suspension.
     waits: usize,
     numbers: u64,
@@ -93,12 +120,13 @@ pub(super) struct State {
 
 impl State {
     pub fn new(journal: Journal) -> Self {
-        Self { journal, ..Self::default() }
+        Self { has_journal: journal.is_begun, journal, ..Self::default() }
     }
 
     /// Ends the run. The first cause counts.
     pub fn stop(&mut self, stop: Stop) {
         self.stop.get_or_insert(stop);
+        self.bodies.may_have_stalled = true;
     }
 
     /// Adds entries to the journal, and wakes the branches that they concern.
@@ -112,44 +140,50 @@ impl State {
         }
     }
 
-    pub fn begin_body(&mut self) -> u64 {
+    /// Returns a number that this run has not used.
+    pub const fn number(&mut self) -> u64 {
         self.numbers += 1;
-        self.bodies.insert(self.numbers);
         self.numbers
     }
 
-    pub fn end_body(&mut self, body: u64) {
-        if self.bodies.remove(&body) && self.bodies.is_empty() {
-            self.wake(None);
-        }
+    pub fn begin_body(&mut self) -> u64 {
+        let number = self.number();
+        self.bodies.begin(number);
+        number
     }
 
-    /// Queues the entries that make a replay run these failed steps again.
-    pub fn forget(&mut self, mut names: Vec<String>) {
-        names.sort_unstable();
-        names.dedup();
-        for names in names.chunks(FORGET_NAMES_MAX) {
-            let mut entry = NewEntry::new(EntryKind::Forget);
-            entry.names = Some(names.to_vec());
-            self.queue.push_back(entry);
+    /// Records that the engine has accepted a write.
+    pub fn written(&mut self) {
+        self.has_journal = true;
+        self.must_write = self.must_write && self.queue.iter().any(|entry| entry.kind == EntryKind::GaveUp);
+    }
+
+    /// Lets the next step of a quiet handler go on. Returns false if nothing can move.
+    pub fn advance(&mut self) -> bool {
+        if self.stop.is_some() {
+            return self.bodies.probe();
         }
+        self.give_up();
+        let is_granted = self.order.grant(|turn| match turn.place {
+            _ if self.choices > 0 => false,
+            Place::START => !self.must_write,
+            // Raising a failure beside a body could cut that body short.
+            _ => !turn.is_failure || self.bodies.is_empty(),
+        });
+        let awaits_bodies = self.waits > 0 || !self.order.is_empty() || !self.final_errors.is_empty();
+        is_granted || awaits_bodies && self.bodies.probe()
     }
 
     pub fn block(&mut self, need: Need, waker: Waker) -> Ticket {
-        self.numbers += 1;
-        let ticket = (need.watched(), self.numbers);
-        if let Some(count) = self.count_of(&need) {
-            *count += 1;
-        }
+        let ticket = (need.watched(), self.number());
+        *self.count_of(&need) += 1;
         self.blocked.insert(ticket.clone(), (need, waker));
         ticket
     }
 
     pub fn unblock(&mut self, ticket: &Ticket) -> Option<Waker> {
         let (need, waker) = self.blocked.remove(ticket)?;
-        if let Some(count) = self.count_of(&need) {
-            *count -= 1;
-        }
+        *self.count_of(&need) -= 1;
         Some(waker)
     }
 
@@ -165,6 +199,10 @@ impl State {
         self.blocked.values().map(|(need, _)| need)
     }
 
+    pub fn wakers(&self) -> impl Iterator<Item = &Waker> {
+        self.blocked.values().map(|(_, waker)| waker)
+    }
+
     /// Returns true if a branch needs something that this run cannot bring about.
     pub const fn is_waiting(&self) -> bool {
         self.waits > 0 && self.stop.is_none()
@@ -172,14 +210,14 @@ impl State {
 
     /// Returns true if the run can only wait.
     pub fn is_idle(&self) -> bool {
-        self.is_waiting() && self.writers == 0 && self.bodies.is_empty()
+        self.is_waiting() && self.writers + self.choices == 0 && self.bodies.is_empty() && self.order.is_empty()
     }
 
-    const fn count_of(&mut self, need: &Need) -> Option<&mut usize> {
+    const fn count_of(&mut self, need: &Need) -> &mut usize {
         match need {
-            Need::Write(_) => Some(&mut self.writers),
-            Need::Calm => None,
-            Need::One(_) | Need::Any(_) | Need::All(..) | Need::Suspension(_) => Some(&mut self.waits),
+            Need::Write(_) => &mut self.writers,
+            Need::Choice(_) => &mut self.choices,
+            Need::One(_) | Need::Any(_) | Need::All(..) | Need::Suspension(_) | Need::GivenUp(..) => &mut self.waits,
         }
     }
 }

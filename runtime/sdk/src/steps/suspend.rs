@@ -2,14 +2,16 @@
 
 use super::failed::StepFailed;
 use super::handle::Steps;
+use super::journal::Stored;
 use super::name::{Step, StepName};
-use super::run::{Next, RENAME, Running, result_entry};
+use super::options::StepDefaults;
+use super::run::{Next, RENAME, result_entry, storable};
 use super::site::{Blocked, Site};
 use super::state::{Need, Stop};
 use crate::waits::{Door, Halt, Resumed, Tell, Wait};
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::SuspensionView;
-use leasehold_core::policy::RetryPolicy;
+use leasehold_core::steps::{EntryKind, NewEntry};
 
 /// Suspends with a pointer. Returns only if signals came first.
 type Begin<'a> = Box<dyn FnOnce(Door, String) -> BoxFuture<'a, Result<Option<SuspensionView>, Halt>> + Send + 'a>;
@@ -30,27 +32,35 @@ impl Steps {
         let begin: Begin<'a> = Box::new(move |door, pointer| {
             async move { crate::waits::suspend(&door, &name, pointer, wait).await }.boxed()
         });
-        suspend(site, begin).boxed()
+        async move { site.awaiting().await?.end(suspend(&site, begin).await) }.boxed()
     }
 }
 
-async fn suspend(site: Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
+async fn suspend(site: &Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
     let (mut queued, mut begin) = (None, Some(begin));
     let door = || Door(site.run.context.clone());
+    let key = site.step(&site.run.state().journal, 0).key();
+    site.run.state().waited.insert(key.clone());
     loop {
-        let step = match site.next_try(queued).await? {
+        let step = match site.next_try(queued, false).await? {
             Next::Return(value) => return site.decode(value, RENAME).await,
             Next::Try(step) => step,
         };
         // A wait is used up by its try. The next run has a new one.
         let Some(begin) = begin.take() else { return site.end(Stop::Leave).await };
-        let reading = Running::begin(&site.run);
         let last = match site.run.task.suspension.as_deref() {
             Some(last) => Ok(Some(last.clone())),
-            None => door().read_suspension().await,
+            None => site.as_body(false, door().read_suspension()).await,
         };
-        drop(reading);
-        let known = last.map(|last| resumed(last, &step)).transpose();
+        let saved = site.run.state().journal.stored(&saved_name(&key)).cloned();
+        let known = match (saved, last) {
+            (Some(Stored::Result { value, .. }), _) => Some(Ok(site.decode(value, RENAME).await?)),
+            (_, Ok(Some(last))) => {
+                save(site, &last);
+                resumed(Some(last), &step).map(Ok)
+            }
+            (_, last) => last.err().map(Err),
+        };
         if known.is_none() {
             let alone = || Blocked::Need(Need::Suspension(site.name.clone()));
             site.until(|state| std::mem::take(&mut state.may_suspend).then_some(()).ok_or_else(alone)).await?;
@@ -68,11 +78,29 @@ async fn suspend(site: Site, begin: Begin<'_>) -> Result<Resumed, StepFailed> {
             }
             result_entry(&step, &outcome?)
         };
-        queued = Some(site.attempt(&step, &RetryPolicy::default(), tried.boxed()).await?);
+        queued = Some(site.attempt(&step, StepDefaults::new(), false, tried.boxed()).await?);
     }
 }
 
 /// Returns the outcome of the last suspension, if this step has begun it.
 fn resumed(last: Option<SuspensionView>, step: &Step) -> Option<Resumed> {
     Resumed::of(last.filter(|last| last.continuation_metadata_pointer == Some(step.key()))?)
+}
+
+/// Returns the name under which the outcome of a suspension waits for the step with this key.
+fn saved_name(key: &str) -> String {
+    format!("leasehold.wait/{key}")
+}
+
+/// Queues the outcome of a suspension whose step new code has not reached yet. The next suspension would replace it.
+fn save(site: &Site, last: &SuspensionView) {
+    let (Some(key), Some(closed)) = (&last.continuation_metadata_pointer, last.closed) else { return };
+    let (mut state, name) = (site.run.state(), saved_name(key));
+    if state.journal.reset_at < Some(closed.at)
+        && state.journal.stored(&name).is_none()
+        && state.waited.insert(key.clone())
+        && let Some(Ok(value)) = Resumed::of(last.clone()).as_ref().map(storable)
+    {
+        state.queue.push_back(NewEntry::named(EntryKind::Result, name).with_value(value));
+    }
 }

@@ -51,7 +51,8 @@ impl Place {
 
     /// Keeps what a step has to tell.
     pub(super) fn keep(&mut self, step: &str, value: &impl Serialize) -> Result<(), Halt> {
-        let value = serde_json::to_value(value)
+        let value = crate::json::check(&value)
+            .and_then(|()| serde_json::to_value(value))
             .map_err(|error| Halt::Misused(format!("what step {step:?} keeps is no JSON: {error}")))?;
         self.kept.insert(step.to_owned(), value);
         Ok(())

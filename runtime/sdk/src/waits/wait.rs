@@ -86,7 +86,8 @@ impl Timeout {
     pub(super) fn at(self, now: TimestampMs) -> TimestampMs {
         match self {
             Self::After(time) => now.plus(u64::try_from(time.as_millis()).unwrap_or(u64::MAX)),
-            Self::At(at) => at,
+            // The engine refuses a time that is long past.
+            Self::At(at) => at.max(now),
         }
     }
 }

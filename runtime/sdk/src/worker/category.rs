@@ -43,6 +43,9 @@ pub const STEP_MISUSED: &str = "step_misused";
 /// A step's value, undo, child or time cannot be stored, or the journal is full.
 pub const STEP_REFUSED: &str = "step_refused";
 
+/// A try of a step has exceeded its timeout.
+pub const STEP_TIMEOUT: &str = "step_timeout";
+
 /// A message is not what its step asks for.
 pub const MESSAGE_DECODE: &str = "message_decode";
 

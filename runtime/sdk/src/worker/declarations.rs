@@ -2,8 +2,8 @@
 //!
 //! The repeats show the engine which set the running workers have. It tells a rollback from an old worker by them.
 
-use crate::client::Schedule;
-use leasehold_contract::{DeclareSchedules, EngineError, EngineResult, ScheduleOutcome};
+use crate::client::{Schedule, log_warnings};
+use leasehold_contract::{DeclareSchedules, EngineError, EngineResult, ScheduleOutcome, SchedulesDeclared};
 use leasehold_fleet::{FleetOptions, Host};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,10 +25,11 @@ impl Declarations {
     }
 
     /// Declares each set once, unless the worker's options are wrong. An outage is no error, since a repeat follows.
-    pub async fn begin(self, host: &dyn Host, options: &FleetOptions) -> EngineResult<Declaring> {
+    pub async fn begin(self, host: &dyn Host, options: &FleetOptions, has_handlers: bool) -> EngineResult<Declaring> {
         options.validate()?;
+        let is_only_work = !has_handlers && !self.0.is_empty();
         let sets = self.0.into_iter().map(|(owner, schedules)| Schedule::set(owner, schedules).map(|set| (set, None)));
-        let mut declaring = Declaring { sets: sets.collect::<EngineResult<_>>()?, pause: EVERY };
+        let mut declaring = Declaring { sets: sets.collect::<EngineResult<_>>()?, pause: EVERY, is_only_work };
         declaring.declare(host).await?;
         Ok(declaring)
     }
@@ -36,9 +37,11 @@ impl Declarations {
 
 /// The sets of a running worker.
 pub(crate) struct Declaring {
-    /// Each set with the outcome of its last answer.
-    sets: Vec<(DeclareSchedules, Option<ScheduleOutcome>)>,
+    /// Each set with its last answer.
+    sets: Vec<(DeclareSchedules, Option<SchedulesDeclared>)>,
     pause: Duration,
+    /// True if the worker has schedules and no handler. It then claims nothing, because it would fail each task.
+    pub is_only_work: bool,
 }
 
 impl Declaring {
@@ -83,12 +86,17 @@ impl Declaring {
             };
             match answer {
                 Ok(answer) => {
-                    let is_news = last.replace(answer.outcome) != Some(answer.outcome);
+                    let is_news = last.as_ref().is_none_or(|last| last.outcome != answer.outcome);
                     if is_news && answer.outcome != ScheduleOutcome::Unchanged {
                         tracing::info!(owner = set.owner, outcome = %answer.outcome, "schedules are declared");
                     }
+                    let known = last.as_ref().map(|last| warnings(&set.owner, last)).unwrap_or_default();
+                    log_warnings(warnings(&set.owner, &answer).iter().filter(|warning| !known.contains(warning)));
+                    *last = Some(answer);
                 }
-                Err(error) if last.is_none() && is_refusal(&error) => result = result.and(Err(error)),
+                Err(error) if last.is_none() && is_refusal(&error, self.is_only_work) => {
+                    result = result.and(Err(error))
+                }
                 Err(error) => {
                     tracing::warn!(owner = set.owner, %error, "schedules are not declared; trying again");
                     self.pause = PATIENCE;
@@ -99,8 +107,27 @@ impl Declaring {
     }
 }
 
-/// Returns true if the set itself is refused. The polls of a worker report a wrong token.
-fn is_refusal(error: &EngineError) -> bool {
+/// Returns the signs of a mistake in an answer, such as two services under one owner.
+fn warnings(owner: &str, answer: &SchedulesDeclared) -> Vec<String> {
+    let mut warnings = answer.warnings.clone();
+    if !answer.retired.is_empty() {
+        warnings.push(format!(
+            "the schedules of the owner {owner:?} no longer include {}, which are retired; \
+             if another service declares them, give each service its own owner",
+            answer.retired.join(", ")
+        ));
+    }
+    if answer.outcome == ScheduleOutcome::Superseded {
+        warnings.push(format!(
+            "the schedules of the owner {owner:?} are superseded by a newer set, so this worker's are not in force; \
+             that is normal during a deployment, otherwise give each service its own owner"
+        ));
+    }
+    warnings
+}
+
+/// Returns true if the set itself is refused. A worker that polls learns of a wrong token from its polls.
+fn is_refusal(error: &EngineError, is_only_work: bool) -> bool {
     matches!(error.root(), EngineError::Validation { .. } | EngineError::Unavailable { .. })
-        && error.code() != "unauthorized"
+        && (is_only_work || error.code() != "unauthorized")
 }

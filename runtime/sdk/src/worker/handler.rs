@@ -2,12 +2,14 @@
 
 use super::category;
 use super::extract::{Call, DataMap, FromCall, Origin};
+use super::options::TaskOptions;
 use super::outcome::IntoOutcome;
-use crate::steps::{self, Cache};
+use crate::steps::{self, Cache, OnBug, StepDefaults};
 use futures::future::{BoxFuture, FutureExt};
-use leasehold_contract::{EngineResult, Task};
+use leasehold_contract::{EngineResult, Task, TaskDeclaration};
 use leasehold_core::backoff::FailureClass;
-use leasehold_fleet::{FleetOptions, HandlerOutcome};
+use leasehold_core::steps::{JsonText, UNDO_TAG};
+use leasehold_fleet::{FleetOptions, FleetProfile, HandlerOutcome};
 use std::collections::HashMap;
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -40,10 +42,12 @@ impl IntoHandler<()> for Arc<dyn KindHandler> {
 /// The handlers of a worker, and the data that they share.
 #[derive(Default)]
 pub(crate) struct Handlers {
-    pub by_kind: HashMap<Arc<str>, Arc<dyn KindHandler>>,
+    pub by_kind: HashMap<Arc<str>, (Arc<dyn KindHandler>, TaskOptions)>,
+    pub step_defaults: StepDefaults,
+    pub on_bug: OnBug,
     pub journals: Arc<Cache>,
-    /// The age up to which a task of an unknown kind is given back.
-    pub unknown_age_max: Duration,
+    /// The time for which a task of an unknown kind is given back.
+    pub patience: Duration,
     data: Arc<DataMap>,
 }
 
@@ -54,56 +58,66 @@ impl Handlers {
 
     /// Offers the capability of steps if any handler takes them.
     pub fn offer_steps(&self, options: &mut FleetOptions) -> EngineResult<()> {
-        if self.by_kind.values().any(|handler| handler.takes_steps()) { options.offer_steps() } else { Ok(()) }
+        if self.by_kind.values().any(|(handler, _)| handler.takes_steps()) { options.offer_steps() } else { Ok(()) }
     }
 
     /// Calls the handler of a task's kind.
     pub fn run(&self, task: Task, origin: Origin) -> BoxFuture<'static, HandlerOutcome> {
-        let handler = self.by_kind.get(&task.execution_kind);
+        let known = self.by_kind.get(&task.execution_kind);
         let mut call = Call::new(task, origin, self.data.clone());
-        if let Some(handler) = handler.filter(|handler| handler.takes_steps()).cloned() {
-            let (context, task) = (call.erased(), call.task.clone());
+        if let Some((handler, options)) = known.filter(|(handler, _)| handler.takes_steps()) {
+            let (context, task, handler) = (call.erased(), call.task.clone(), handler.clone());
+            let defaults = options.step_defaults.or(&self.step_defaults);
+            let on_bug = options.on_bug.unwrap_or(self.on_bug);
             let start = move |run| {
                 call.steps = Some(run);
                 handler.call(call)
             };
-            return steps::drive(context, task, self.journals.clone(), Box::new(start)).boxed();
+            return steps::drive(context, task, self.journals.clone(), defaults, on_bug, Box::new(start)).boxed();
         }
-        if handler.is_none() && self.awaits_handler(&call) {
-            let reason = format!("this worker has no handler for {:?}", call.task.execution_kind);
-            return std::future::ready(steps::give_back(&call.erased(), &call.task, &reason)).boxed();
-        }
+        let Some((handler, _)) = known else { return without_handler(call, self.patience).boxed() };
         if !call.has_entries() {
-            return call_plainly(handler, call);
+            return handler.call(call);
         }
-        let (handler, journals) = (handler.cloned(), self.journals.clone());
+        let (handler, journals) = (handler.clone(), self.journals.clone());
         async move {
             match steps::give_back_if_begun(&call.erased(), &call.task, &journals).await {
                 Some(outcome) => outcome,
-                None => call_plainly(handler.as_ref(), call).await,
+                None => handler.call(call).await,
             }
         }
         .boxed()
     }
 
-    /// Returns true if the task is so young that a newer worker may still be starting.
-    fn awaits_handler(&self, call: &Call) -> bool {
-        let age_ms = steps::engine_time(&call.erased(), &call.task).0.saturating_sub(call.task.created_at.0);
-        Duration::from_millis(u64::try_from(age_ms).unwrap_or(0)) < self.unknown_age_max
+    /// Describes the handlers for the registry of workers and the catalogue of tasks.
+    pub fn profile(&self, options: &FleetOptions, version: Option<&str>) -> FleetProfile {
+        let mut profile = FleetProfile::new(self.by_kind.keys(), version);
+        for kind in &profile.kinds {
+            let (_, task) = &self.by_kind[kind.as_str()];
+            let schema = task.payload_schema.as_ref().and_then(|schema| JsonText::new(schema.to_string()));
+            profile.tasks.extend(options.lanes.iter().map(|lane| {
+                let mut declared = TaskDeclaration::new(kind, lane.clone());
+                (declared.description, declared.payload_schema) = (task.description.clone(), schema.clone());
+                declared
+            }));
+        }
+        profile
     }
 }
 
-fn call_plainly(handler: Option<&Arc<dyn KindHandler>>, call: Call) -> BoxFuture<'static, HandlerOutcome> {
-    match handler {
-        Some(handler) => handler.call(call),
-        None => std::future::ready(HandlerOutcome::Fail {
-            reason: format!("no handler for {:?}", call.task.execution_kind),
-            category: category::RUNTIME_NO_HANDLER.to_owned(),
-            // Another worker of the lane may have one.
-            class: FailureClass::Transient,
-        })
-        .boxed(),
+/// Leaves a task of an unknown kind to other workers, or fails it. An undo or a task with a journal never fails.
+async fn without_handler(call: Call, patience: Duration) -> HandlerOutcome {
+    let (context, task) = (call.erased(), &call.task);
+    let must_wait = call.has_entries() || task.tags.get(UNDO_TAG.0).is_some_and(|role| role == UNDO_TAG.1);
+    if must_wait || !patience.is_zero() {
+        steps::decline(&context, (!must_wait).then_some(patience)).await;
     }
+    let reason = format!("no handler for {:?}", task.execution_kind);
+    if must_wait || Duration::from_millis(steps::engine_time(&context, task).since(task.created_at)) < patience {
+        return steps::give_back(&context, task, &format!("this worker has {reason}"));
+    }
+    // Another worker of the lane may have one.
+    HandlerOutcome::Fail { reason, category: category::RUNTIME_NO_HANDLER.to_owned(), class: FailureClass::Transient }
 }
 
 /// An async function with its arguments' types.

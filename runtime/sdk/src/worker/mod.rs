@@ -10,6 +10,7 @@ pub(crate) mod declarations;
 mod extract;
 mod frames;
 mod handler;
+mod options;
 mod outcome;
 #[cfg(feature = "engine")]
 mod runtime;
@@ -22,6 +23,7 @@ pub use actor_handler::{ActorHandler, ActorTask};
 pub use extract::{Call, Cancel, Data, FenceOf, FromCall, Payload, PayloadBytes, Rejection, TaskInfo};
 pub use frames::Frames;
 pub use handler::{IntoHandler, KindHandler};
+pub use options::TaskOptions;
 pub(crate) use outcome::with_raised;
 pub use outcome::{HandlerError, IntoOutcome, Json};
 #[cfg(feature = "engine")]

@@ -12,12 +12,30 @@ use std::error::Error;
 use std::fmt::Write;
 
 tokio::task_local! {
-    /// The failed steps that a handler's error raises. [`HandlerOutcome`] has no room for them.
-    static RAISED: Cell<Vec<String>>;
+    static RAISED: Cell<Raised>;
 }
 
-/// Awaits a handler, and also returns the names of the failed steps that it raises.
-pub(crate) async fn with_raised<T>(handler: impl Future<Output = T>) -> (T, Vec<String>) {
+/// The origin of a handler's error. [`HandlerOutcome`] has no room for it.
+#[derive(Clone, Debug, Default, Eq)]
+pub(crate) struct Raised {
+    /// The failed steps that it stands for.
+    pub steps: Vec<String>,
+    /// True if `?` has converted it, and the handler has chosen no class.
+    pub is_bug: bool,
+    /// True if the database asks for a repeat of the transaction.
+    #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
+    is_conflict: bool,
+}
+
+/// A converted error equals the transient one with its message.
+impl PartialEq for Raised {
+    fn eq(&self, other: &Self) -> bool {
+        self.steps == other.steps
+    }
+}
+
+/// Awaits a handler, and also returns the origin of its error.
+pub(crate) async fn with_raised<T>(handler: impl Future<Output = T>) -> (T, Raised) {
     RAISED.scope(Cell::default(), async { (handler.await, RAISED.with(Cell::take)) }).await
 }
 
@@ -76,7 +94,7 @@ impl IntoOutcome for &'static str {
 
 impl<T: Serialize> IntoOutcome for Json<T> {
     fn into_outcome(self) -> HandlerOutcome {
-        match serde_json::to_vec(&self.0) {
+        match crate::json::to_vec(&self.0) {
             Ok(json) => json.into_outcome(),
             Err(error) => HandlerError::permanent(format!("the result is no JSON: {error}"))
                 .with_category(category::HANDLER_RESULT)
@@ -103,15 +121,14 @@ pub struct HandlerError {
     class: FailureClass,
     /// The time at which the handler runs again, in place of a failure.
     retry_at: Option<TimestampMs>,
-    /// The failed steps that it stands for.
-    raises: Vec<String>,
+    raises: Raised,
 }
 
 impl HandlerError {
     /// A failure of a class.
     pub fn new(message: impl Into<String>, class: FailureClass) -> Self {
         let category = Cow::Borrowed(category::HANDLER_ERROR);
-        Self { message: message.into(), category, class, retry_at: None, raises: Vec::new() }
+        Self { message: message.into(), category, class, retry_at: None, raises: Raised::default() }
     }
 
     /// A failure that is likely to pass.
@@ -134,13 +151,13 @@ impl HandlerError {
     /// Changes the class.
     #[must_use]
     pub fn with_class(mut self, class: FailureClass) -> Self {
-        (self.class, self.retry_at) = (class, None);
+        (self.class, self.retry_at, self.raises.is_bug) = (class, None, false);
         self
     }
 
     /// Names the failed steps that it stands for.
     pub(crate) fn raising(mut self, names: Vec<String>) -> Self {
-        self.raises = names;
+        self.raises.steps = names;
         self
     }
 
@@ -148,6 +165,17 @@ impl HandlerError {
     pub(crate) const fn delayed(mut self, until: TimestampMs) -> Self {
         self.retry_at = Some(until);
         self
+    }
+}
+
+#[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
+impl HandlerError {
+    pub(crate) fn is_conflict(&self) -> bool {
+        self.raises.is_conflict && self.class == FailureClass::Transient
+    }
+
+    pub(crate) fn with_message(self, message: String) -> Self {
+        Self { message, ..self }
     }
 }
 
@@ -171,7 +199,14 @@ impl<E: Error> From<E> for HandlerError {
             write!(message, ": {error}").unwrap_or_default();
             source = error.source();
         }
-        Self::transient(message)
+        let raises = Raised {
+            steps: Vec::new(),
+            is_bug: true,
+            #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
+            is_conflict: std::iter::successors(error.source(), |error| (*error).source())
+                .any(crate::transact::is_conflict),
+        };
+        Self { raises, ..Self::transient(message) }
     }
 }
 

@@ -3,6 +3,7 @@
 use super::declarations::Declarations;
 use super::extract::{Call, FromCall, Origin, Rejection};
 use super::handler::{Handlers, IntoHandler};
+use crate::{OnBug, StepDefaults, TaskOptions};
 use leasehold_actors::EngineHandle;
 use leasehold_actors::fleet::{DrainReport, FleetHandle, FleetOptions, FleetStatus, HandlerContext};
 use leasehold_contract::EngineResult;
@@ -122,8 +123,8 @@ impl WorkerBuilder {
 
     /// Claims up to `count` tasks beyond the slots, so that a free slot need not wait for a commit. The default is 0.
     ///
-    /// A waiting task is renewed, and goes back when the worker stops or pauses. Its attempt's time limit runs already.
-    /// At most [`SLOTS_MAX`](crate::SLOTS_MAX).
+    /// A waiting task is renewed, and goes back when the worker stops or pauses.
+    /// One with a quota or a time limit never waits. At most [`SLOTS_MAX`](crate::SLOTS_MAX).
     #[must_use]
     pub fn prefetch(mut self, count: u32) -> Self {
         self.prefetch = count;
@@ -160,11 +161,11 @@ impl WorkerBuilder {
         self
     }
 
-    /// Gives a task of an unknown kind back for 5 s at a time, until its execution has this age. Ten minutes suit
-    /// most deployments, in which a newer worker may be starting. By default such an attempt fails at once.
+    /// Leaves a task of an unknown kind to other workers for this time, or without end if one has declared that kind.
+    /// Ten minutes suit most deployments. By default a plain task of an unknown kind fails its attempt at once.
     #[must_use]
-    pub fn wait_for_handlers(mut self, age: Duration) -> Self {
-        self.handlers.unknown_age_max = age;
+    pub fn wait_for_handlers(mut self, patience: Duration) -> Self {
+        self.handlers.patience = patience;
         self
     }
 
@@ -179,8 +180,33 @@ impl WorkerBuilder {
     /// Registers the handler of a kind; a later one takes the place of an
     /// earlier.
     #[must_use]
-    pub fn on<Marker>(mut self, kind: impl Into<Arc<str>>, handler: impl IntoHandler<Marker>) -> Self {
-        self.handlers.by_kind.insert(kind.into(), handler.into_handler());
+    pub fn on<Marker>(self, kind: impl Into<Arc<str>>, handler: impl IntoHandler<Marker>) -> Self {
+        self.on_with(kind, TaskOptions::new(), handler)
+    }
+
+    /// Registers the handler of a kind with its own options.
+    #[must_use]
+    pub fn on_with<Marker>(
+        mut self,
+        kind: impl Into<Arc<str>>,
+        options: TaskOptions,
+        handler: impl IntoHandler<Marker>,
+    ) -> Self {
+        self.handlers.by_kind.insert(kind.into(), (handler.into_handler(), options));
+        self
+    }
+
+    /// Sets the options of steps for which neither they nor their task set any.
+    #[must_use]
+    pub fn step_defaults(mut self, defaults: StepDefaults) -> Self {
+        self.handlers.step_defaults = defaults;
+        self
+    }
+
+    /// Sets the reaction to a bug outside the body of a step, for tasks that set none.
+    #[must_use]
+    pub fn on_bug(mut self, on_bug: OnBug) -> Self {
+        self.handlers.on_bug = on_bug;
         self
     }
 
@@ -204,9 +230,13 @@ impl WorkerBuilder {
             return Err(error);
         }
         self.handlers.offer_steps(&mut self.options)?;
-        let (engine, declaring) = (self.engine.clone(), self.schedules.begin(&self.engine, &self.options).await?);
-        let mut profile = leasehold_fleet::FleetProfile::new(self.handlers.by_kind.keys(), self.version.as_deref());
+        let (engine, declaring) = (
+            self.engine.clone(),
+            self.schedules.begin(&self.engine, &self.options, !self.handlers.by_kind.is_empty()).await?,
+        );
+        let mut profile = self.handlers.profile(&self.options, self.version.as_deref());
         profile.is_single = self.is_single;
+        profile.has_no_handler = declaring.is_only_work;
         profile.prefetch = self.prefetch;
         let handler = move |task, context| self.handlers.run(task, Origin::Local(context));
         let fleet = FleetHandle::start_as(self.engine, self.options, profile, Arc::new(handler)).await?;

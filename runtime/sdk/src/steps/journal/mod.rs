@@ -4,12 +4,14 @@
 pub(super) mod tests;
 
 use super::Name;
+use super::order::Place;
+use crate::worker::category::STEP_TIMEOUT;
 use bytes::Bytes;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
 use leasehold_core::steps::{EntryKind, StepEntry};
 use leasehold_core::time::TimestampMs;
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// The memory that an entry takes beside its texts and its value, roughly.
 const ENTRY_BYTES: usize = 128;
@@ -36,6 +38,7 @@ pub(super) enum Stored {
     /// An error after which another try follows.
     Backoff(Timer),
     Sleep(Timer),
+    Closed,
     /// A child, with the `seq` of its end and its outcome.
     Child {
         id: Option<ExecutionId>,
@@ -56,6 +59,15 @@ pub(super) struct Timer {
     pub ended_by: Option<u64>,
 }
 
+/// A `gave_up` that is in force. It hides the record of its step.
+#[derive(Clone, Debug)]
+pub(super) struct GivenUp {
+    pub seq: u64,
+    pub at: TimestampMs,
+    /// The final timeout that the handler saw, with its `seq`. A late result may follow it.
+    pub failure: Option<(u64, Failure)>,
+}
+
 /// A journal from its floor up to `length`.
 #[derive(Debug, Default)]
 pub(super) struct Journal {
@@ -69,6 +81,19 @@ pub(super) struct Journal {
     pub misuses: u32,
     /// The value of the last restart.
     pub carried: Option<Bytes>,
+    /// The `seq` of the last stored step, or 0.
+    pub last_step: u64,
+    pub given_up: HashMap<Name, GivenUp>,
+    /// The `seq` of the `close` of each topic.
+    pub closed: HashMap<Name, u64>,
+    /// The `seq` of each forgotten spawn whose child a new spawn may adopt.
+    pub orphans: HashMap<Name, u64>,
+    /// The `seq` of each result that has an undo.
+    pub undoable: BTreeSet<u64>,
+    /// The time of the last restart, or of the last replay from a step.
+    pub reset_at: Option<TimestampMs>,
+    /// The results whose undo has started, by their `seq`, each with the generation of its key.
+    undone: HashMap<u64, (Record, u64)>,
     last: Option<StepEntry>,
     /// The `seq` of the last restart, or 0.
     restart: u64,
@@ -80,7 +105,7 @@ pub(super) struct Journal {
     /// The timers that have not ended.
     timers: BTreeSet<(TimestampMs, Name)>,
     /// The topic and the value of each message.
-    messages: HashMap<u64, (Name, Option<Bytes>)>,
+    messages: BTreeMap<u64, (Name, Option<Bytes>)>,
     /// The topic and the `seq` of each message that no result has taken.
     untaken: BTreeSet<(Name, u64)>,
 }
@@ -139,18 +164,31 @@ impl Journal {
 
     /// Returns the `seq` of the entry that has ended a sleep or a child.
     pub fn ended_by(&self, name: &str) -> Option<u64> {
+        self.place(name).map(|place| place.0)
+    }
+
+    /// Returns the place of a step's outcome.
+    pub fn place(&self, name: &str) -> Option<Place> {
         let record = self.record(name)?;
         match &record.stored {
-            Stored::Sleep(timer) | Stored::Backoff(timer) => timer.ended_by,
-            Stored::Child { end, .. } => end.as_ref().map(|(seq, _)| *seq),
-            Stored::Result { .. } | Stored::Failed(_) => Some(record.seq),
+            Stored::Sleep(timer) | Stored::Backoff(timer) => Some(Place(timer.ended_by?, timer.wake_at.0)),
+            Stored::Child { end, .. } => end.as_ref().map(|(seq, _)| Place::of(*seq)),
+            Stored::Result { .. } | Stored::Failed(_) | Stored::Closed => Some(Place::of(record.seq)),
         }
     }
 
-    /// Returns the oldest untaken message of a topic, apart from those in `except`.
-    pub fn oldest_message(&self, topic: &Name, except: &HashSet<u64>) -> Option<u64> {
-        let untaken = self.untaken.range((topic.clone(), 0)..=(topic.clone(), u64::MAX));
-        untaken.map(|(_, seq)| *seq).find(|seq| !except.contains(seq))
+    /// Returns the untaken messages of a topic, the oldest first.
+    pub fn untaken_of(&self, topic: &Name) -> impl Iterator<Item = u64> {
+        self.untaken.range((topic.clone(), 0)..=(topic.clone(), u64::MAX)).map(|(_, seq)| *seq)
+    }
+
+    /// Returns all messages of a topic, the oldest first.
+    pub fn messages_of(&self, topic: &Name) -> impl Iterator<Item = u64> {
+        self.messages.iter().filter(move |(_, (of, _))| of == topic).map(|(seq, _)| *seq)
+    }
+
+    pub fn untaken_topics(&self) -> BTreeSet<&Name> {
+        self.untaken.iter().map(|(topic, _)| topic).collect()
     }
 
     pub fn message(&self, seq: u64) -> Option<Bytes> {
@@ -182,6 +220,7 @@ impl Journal {
         let timer = entry.wake_at.map(|wake_at| Timer { wake_at, ended_by: None });
         match (entry.kind, entry.name.as_deref()) {
             (EntryKind::Result, Some(name)) => {
+                self.undoable.extend(entry.undo.as_ref().map(|_| entry.seq));
                 return Some(self.store(name, entry, Stored::Result { value: entry.bytes().cloned(), of: entry.of }));
             }
             (EntryKind::Error, Some(name)) => {
@@ -195,7 +234,32 @@ impl Journal {
             }
             // A step whose undo has started runs again.
             (EntryKind::Spawn, Some(name)) if self.record(name).map(|record| record.seq) == entry.undoes => {
+                self.undone.insert(entry.undoes?, (self.record(name)?.clone(), self.generation(name)));
                 self.forget(name);
+            }
+            (EntryKind::Kept, Some(name)) if self.record(name).is_none() => {
+                let (record, generation) = self.undone.remove(&entry.undoes?)?;
+                self.forgotten.insert(name.into(), generation);
+                self.records.insert(name.into(), record);
+            }
+            (EntryKind::GaveUp, Some(name)) => {
+                let failure = match self.record(name) {
+                    Some(Record { seq, stored: Stored::Failed(failure), .. }) if failure.category == STEP_TIMEOUT => {
+                        Some((*seq, failure.clone()))
+                    }
+                    // The handler never got this message, so another step may take it.
+                    Some(Record { stored: Stored::Result { of: Some(_), .. }, .. }) => {
+                        self.forget(name);
+                        None
+                    }
+                    _ => None,
+                };
+                self.is_begun = true;
+                self.given_up.insert(name.into(), GivenUp { seq: entry.seq, at: entry.at, failure });
+            }
+            (EntryKind::Close, Some(name)) => {
+                self.closed.entry(entry.topic.as_deref()?.into()).or_insert(entry.seq);
+                return Some(self.store(name, entry, Stored::Closed));
             }
             (EntryKind::Ended, _) => return self.end_child(entry),
             (EntryKind::Message, _) => {
@@ -204,6 +268,9 @@ impl Journal {
                 self.messages.insert(entry.seq, (topic, entry.bytes().cloned()));
             }
             (EntryKind::Forget, _) if entry.floor.is_some() => self.restart(entry),
+            (EntryKind::Forget, _) if entry.of.is_some() => {
+                self.given_up.retain(|_, given_up| Some(given_up.seq) != entry.of);
+            }
             (EntryKind::Forget, _) => {
                 for name in entry.names.iter().flatten() {
                     self.forget(name);
@@ -213,6 +280,10 @@ impl Journal {
                 for name in later.map(|(name, _)| name.clone()).collect::<Vec<_>>() {
                     self.forget(&name);
                 }
+                self.given_up.retain(|_, given_up| given_up.seq < from);
+                self.closed.retain(|_, seq| *seq < from);
+                self.orphans.retain(|_, seq| *seq < from);
+                self.reset_at = Some(entry.at);
             }
             _ => {}
         }
@@ -232,11 +303,12 @@ impl Journal {
                 self.timers.insert((timer.wake_at, name.clone()));
             }
             Stored::Child { .. } => {
+                self.orphans.remove(&name);
                 self.spawns.insert(entry.seq, name.clone());
             }
-            Stored::Result { .. } | Stored::Failed(_) => {}
+            Stored::Result { .. } | Stored::Failed(_) | Stored::Closed => {}
         }
-        (self.is_begun, self.misuses) = (true, 0);
+        (self.is_begun, self.misuses, self.last_step) = (true, 0, entry.seq);
         self.records.insert(name.clone(), Record { seq: entry.seq, errors, stored });
         name
     }
@@ -253,9 +325,15 @@ impl Journal {
 
     /// Makes a step run again. A result gives up its key and its message.
     fn forget(&mut self, name: &str) {
-        if let Some(Record { seq, stored: Stored::Result { of, .. }, .. }) = self.remove(name) {
-            self.forgotten.insert(name.into(), seq);
-            self.untaken.extend(of.and_then(|of| Some((self.messages.get(&of)?.0.clone(), of))));
+        match self.remove(name) {
+            Some(Record { seq, stored: Stored::Result { of, .. }, .. }) => {
+                self.forgotten.insert(name.into(), seq);
+                self.untaken.extend(of.and_then(|of| Some((self.messages.get(&of)?.0.clone(), of))));
+            }
+            Some(Record { seq, stored: Stored::Child { .. }, .. }) => {
+                self.orphans.insert(name.into(), seq);
+            }
+            _ => {}
         }
     }
 
@@ -277,6 +355,7 @@ impl Journal {
         let kept: usize = messages.values().map(|(_, value)| ENTRY_BYTES + value.as_ref().map_or(0, Bytes::len)).sum();
         let (bytes, carried) = (kept + entry.size(), entry.bytes().cloned());
         *self = Self { length, bytes, is_begun: true, carried, restart: length, messages, untaken, ..Self::default() };
+        self.reset_at = Some(entry.at);
     }
 }
 

@@ -18,7 +18,7 @@ pub fn journal(lines: &str) -> Journal {
 }
 
 fn oldest(journal: &Journal, topic: &str) -> Option<u64> {
-    journal.oldest_message(&topic.into(), &HashSet::new())
+    journal.untaken_of(&topic.into()).next()
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn a_replay_frees_a_taken_message_and_a_restart_does_not() {
            "kind":"message","topic":"t","value":2
            "kind":"result","name":"ask","value":"message","of":2"#;
     let taken = journal(lines);
-    assert_eq!((oldest(&taken, "t"), taken.oldest_message(&"t".into(), &[3].into())), (Some(3), None));
+    assert_eq!((oldest(&taken, "t"), taken.untaken_of(&"t".into()).nth(1)), (Some(3), None));
     assert_eq!(oldest(&journal(&format!("{lines}\n\"kind\":\"forget\",\"from\":1")), "t"), Some(2));
     let restarted = journal(&format!("{lines}\n\"kind\":\"forget\",\"floor\":1\n\"kind\":\"forget\",\"from\":1"));
     assert_eq!((oldest(&restarted, "t"), restarted.next_floor()), (Some(3), 1));

@@ -2,6 +2,7 @@
 
 use futures::future::{BoxFuture, FutureExt};
 use sqlx::Row;
+use sqlx::error::DatabaseError;
 
 /// A database that can hold the tables: `sqlx::Postgres` or `sqlx::Sqlite`.
 pub trait Database: Dialect {}
@@ -16,7 +17,7 @@ pub trait Dialect: sqlx::Database {
     /// Runs a statement whose parameters are texts, and then perhaps a number.
     fn rows<'c>(
         connection: &'c mut Self::Connection,
-        statement: &'static str,
+        statement: &str,
         texts: &[&str],
         number: Option<i64>,
     ) -> BoxFuture<'c, sqlx::Result<Vec<Self::Row>>>;
@@ -37,11 +38,13 @@ macro_rules! dialect {
             #[inline]
             fn rows<'c>(
                 connection: &'c mut Self::Connection,
-                statement: &'static str,
+                statement: &str,
                 texts: &[&str],
                 number: Option<i64>,
             ) -> BoxFuture<'c, sqlx::Result<Vec<Self::Row>>> {
-                let query = texts.iter().fold(sqlx::query::<Self>(statement), |query, text| query.bind(*text));
+                // The only variable part of a statement is the name of a schema, which PostgreSQL has quoted.
+                let query = sqlx::query::<Self>(sqlx::AssertSqlSafe(statement.to_owned()));
+                let query = texts.iter().fold(query, |query, text| query.bind(*text));
                 number.into_iter().fold(query, sqlx::query::Query::bind).fetch_all(connection).boxed()
             }
 
@@ -63,4 +66,10 @@ dialect!(sqlx::Sqlite, "BEGIN IMMEDIATE", false);
 pub(super) fn lacks_table(error: &sqlx::Error) -> bool {
     let Some(error) = error.as_database_error() else { return false };
     error.code().as_deref() == Some("42P01") || error.message().starts_with("no such table")
+}
+
+/// Returns true if this source of an error is PostgreSQL's failure of serialization or its deadlock.
+pub(crate) fn is_conflict(source: &(dyn std::error::Error + 'static)) -> bool {
+    let code = source.downcast_ref::<Box<dyn DatabaseError>>().and_then(|error| error.code());
+    matches!(code.as_deref(), Some("40001" | "40P01"))
 }

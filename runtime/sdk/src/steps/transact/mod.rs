@@ -6,11 +6,13 @@
 //! It needs the feature `transact-postgres` or `transact-sqlite`.
 
 mod database;
+mod proof;
 mod sql;
 mod step;
 mod tables;
 
 pub use database::Database;
+pub(crate) use database::is_conflict;
 /// The version of `sqlx` whose pools this module takes.
 pub use sqlx;
 pub use step::Tx;

@@ -1,19 +1,21 @@
 //! Runs one try of a step in a transaction of the application's database.
 
 use super::database::{Database, lacks_table};
+use super::proof::Proof;
 use super::sql;
 use super::tables::execution_text;
 use crate::steps::driver::give_back_until;
 use crate::steps::handle::Steps;
 use crate::steps::name::{Step, StepName};
-use crate::steps::run::{RENAME, Run, storable};
+use crate::steps::run::{RENAME, Run, panicked, storable};
 use crate::steps::site::Site;
-use crate::worker::HandlerError;
-use futures::TryFutureExt;
+use crate::worker::{HandlerError, category};
+use futures::{FutureExt, TryFutureExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use sqlx::{Pool, Transaction};
 use std::ops::{Deref, DerefMut};
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, OwnedMutexGuard};
@@ -21,9 +23,15 @@ use tokio::sync::{Mutex, OwnedMutexGuard};
 /// The pause between two looks for the outcome of a commit.
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
 
+/// The repeats after which a conflict counts as a failed try, so that one that never passes is seen.
+const CONFLICTS_MAX: u32 = 100;
+
+/// Begins the row that the TypeScript SDK leaves if a body commits by itself.
+const UNFINISHED: &str = "unfinished ";
+
 /// The open transaction of a step. It derefs to the connection, so a query takes `&mut *tx`.
 ///
-/// The body must neither commit nor roll back. Savepoints are allowed.
+/// A body that commits or rolls back fails its step for good. Savepoints are allowed.
 pub struct Tx<DB: Database> {
     transaction: OwnedMutexGuard<Transaction<'static, DB>>,
     step: Step,
@@ -75,13 +83,15 @@ impl Steps {
         E: Into<HandlerError> + 'a,
     {
         let (site, pool, body) = (self.site(name.into()), pool.clone(), Arc::new(Mutex::new(body)));
-        Run::new(site.clone(), move |step| {
+        let mut run = Run::new(site.clone(), move |step| {
             let (one, body) = (Try { site: site.clone(), pool: pool.clone(), step }, body.clone());
             async move {
                 let mut body = body.lock().await;
-                one.commit_once(move |tx| body(tx).map_err(Into::into)).await
+                one.commit(move |tx| body(tx).map_err(Into::into)).await
             }
-        })
+        });
+        run.is_shielded = true;
+        run
     }
 }
 
@@ -90,7 +100,7 @@ enum Found<DB: Database> {
     /// It has committed this value.
     Committed(String),
     /// It has not committed, and cannot while this transaction holds the fence.
-    Open(Transaction<'static, DB>),
+    Open(Transaction<'static, DB>, Proof),
     /// A later lease has reached the database.
     Fenced,
 }
@@ -102,57 +112,97 @@ struct Try<DB: Database> {
 }
 
 impl<DB: Database> Try<DB> {
+    /// Repeats the transaction after each conflict of serialization. That uses no retry.
+    async fn commit<T, Fut>(&self, mut body: impl FnMut(Tx<DB>) -> Fut) -> Result<T, HandlerError>
+    where
+        T: Serialize + DeserializeOwned,
+        Fut: Future<Output = Result<T, HandlerError>>,
+    {
+        let (context, mut pause) = (&self.site.run.context, Duration::from_millis(5));
+        for _ in 0..CONFLICTS_MAX {
+            match self.commit_once(&mut body).await {
+                Err(error) if error.is_conflict() && !context.token().is_cancelled() => {}
+                tried => return tried,
+            }
+            pause = (pause * 2).min(LOOK_PAUSE);
+            context.engine().clock().sleep(pause.mul_f64(context.engine().entropy().unit())).await;
+        }
+        self.commit_once(body).await
+    }
+
     async fn commit_once<T, Fut>(&self, body: impl FnOnce(Tx<DB>) -> Fut) -> Result<T, HandlerError>
     where
         T: Serialize + DeserializeOwned,
         Fut: Future<Output = Result<T, HandlerError>>,
     {
-        let transaction = match self.find().await {
-            Ok(Found::Open(transaction)) if !self.site.run.context.is_lease_lost() => Arc::new(Mutex::new(transaction)),
-            Ok(Found::Open(_) | Found::Fenced) => return Err(self.fenced()),
+        let (mut transaction, proof) = match self.find().await {
+            Ok(Found::Open(transaction, proof)) if !self.site.run.context.is_lease_lost() => (transaction, proof),
+            Ok(Found::Open(..) | Found::Fenced) => return Err(self.fenced()),
             Ok(Found::Committed(json)) => return self.adopt(&json),
             Err(error) if lacks_table(&error) => {
                 return Err(self.misuse(&format!("{error}; call transact::create_tables once on this database")));
             }
             Err(error) => return Err(failed(&error)),
         };
+        proof.mark::<DB>(&mut transaction).await.map_err(|error| failed(&error))?;
+        let transaction = Arc::new(Mutex::new(transaction));
         self.trace("body");
-        let value = body(Tx { transaction: transaction.clone().lock_owned().await, step: self.step.clone() }).await?;
+        let tx = Tx { transaction: transaction.clone().lock_owned().await, step: self.step.clone() };
+        let tried = AssertUnwindSafe(body(tx)).catch_unwind().await.unwrap_or_else(panicked);
         let Some(mut transaction) = Arc::into_inner(transaction).map(Mutex::into_inner) else {
             return Err(self.misuse("its transaction has outlived its body; use it only inside the body"));
         };
+        let is_intact = proof.is_intact::<DB>(&mut transaction).await;
+        if !matches!(is_intact, Ok(true)) {
+            drop(transaction);
+            return Err(self.judge(&proof, tried.err(), is_intact.err()).await);
+        }
+        let value = tried?;
         let json = String::from_utf8(storable(&value)?.into())?;
         self.trace("record");
-        let (key, execution) = (self.step.key(), self.execution());
-        let recorded = DB::rows(&mut transaction, sql::RECORD_STEP, &[&key, &execution, &json], None);
-        recorded.await.map_err(|error| failed(&error))?;
+        proof.record::<DB>(&mut transaction, &json).await.map_err(|error| failed(&error))?;
         self.trace("commit");
         if let Err(error) = transaction.commit().await {
-            return self.look_for_commit(failed(&error)).await;
+            let failure = failed(&error);
+            return if failure.is_conflict() { Err(failure) } else { self.look_for_commit(failure).await };
         }
         self.trace("committed");
         Ok(value)
     }
 
+    /// Returns the error of a try whose transaction has ended, or has given the error `doubt` when asked.
+    async fn judge(&self, proof: &Proof, failure: Option<HandlerError>, doubt: Option<sqlx::Error>) -> HandlerError {
+        let has_committed = proof.has_committed(&self.pool).await.unwrap_or_else(|error| {
+            tracing::warn!(step = self.step.name(), %error, "a failed try is assumed to be rolled back");
+            false
+        });
+        match (failure, doubt) {
+            _ if has_committed => ended_by_body(),
+            (failure, Some(doubt)) => failure.unwrap_or_else(|| failed(&doubt)),
+            // SQLite rolls back by itself at some errors.
+            (Some(failure), None) if !DB::IS_POSTGRES => failure,
+            (_, None) => ended_by_body(),
+        }
+    }
+
     /// Raises the fence, and reads the step's row. The fence first waits for any transaction that could still add it.
     async fn find(&self) -> sqlx::Result<Found<DB>> {
-        let (claimed, execution) = (&self.site.run.task.claimed, self.execution());
+        let (claimed, random) = (&self.site.run.task.claimed, self.site.run.context.engine().entropy().uuid());
+        let mut proof = Proof::new(self.execution(), self.step.key(), random);
         self.trace("begin");
         let mut transaction = self.pool.begin_with(DB::BEGIN).await?;
         if DB::IS_POSTGRES {
             self.trace("limit");
-            let idle_ms = claimed.lease_ttl_ms.min(i32::MAX as u64).to_string();
-            DB::rows(&mut transaction, sql::LIMIT_IDLE, &[&idle_ms], None).await?;
+            proof.identify::<DB>(&mut transaction, claimed.lease_ttl_ms).await?;
         }
         self.trace("fence");
         let epoch = i64::try_from(claimed.lease_epoch.0).unwrap_or(i64::MAX);
-        if DB::rows(&mut transaction, sql::RAISE_FENCE, &[&execution], Some(epoch)).await?.is_empty() {
+        if DB::rows(&mut transaction, sql::RAISE_FENCE, &[&proof.execution], Some(epoch)).await?.is_empty() {
             self.trace("fenced");
             return Ok(Found::Fenced);
         }
         self.trace("find");
-        let rows = DB::rows(&mut transaction, sql::FIND_STEP, &[&execution, &self.step.key()], None).await?;
-        let Some(json) = rows.first().map(DB::text).transpose()? else { return Ok(Found::Open(transaction)) };
+        let Some(json) = proof.find::<DB>(&mut transaction).await? else { return Ok(Found::Open(transaction, proof)) };
         // Only the fence is at stake. An error here must not fail a step that has committed.
         if let Err(error) = transaction.commit().await {
             tracing::warn!(step = self.step.name(), %error, "the fence of a committed step was not raised");
@@ -166,7 +216,7 @@ impl<DB: Database> Try<DB> {
         loop {
             match self.find().await {
                 Ok(Found::Committed(json)) => return self.adopt(&json),
-                Ok(Found::Open(_)) => return Err(failure),
+                Ok(Found::Open(..)) => return Err(failure),
                 Ok(Found::Fenced) => return Err(self.fenced()),
                 Err(error) => tracing::warn!(step = self.step.name(), %error, "the outcome of a commit is unknown"),
             }
@@ -178,6 +228,9 @@ impl<DB: Database> Try<DB> {
     }
 
     fn adopt<T: DeserializeOwned>(&self, json: &str) -> Result<T, HandlerError> {
+        if json.starts_with(UNFINISHED) {
+            return Err(ended_by_body());
+        }
         let misfit = |error| format!("the committed value is not a {}: {error}; {RENAME}", std::any::type_name::<T>());
         serde_json::from_str(json).map_err(|error| self.misuse(&misfit(error)))
     }
@@ -205,5 +258,10 @@ impl<DB: Database> Try<DB> {
 
 /// The text of an error of `sqlx` includes that of its source.
 fn failed(error: &sqlx::Error) -> HandlerError {
-    HandlerError::transient(error.to_string())
+    HandlerError::from(error).with_message(error.to_string())
+}
+
+/// Returns a final error, because a retry would repeat what such a body has committed.
+fn ended_by_body() -> HandlerError {
+    HandlerError::permanent("the body of transact must not commit or roll back").with_category(category::STEP_REFUSED)
 }

@@ -227,12 +227,12 @@ async fn an_actor_is_a_handler_and_its_death_fails_its_attempts_at_once() {
 }
 
 #[tokio::test]
-async fn an_unknown_kind_waits_for_a_newer_worker_until_it_is_too_old() {
+async fn an_unknown_kind_waits_for_a_newer_worker_until_the_patience_ends() {
     let rig = Rig::start().await;
     let old = rig.worker().wait_for_handlers(Duration::from_secs(12)).on("known", || async {}).start().await.unwrap();
     let stray = rig.submit("stray", &plain()).await;
     assert_eq!(rig.outcome(stray).await.public_state, PublicState::Failed);
-    assert_eq!((rig.failures(stray).await, rig.clock_ms()), (vec![Some("runtime_no_handler".to_owned())], 15_000));
+    assert_eq!((rig.failures(stray).await, rig.clock_ms()), (vec![Some("runtime_no_handler".to_owned())], 12_000));
     let new = rig.submit("new", &plain()).await;
     rig.pass(Duration::from_secs(7)).await;
     rig.until(old.drain(Duration::ZERO)).await;

@@ -1,5 +1,7 @@
 //! Workers and clients against a whole engine over the memory store.
 
+mod branches;
+mod catalogue;
 mod client;
 mod flows;
 mod handlers;
@@ -7,8 +9,10 @@ mod inputs;
 mod keys;
 mod leases;
 mod limits;
+pub mod log;
 mod mistakes;
 mod prefetch;
+mod races;
 mod rig;
 mod schedules;
 mod slow_store;
@@ -19,3 +23,4 @@ mod steps;
 pub mod transact;
 mod trips;
 mod waits;
+mod warnings;

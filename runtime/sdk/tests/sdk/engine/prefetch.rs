@@ -1,6 +1,6 @@
 //! Few slots: the commit that a completion shares with the next claim, and tasks that wait in a worker.
 
-use crate::engine::rig::{Rig, plain};
+use crate::engine::rig::{Rig, limited, plain};
 use crate::engine::stage::{Signals, held, stage};
 use leasehold_contract::Reads;
 use leasehold_core::ids::ExecutionId;
@@ -112,4 +112,36 @@ async fn a_waiting_task_does_not_start_once_its_time_is_over() {
 async fn too_large_a_prefetch_is_refused() {
     let error = Rig::start().await.worker().prefetch(SLOTS_MAX + 1).start().await.unwrap_err();
     assert!(error.to_string().contains("prefetch: 65537, 0 to 65536"), "{error}");
+}
+
+#[tokio::test]
+async fn a_task_with_a_time_limit_or_a_quota_waits_at_the_engine() {
+    for has_quota in [false, true] {
+        let (rig, (stage, mut signals)) = (Rig::start().await, stage());
+        let worker = rig.worker().slots(1).prefetch(5).data(stage).on("held", held).start().await.unwrap();
+        rig.submit("held", &plain()).await;
+        rig.at_once(signals.began.recv()).await;
+        let next = rig.client.submit("held", "");
+        let next = if has_quota { next.quota(uuid::Uuid::nil().into()) } else { next.policy(&limited(1000)) };
+        let id = next.await.unwrap().execution_id;
+        rig.pass(LEASE).await;
+        assert_eq!(states(&rig, &[id]).await, [Waiting]);
+        worker.resize(2).unwrap();
+        assert_eq!(rig.until(signals.began.recv()).await, Some(id));
+    }
+}
+
+#[tokio::test]
+async fn a_task_that_was_replaced_while_it_waited_does_not_start() {
+    let (rig, (stage, mut signals)) = (Rig::start().await, stage());
+    let worker = rig.worker().slots(1).prefetch(5).data(stage).on("held", held).start().await.unwrap();
+    rig.submit("held", &plain()).await;
+    let mut last = rig.at_once(signals.began.recv()).await;
+    for _ in 0..3 {
+        last = Some(rig.client.submit("held", "").replacing("k").await.unwrap().execution_id);
+        rig.settle().await;
+    }
+    rig.pass(Duration::from_secs(2)).await;
+    worker.resize(2).unwrap();
+    assert_eq!(rig.until(signals.began.recv()).await, last);
 }

@@ -46,7 +46,14 @@ async fn submissions_and_the_calls_of_a_fleet_have_the_spans_of_their_operations
     rig.client.submit_many(vec![rig.client.submit("unknown", "")]).await.remove(0).unwrap();
     let id = rig.client.submit("slow", "").await.unwrap().execution_id;
     assert!(rig.outcome(id).await.is_success());
-    let expected =
-        ["complete_execution", "create_execution", "create_executions", "fail_execution", "progress", "renew_lease"];
+    let expected = [
+        "complete_execution",
+        "create_execution",
+        "create_executions",
+        "declare_tasks",
+        "fail_execution",
+        "progress",
+        "renew_lease",
+    ];
     assert_eq!(*seen.0.lock().unwrap(), expected.map(str::to_owned).into());
 }

@@ -17,25 +17,25 @@ use std::future::{Ready, ready};
 use std::time::Duration;
 use tokio::sync::Notify;
 
-type Ended<T = ()> = Result<Json<T>, HandlerError>;
+pub type Ended<T = ()> = Result<Json<T>, HandlerError>;
 
-fn ok<T>(value: T) -> Ready<Result<T, HandlerError>> {
+pub fn ok<T>(value: T) -> Ready<Result<T, HandlerError>> {
     ready(Ok(value))
 }
 
 /// Starts an execution, and lets everything happen that needs no time.
-async fn begin(rig: &Rig, kind: &str) -> ExecutionId {
+pub async fn begin(rig: &Rig, kind: &str) -> ExecutionId {
     let id = rig.submit(kind, &plain()).await;
     rig.pass(Duration::from_millis(100)).await;
     id
 }
 
-async fn entries(rig: &Rig, id: ExecutionId, kind: EntryKind) -> Vec<StepEntry> {
+pub async fn entries(rig: &Rig, id: ExecutionId, kind: EntryKind) -> Vec<StepEntry> {
     rig.client.steps(id).await.unwrap().into_iter().filter(|entry| entry.kind == kind).collect()
 }
 
 /// Returns the reason for which an execution is parked as misused.
-async fn misuse(rig: &Rig, id: ExecutionId) -> String {
+pub async fn misuse(rig: &Rig, id: ExecutionId) -> String {
     assert_eq!(rig.engine.read_execution_state(id).await.unwrap(), Some(PublicState::Delayed));
     let error = entries(rig, id, EntryKind::Error).await.remove(0);
     assert_eq!((error.name, error.category.as_deref()), (None, Some("step_misused")));

@@ -1,5 +1,6 @@
 //! The remote client, beside the local one.
 
+use crate::engine::log::Log;
 use crate::remote::proxy::{LOSE, PASS, listen};
 use crate::remote::{Desk, PATIENCE, Rig};
 use leasehold_contract::Reads;
@@ -89,11 +90,26 @@ async fn a_lost_answer_is_repeated_only_where_that_creates_nothing_twice() {
 }
 
 #[tokio::test]
-async fn a_replacement_whose_answer_is_lost_is_not_sent_again() {
+async fn a_replacement_or_a_singleton_whose_answer_is_lost_is_sent_again_only_with_a_token() {
     let (rig, direct) = start().await;
-    let remote = RemoteClient::new(&listen(&rig, "POST /v1/executions ", LOSE).await.0, None).unwrap();
-    assert_eq!(remote.submit("sync", "").replacing("7").await.unwrap_err().code(), "outcome_unknown");
-    assert_eq!(count(&direct).await, 1);
+    let lossy = async || RemoteClient::new(&listen(&rig, "POST /v1/executions ", LOSE).await.0, None).unwrap();
+    assert!(lossy().await.submit("sync", "").replacing("7").await.unwrap().duplicate);
+    for policy in [r#"{"on_duplicate":"replace"}"#, r#"{"dedup_window_ms":1}"#] {
+        let bare = lossy().await.submit("sync", "").idempotency_key(policy).policy_json(policy);
+        assert_eq!(bare.await.unwrap_err().code(), "outcome_unknown");
+    }
+    assert_eq!(count(&direct).await, 3);
+}
+
+#[tokio::test]
+async fn a_duplicate_that_differs_is_logged_or_refused_from_the_answer() {
+    let (log, (_rig, remote)) = (Log::start(), start().await);
+    let keyed = |kind: &str| remote.submit(kind, "").idempotency_key("A-1");
+    for kind in ["order", "order", "refund"] {
+        keyed(kind).await.unwrap();
+    }
+    log.has(1, &["but it differs", "kind"]);
+    assert!(keyed("refund").refuse_different().await.unwrap_err().to_string().contains("differs (kind)"));
 }
 
 #[tokio::test]
@@ -202,4 +218,30 @@ async fn a_silent_server_does_not_stretch_a_wait() {
     let remote = RemoteClient::new(&format!("http://{}", silent.local_addr().unwrap()), None).unwrap();
     let wait = remote.wait(ExecutionId::from_parts(0, uuid::Uuid::nil()), Duration::from_secs(1));
     assert_eq!(tokio::time::timeout(Duration::from_secs(4), wait).await.unwrap().unwrap_err().code(), "timeout");
+}
+
+#[tokio::test]
+async fn submissions_of_one_key_arrive_in_the_order_of_their_calls() {
+    let (rig, remote) = start().await;
+    // Only the first has to ask for the server's time.
+    let first = remote.submit("sync", "1").replacing("k").delay(HOUR).send();
+    let (_, last) = futures::join!(first, remote.submit("sync", "2").replacing("k").send());
+    assert_eq!(rig.engine.read_execution_state(last.unwrap().execution_id).await.unwrap(), Some(PublicState::Waiting));
+    let calls = (1..=9).map(|number| remote.submit_json("index", &number).debounce("k", HOUR).send());
+    let id = futures::future::try_join_all(calls).await.unwrap()[0].execution_id;
+    assert_eq!(rig.engine.read_execution_context(id).await.unwrap().input_payload, "9");
+}
+
+#[tokio::test]
+async fn a_server_that_refuses_a_token_gets_none_for_a_while() {
+    let body = r#"{"error":"unknown member","code":"invalid_policy_json","message":"unknown member"}"#;
+    let head = "HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-type: application/json";
+    let refusal = format!("{head}\r\ncontent-length: {}\r\n\r\n{body}", body.len()).leak();
+    let rig = Rig::start().await;
+    let (url, tokens) = listen(&rig, "submit_token", refusal).await;
+    let remote = RemoteClient::new(&url, None).unwrap();
+    for key in ["a", "b"] {
+        assert!(!remote.submit("sync", "").replacing(key).await.unwrap().duplicate);
+    }
+    assert_eq!((*tokens.borrow(), count(&remote).await), (1, 2));
 }

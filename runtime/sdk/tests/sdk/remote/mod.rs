@@ -2,6 +2,8 @@
 
 mod addresses;
 mod client;
+#[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
+mod isolation;
 mod proxy;
 mod schedules;
 mod traces;

@@ -1,0 +1,56 @@
+//! Declares a fleet's tasks at its start and each hour, and declines a task that it has no handler for.
+
+use crate::context::HandlerContext;
+use crate::pool::Pool;
+use crate::{Fault, Host};
+use leasehold_contract::{DECLARE_TASKS_MAX, DeclareTasks, DeclineTask, EngineResult, TaskDeclined};
+use std::collections::HashSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+const EVERY: Duration = Duration::from_hours(1);
+
+const OUTAGE_PAUSE: Duration = Duration::from_secs(10);
+
+/// Runs until it is ended with its fleet. No claim depends on it.
+pub(crate) async fn run(pool: Arc<Pool>) {
+    let (worker, mut logged) = (&pool.options.worker_instance_id, HashSet::new());
+    while !pool.profile.tasks.is_empty() {
+        let mut pause = EVERY;
+        for tasks in pool.profile.tasks.chunks(DECLARE_TASKS_MAX) {
+            let warnings = match pool.host.engine().declare_tasks(DeclareTasks::new(tasks.to_vec())).await {
+                Ok(declared) => declared.warnings,
+                // An older server or store format has no catalogue.
+                Err(error) if error.code() == "unavailable" => break,
+                Err(error) if pool.host.fault(&error) == Fault::Outage => {
+                    tracing::debug!(%worker, %error, "the worker's tasks are not declared yet");
+                    pause = OUTAGE_PAUSE;
+                    break;
+                }
+                Err(error) => vec![error.to_string()],
+            };
+            for warning in warnings.into_iter().filter(|warning| logged.insert(warning.clone())) {
+                tracing::warn!(%worker, warning, "the worker's tasks are not fully declared; it works all the same");
+            }
+        }
+        pool.sleep(pause).await;
+    }
+}
+
+impl<H: Host + ?Sized> HandlerContext<H> {
+    /// Returns a task whose kind this fleet lacks. The engine delays it, or fails it after `patience`.
+    ///
+    /// Success ends the run without a report, as a park does.
+    ///
+    /// # Errors
+    ///
+    /// The refusals of [`DeclineTask`], and `unavailable` from an older server or store format.
+    pub async fn decline(&self, patience: Option<Duration>) -> EngineResult<TaskDeclined> {
+        let mut args = DeclineTask::new(self.execution_id(), self.fence());
+        args.patience_ms = patience.map(|time| u64::try_from(time.as_millis()).unwrap_or(u64::MAX));
+        let declined = self.host.engine().decline_task(args).await?;
+        self.lease.pausing.parked();
+        self.lease.lose();
+        Ok(declined)
+    }
+}

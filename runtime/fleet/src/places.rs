@@ -1,0 +1,106 @@
+//! Counts the places of a fleet, and grants the intake a credit for each free one.
+
+use crate::Intake;
+use crate::intensity::Intensity;
+use crate::lease::Lease;
+use crate::pool::{FleetHealth, Halts};
+use crate::prefetch::{Held, Prefetched};
+use leasehold_core::ids::LeaseId;
+use leasehold_core::time::TimestampMs;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// The time without prefetch after a task that must not wait. More of its sort would only be claimed and given back.
+const PREFETCH_PAUSE_MS: u64 = 60_000;
+
+/// The state of a fleet that lies behind its lock.
+pub(crate) struct State {
+    pub health: FleetHealth,
+    pub halts: Halts,
+    pub slots: u32,
+    /// The prefetch that is in force.
+    pub prefetch: u32,
+    /// The steady time until which it is 0.
+    pub prefetch_from: TimestampMs,
+    /// A task that must not wait has arrived since the last turns.
+    pub has_limited: bool,
+    /// A suspect has gone back, and would be claimed again at once.
+    pub isolates: bool,
+    /// Number of handlers that have a slot.
+    pub handlers: u32,
+    pub waiting: Prefetched,
+    /// Credits at the intake and tasks on their way.
+    pub offered: u32,
+    pub intake: Option<Arc<dyn Intake>>,
+    /// Tasks may still come in, or have to be given back.
+    pub taking: bool,
+    pub leases: BTreeMap<LeaseId, Arc<Lease>>,
+    /// Number of leases whose handler has ended and whose outcome is still in flight.
+    pub settling: u32,
+    pub panics: Intensity,
+    pub openings: u64,
+}
+
+impl State {
+    pub fn claims(&self) -> bool {
+        self.health == FleetHealth::Claiming && self.halts == Halts::default()
+    }
+
+    pub fn is_quiet(&self) -> bool {
+        self.leases.is_empty() && !self.taking
+    }
+
+    /// Sets the prefetch by the tasks that have just arrived.
+    pub fn limit_prefetch(&mut self, tasks: &[Held], most: u32, now: TimestampMs) {
+        if tasks.iter().any(|held| !held.lease.may_wait()) {
+            (self.has_limited, self.prefetch_from) = (true, now.plus(PREFETCH_PAUSE_MS));
+        }
+        self.prefetch = if now < self.prefetch_from { 0 } else { most };
+    }
+
+    /// Counts the places without a task.
+    pub fn free(&self) -> u32 {
+        let places = if self.isolates { 0 } else { self.slots + self.prefetch };
+        places.saturating_sub(taken(count(self.leases.len()), self.settling, places))
+    }
+
+    /// Frees the slot of a lease, if it still has one.
+    pub fn vacate(&mut self, lease: &Lease) {
+        self.handlers -= u32::from(lease.has_slot.swap(false, Ordering::Relaxed));
+        self.offer();
+    }
+
+    /// Gives the intake a credit for every place that is free.
+    pub fn offer(&mut self) {
+        let room = self.free().saturating_sub(self.offered);
+        if room > 0
+            && let Some(intake) = &self.intake
+        {
+            intake.grant(room);
+            self.offered += room;
+        }
+    }
+}
+
+/// Counts occupied places. Up to `places` finished handlers may await the engine's answer without occupying one.
+fn taken(unsettled: u32, settling: u32, places: u32) -> u32 {
+    unsettled.saturating_sub(settling).max(unsettled.saturating_sub(places))
+}
+
+pub(crate) fn count(length: usize) -> u32 {
+    u32::try_from(length).unwrap_or(u32::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::taken;
+
+    #[test]
+    fn a_handler_that_has_ended_takes_no_slot_until_too_many_wait_for_the_engine() {
+        assert_eq!(taken(4, 0, 4), 4);
+        assert_eq!(taken(4, 3, 4), 1);
+        assert_eq!(taken(6, 6, 4), 2);
+        assert_eq!(taken(8, 8, 4), 4, "twice as many leases as slots are the most");
+    }
+}

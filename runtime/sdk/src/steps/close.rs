@@ -1,0 +1,89 @@
+//! Closes a topic, and takes the messages that are left.
+
+use super::choice::{Check, REMEDY, check_topic, misfit};
+use super::failed::StepFailed;
+use super::handle::Steps;
+use super::journal::{Journal, Stored};
+use super::name::StepName;
+use super::site::{Blocked, Site};
+use super::state::{Need, error_entry};
+use super::{Name, StepFuture};
+use crate::worker::category;
+use bytes::Bytes;
+use futures::FutureExt;
+use leasehold_core::steps::{EntryKind, NewEntry};
+use serde::de::DeserializeOwned;
+
+impl Steps {
+    /// Refuses all later messages of a topic, and returns its untaken ones in order, read as JSON.
+    ///
+    /// A handler that calls this before it returns loses no message. A restart opens the topic again.
+    /// If a message does not decode, none is taken, and the step fails with the category `message_decode`.
+    #[track_caller]
+    pub fn close<T: DeserializeOwned + Send + 'static>(
+        &self,
+        name: impl Into<StepName>,
+        topic: impl Into<String>,
+    ) -> StepFuture<Vec<T>> {
+        let (site, topic) = (self.site(name.into()), Name::from(topic.into()));
+        check_topic(&site, &topic);
+        async move {
+            let mut messages = Vec::new();
+            for value in close(&site, &topic, misfit::<T>).await? {
+                messages.push(site.decode(value, REMEDY).await?);
+            }
+            Ok(messages)
+        }
+        .boxed()
+    }
+}
+
+async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<Bytes>>, StepFailed> {
+    let (name, mut is_queued) = (&site.name, false);
+    let closed = site.outcome(|state| match state.journal.stored(name) {
+        Some(Stored::Closed) if state.journal.closed.contains_key(topic) => Ok(()),
+        Some(other) => Err(Blocked::other(name, other)),
+        None if !state.has_version_2 => {
+            Err(Blocked::Misuse("this server closes no topic; upgrade all nodes, and run `leasehold migrate`".into()))
+        }
+        None => {
+            if !std::mem::replace(&mut is_queued, true) {
+                let mut entry = NewEntry::named(EntryKind::Close, &**name);
+                entry.topic = Some(topic.to_string());
+                state.queue.push_back(entry);
+            }
+            Err(Blocked::Need(Need::Write(name.clone())))
+        }
+    });
+    closed.await?;
+    let taker = |seq: u64| format!("{name}/{seq}");
+    let entries = takes(&site.run.state().journal, name, topic, misfit);
+    let last = entries.last().and_then(|entry| entry.name.as_deref()).map(Name::from);
+    site.run.state().queue.extend(entries);
+    site.outcome(|state| {
+        let journal = &state.journal;
+        if let Some(last) = &last {
+            match journal.stored(last) {
+                None | Some(Stored::Closed) => return Err(Blocked::Need(Need::Choice(last.clone()))),
+                Some(Stored::Result { .. }) => {}
+                Some(other) => return Err(Blocked::other(last, other)),
+            }
+        }
+        let is_taken = |seq: &u64| matches!(journal.stored(&taker(*seq)), Some(Stored::Result { of: Some(_), .. }));
+        Ok(journal.messages_of(topic).filter(is_taken).map(|seq| journal.message(seq)).collect())
+    })
+    .await
+}
+
+/// Returns a `result` for each untaken message, or the step's error.
+fn takes(journal: &Journal, name: &str, topic: &Name, misfit: Check) -> Vec<NewEntry> {
+    if let Some(reason) = journal.untaken_of(topic).find_map(|seq| misfit(journal.message(seq))) {
+        return vec![error_entry(Some(name), &reason, category::MESSAGE_DECODE)];
+    }
+    let take = |seq| {
+        let mut entry = NewEntry::named(EntryKind::Result, format!("{name}/{seq}"));
+        entry.of = Some(seq);
+        entry
+    };
+    journal.untaken_of(topic).map(take).collect()
+}

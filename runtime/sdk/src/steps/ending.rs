@@ -1,0 +1,77 @@
+//! Turns the end of a handler into the end of its run, and logs what a completion leaves behind.
+
+use super::options::OnBug;
+use super::site::Shared;
+use super::state::{State, Stop};
+use crate::worker::{category, with_raised};
+use futures::future::{BoxFuture, FutureExt};
+use leasehold_fleet::{HandlerOutcome, panic_message};
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+
+/// Calls the handler of a run.
+pub(crate) type Start = Box<dyn FnOnce(Arc<Shared>) -> BoxFuture<'static, HandlerOutcome> + Send>;
+
+/// Awaits the handler, and makes its end the end of the run.
+pub(super) async fn handle(run: Arc<Shared>, start: Start, on_bug: OnBug) {
+    let (ended, raised) = with_raised(AssertUnwindSafe(async { start(run.clone()).await }).catch_unwind()).await;
+    let mut state = run.state();
+    if state.stop.is_some() {
+        return;
+    }
+    let has_steps = state.journal.is_begun || !state.queue.is_empty();
+    let parks = |category: &str| on_bug == OnBug::Park && has_steps && !is_retried(&run, category);
+    let stop = match ended {
+        Ok(HandlerOutcome::Fail { reason, category, .. }) if is_bad_deployment(&state, &category) => {
+            Stop::Misuse(format!("the handler's arguments no longer fit: {reason}"))
+        }
+        Ok(HandlerOutcome::Fail { reason, category, .. }) if raised.is_bug && parks(&category) => bug(&reason),
+        Err(panic) if parks(category::HANDLER_PANIC) => bug(&panic_message(&*panic)),
+        Ok(HandlerOutcome::Suspend(_)) => Stop::Misuse("a handler with steps suspends by Steps::wait".to_owned()),
+        Ok(outcome) => Stop::Report(outcome),
+        Err(panic) => Stop::Panic(panic),
+    };
+    match stop {
+        Stop::Panic(_) | Stop::Report(HandlerOutcome::Fail { .. }) => {
+            // A receive that was dropped during its write must leave its message to the next attempt.
+            let unseen = state.choosing.iter().map(ToString::to_string).collect();
+            state.forgetting = Some([std::mem::take(&mut state.failed), raised.steps, unseen].concat());
+        }
+        _ if !state.choosing.is_empty() => state.give_up(),
+        _ => {}
+    }
+    state.stop(stop);
+}
+
+fn bug(reason: &str) -> Stop {
+    Stop::Misuse(format!("the handler has failed outside a step: {reason}; deploy mended code, or cancel it"))
+}
+
+/// Returns true if the engine is known to retry a failure.
+fn is_retried(run: &Shared, category: &str) -> bool {
+    run.context.terms().is_some_and(|terms| {
+        let listed = &terms.retryable_categories;
+        run.task.retry_count < terms.max_retries && (listed.is_empty() || listed.iter().any(|one| one == category))
+    })
+}
+
+/// Returns true if an extractor refuses a task on which an earlier run has worked.
+fn is_bad_deployment(state: &State, failure: &str) -> bool {
+    let rejections = [category::EXTRACTOR_PAYLOAD_DECODE, category::EXTRACTOR_MISSING_STATE];
+    state.journal.is_begun && state.named.is_empty() && rejections.contains(&failure)
+}
+
+/// Logs the messages and the effects that a completing handler has never seen.
+pub(super) fn warn_of_leftovers(run: &Shared) {
+    let (execution, state) = (run.context.execution_id(), run.state());
+    let journal = &state.journal;
+    for topic in journal.untaken_topics() {
+        let (count, topic) = (journal.untaken_of(topic).count(), &**topic);
+        tracing::warn!(%execution, topic, count, "the handler returns with untaken messages; Steps::close takes them");
+    }
+    for step in state.dropped.iter().map(|dropped| &*dropped.name) {
+        if journal.record(step).is_some_and(|record| journal.undoable.contains(&record.seq)) {
+            tracing::warn!(%execution, step, "a step that was given up has had its effect, and success undoes nothing");
+        }
+    }
+}

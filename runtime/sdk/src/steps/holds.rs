@@ -1,0 +1,86 @@
+//! Keeps a run from parking while one of its branches can still go on.
+
+use super::driver::engine_time;
+use super::handle::Steps;
+use super::site::Shared;
+use leasehold_contract::Task;
+use leasehold_fleet::HandlerContext;
+use std::time::Duration;
+
+/// The longest time for which a run waits on its own, where it could park.
+pub(super) const PATIENCE: Duration = Duration::from_secs(5);
+
+/// A reason not to park. Times are those of the worker's monotonic clock.
+#[derive(Clone, Copy)]
+pub(super) enum Hold {
+    Busy,
+    Until(Duration),
+    /// A step that was given up is awaited, so a timer of the handler may be about to give it up again.
+    Timer(Duration),
+}
+
+/// Ends its hold when it is dropped.
+pub(super) struct Holding<'a>(&'a Shared, u64);
+
+impl Drop for Holding<'_> {
+    fn drop(&mut self) {
+        self.0.state().holds.remove(&self.1);
+    }
+}
+
+impl Steps {
+    /// Awaits a future that is no step, and keeps the run from parking meanwhile.
+    ///
+    /// A branch needs this where another branch waits, because a park drops both. The future runs on every run.
+    pub async fn busy<T>(&self, future: impl Future<Output = T>) -> T {
+        let _holding = self.run.hold(Hold::Busy);
+        future.await
+    }
+}
+
+impl Shared {
+    pub(super) fn hold(&self, hold: Hold) -> Holding<'_> {
+        let mut state = self.state();
+        let number = state.number();
+        state.holds.insert(number, hold);
+        Holding(self, number)
+    }
+
+    pub(super) fn now(&self) -> Duration {
+        self.context.engine().clock().monotonic()
+    }
+
+    /// Returns the time up to which a wait that begins now stays in the run.
+    pub(super) fn patience(&self) -> Duration {
+        // A clock of tests skips only the time in which no handler runs. An older server names no attempt timeout.
+        if self.context.engine().clock().skips() || self.context.terms().is_none() {
+            return Duration::ZERO;
+        }
+        (self.now() + PATIENCE).min(self.half_time)
+    }
+
+    /// Holds the run for a short backoff, if another try of the same length fits behind it.
+    pub(super) fn wait_out(&self, backoff: Duration, took: Duration) -> Option<Holding<'_>> {
+        // Without a backoff, a park is quicker than a look at the clock of the engine.
+        let fits = !backoff.is_zero() && backoff < PATIENCE && self.now() + backoff + took < self.half_time;
+        fits.then(|| self.hold(Hold::Until(self.patience())))
+    }
+
+    /// Returns true if the run must not park now. `may_wake` says whether anything but a step can wake the handler.
+    pub(super) fn is_held(&self, further: Option<Hold>, may_wake: bool) -> bool {
+        let lasts = |until| self.now() < until && !self.context.token().is_cancelled();
+        self.context.is_calling()
+            || self.state().holds.values().chain(&further).any(|hold| match *hold {
+                Hold::Busy => true,
+                Hold::Until(until) => lasts(until),
+                Hold::Timer(until) => may_wake && lasts(until),
+            })
+    }
+}
+
+/// Returns the time at which a run that starts now has used half of its attempt timeout.
+pub(super) fn half_time(context: &HandlerContext, task: &Task) -> Duration {
+    context.terms().and_then(|terms| terms.attempt_timeout_at).map_or(Duration::MAX, |end| {
+        context.engine().clock().monotonic() + Duration::from_millis(end.since(engine_time(context, task)) / 2)
+    })
+}

@@ -1,0 +1,78 @@
+//! Defines the defaults of steps, and the reaction to a bug between steps.
+
+use leasehold_core::policy::{Backoff, RetryPolicy};
+use std::time::Duration;
+
+/// The options of steps that set none. For each option a step overrides its task, and a task its worker.
+#[derive(Clone, Debug, Default)]
+#[must_use = "defaults do nothing until they are given to a task or a worker"]
+pub struct StepDefaults {
+    pub(super) retries: Option<u32>,
+    pub(super) backoff: Option<Backoff>,
+    categories: Option<Vec<String>>,
+    pub(super) timeout: Option<Duration>,
+}
+
+impl StepDefaults {
+    /// Returns defaults that change nothing.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Sets the default of [`Run::retries`](super::Run::retries).
+    pub const fn retries(mut self, retries: u32) -> Self {
+        self.retries = Some(retries);
+        self
+    }
+
+    /// Sets the default of [`Run::backoff`](super::Run::backoff).
+    pub const fn backoff(mut self, backoff: Backoff) -> Self {
+        self.backoff = Some(backoff);
+        self
+    }
+
+    /// Sets the default of [`Run::retry_policy`](super::Run::retry_policy).
+    pub fn retry_policy(mut self, policy: RetryPolicy) -> Self {
+        self.categories = Some(policy.retryable_categories);
+        self.retries(policy.max_retries).backoff(policy.backoff)
+    }
+
+    /// Sets the default of [`Run::timeout`](super::Run::timeout).
+    pub const fn timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = Some(timeout);
+        self
+    }
+
+    /// Fills the options that are not set.
+    pub(crate) fn or(&self, wider: &Self) -> Self {
+        Self {
+            retries: self.retries.or(wider.retries),
+            backoff: self.backoff.or(wider.backoff),
+            categories: self.categories.as_ref().or(wider.categories.as_ref()).cloned(),
+            timeout: self.timeout.or(wider.timeout),
+        }
+    }
+
+    pub(super) fn into_policy(self) -> RetryPolicy {
+        let usual = RetryPolicy::default();
+        RetryPolicy {
+            max_retries: self.retries.unwrap_or(usual.max_retries),
+            backoff: self.backoff.unwrap_or(usual.backoff),
+            retryable_categories: self.categories.unwrap_or(usual.retryable_categories),
+        }
+    }
+}
+
+/// The reaction to a bug outside a body, once a step is stored and the task's retries are spent.
+///
+/// A bug is a panic, or an error that `?` has converted. A [`StepFailed`](super::StepFailed) is none,
+/// and neither is a [`HandlerError`](crate::HandlerError) whose class the handler has chosen.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum OnBug {
+    /// Fails the execution, which starts its undos.
+    #[default]
+    Fail,
+    /// Parks the execution as misuse does, until a deployment mends the bug.
+    Park,
+}

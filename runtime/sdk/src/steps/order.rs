@@ -1,0 +1,64 @@
+//! Delivers outcomes in the journal's order, so that a race has the same winner on every run.
+//!
+//! No step returns when it finds its outcome. It queues for its turn, and the driver grants one turn whenever the
+//! handler is quiet. A step that is not polled in its turn loses it, and queues again when it is next awaited.
+
+use std::collections::BTreeMap;
+use std::task::Waker;
+
+/// The position of an outcome: the `seq` that decides it, and then the time of a timer. Timers thus win a tie.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Place(pub u64, pub i64);
+
+impl Place {
+    /// The start of a body, which follows all stored outcomes.
+    pub const START: Self = Self::of(u64::MAX);
+
+    pub const fn of(seq: u64) -> Self {
+        Self(seq, i64::MAX)
+    }
+}
+
+/// One step in the queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Turn {
+    pub place: Place,
+    /// Orders the steps of one place by their arrival.
+    pub number: u64,
+    pub is_failure: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Order {
+    queue: BTreeMap<Turn, Waker>,
+    granted: Option<Turn>,
+}
+
+impl Order {
+    /// Returns true if the turn has come. Otherwise queues it.
+    pub fn take(&mut self, turn: Turn, waker: &Waker) -> bool {
+        let has_come = self.granted.take_if(|granted| *granted == turn).is_some();
+        if !has_come {
+            self.queue.insert(turn, waker.clone());
+        }
+        has_come
+    }
+
+    pub fn leave(&mut self, turn: Turn) {
+        self.queue.remove(&turn);
+    }
+
+    /// Ends the last turn, and grants the next if it is allowed. Returns true if it has woken a step.
+    pub fn grant(&mut self, is_allowed: impl FnOnce(&Turn) -> bool) -> bool {
+        self.granted = self.queue.first_entry().filter(|first| is_allowed(first.key())).map(|first| {
+            let (turn, waker) = first.remove_entry();
+            waker.wake();
+            turn
+        });
+        self.granted.is_some()
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.queue.is_empty() && self.granted.is_none()
+    }
+}

@@ -1,0 +1,44 @@
+//! Defines the options of one kind of task.
+
+use crate::steps::{OnBug, StepDefaults};
+
+/// The options of one handler, for `on_with`. They override those of its worker.
+#[derive(Clone, Debug, Default)]
+#[must_use = "options do nothing until they are given to a worker"]
+pub struct TaskOptions {
+    pub(crate) step_defaults: StepDefaults,
+    pub(crate) on_bug: Option<OnBug>,
+    pub(crate) description: Option<String>,
+    pub(crate) payload_schema: Option<serde_json::Value>,
+}
+
+impl TaskOptions {
+    /// Returns options that change nothing.
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Sets the options of steps that set none.
+    pub fn step_defaults(mut self, defaults: StepDefaults) -> Self {
+        self.step_defaults = defaults;
+        self
+    }
+
+    /// Sets the reaction to a bug outside the body of a step.
+    pub const fn on_bug(mut self, on_bug: OnBug) -> Self {
+        self.on_bug = Some(on_bug);
+        self
+    }
+
+    /// Sets the sentence that `leasehold tasks` shows.
+    pub fn description(mut self, sentence: impl Into<String>) -> Self {
+        self.description = Some(sentence.into());
+        self
+    }
+
+    /// Sets the JSON Schema of the payload for the catalogue of tasks. No payload is checked against it.
+    pub fn payload_schema(mut self, schema: serde_json::Value) -> Self {
+        self.payload_schema = Some(schema);
+        self
+    }
+}

@@ -1,0 +1,88 @@
+//! Work that would vanish or change is refused or logged.
+
+use crate::engine::log::Log;
+use crate::engine::races::{World, undo};
+use crate::engine::rig::Rig;
+use crate::engine::steps::{begin, ok};
+use leasehold_contract::{CreateQuotaPolicy, Quotas};
+use leasehold_sdk::{Child, HandlerError, Json, Schedule, Steps};
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+
+#[tokio::test]
+async fn a_duplicate_that_differs_is_logged_or_refused() {
+    let (log, rig) = (Log::start(), Rig::start().await);
+    let keyed = |kind: &str, payload: &'static str| rig.client.submit(kind, payload).idempotency_key("A-1");
+    keyed("order", "1").await.unwrap();
+    assert!(keyed("order", "1").refuse_different().await.unwrap().duplicate);
+    rig.client.submit_many(["1", "2"].map(|payload| rig.client.submit("sync", payload).singleton("k"))).await;
+    log.has(0, &["differs"]);
+    keyed("refund", "1").await.unwrap();
+    log.has(1, &["differs=\"kind\""]);
+    let answers = rig.client.submit_many([keyed("order", "2"), keyed("order", "3").refuse_different()]).await;
+    log.has(1, &["differs=\"payload\""]);
+    assert!(answers[1].as_ref().unwrap_err().to_string().contains("differs (payload)"));
+}
+
+#[tokio::test]
+async fn a_limit_that_does_not_exist_is_logged_once() {
+    let (log, rig) = (Log::start(), Rig::start().await);
+    let [known, quota, budget] = [1, 2, 3].map(uuid::Uuid::from_u128);
+    rig.engine.create_quota_policy(CreateQuotaPolicy::new(known.into())).await.unwrap();
+    for _ in 0..2 {
+        rig.client.submit("job", "").quota(quota.into()).await.unwrap();
+        rig.client.submit("job", "").quota(known.into()).budget(budget.into()).await.unwrap();
+    }
+    for (count, id) in [(0, known), (1, quota), (1, budget)] {
+        log.has(count, &["a submission names", &id.to_string()]);
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Offer {
+    limit: Option<f64>,
+}
+
+#[tokio::test]
+async fn a_number_that_would_arrive_as_null_is_refused_with_its_field() {
+    const ENDLESS: Offer = Offer { limit: Some(f64::INFINITY) };
+    let rig = Rig::start().await;
+    let handler = |steps: Steps| async move {
+        steps.run("none", |_| ok(Offer { limit: None })).await.unwrap();
+        assert!(steps.run("result", |_| ok(ENDLESS)).await.unwrap_err().reason.contains("limit: inf"));
+        assert!(steps.spawn("child", Child::json("job", &ENDLESS)).await.unwrap_err().reason.contains("limit: inf"));
+        Json(std::collections::BTreeMap::from([("ratios", [f32::NAN])]))
+    };
+    rig.worker().on("job", handler).start().await.unwrap();
+    let id = begin(&rig, "job").await;
+    assert!(rig.attempts(id).await.remove(0).failure_reason.unwrap().contains("\"ratios\": NaN"));
+    assert!(rig.client.submit_json("job", &ENDLESS).await.unwrap_err().to_string().contains("limit: inf"));
+    assert!(rig.client.send(id, "offer", &ENDLESS).await.unwrap_err().to_string().contains("limit: inf"));
+}
+
+#[tokio::test]
+async fn a_replay_that_keeps_a_step_after_an_undone_one_is_logged() {
+    let (log, (rig, _, worker)) = (Log::start(), World::start().await);
+    let handler = |steps: Steps| async move {
+        steps.run("create", |_| ok(())).undo(undo).await?;
+        steps.run("firewall", |_| ok(())).await?;
+        Err::<(), _>(HandlerError::permanent("no"))
+    };
+    worker.on("job", handler).start().await.unwrap();
+    let ids = [begin(&rig, "job").await, begin(&rig, "job").await];
+    rig.pass(Duration::from_millis(200)).await;
+    rig.client.replay_from(ids[0], "create").await.unwrap();
+    rig.client.replay(ids[1], "again").await.unwrap();
+    log.has(1, &["a replay may not", "firewall"]);
+}
+
+#[tokio::test]
+async fn two_services_under_one_owner_are_logged() {
+    let (log, rig) = (Log::start(), Rig::start().await);
+    for name in ["invoices", "reports", "invoices"] {
+        let schedule = Schedule::cron(name, "0 2 * * *").submit(name, &());
+        rig.until(rig.worker().schedules("billing", [schedule]).start()).await.unwrap();
+    }
+    log.has(1, &["no longer include billing:invoices"]);
+    log.has(1, &["superseded"]);
+}
