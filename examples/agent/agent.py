@@ -1,9 +1,9 @@
 """A support agent. It drafts an answer with a model, and sends it once a person has approved it."""
 
-from dataclasses import dataclass
-from uuid import NAMESPACE_URL, UUID, uuid5
+from dataclasses import dataclass, field
+from uuid import NAMESPACE_URL, UUID, uuid4, uuid5
 
-from leasehold import Client, Context, Execution, Permanent, Schedule, Steps, Task, Wait, Worker
+from leasehold import Client, Context, Execution, Permanent, Schedule, Steps, SubmitOptions, Task, Wait, Worker
 
 import mocks
 
@@ -12,12 +12,13 @@ import mocks
 class Question:
     customer: str
     text: str
+    id: UUID = field(default_factory=uuid4)
 
 
 TURNS = uuid5(NAMESPACE_URL, "agent/turns")
 answer = Task("answer", Question, str, quota=TURNS)
 digest = Task("digest")
-worker = Worker("agent")
+worker = Worker("agent", step_defaults={"retries": 8, "timeout": 120}, on_bug="park")
 
 
 def budget_of(customer: str) -> UUID:
@@ -28,7 +29,8 @@ def ask(client: Client, question: Question) -> Execution[str]:
     """Each customer has 1,000 tokens a month, and two questions at a time."""
     client.create_quota(TURNS, max_concurrent=2)
     client.create_budget(budget_of(question.customer), tokens=1000, reset_cron="@monthly")
-    return client.submit(answer, question, quota_key=question.customer)
+    once = SubmitOptions(idempotency_key=question.id, keep_key=True, refuse_different=True, quota_key=question.customer)
+    return client.submit(answer, question, **once)
 
 
 async def think(question: Question, prompt: str, ctx: Context) -> str:

@@ -1,9 +1,11 @@
+import asyncio
 import json
 import os
 import queue
 import subprocess
 import sys
 import threading
+import time
 from contextlib import ExitStack, contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from urllib.parse import urlsplit
@@ -15,9 +17,43 @@ import pytest
 import urllib3
 from django.conf import settings as django_settings
 
+from leasehold import Worker
 from leasehold.testing import find_binary
 
 PATIENCE = 180
+
+
+def start(leasehold, handler, payload=None, worker=None, **options):
+    """Runs a worker with one handler, and submits its task."""
+    worker = worker or Worker()
+    worker.on("t")(handler)
+    leasehold.start(worker, **options)
+    return leasehold.client.submit("t", payload)
+
+
+@contextmanager
+def working(worker):
+    """Runs a worker without the settings of the test kit."""
+    thread = threading.Thread(target=lambda: asyncio.run(worker.serve()), daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        worker._service.stop(at_once=True)
+        thread.join(PATIENCE)
+
+
+def eventually(holds):
+    """Polls for a state that gives no signal."""
+    end = time.monotonic() + PATIENCE
+    while not (found := holds()):
+        assert time.monotonic() < end
+        time.sleep(0.01)
+    return found
+
+
+def journal(run):
+    return [f"{entry['kind']} {entry.get('name', '')}".strip() for entry in run.steps()]
 
 
 class Program:

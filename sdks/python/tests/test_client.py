@@ -1,15 +1,18 @@
 import asyncio
 import socket
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from uuid import uuid4
 
 import pytest
-from conftest import serve
+from conftest import PATIENCE, forward, serve, start, working
 
 from leasehold import (
     AsyncClient,
+    Child,
     Client,
+    Debounce,
     ExecutionFailed,
     LeaseholdError,
     OutcomeUnknown,
@@ -240,3 +243,80 @@ def test_many_payloads_need_a_key_each(leasehold):
     runs = many(double, [1, 2], idempotency_keys=["a", "b"], refuse_different=True)
     leasehold.start(worker)
     assert [(run.is_duplicate, run.result()) for run in runs] == [(True, 2), (False, 4)]
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+def test_a_replacing_submit_is_repeated_only_under_a_token(mock_server, is_old):
+    tokens = []
+
+    def answer(path, body):
+        tokens.append(body["policy"].get("submit_token"))
+        if is_old and tokens[-1]:
+            return 400, {"error": "unknown member", "code": "invalid_policy_json"}
+        return (502, b"") if body["payload"] == "lost" else (201, {"Created": {"id": "a"}})
+
+    client = Client(mock_server(answer))
+    client.submit("t", singleton="k")
+    first, tokens[:] = tokens[0], []
+    with pytest.raises(OutcomeUnknown):
+        client.submit("t", "lost", replacing="k")
+    assert tokens == [None] if is_old else tokens == [tokens[0]] * 4 and tokens[0] not in (None, first)
+
+
+def test_the_submits_of_a_key_keep_their_order_while_they_read_the_time(mock_server):
+    sent = []
+
+    def answer(path, body):
+        if body is None:
+            return 200, {"server_time_ms": 5000}
+        sent.extend(creates := body.get("executions", [body]))
+        return 200, [{"Created": {"id": "a"}}] * len(creates) if "executions" in body else {"Created": {"id": "a"}}
+
+    async def main():
+        client, keys = AsyncClient(mock_server(answer)), [{"debounce": Debounce("k", 1)}, {"replacing": "k"}]
+        await asyncio.gather(*(client.submit("t", number, **keys[number % 2]) for number in range(4)))
+
+    asyncio.run(main())
+    assert [(one["payload"], one.get("delay_until")) for one in sent] == [(0, 6000), (1, None), (2, 6000), (3, None)]
+
+
+def test_a_limit_that_does_not_apply_is_logged_once(leasehold, caplog):
+    client, known, unknown = leasehold.client, uuid4(), uuid4()
+    client.create_quota(known, rate=1, per=0.1)
+    client.create_budget(known, tokens=1)
+    for id in known, unknown, unknown:
+        client.submit("t", quota=id, budgets=[id])
+    parts = "allows 1 starts in 1 s", f"budget {unknown}, which does not", f"quota {unknown}, which does not"
+    assert all(part in message for part, message in zip(parts, caplog.messages, strict=True))
+
+
+def test_the_warnings_of_a_replay_are_logged(leasehold, caplog):
+    def handler(steps):
+        steps.run("create", str, undo=lambda _: Child("undo"))
+        steps.run("firewall", str)
+        steps.run("publish", lambda _: 1 / 0, retries=0)
+
+    leasehold.stub("undo", lambda: None)
+    run = start(leasehold, handler)
+    leasehold.advance()
+    run.replay()
+    assert "firewall" in caplog.text
+
+
+def test_clients_workers_and_their_keepers_use_a_given_proxy(leasehold, mock_server, caplog):
+    renewed, targets = threading.Event(), []
+
+    def relay(url, body):
+        targets.append(url)
+        if "renew" in str(body):
+            renewed.set()
+        return forward(leasehold.url, url.removeprefix(leasehold.url), body)
+
+    proxy = mock_server(relay).replace("//", "//ann:secret@")
+    worker = Worker(proxy=proxy, lease=1.5)
+    worker.on("t")(lambda: renewed.wait(PATIENCE))
+    with working(worker):
+        assert Client(proxy=proxy).submit("t").result(PATIENCE)
+    assert {f"{leasehold.url}/v1/{path}" for path in ("executions", "batch", "tasks")} <= set(targets)
+    with pytest.raises(ValueError, match=r"^proxy: give it the form"):
+        Client(proxy="socks5://127.0.0.1:1")

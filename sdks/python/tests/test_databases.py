@@ -104,8 +104,14 @@ def test_a_submit_within_sqlite_carries_its_options(tmp_path):
                 submit(**mistake)
         with connection:
             options = {"retries": 1, "backoff": 5, "timeout": 60, "deadline": 600, "quota": quota, "quota_key": "k"}
-            run = submit(lane="mail", tags={"shop.order": "1"}, debounce=Debounce("k", 30, 60), **options)
+            run = submit(
+                lane="mail", tags={"shop.order": "1"}, debounce=Debounce("k", 30, 60, after_end=True), **options
+            )
         assert run.result() == ["größe", {"shop.order": "1"}, 1]
+        connection.execute("BEGIN IMMEDIATE")
+        connection.execute("PRAGMA user_version = 7")
+        with pytest.raises(ValueError, match="need a store of format 5"):
+            submit(idempotency_key="k", keep_key=True)
 
 
 @pytest.mark.parametrize("begin", ["BEGIN", "SAVEPOINT own"])

@@ -7,19 +7,13 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
+from uuid import UUID, uuid4
 
 import pytest
-from conftest import PATIENCE
+from conftest import PATIENCE, start
 from pydantic import BaseModel, Field
 
-from leasehold import Delay, ExecutionFailed, Interrupted, Permanent, StepFailed, Task, Wait, Worker
-
-
-def start(leasehold, handler, payload=None, **options):
-    worker = Worker()
-    worker.on("t")(handler)
-    leasehold.start(worker, **options)
-    return leasehold.client.submit("t", payload)
+from leasehold import Delay, ExecutionFailed, Interrupted, Permanent, StepFailed, Task, Wait
 
 
 def test_a_sleep_of_30_days_waits_for_no_real_time(leasehold):
@@ -275,3 +269,41 @@ def test_a_default_tells_a_timeout_from_a_message_without_a_value(leasehold, cap
     assert run.result() == [None, "lapsed"]
     (warning,) = [message for message in caplog.messages if "reads as its timeout" in message]
     assert f"'unclear' of {run.id} at {__file__}:" in warning
+
+
+def test_an_await_before_carried_is_named(leasehold):
+    async def handler(default, steps):
+        await steps.carried(default)
+
+    for submit in lambda: start(leasehold, handler, []), lambda: leasehold.client.submit("t"):
+        with pytest.raises(AssertionError, match="remove the await"):
+            submit().result()
+
+
+def test_untaken_messages_are_logged_and_a_closed_topic_cannot_be_awaited(leasehold, caplog):
+    def handler(waits, steps):
+        steps.receive("go", "go")
+        rest = steps.close("rest", "item", returns=int)
+        return steps.receive("more", "item") if waits else rest
+
+    runs = start(leasehold, handler, False), leasehold.client.submit("t", True)
+    for topic in "item", "itme", "item", "go":
+        runs[0].send(topic, 7)
+    assert runs[0].result() == [7, 7]
+    assert "completes with 1 untaken messages of 'itme'" in caplog.text
+    runs[1].send("go")
+    with pytest.raises(AssertionError, match="which it has closed"):
+        runs[1].result()
+
+
+def test_a_default_that_is_new_on_each_run_is_named(leasehold, caplog):
+    class Order(BaseModel):
+        id: UUID = Field(default_factory=uuid4)
+
+    def handler(orders: list[Order], steps):
+        pass
+
+    start(leasehold, handler, [Order()]).result()
+    assert caplog.messages == []
+    leasehold.client.submit("t", [{}]).result()
+    assert "lacks 0.id, whose default is new on each run" in caplog.text

@@ -12,7 +12,7 @@ import pytest
 from conftest import PATIENCE, forward
 from fastapi import FastAPI
 
-from leasehold import AsyncClient, Client, Delay, ExecutionFailed, Worker
+from leasehold import AsyncClient, Client, Delay, ExecutionFailed, Schedule, Worker
 
 BLOCKS = """
 import ctypes, os, leasehold
@@ -325,6 +325,14 @@ def test_a_run_is_a_span_that_links_to_its_submit(leasehold):
     with trace.get_tracer("test").start_as_current_span("submit"):
         assert leasehold.client.submit("t").result() == "step"
     step, run, submit = exporter.get_finished_spans()
-    provider.shutdown()
     assert (step.parent.span_id, run.parent) == (run.context.span_id, None)
     assert [link.context.span_id for link in run.links] == [submit.context.span_id]
+    assert run.kind == trace.SpanKind.CONSUMER
+    leasehold.stub("parent", lambda steps: steps.call("child", "t"))
+    leasehold.client.put_schedule(Schedule("s", "parent", every=86_400))
+    exporter.clear()
+    with trace.get_tracer("test").start_as_current_span("trigger") as trigger:
+        leasehold.client.execution(leasehold.client.trigger_schedule("s")).result()
+    provider.shutdown()
+    (child,) = [span for span in exporter.get_finished_spans() if span.attributes.get("kind") == "t"]
+    assert [link.context.span_id for link in child.links] == [trigger.context.span_id]

@@ -35,6 +35,12 @@ async def create(connection: Any, schema: str | None, requests: list[Request], b
     if not (await sql.has_table(f"{prefix}inbox") and await sql.has_table(f"{prefix}meta")):
         place = f"in the schema {schema}" if prefix else "in its file"
         raise ValueError(f"this database holds no store of Leasehold {place}; {ELSEWHERE}")
+    if any(body.get("policy", {}).keys() & {"keep_key", "debounce_waits"} for body in bodies):
+        format_5 = (
+            f"{prefix}migrations WHERE version >= 11" if prefix else "pragma_user_version WHERE user_version >= 8"
+        )
+        if not await sql.rows(f"SELECT 1 FROM {format_5}"):
+            raise ValueError("keep_key and after_end need a store of format 5; finish the upgrade to 0.3.0")
     ((count,),) = await sql.rows(f"SELECT flow_partitions FROM {prefix}meta")
     ids = []
     for request, body in zip(requests, bodies, strict=True):

@@ -10,14 +10,14 @@ from dataclasses import dataclass, field
 
 from .. import _tracing
 from .._transport import is_outage
-from .._values import Json
+from .._values import Json, ms
 from ..errors import LeaseholdError, Permanent, Refused, Transient
 from ..steps.cache import Cache
 from ..steps.driver import drive
 from ..steps.entries import Misuse, Rerun
 from ..steps.journal import Journal
 from ..steps.run import Run, Settings
-from ..task import OnBug, retried_as
+from ..task import OnBug, policy_of, retried_as
 from .catalogue import UnknownKinds, check_terms
 from .handler import Handler, Middleware, Undecodable
 from .lease import Lease, LeaseLost
@@ -37,6 +37,20 @@ def _awaits_carried(error: BaseException) -> bool:
     if not isinstance(error, TypeError) or "await" not in str(error):
         return False
     return bool(re.search(r"await [\w.]+\.carried\(", traceback.extract_tb(error.__traceback__)[-1].line or ""))
+
+
+def _prepare_retry(lease: Lease, handler: Handler, error: BaseException, report: Report) -> bool:
+    """Returns true if the server will retry a failure. It compares names, so a subclass gets that of a listed class."""
+    failure, retry_on = report.arguments, handler.options.get("retry_on", ())
+    terms = lease.terms or policy_of(handler.options).get("retry_policy", {})
+    if failure["failure_class"] != "transient":
+        return False
+    if (listed := terms.get("retryable_categories")) and (category := failure["failure_category"]) not in listed:
+        if (base := retried_as(decisive(error), category, retry_on)) not in listed:
+            lease.warn_once(category, "%s is not retried, because its retry_on lacks %r", category)
+            return False
+        failure["failure_category"] = base
+    return bool(lease.task["retry_count"] < terms.get("max_retries", 0))
 
 
 @dataclass
@@ -117,6 +131,8 @@ class Attempts:
 
     async def _with_steps(self, lease: Lease, handler: Handler, journal: Journal) -> Report | None:
         ending = None
+        if not lease.terms and (timeout := handler.options.get("timeout")):
+            lease.timeout_at = lease.claimed_at + ms(timeout, "timeout")
         try:
             while ending is None or isinstance(ending, Rerun):
                 run = Run(lease, journal, self.settings, self.step_defaults | handler.task.step_defaults)
@@ -152,16 +168,12 @@ class Attempts:
             if report.operation == "fail":
                 trace = None if isinstance(error, Permanent | Transient) else error
                 lease.log.warning("%s (%s) has failed: %s", lease.id, handler.kind, error, exc_info=trace)
-                category = report.arguments["failure_category"]
-                # The server compares names, so a subclass fails under the class that retry_on lists.
-                retried = retried_as(decisive(error), category, handler.options.get("retry_on", ()))
-                if retried and report.arguments["failure_class"] == "transient":
-                    report.arguments["failure_category"] = retried
+                is_retried = _prepare_retry(lease, handler, error, report)
                 if run and isinstance(error, Undecodable) and run.journal.is_begun:
                     run.end(Misuse(f"the handler's arguments no longer fit: {error}"))
                 elif run and _awaits_carried(error):
                     run.end(Misuse("steps.carried returns its value at once; remove the await before it"))
-                elif run and self._parks(run, handler, error, is_retried=retried is not None):
+                elif run and not is_retried and self._parks(run, handler, error):
                     run.end(Misuse(f"the handler has a bug: {report.arguments['failure_reason']}"))
                 elif run:
                     run.outcomes.fail(raised_steps(error))
@@ -169,15 +181,12 @@ class Attempts:
             run.end(report)
         return report
 
-    def _parks(self, run: Run, handler: Handler, error: BaseException, *, is_retried: bool) -> bool:
-        """Returns true if an unexpected exception would fail the execution for good, and is to wait for new code."""
-        lease = run.lease
-        retries = lease.terms.get("max_retries") if lease.terms else handler.options.get("retries")
+    def _parks(self, run: Run, handler: Handler, error: BaseException) -> bool:
+        """Returns true if an unexpected exception is to wait for new code, and not to fail the execution."""
         return (
             (handler.task.on_bug or self.on_bug) == "park"
             and bool(run.journal.is_begun or run.queue or run.late)
             and not any(isinstance(leaf, Permanent | Transient) for leaf in leaves(error))
-            and not (is_retried and lease.task["retry_count"] < (retries or 0))
         )
 
     async def _report(self, lease: Lease, report: Report) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 import random
 import time
 from collections import deque
@@ -58,6 +59,7 @@ class Lease:
         self.task, self._batcher, self._log, self._warned = task, batcher, log, warned
         self.terms: Json = task.get("terms") or {}
         """The limits of the execution. An older server sends none."""
+        self.timeout_at: float = self.terms.get("attempt_timeout_at", math.inf)
         self.has_steps_2 = ((task.get("steps") or {}).get("version") or 1) >= 2
         self.id: str = task["id"]
         self.lease_id: str = task["lease_id"]
@@ -75,6 +77,8 @@ class Lease:
         self.is_ending = False
         """True while a call of our own may end the lease. A refused renewal then interrupts nothing."""
         self.writes = 0
+        self.doubts = 0
+        """The times that its runs have given up on a step whose outcome an earlier run had."""
         self.awaits_room: Callable[[], bool] = lambda: False
         """Returns true while calls wait for a full store, which must fail no step."""
         self._claimed = time.monotonic()

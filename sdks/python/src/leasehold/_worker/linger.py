@@ -13,6 +13,7 @@ from .._transport import is_outage
 from ..errors import LeaseholdError
 from ..steps.cache import read
 from ..steps.entries import Entry
+from ..steps.journal import TIMED_OUT, Journal
 from ..steps.run import Run
 from .lease import Lease, LeaseLost
 
@@ -50,17 +51,24 @@ async def _keep(lease: Lease, run: Run | None) -> bool:
         while run and run.queue and (entries := await read(lease, run.journal.length)):
             run.journal.extend(entries)
         while run and run.queue:
-            entry = run.queue[0]
-            kind, name = entry.members["kind"], entry.members.get("name", "")
-            record = run.journal.records.get(name)
-            is_stored = name in run.journal.given_up if kind == "gave_up" else record and record.kind == "result"
-            if kind in ("result", "gave_up") and "of" not in entry.members and not is_stored:
-                await _write(lease, [entry])
+            if _is_owed(run.queue[0], run.journal):
+                await _write(lease, [run.queue[0]])
             run.queue.popleft()
     except (LeaseLost, LeaseholdError) as error:
         lease.log.debug("the lease of %s does not linger: %r", lease.id, error)
         return False
     return True
+
+
+def _is_owed(entry: Entry, journal: Journal) -> bool:
+    """Returns true for a body's result that is not stored yet, and for the entries that hide it."""
+    kind, name = entry.members["kind"], entry.members.get("name", "")
+    stored = journal.records[name].kind if name in journal.records else "backoff"
+    if entry.is_final_error:
+        return entry.members["category"] == TIMED_OUT and stored == "backoff"
+    if kind == "gave_up":
+        return name not in journal.given_up
+    return kind == "result" and "took_ms" in entry.members and stored != "result"
 
 
 async def _write(lease: Lease, entries: list[Entry]) -> None:

@@ -175,7 +175,8 @@ class Steps:
         run, full = self._run, self._full(name)
         entries = new_sleeps(run.journal, {full: timer(when)})
         run.claim(full)
-        await run.until(full, lambda: run.write(*entries) if entries else None)
+        if entries:
+            await run.until(full, lambda: run.write(*entries))
         ended = partial(run.until, full, lambda: slept(run.journal, full))
         await run.outcomes.deliver(full, ended, lambda: run.journal.place(full))
 
@@ -267,7 +268,8 @@ class Steps:
         if timeout is None and has_timed_out(run.journal, full):
             timeout = 0  # Earlier code had one, and the stored outcome stays.
         branches = {"message": self.message(topic, returns)} | ({} if timeout is None else {"timeout": timer(timeout)})
-        won = await self.first(name, branches)
+        run.claim(full)
+        won = await Choice(run, full, branches).make()
         if won.name == "timeout":
             return default
         if is_new and timeout is not None and won.value is None and default is None:

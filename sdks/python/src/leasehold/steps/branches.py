@@ -70,8 +70,9 @@ class Branches:
         self.threads += threads
         self.holds += holds
         self.moves += 1
-        self._changed.set()
         self._moved.set()
+        if not threads:  # A thread's step wakes the driver by itself, unless it is stored.
+            self._changed.set()
 
     async def next_move(self, seconds: float) -> None:
         """Waits at most so long for a thread to begin, to end or to call a step."""

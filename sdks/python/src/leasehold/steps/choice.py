@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import math
 from collections.abc import Mapping
 from contextlib import suppress
@@ -89,6 +88,8 @@ class Choice:
         self._sleeps = [] if name in run.journal.records else new_sleeps(run.journal, self._timers)
         for timer in self._timers:
             run.claim(timer)
+        if branches and name in run.journal.records:
+            return
         if not branches or not all(isinstance(label, str) for label in branches):
             run.misuse(name, "give it at least one branch, and each branch a text as its name")
         elif not all(1 <= len(topic.encode()) <= NAME_BYTES_MAX for _, topic in self._sources.values()):
@@ -158,7 +159,7 @@ class Choice:
     def _stored(self, choice: bytes | None, of: int | None) -> tuple[str, bytes | None] | Need:
         journal, label = self._run.journal, None
         with suppress(ValueError):
-            label = json.loads(choice or b"")
+            label = decode(choice)
         match label, self._sources.get(label) if isinstance(label, str) else None:
             case {"unreadable": str(reason)}, _ if of is not None:
                 raise StepFailed(self._name, reason, "message_decode")

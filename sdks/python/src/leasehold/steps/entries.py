@@ -80,7 +80,7 @@ class Restart:
 
 
 class Rerun:
-    """Runs the handler anew under the same lease, for a test."""
+    """Runs the handler anew under the same lease."""
 
 
 class Parked:

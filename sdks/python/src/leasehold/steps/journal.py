@@ -62,6 +62,7 @@ class Journal:
         self.length = max(floor - 1, 0)
         self.is_begun = False
         """True once a worker has written to it."""
+        self.last_step = 0
         self.rewound_at = 0
         """The time of the last restart, or replay from a step."""
         self.carried: bytes | None = None
@@ -212,7 +213,7 @@ class Journal:
             heapq.heappush(self._timers, (record.wake_at, record.seq, name))
         if record.kind == "child":
             self._spawns[record.seq] = name
-        self.records[name], self.is_begun, self.misuses = record, True, 0
+        self.records[name], self.is_begun, self.misuses, self.last_step = record, True, 0, record.seq
 
     def _forget(self, name: str) -> None:
         """Makes a step run again. A result gives up its key and its message."""

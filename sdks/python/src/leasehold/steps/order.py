@@ -11,9 +11,8 @@ import heapq
 import math
 from collections.abc import Callable
 from contextvars import Context
-from dataclasses import dataclass, field
 from functools import cached_property
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .awaits import awaited_by
 from .journal import Place
@@ -36,14 +35,15 @@ LIMIT_MARGIN = 1
 PAUSE = 0.005
 
 
-@dataclass(order=True, slots=True)
-class _Turn:
+class _Turn(NamedTuple):
     place: Place
     ticket: int
-    locate: Callable[[], Place] = field(compare=False)
-    is_failure: bool = field(compare=False)
-    task: asyncio.Task[Any] | None = field(compare=False)
-    served: asyncio.Future[None] = field(compare=False)
+    serial: int
+    """Differs for all turns, so that the members below are never compared."""
+    locate: Callable[[], Place]
+    is_failure: bool
+    task: asyncio.Task[Any] | None
+    served: asyncio.Future[None]
 
 
 class Order:
@@ -53,7 +53,7 @@ class Order:
         self._serving: asyncio.Task[None] | None = None
         self.storing: set[str] = set()
         """The choices that are being stored. They keep their turn meanwhile."""
-        self.is_used = False
+        self.count = 0
         self._slow_threads = 0
         self._caught_up = 0.0
 
@@ -63,9 +63,11 @@ class Order:
 
     async def turn(self, ticket: int, locate: Callable[[], Place], *, is_failure: bool = False) -> None:
         """Waits until no earlier outcome is awaited. The lower ticket wins a tie."""
-        turn = _Turn(locate(), ticket, locate, is_failure, asyncio.current_task(), self._run.loop.create_future())
+        self.count += 1
+        turn = _Turn(
+            locate(), ticket, self.count, locate, is_failure, asyncio.current_task(), self._run.loop.create_future()
+        )
         heapq.heappush(self._turns, turn)
-        self.is_used = True
         self.advance()
         try:
             await turn.served
@@ -116,8 +118,7 @@ class Order:
             if turn.served.done():
                 heapq.heappop(self._turns)
             elif (place := turn.locate()) != turn.place:  # Another branch has taken its message.
-                turn.place = place
-                heapq.heapreplace(self._turns, turn)
+                heapq.heapreplace(self._turns, turn._replace(place=place))
             else:
                 return turn
         return None

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from .._worker.threads import users_line
 from ..errors import StepFailed
-from .entries import EARLIER_WAIT, Entry, Need, other_kind
+from .entries import EARLIER_WAIT, Entry, Need, Rerun, other_kind
 from .journal import Place
 from .order import START
 
@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 FORGET_NAMES_MAX = 256
+DOUBTS_MAX = 2
 
 
 class Outcomes:
@@ -38,6 +39,7 @@ class Outcomes:
         """The steps that this run has given up, each with the failure that was raised just before."""
         self._unwritten: list[str] = []
         self._written: str | None = None
+        self._last_step = run.journal.last_step
         self._fatal: set[str] | None = None
 
     async def deliver(self, name: str, work: Callable[[], Awaitable[T]], locate: Callable[[], Place]) -> T:
@@ -56,7 +58,8 @@ class Outcomes:
                 self.failed += self.last_failure
                 self._undelivered.pop(name, None)
                 raise
-            await self.turn(name, locate)
+            if len(run.branches.tasks) > 1:
+                await self.turn(name, locate)
         except asyncio.CancelledError:
             self.give_up(name)
             raise
@@ -112,6 +115,18 @@ class Outcomes:
             self._run.final_errors.pop(name, None)
             if name not in self._journal.given_up:
                 self._unwritten.append(name)
+                self._doubt(name)
+
+    def _doubt(self, name: str) -> None:
+        """Runs anew if an earlier run went on with this outcome. A blocked loop may have let a time limit run out."""
+        run, lease = self._run, self._run.lease
+        if lease.has_steps_2 and not run.ending and 0 < (self._journal.ended_by(name) or 0) < self._last_step:
+            lease.doubts += 1
+            if lease.doubts <= DOUBTS_MAX:
+                run.end(Rerun())
+            elif not self.last_failure:
+                remedy = "if a time limit has run out, the run takes another path; use the step's own timeout"
+                lease.warn_once("", f"%s gives up on step %r, whose outcome an earlier run had; {remedy}", name)
 
     def hide(self, name: str) -> None:
         """Keeps the final error of a step in force, although its result follows."""
@@ -179,7 +194,7 @@ class Outcomes:
     def log_other_path(self) -> None:
         """Notices a race that the journal cannot order, by a stored result that this run has not reached."""
         run = self._run
-        if run.order.is_used:
+        if run.order.count:
             results = (name for name, record in self._journal.records.items() if record.kind == "result")
             passed = (name for name in results if name not in run.named and name not in self._journal.given_up)
             if name := next((name for name in passed if not name.startswith(EARLIER_WAIT)), None):

@@ -19,7 +19,7 @@ STALL = 60
 
 def spare_time(lease: Lease) -> float:
     """Returns half of the seconds that the attempt timeout leaves."""
-    return float(lease.terms.get("attempt_timeout_at", math.inf) - lease.now()) / 2000
+    return (lease.timeout_at - lease.now()) / 2000
 
 
 def hold_max(lease: Lease) -> float:

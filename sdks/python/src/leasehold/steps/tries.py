@@ -178,9 +178,10 @@ class Tries:
             run.final_errors[name] = entry
         else:
             run.write(entry)
-        # A park resets the attempt timeout, so the run stays only if the next try has room too.
+        # A park resets the attempt timeout, so the run stays only if the next try is known to have room too.
         pause = entry.members.get("sleep_ms", 0) / 1000
-        is_short = not run.settings.skips_time and pause < min(hold_max(run.lease), spare_time(run.lease) - took)
+        may_stay = run.lease.terms and not run.settings.skips_time
+        is_short = may_stay and pause < min(hold_max(run.lease), spare_time(run.lease) - took)
         # A backoff is a wait at once, so that its entry and the park share a write.
         need = Need("any", name, [("error", name)], run.loop.time() + hold_max(run.lease) if is_short else 0)
         record = run.journal.records.get(name)
