@@ -168,3 +168,21 @@ tests:
       - {expr: *firing, eval_time: 5m, exp_samples: []}
       - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="LeaseholdApprovalsOverdue"}', value: 1}]}
       - {expr: *firing, eval_time: 25m, exp_samples: []}
+
+  - name: an undo fails
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_undos_failed_total{job="j", instance="a", outcome="failed"}', values: '0+0x5 1+0x25'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: []}
+      - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="LeaseholdUndoFailed"}', value: 1}]}
+      - {expr: *firing, eval_time: 25m, exp_samples: []}
+
+  - name: a schedule keeps skipping
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_schedule_repeated_skips_total{job="j", instance="a", reason="overlap"}', values: '0+0x5 1+0x25'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: []}
+      - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="LeaseholdScheduleSkips"}', value: 1}]}
+      - {expr: *firing, eval_time: 25m, exp_samples: []}

@@ -90,3 +90,19 @@ groups:
         annotations:
           summary: 'Approvals reached their deadline without an answer'
           description: '`leasehold approvals` lists the open ones.'
+      - alert: LeaseholdUndoFailed
+        expr: 'sum by (job, outcome) ((leasehold_undos_failed_total unless leasehold_undos_failed_total offset 10m) and on (job, instance) (leasehold_start_time_seconds offset 10m or leasehold_start_time_seconds > time() - 600) or increase(leasehold_undos_failed_total[10m])) > 0'
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'An undo ended as {{ $labels.outcome }}, so its step is not reversed'
+          description: '`leasehold search --tag leasehold.role=undo --state failed,expired,cancelled` finds it. Mend and replay it.'
+      - alert: LeaseholdScheduleSkips
+        expr: 'sum by (job) ((leasehold_schedule_repeated_skips_total unless leasehold_schedule_repeated_skips_total offset 10m) and on (job, instance) (leasehold_start_time_seconds offset 10m or leasehold_start_time_seconds > time() - 600) or increase(leasehold_schedule_repeated_skips_total[10m])) > 0'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A schedule keeps skipping its times, because an earlier run is still open'
+          description: '`leasehold doctor` names the schedule. Explain or cancel its open run.'

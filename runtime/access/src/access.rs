@@ -162,6 +162,11 @@ impl Access {
         self.arrived(self.holder(COOKIE, value).await, peer)
     }
 
+    /// Returns a short text that all nodes of a store share, and that differs between stores. It is no secret.
+    pub async fn store_label(&self) -> EngineResult<String> {
+        Ok(crate::signed::label(&self.any_secret().await?))
+    }
+
     /// Returns the person whom the proxy names; none if the socket's peer is not the proxy, or it names nobody.
     ///
     /// `users` and `groups` hold all values of the proxy's two headers.

@@ -61,6 +61,15 @@ pub(crate) struct Claims {
     pub execution: Option<(ExecutionId, TimestampMs)>,
 }
 
+fn keyed(secret: &SigningSecret) -> Hmac<Sha256> {
+    Hmac::new_from_slice(secret.reveal()).expect("an HMAC takes a key of any length")
+}
+
+/// Returns the start of the signature of a text that is no cookie and no token.
+pub(crate) fn label(secret: &SigningSecret) -> String {
+    URL_SAFE_NO_PAD.encode(&keyed(secret).chain_update(b"label").finalize().into_bytes()[..6])
+}
+
 impl Claims {
     /// Signs them. `root` is the digest of the server's token: what that token has issued ends when it changes.
     pub fn sign(&self, secret: &SigningSecret, root: Option<&[u8; 32]>) -> Signed {
@@ -69,7 +78,7 @@ impl Claims {
             None => format!("{COOKIE}{issuer}.{}.", self.expires_at.0),
             Some((id, at)) => format!("{READ_TOKEN}{issuer}.{}.{}.{}.", self.expires_at.0, id.plain(), at.0),
         };
-        let mut mac = Hmac::<Sha256>::new_from_slice(secret.reveal()).expect("an HMAC takes a key of any length");
+        let mut mac = keyed(secret);
         mac.update(text.as_bytes());
         if let (None, Some(root)) = (self.issuer, root) {
             mac.update(root);

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 pub use leasehold_core::approval::{ApprovalVote, PendingApproval};
-pub use leasehold_core::explain::{AttachedLimit, Blocker, Explanation};
+pub use leasehold_core::explain::{AttachedLimit, Blocker, Explanation, ReplayFrom};
 
 /// The most executions that one page of a search reads.
 pub const SEARCH_READ_MAX: usize = 10_000;

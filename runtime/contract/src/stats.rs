@@ -62,6 +62,12 @@ pub struct LaneStats {
     /// The number of `waiting` executions that an operator holds.
     #[serde(default)]
     pub held: u64,
+    /// The age of the oldest open undo.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oldest_undo_ms: Option<u64>,
+    /// The number of executions that ended without success and keep a step whose undo has failed.
+    #[serde(default)]
+    pub unreversed: u64,
     /// The executions that came and went within `window_ms`.
     pub last_hour: Throughput,
 }

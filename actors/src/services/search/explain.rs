@@ -5,22 +5,18 @@ use crate::services::limits::{keys, quota_record};
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, ExplainExecution, Explanation};
 use leasehold_core::approval::waits_for_people;
-use leasehold_core::explain::{AHEAD_MAX, Blocker, Facts, Offer, UPSTREAMS_MAX, explain, matters};
+use leasehold_core::explain::{AHEAD_MAX, Blocker, Facts, Offer, UPSTREAMS_MAX, explain_in, matters};
 use leasehold_core::ids::FlowId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{Flow, FlowKey, Member};
 use leasehold_core::record::limits::{Budget, LimitId, Lingering, Quota, Slots, Waiter};
 use leasehold_core::record::{Execution, KeptKind, Record, RecordKey, WaitKey};
-use leasehold_core::steps::StoredStep;
 use leasehold_core::time::{Rfc3339, TimestampMs};
 
 const OP: &str = "explain_execution";
 
 /// The most holders of a full quota's slots that are read.
 const SLOTS_READ_MAX: usize = 128;
-
-/// The most entries of a journal that are read.
-const ENTRIES_READ_MAX: usize = 64;
 
 pub(crate) async fn explain_execution(engine: &EngineHandle, args: ExplainExecution) -> EngineResult<Explanation> {
     let id = args.execution_id;
@@ -59,14 +55,17 @@ pub(crate) async fn explain_execution(engine: &EngineHandle, args: ExplainExecut
             kinds: worker.kinds,
         }));
     }
-    let mut explanation = explain(&execution, &facts);
+    let mut tree = super::tree::read(engine, OP, &execution).await?;
+    let has_kind =
+        |worker: &Offer| worker.kinds.is_empty() || worker.kinds.iter().any(|kind| **kind == *execution.spec.kind);
+    if facts.needs_claim(&execution) && !facts.workers.iter().any(has_kind) {
+        tree.other_lanes = engine.handlers_of(OP, &execution).await?.elsewhere;
+    }
+    let mut explanation = explain_in(&execution, &facts, &tree);
     let full = explanation.blockers.iter_mut().find(|blocker| blocker.cause == "concurrency_limit");
     if let Some((blocker, quota)) = full.zip(facts.quota.as_deref()) {
         let ends = engine.env.search.read(lingering_slots(engine, quota)).await?;
         name_lingering(blocker, &ends, (quota.active - quota.cap()).saturating_add(facts.ahead));
-    }
-    if let Some(blocker) = explanation.blockers.iter_mut().find(|blocker| blocker.cause == "waits_for_message") {
-        name_untaken(engine, &execution, blocker).await?;
     }
     if let Some(waits) = &facts.waits
         && let Some(open) = waits.open().filter(|open| waits_for_people(&open.reason))
@@ -74,25 +73,6 @@ pub(crate) async fn explain_execution(engine: &EngineHandle, args: ExplainExecut
         explanation.approval = Some(super::approvals::pending(engine, &execution, open, waits.signal_count > 0).await?);
     }
     Ok(explanation)
-}
-
-/// Names the topics of the untaken messages among the last entries. One of them may be mistyped.
-async fn name_untaken(engine: &EngineHandle, execution: &Execution, blocker: &mut Blocker) -> EngineResult<()> {
-    let Some(journal) = execution.journal()? else { return Ok(()) };
-    let seqs = (journal.floor..=journal.length).rev().take(ENTRIES_READ_MAX);
-    let keys: Vec<_> = seqs.map(|seq| StoredStep::key_of(execution.id, seq)).collect();
-    let (mut taken, mut topics) = (Vec::new(), Vec::new());
-    for record in engine.read(OP, execution.id.home(), &keys).await?.into_iter().flatten() {
-        // Neither a message nor the result that takes it has further parts.
-        let Some(entry) = record.named::<StoredStep>().and_then(|step| step.shown(&[]).ok()) else { continue };
-        taken.extend(entry.of);
-        let topic = entry.topic.filter(|_| !taken.contains(&entry.seq)).map(|topic| format!("{topic:?}"));
-        topics.extend(topic.filter(|topic| topics.len() < 3 && !topics.contains(topic)));
-    }
-    if !topics.is_empty() {
-        blocker.detail = format!("{}; messages on {} lie untaken", blocker.detail, topics.join(", "));
-    }
-    Ok(())
 }
 
 /// Returns the times at which the slots of ended leases return, in order. It looks at the first slots only.

@@ -6,6 +6,7 @@ mod explain;
 mod find;
 mod history;
 mod lookups;
+mod tree;
 
 pub(crate) use approvals::list_approvals;
 pub(crate) use executions::scan;
@@ -13,6 +14,7 @@ pub(crate) use explain::explain_execution;
 pub(crate) use find::{find_executions, search_executions};
 pub(crate) use history::list_execution_events;
 pub(crate) use lookups::{find_execution, read_execution_policy};
+pub(crate) use tree::replay_warnings;
 
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineError, EngineResult};

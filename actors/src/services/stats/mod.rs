@@ -96,6 +96,8 @@ fn add_lane(sum: &mut LaneStats, other: LaneStats) {
     }
     sum.runnable += other.runnable;
     sum.held += other.held;
+    sum.unreversed += other.unreversed;
+    sum.oldest_undo_ms = sum.oldest_undo_ms.max(other.oldest_undo_ms);
     sum.oldest_runnable_ms = sum.oldest_runnable_ms.max(other.oldest_runnable_ms);
     sum.last_hour += other.last_hour;
 }
@@ -133,7 +135,8 @@ pub(crate) async fn stats_here(engine: &EngineHandle, args: &ReadStats) -> Engin
     let view = |lane_id: Option<LaneId>, depth: Depth, last_hour: Throughput| {
         let mut lane = LaneStats::default();
         lane.states = PublicState::ALL.iter().map(|state| (*state, depth.of(*state))).collect();
-        lane.held = depth.held;
+        (lane.held, lane.unreversed) = (depth.held, depth.unreversed);
+        lane.oldest_undo_ms = depth.oldest_undo.map(|since| now.since(since));
         lane.oldest_runnable_ms = depth.oldest_runnable.map(|since| now.since(since));
         (lane.lane_id, lane.runnable, lane.last_hour) = (lane_id, depth.runnable, last_hour);
         lane

@@ -9,7 +9,6 @@ use leasehold_core::command::fitted;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
 use leasehold_core::partition::fnv1a64;
 use leasehold_core::record::Execution;
-use leasehold_core::steps::ChildRole;
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -91,7 +90,7 @@ impl Failures {
             kind: execution.spec.kind.clone(),
             category: category.filter(|name| !name.is_empty()).map(str::to_owned),
             pattern: mask::pattern(reason),
-            is_undo: matches!(execution.parent(), Ok(Some(link)) if link.role == ChildRole::Undo),
+            is_undo: super::stock::is_undo(execution),
             lane_id: execution.lane_id.clone(),
         };
         let (sample, mut all) = (fitted(reason, SAMPLE_BYTES_MAX), lock(&self.0));

@@ -23,7 +23,7 @@ macro_rules! growth {
 }
 
 /// Name, severity, duration, expression, summary and remedy. `@` stands for the prefix.
-const ALERTS: [[&str; 6]; 11] = [
+const ALERTS: [[&str; 6]; 13] = [
     [
         "WorkIsLate",
         "warning",
@@ -119,6 +119,22 @@ const ALERTS: [[&str; 6]; 11] = [
         "sum by (job) (increase(@suspension_timeouts_total{reason=\"waiting_for_approval\"}[15m])) > 0",
         "Approvals reached their deadline without an answer",
         "`leasehold approvals` lists the open ones.",
+    ],
+    [
+        "UndoFailed",
+        "critical",
+        "0m",
+        concat!("sum by (job, outcome) (", growth!("@undos_failed_total"), ") > 0"),
+        "An undo ended as {{ $labels.outcome }}, so its step is not reversed",
+        "`leasehold search --tag leasehold.role=undo --state failed,expired,cancelled` finds it. Mend and replay it.",
+    ],
+    [
+        "ScheduleSkips",
+        "warning",
+        "0m",
+        concat!("sum by (job) (", growth!("@schedule_repeated_skips_total"), ") > 0"),
+        "A schedule keeps skipping its times, because an earlier run is still open",
+        "`leasehold doctor` names the schedule. Explain or cancel its open run.",
     ],
 ];
 

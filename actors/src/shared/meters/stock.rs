@@ -6,11 +6,13 @@
 
 use super::histogram::add;
 use super::spans::Spans;
+use leasehold_core::explain::has_failed;
 use leasehold_core::ids::LaneId;
 use leasehold_core::index::stored_due;
 use leasehold_core::record::Execution;
 use leasehold_core::record::limits::LimitId;
 use leasehold_core::state::{BlockingReason, EligibilityState, OwnershipState, PublicState};
+use leasehold_core::steps::ChildRole;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -32,6 +34,10 @@ pub(crate) struct Depth {
     /// Executions that count as waiting and that an operator holds.
     pub held: u64,
     pub oldest_runnable: Option<TimestampMs>,
+    /// The creation of the oldest open undo.
+    pub oldest_undo: Option<TimestampMs>,
+    /// Executions that ended without success and keep a step whose undo has failed.
+    pub unreversed: u64,
 }
 
 impl Depth {
@@ -54,12 +60,18 @@ impl Depth {
         self.queued += other.queued;
         self.leased += other.leased;
         self.held += other.held;
+        self.unreversed += other.unreversed;
+        self.oldest_undo = self.oldest_undo.into_iter().chain(other.oldest_undo).min();
         self.oldest_runnable = self.oldest_runnable.into_iter().chain(other.oldest_runnable).min();
     }
 }
 
 pub(crate) fn is_leased(execution: &Execution) -> bool {
     execution.vector().ownership_state() == OwnershipState::Leased
+}
+
+pub(super) fn is_undo(execution: &Execution) -> bool {
+    matches!(execution.parent(), Ok(Some(link)) if link.role == ChildRole::Undo)
 }
 
 pub(crate) fn is_queued(execution: &Execution) -> bool {
@@ -77,7 +89,8 @@ pub(super) fn runnable_since(execution: &Execution) -> Option<TimestampMs> {
 /// The durable counts of a partition.
 #[derive(Default)]
 pub(crate) struct Stock {
-    lanes: BTreeMap<LaneId, (Depth, Spans)>,
+    /// The counts, with the times of the runnable executions and of the open undos.
+    lanes: BTreeMap<LaneId, (Depth, Spans, Spans)>,
     /// The runnable executions that have limits, by their lane and limits.
     limited: BTreeMap<(LaneId, Vec<LimitId>), u64>,
     /// Suspended executions by blocking reason.
@@ -101,8 +114,10 @@ impl Stock {
 
     /// Adds the counts of all lanes, or of `only` one.
     pub fn add_to(&self, sums: &mut BTreeMap<LaneId, Depth>, only: Option<&LaneId>) {
-        for (lane, (depth, spans)) in self.lanes.iter().filter(|(lane, _)| only.is_none_or(|only| only == *lane)) {
-            sums.entry(lane.clone()).or_default().merge(&Depth { oldest_runnable: spans.earliest(), ..*depth });
+        for (lane, (depth, spans, undos)) in self.lanes.iter().filter(|(lane, _)| only.is_none_or(|only| only == *lane))
+        {
+            let depth = Depth { oldest_runnable: spans.earliest(), oldest_undo: undos.earliest(), ..*depth };
+            sums.entry(lane.clone()).or_default().merge(&depth);
         }
     }
 
@@ -130,7 +145,7 @@ impl Stock {
 
     fn count(&mut self, execution: &Execution, by: i64) {
         let step = |count: &mut u64, applies: bool| *count = count.saturating_add_signed(by * i64::from(applies));
-        let (depth, spans) = match self.lanes.get_mut(&execution.lane_id) {
+        let (depth, spans, undos) = match self.lanes.get_mut(&execution.lane_id) {
             Some(lane) => lane,
             None => self.lanes.entry(execution.lane_id.clone()).or_default(),
         };
@@ -147,10 +162,14 @@ impl Stock {
         }
         step(&mut self.timed, stored_due(execution).is_some());
         step(&mut self.suspended[execution.vector().blocking_reason() as usize], state == PublicState::Suspended);
-        match since {
-            Some(since) if by > 0 => spans.insert(since),
-            Some(since) => spans.remove(since),
-            None => {}
+        step(&mut depth.unreversed, has_failed(execution) && execution.kept_steps().is_ok_and(|kept| !kept.is_empty()));
+        let is_open_undo = !execution.vector().is_terminal() && is_undo(execution);
+        for (spans, since) in [(spans, since), (undos, is_open_undo.then_some(execution.spec.created_at))] {
+            match since {
+                Some(since) if by > 0 => spans.insert(since),
+                Some(since) => spans.remove(since),
+                None => {}
+            }
         }
         if by < 0 && depth.states.iter().all(|count| *count == 0) {
             self.lanes.remove(&execution.lane_id);

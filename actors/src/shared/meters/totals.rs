@@ -183,6 +183,10 @@ impl Totals {
             sheet.histogram(Metric::Wait, &[lane], &series.wait);
             sheet.histogram(Metric::Run, &[lane, kind], &series.run);
         }
+        for outcome in ["failed", "expired", "cancelled"] {
+            sheet.count(Metric::UndosFailed, &[outcome], 0);
+        }
+        sheet.count(Metric::RepeatedSkips, &["overlap"], 0);
         for (&(metric, label), count) in &self.notes {
             sheet.count(metric, &[label], *count);
         }

@@ -2,10 +2,11 @@
 
 use super::failures::{Failure, Fate};
 use super::histogram::{CALL, Histogram, WORK, add};
-use super::stock::{is_leased, runnable_since};
+use super::stock::{is_leased, is_undo, runnable_since};
 use super::table::Metric;
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::command::schedules::ScheduleFired;
+use leasehold_core::explain::has_failed;
 use leasehold_core::ids::{LaneId, Namespace};
 use leasehold_core::index::next_due;
 use leasehold_core::record::Execution;
@@ -96,6 +97,30 @@ impl Traffic {
         }
     }
 
+    /// Logs an end that leaves work undone, and counts a failed undo.
+    fn report_end(&mut self, ended: &Execution) {
+        let (kind, outcome) = (&*ended.spec.kind, ended.vector().public_state().as_str());
+        if has_failed(ended) && is_undo(ended) {
+            *self.notes.entry((Metric::UndosFailed, outcome)).or_default() += 1;
+            let execution_id = ended.id.plain();
+            tracing::warn!(
+                execution_id,
+                kind,
+                outcome,
+                "an undo has not reversed its step; mend the cause and replay it"
+            );
+        }
+        if let Ok(count @ 1..) = ended.untaken_messages() {
+            let execution_id = ended.id.plain();
+            tracing::warn!(
+                execution_id,
+                kind,
+                count,
+                "an execution ended with untaken messages; see `leasehold explain`"
+            );
+        }
+    }
+
     /// Counts a change that was decided `at` a time. `labelled` lists the namespaces with series of their own.
     ///
     /// Returns the failure that it is, if any.
@@ -112,8 +137,11 @@ impl Traffic {
             self.series.push(((new.lane_id.clone(), new.spec.kind.clone(), namespace.cloned()), Series::default()));
             self.series.len() - 1
         });
-        let series = &mut self.series[place].1;
         let has_ended = new.vector().is_terminal() && old.is_none_or(|old| !old.vector().is_terminal());
+        if has_ended {
+            self.report_end(new);
+        }
+        let series = &mut self.series[place].1;
         if has_ended {
             series.ended[new.vector().terminal_outcome() as usize] += 1;
         }

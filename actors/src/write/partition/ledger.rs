@@ -12,6 +12,7 @@ use leasehold_core::error::EngineError;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{Flow, FlowRecord};
 use leasehold_core::record::{CloseReason, Execution, Named, Record, WaitRecord, Waits};
+use leasehold_core::schedule::Schedule;
 use leasehold_core::state::{Park, StateVector};
 use leasehold_core::steps::{EntryKind, StepEntry, StoredStep};
 use leasehold_core::time::TimestampMs;
@@ -64,6 +65,12 @@ impl Ledger {
         } else if let Some(step) = change.new.as_ref().and_then(Record::named::<StoredStep>) {
             self.staged.push((commit, Entry::Note((Metric::Steps, step.kind().as_str()))));
             self.staged.extend(failed_try(&step, all).map(|entry| (commit, entry)));
+        } else if let Some(new) = change.new.as_ref().and_then(Record::named::<Schedule>)
+            && let Some(old) = change.old.as_ref().and_then(Record::named::<Schedule>)
+            && new.keeps_skipping()
+            && new.counts.skipped + new.counts.missed > old.counts.skipped + old.counts.missed
+        {
+            self.staged.push((commit, Entry::Note((Metric::RepeatedSkips, "overlap"))));
         }
     }
 

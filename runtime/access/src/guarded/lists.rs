@@ -14,8 +14,8 @@ use leasehold_core::state::PublicState;
 const PAGE_MAX: u32 = 1000;
 
 /// The blockers that describe a lane's workers, a limit or a flow. Those of a lane's state begin with `lane_`.
-const OF_WORKERS: [&str; 5] =
-    ["no_worker", "capability_missing", "no_worker_for_kind", "workers_draining", "workers_busy"];
+const OF_WORKERS: [&str; 6] =
+    ["no_worker", "capability_missing", "no_worker_for_kind", "workers_draining", "workers_busy", "handler_missing"];
 const OF_LIMITS: [&str; 6] =
     ["limit_stopped", "budget_spent", "concurrency_limit", "rate_limit", "budget_reserved", "limit_queue"];
 const OF_FLOWS: [&str; 4] = ["dependency_open", "dependency_failed", "flow_incomplete", "flow_cancelled"];
@@ -43,6 +43,8 @@ fn sum(lanes: &[LaneStats]) -> LaneStats {
         total.runnable += lane.runnable;
         total.held += lane.held;
         total.oldest_runnable_ms = total.oldest_runnable_ms.max(lane.oldest_runnable_ms);
+        total.unreversed += lane.unreversed;
+        total.oldest_undo_ms = total.oldest_undo_ms.max(lane.oldest_undo_ms);
         total.last_hour += lane.last_hour;
     }
     total

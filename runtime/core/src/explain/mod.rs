@@ -4,7 +4,14 @@
 
 mod around;
 mod own;
+mod review;
 mod steps;
+mod tree;
+
+#[doc(hidden)]
+pub use review::Review;
+#[doc(hidden)]
+pub use tree::{Tree, has_failed, needs_review};
 
 use crate::capability::CapabilitySet;
 use crate::flow::SlotState;
@@ -44,6 +51,28 @@ pub struct Explanation {
     /// The approval that it waits for, with the votes so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approval: Option<crate::approval::PendingApproval>,
+    /// What its end has left behind, such as a failed undo or untaken messages.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<Blocker>,
+    /// The step to replay from, if a plain replay would repeat an undone step and keep a later body or child.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replay_from: Option<ReplayFrom>,
+}
+
+/// The step from which a replay should run all steps again.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ReplayFrom {
+    /// The `from` of `replay_steps`.
+    pub seq: u64,
+    /// The name of the step.
+    pub name: String,
+}
+
+impl ReplayFrom {
+    fn option(&self) -> String {
+        format!("--from={}", self.name)
+    }
 }
 
 /// A budget or a quota policy that an execution names.
@@ -215,8 +244,14 @@ pub fn matters(execution: &Execution, slot: Option<SlotState>) -> bool {
 
 /// Explains an execution.
 pub fn explain(execution: &Execution, facts: &Facts) -> Explanation {
+    explain_in(execution, facts, &Tree::default())
+}
+
+/// Explains an execution with its journal and its relatives.
+#[doc(hidden)]
+pub fn explain_in(execution: &Execution, facts: &Facts, tree: &Tree) -> Explanation {
     let (state, since) = (execution.vector().public_state(), Rfc3339(execution.last_transition_at));
-    let mut blockers = own::blockers(execution, facts);
+    let mut blockers = own::blockers(execution, facts, tree);
     let summary = match &execution.lease {
         _ if facts.needs_claim(execution) => {
             around::add(execution, facts, &mut blockers);
@@ -231,5 +266,17 @@ pub fn explain(execution: &Execution, facts: &Facts) -> Explanation {
     let budgets = execution.budget_ids().iter().copied().map(LimitId::Budget);
     let limits = budgets.chain(execution.quota_policy_id().map(LimitId::Quota));
     let limits = limits.map(|limit| AttachedLimit::of(limit, facts)).collect();
-    Explanation { execution_id: execution.id, state, summary, deadline_at, blockers, limits, approval: None }
+    let mut explanation = Explanation {
+        execution_id: execution.id,
+        state,
+        summary,
+        deadline_at,
+        blockers,
+        limits,
+        approval: None,
+        warnings: Vec::new(),
+        replay_from: None,
+    };
+    tree::add(execution, tree, &mut explanation);
+    explanation
 }

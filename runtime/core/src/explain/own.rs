@@ -1,25 +1,25 @@
 //! Finds the blockers in an execution's own state, its suspension and its flow.
 
-use super::{APPLICATION, APPROVER, Blocker, ENGINE, Facts, OPERATOR, WORKER, steps};
+use super::{APPLICATION, APPROVER, Blocker, ENGINE, Facts, OPERATOR, Tree, WORKER, steps, tree};
 use crate::approval::lacking;
+use crate::catalogue::Unhandled;
 use crate::flow::name_list;
 use crate::record::flow::Beneath;
 use crate::record::{Execution, Suspension, SuspensionReason};
 use crate::search::last_error;
 use crate::state::{BlockingReason, EligibilityState, LifecyclePhase, PublicState};
-use crate::steps::ChildRole;
 use crate::suspension::ResumeCondition;
-use crate::time::TimestampMs;
+use crate::time::{Rfc3339, TimestampMs};
 
-pub(super) fn blockers(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
+pub(super) fn blockers(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
     let mut found = match execution.vector().lifecycle_phase() {
-        LifecyclePhase::Terminal => return ended(execution, facts),
+        LifecyclePhase::Terminal => return ended(execution, facts, tree),
         LifecyclePhase::Active if !facts.needs_claim(execution) => Vec::new(),
         LifecyclePhase::Active => vec![lost_lease(execution)],
         LifecyclePhase::Suspended => {
             facts.waits.iter().filter_map(|waits| waits.open()).map(|open| suspended(execution, open)).collect()
         }
-        LifecyclePhase::Submitted | LifecyclePhase::Runnable => parked(execution, facts),
+        LifecyclePhase::Submitted | LifecyclePhase::Runnable => parked(execution, facts, tree),
     };
     found.extend(execution.live_grant(facts.now).map(|grant| {
         let detail = format!("worker {} has a grant and has not claimed it", grant.worker_id);
@@ -28,7 +28,7 @@ pub(super) fn blockers(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
     found
 }
 
-fn ended(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
+fn ended(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
     let mut found = match execution.vector().public_state() {
         PublicState::Completed => return Vec::new(),
         PublicState::Skipped if !facts.upstreams.is_empty() => upstreams("dependency_failed", OPERATOR, "needs", facts),
@@ -37,11 +37,10 @@ fn ended(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
         }
     };
     let flow = facts.flow.as_ref().map(|(flow, _)| flow);
-    let parent = execution.parent().ok().flatten().filter(|link| link.role == ChildRole::Attached);
-    if let Some(unwinding) = steps::unwinding(execution) {
+    let parent = execution.parent().ok().flatten().filter(|_| tree::is_up_to_parent(execution, tree));
+    if let Some(unwinding) = tree::unwinding(execution, &tree.review) {
         found.push(unwinding);
     } else if let Some(link) = parent {
-        // Only its parent's replay runs it again.
         return found.into_iter().map(|blocker| blocker.help(&["explain", &link.id.plain()])).collect();
     } else if let Some(cancelled) = flow.and_then(|flow| flow.cancelled.as_ref()) {
         let blocker = Blocker::new("flow_cancelled", APPLICATION, "its flow is cancelled and cannot be replayed");
@@ -114,19 +113,25 @@ fn suspended(execution: &Execution, suspension: &Suspension) -> Blocker {
     blocker.until(suspension.timeout.map(|timeout| timeout.at))
 }
 
-fn parked(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
+fn parked(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
     let (id, vector, detail) = (execution.id.plain(), execution.vector(), execution.blocking_detail.as_deref());
     let held =
         |reason| Blocker::new("held", OPERATOR, "an operator holds it").because(reason).help(&["release-hold", &id]);
+    let waits = || {
+        tree::predecessor(tree)
+            .or_else(|| unhandled(execution))
+            .map(|one| vec![one])
+            .or_else(|| steps::parked(execution))
+    };
     let later = |at: Option<TimestampMs>| match at.filter(|at| *at > facts.now) {
-        Some(at) => steps::parked(execution).unwrap_or_else(|| vec![delayed(execution, Some(at))]),
+        Some(at) => waits().unwrap_or_else(|| vec![delayed(execution, Some(at))]),
         None => Vec::new(),
     };
     match vector.eligibility_state() {
-        EligibilityState::EligibleNow | EligibilityState::NotApplicable => Vec::new(),
+        EligibilityState::EligibleNow | EligibilityState::NotApplicable => unhandled(execution).into_iter().collect(),
         EligibilityState::NotEligibleUntilTime => {
             let delay = || vec![delayed(execution, execution.delay_until).help(&["promote", &id, "--now"])];
-            steps::parked(execution).unwrap_or_else(delay)
+            waits().unwrap_or_else(delay)
         }
         EligibilityState::BlockedByOperator => [held(detail)].into_iter().chain(later(execution.delay_until)).collect(),
         EligibilityState::BlockedByDependencies => {
@@ -144,6 +149,16 @@ fn parked(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
             vec![Blocker::new("blocked", APPLICATION, text).because(detail)]
         }
     }
+}
+
+/// Returns the wait of an execution that a worker has declined for lack of a handler.
+fn unhandled(execution: &Execution) -> Option<Blocker> {
+    let detail = match execution.unhandled().transpose()? {
+        Ok(Unhandled { reason, fails_at: Some(at), .. }) => format!("{reason}; it fails after {}", Rfc3339(at)),
+        Ok(unhandled) => unhandled.reason,
+        Err(error) => error.to_string(),
+    };
+    Some(Blocker::new("handler_missing", OPERATOR, detail).help(&["tasks"]))
 }
 
 fn delayed(execution: &Execution, until: Option<TimestampMs>) -> Blocker {

@@ -56,19 +56,9 @@ fn named(
     let blocker = Blocker::new(cause, owner, format!("{words} {}", name_list(shown, names.len())));
     Some(match kind {
         EntryKind::Spawn => blocker.help(&["steps", id]),
-        EntryKind::Message => blocker.help(&["send", id, first]),
+        // The placeholder is refused as it stands. A handler may take a message without a value for its timeout.
+        EntryKind::Message if first.starts_with('-') => blocker.help(&["send", id, "--value", "JSON", "--", first]),
+        EntryKind::Message => blocker.help(&["send", id, first, "--value", "JSON"]),
         _ => blocker.until(until).help(&["promote", id, "--now"]),
     })
-}
-
-/// Returns the unwinding of an ended execution.
-pub(super) fn unwinding(execution: &Execution) -> Option<Blocker> {
-    let detail = match execution.journal() {
-        Ok(journal) => {
-            let open = journal.filter(crate::steps::Journal::is_unwinding)?.open_children;
-            format!("it cancels its children and runs its undos, of which {open} are open; a replay must wait")
-        }
-        Err(error) => error.to_string(),
-    };
-    Some(Blocker::new("unwinding", ENGINE, detail).help(&["steps", &execution.id.plain()]))
 }

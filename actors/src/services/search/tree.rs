@@ -1,0 +1,123 @@
+//! Reads the journal and the relatives of an execution, for its explanation and the warnings of its replay.
+
+use crate::engine::EngineHandle;
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::explain::{Review, Tree, has_failed, needs_review};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::record::{Execution, Record, RecordKey};
+use leasehold_core::state::PublicState;
+use leasehold_core::steps::{ChildRole, StoredStep};
+use std::sync::Arc;
+
+/// The most entries that are read of an ended execution. A longer journal gets a warning.
+const ENTRIES_MAX: u64 = 100_000;
+
+/// The last entries that are read of a parked execution and of a relative.
+const TAIL_ENTRIES: u64 = 64;
+
+/// The entries of one read. Each may take 128 KiB.
+const READ_ENTRIES: usize = 128;
+
+/// The most children of one parent that are read.
+const CHILDREN_MAX: usize = 256;
+
+/// The most relatives whose journals are read, and the most predecessors.
+const RELATIVES_MAX: usize = 16;
+
+/// Returns the warnings of a replay that is about to be made. The replay itself refuses an unknown execution.
+pub(crate) async fn replay_warnings(
+    engine: &EngineHandle,
+    id: ExecutionId,
+    from: Option<u64>,
+) -> EngineResult<Vec<String>> {
+    let reader = Reader { engine, op: "replay_execution" };
+    match engine.get(reader.op, id).await {
+        Ok(execution) if has_failed(&execution) => {
+            Ok(reader.review(&execution, ENTRIES_MAX).await?.replay_warnings(id, from))
+        }
+        Err(error) if error.code() != EngineError::execution_not_found().code() => Err(error),
+        _ => Ok(Vec::new()),
+    }
+}
+
+pub(super) async fn read(engine: &EngineHandle, op: &'static str, execution: &Execution) -> EngineResult<Tree> {
+    let (reader, mut tree) = (Reader { engine, op }, Tree::default());
+    match execution.journal()? {
+        Some(journal) if needs_review(execution, &journal) => {
+            tree.review = reader.review(execution, ENTRIES_MAX).await?
+        }
+        Some(journal) if journal.park.is_some() => tree.review = reader.review(execution, TAIL_ENTRIES).await?,
+        _ => {}
+    }
+    if has_failed(execution) {
+        tree.parent = reader.find(execution.parent()?.map(|link| link.id)).await?;
+        tree.descendants = reader.descendants(execution, &tree.review).await?;
+    } else if let Some(holder) = reader.predecessor(execution).await? {
+        let review = reader.review(&holder, TAIL_ENTRIES).await?;
+        tree.predecessor = Some((holder, review));
+    }
+    Ok(tree)
+}
+
+struct Reader<'a> {
+    engine: &'a EngineHandle,
+    op: &'static str,
+}
+
+impl Reader<'_> {
+    async fn find(&self, id: Option<ExecutionId>) -> EngineResult<Option<Arc<Execution>>> {
+        let Some(id) = id else { return Ok(None) };
+        self.engine.read_one(self.op, id.home(), RecordKey::Execution(id.uuid())).await
+    }
+
+    /// Folds the last entries of a journal. A restart or retention may delete some meanwhile.
+    async fn review(&self, execution: &Execution, most: u64) -> EngineResult<Review> {
+        let Some(journal) = execution.journal()? else { return Ok(Review::default()) };
+        let (id, unread) = (execution.id, journal.entries().saturating_sub(most));
+        let (mut review, mut seqs) = (Review::after(unread), journal.floor + unread..=journal.length);
+        while !seqs.is_empty() {
+            let keys: Vec<_> = seqs.by_ref().take(READ_ENTRIES).map(|seq| StoredStep::key_of(id, seq)).collect();
+            let records = self.engine.env.search.read(self.engine.read(self.op, id.home(), &keys)).await?;
+            for stored in records.iter().flatten().filter_map(Record::named::<StoredStep>) {
+                review.read(&stored);
+            }
+        }
+        Ok(review)
+    }
+
+    /// Returns the earliest holder that a successor waits for. Those between were replaced before they started.
+    async fn predecessor(&self, execution: &Execution) -> EngineResult<Option<Arc<Execution>>> {
+        let (mut next, mut earliest) = (execution.predecessor()?, None);
+        for _ in 0..RELATIVES_MAX {
+            let Some(holder) = self.find(next).await? else { break };
+            next = holder.predecessor()?;
+            earliest = Some(holder);
+        }
+        Ok(earliest)
+    }
+
+    /// Returns the open descendants whose parents have completed. A tree lies in one partition.
+    async fn descendants(&self, root: &Execution, review: &Review) -> EngineResult<Vec<Arc<Execution>>> {
+        let keys_of = |review: &Review| -> Vec<_> {
+            review.children().take(CHILDREN_MAX).map(|id| RecordKey::Execution(id.uuid())).collect()
+        };
+        let (mut keys, mut has_completed) = (keys_of(review), false);
+        let (mut open, mut parents) = (Vec::new(), Vec::new());
+        for _ in 0..RELATIVES_MAX {
+            let records = self.engine.read(self.op, root.id.home(), &keys).await?;
+            for child in records.iter().flatten().filter_map(Record::as_execution) {
+                let is_attached = child.parent()?.is_some_and(|link| link.role == ChildRole::Attached);
+                match (is_attached, child.vector().is_terminal()) {
+                    (true, true) if child.journal()?.is_some() => parents.push(child.clone()),
+                    (true, false) if has_completed => open.push(child.clone()),
+                    _ => {}
+                }
+            }
+            parents.sort_by_cached_key(|parent| parent.has_open_children());
+            let Some(parent) = parents.pop() else { break };
+            has_completed = parent.vector().public_state() == PublicState::Completed;
+            keys = keys_of(&self.review(&parent, TAIL_ENTRIES).await?);
+        }
+        Ok(open)
+    }
+}

@@ -1,0 +1,302 @@
+//! Folds a journal into what an operator must know before a replay. It keeps no value.
+
+use super::{ReplayFrom, quoted};
+use crate::ids::ExecutionId;
+use crate::state::PublicState;
+use crate::steps::{EntryKind, StepEntry, StoredStep};
+use crate::text::fitted;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The most steps of one list. A warning has two lists.
+pub(super) const NAMED_MAX: usize = 10;
+
+const REASON_BYTES: usize = 240;
+
+/// The latest try of an undo.
+#[derive(Clone, Debug)]
+pub(super) struct Undo {
+    pub step: String,
+    pub id: ExecutionId,
+    /// Its outcome and reason, if it has ended without success.
+    pub failure: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+struct Step {
+    name: String,
+    /// The first entry of its name that no `forget` covers. `replay --from` starts there.
+    first_seq: u64,
+    /// The first of those entries with an undo. Later steps may build on that effect, also after a plain replay.
+    reversible_at: Option<u64>,
+    /// True for the result of a body, and for a child.
+    has_acted: bool,
+    is_undone: bool,
+    message: Option<u64>,
+}
+
+/// The state of a journal after some consecutive entries.
+#[derive(Clone, Debug, Default)]
+pub struct Review {
+    /// The number of earlier entries that were not read.
+    pub(super) unread: u64,
+    /// The steps that are not forgotten, by their last entry.
+    steps: BTreeMap<u64, Step>,
+    names: BTreeMap<String, u64>,
+    /// The names that the handler has given up, by that entry.
+    given_up: BTreeMap<u64, String>,
+    /// The open undos by their spawn, each with the result that it reverses.
+    open_undos: BTreeMap<u64, (u64, Undo)>,
+    /// The failed undos, by the result that they should have reversed.
+    failed_undos: BTreeMap<u64, Undo>,
+    /// The topics of messages, by their entry.
+    untaken: BTreeMap<u64, String>,
+    taken: BTreeMap<u64, String>,
+    children: BTreeSet<ExecutionId>,
+}
+
+impl Review {
+    /// Starts a review after this number of entries.
+    pub fn after(unread: u64) -> Self {
+        Self { unread, ..Self::default() }
+    }
+
+    /// Folds the record of the next entry.
+    pub fn read(&mut self, stored: &StoredStep) {
+        self.push(&stored.entry);
+    }
+
+    /// Folds the next entry.
+    pub fn push(&mut self, entry: &StepEntry) {
+        match (entry.kind, &entry.name, entry.undoes) {
+            (EntryKind::Spawn, Some(name), Some(result)) => {
+                self.set_undone(result, true);
+                self.failed_undos.remove(&result);
+                let undo = entry.child_id.map(|id| Undo { step: name.clone(), id, failure: None });
+                self.open_undos.extend(undo.map(|undo| (entry.seq, (result, undo))));
+            }
+            (EntryKind::Kept, _, Some(result)) => self.set_undone(result, false),
+            (EntryKind::Result | EntryKind::Error | EntryKind::Sleep | EntryKind::Spawn, Some(name), _) => {
+                self.store(name, entry);
+            }
+            (EntryKind::GaveUp, Some(name), _) => drop(self.given_up.insert(entry.seq, name.clone())),
+            (EntryKind::Message, ..) => self.untaken.extend(entry.topic.clone().map(|topic| (entry.seq, topic))),
+            (EntryKind::Ended, ..) => self.end(entry),
+            (EntryKind::Forget, ..) if entry.floor.is_some() => {
+                *self = Self { untaken: std::mem::take(&mut self.untaken), unread: self.unread, ..Self::default() };
+            }
+            (EntryKind::Forget, ..) => {
+                let from = entry.from.unwrap_or(u64::MAX);
+                drop(self.given_up.split_off(&from));
+                drop(entry.of.and_then(|seq| self.given_up.remove(&seq)));
+                let named = entry.names.iter().flatten().filter_map(|name| self.names.get(name));
+                let seqs: Vec<_> = named.chain(self.steps.range(from..).map(|(seq, _)| seq)).copied().collect();
+                for seq in seqs {
+                    self.forget(seq);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn store(&mut self, name: &str, entry: &StepEntry) {
+        let before = self.names.get(name).copied().and_then(|seq| self.forget(seq));
+        let is_result = entry.kind == EntryKind::Result;
+        let step = Step {
+            name: name.to_owned(),
+            first_seq: before.as_ref().map_or(entry.seq, |step| step.first_seq),
+            reversible_at: before.and_then(|step| step.reversible_at).or(entry.undo.as_ref().map(|_| entry.seq)),
+            // The result of a choice or a wait has no duration.
+            has_acted: entry.kind == EntryKind::Spawn || is_result && (entry.took_ms.is_some() || entry.undo.is_some()),
+            is_undone: false,
+            message: entry.of.filter(|_| is_result),
+        };
+        self.taken.extend(step.message.and_then(|seq| self.untaken.remove_entry(&seq)));
+        self.children.extend(entry.child_id);
+        self.names.insert(name.to_owned(), entry.seq);
+        self.steps.insert(entry.seq, step);
+    }
+
+    fn forget(&mut self, seq: u64) -> Option<Step> {
+        let step = self.steps.remove(&seq)?;
+        self.names.remove(&step.name);
+        self.failed_undos.remove(&seq);
+        self.untaken.extend(step.message.and_then(|seq| self.taken.remove_entry(&seq)));
+        Some(step)
+    }
+
+    fn set_undone(&mut self, seq: u64, is_undone: bool) {
+        self.steps.entry(seq).and_modify(|step| step.is_undone = is_undone);
+    }
+
+    fn end(&mut self, entry: &StepEntry) {
+        let Some((spawn, outcome)) = entry.of.zip(entry.outcome) else { return };
+        match self.open_undos.remove(&spawn) {
+            Some((result, undo)) if outcome != PublicState::Completed => {
+                let reason = entry.reason.as_ref().map(|reason| format!(" ({})", fitted(reason, REASON_BYTES)));
+                let failure = Some(format!("{outcome}{}", reason.unwrap_or_default()));
+                self.failed_undos.insert(result, Undo { failure, ..undo });
+            }
+            None if entry.by_parent => drop(self.forget(spawn)),
+            _ => {}
+        }
+    }
+
+    /// Returns the children that were spawned since the last restart, without undos.
+    pub fn children(&self) -> impl Iterator<Item = ExecutionId> {
+        self.children.iter().copied()
+    }
+
+    pub(super) fn open_undo(&self) -> Option<&Undo> {
+        self.open_undos.values().next_back().map(|(_, undo)| undo)
+    }
+
+    /// Returns the number of untaken messages and their first topics, if there are any.
+    pub(super) fn untaken(&self) -> Option<(usize, String)> {
+        let topics: BTreeSet<_> = self.untaken.values().map(String::as_str).collect();
+        (!topics.is_empty()).then(|| (self.untaken.len(), listed(&Vec::from_iter(topics))))
+    }
+
+    /// Returns each failed undo with what it means for a replay `from` an entry, newest first.
+    pub(super) fn failed_undos(&self, from: Option<u64>) -> impl ExactSizeIterator<Item = (ExecutionId, String)> {
+        self.failed_undos.iter().rev().map(move |(seq, Undo { step, id, failure })| {
+            // Below format 5 a failed undo forgets its step.
+            let repeats = from.is_some_and(|from| from <= *seq) || self.steps.get(seq).is_some_and(|it| it.is_undone);
+            let fate = if repeats { "repeats it under a new key" } else { "keeps its result" };
+            let (plain, failure) = (id.plain(), failure.as_deref().unwrap_or_default());
+            (
+                *id,
+                format!("the step {step:?} is not reversed, and a replay {fate}: its undo {plain} ended as {failure}"),
+            )
+        })
+    }
+
+    /// Returns the newest failed undo whose step a replay `from` an entry would repeat.
+    pub(super) fn failed_undo_from(&self, from: u64) -> Option<ExecutionId> {
+        self.failed_undos.range(from..).next_back().map(|(_, undo)| undo.id)
+    }
+
+    /// Finds the undone steps that a replay repeats while it keeps a later body or child.
+    ///
+    /// Returns the step from which all of them run again, and a clause that names them.
+    pub(super) fn stale(&self, from: Option<u64>) -> Option<(ReplayFrom, String)> {
+        let end = from.unwrap_or(u64::MAX);
+        let given_up: BTreeSet<_> = self.given_up.range(..end).map(|(_, name)| name).collect();
+        let steps = || self.steps.iter().filter(|(_, step)| !given_up.contains(&step.name));
+        let kept = || steps().filter(|(seq, step)| **seq < end && step.has_acted && !step.is_undone);
+        let last = *kept().next_back()?.0;
+        let is_before = |step: &&Step| step.is_undone && step.reversible_at.is_some_and(|seq| seq < last);
+        let undone: Vec<_> = steps().map(|(_, step)| step).filter(is_before).collect();
+        let first = undone.iter().min_by_key(|step| step.first_seq)?;
+        let later: Vec<_> = kept().filter(|(seq, _)| **seq > first.first_seq).map(|(_, step)| &*step.name).collect();
+        let undone: Vec<_> = undone.iter().map(|step| &*step.name).collect();
+        let clause = format!("repeats the undone {} but not the later {}", listed(&undone), listed(&later));
+        Some((ReplayFrom { seq: first.first_seq, name: first.name.clone() }, clause))
+    }
+
+    /// Returns the sentence on the entries that were not read, if there are any.
+    pub(super) fn gap(&self) -> Option<String> {
+        (self.unread > 0).then(|| format!("the first {} entries were not checked for undos and messages", self.unread))
+    }
+
+    /// Returns the warnings of a replay, which runs all steps `from` an entry on again.
+    pub fn replay_warnings(&self, id: ExecutionId, from: Option<u64>) -> Vec<String> {
+        let stale = self.stale(from).map(|(first, clause)| {
+            let (id, option) = (id.plain(), quoted(&first.option()));
+            format!("this replay {clause}; if those build on undone work, cancel it and run `leasehold replay {id} {option}`")
+        });
+        let mut undos = self.failed_undos(from).map(|(_, text)| text);
+        let mut warnings: Vec<_> = stale.into_iter().chain(undos.by_ref().take(NAMED_MAX)).collect();
+        warnings.extend(further_undos(undos.len()).into_iter().chain(self.gap()));
+        warnings
+    }
+}
+
+/// Returns the sentence on the failed undos that are not named, if there are any.
+pub(super) fn further_undos(count: usize) -> Option<String> {
+    (count > 0).then(|| format!("its journal lists more failed undos: {count}"))
+}
+
+fn listed(names: &[&str]) -> String {
+    let shown: Vec<_> = names.iter().take(NAMED_MAX).map(|name| format!("{name:?}")).collect();
+    match names.len() - shown.len() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    const ID: ExecutionId = ExecutionId::from_parts(0, uuid::Uuid::nil());
+
+    /// Folds entries that are written as a kind, a name and the number of the entry that they refer to.
+    fn review(entries: &str) -> Review {
+        let mut review = Review::default();
+        for (text, seq) in entries.split(", ").zip(1..) {
+            let words: Vec<_> = text.split(' ').collect();
+            let (name, of) = (words.get(1), words.last().unwrap().parse::<u64>().ok());
+            let mut entry = match words[0] {
+                "make" => json!({"kind": "result", "name": name, "undo": {"execution_kind": "drop"}}),
+                "body" => json!({"kind": "result", "name": name, "took_ms": 0}),
+                "undo" => json!({"kind": "spawn", "name": name, "undoes": of, "child_id": ID}),
+                "kept" => json!({"kind": "kept", "name": name, "undoes": of}),
+                "failed" => json!({"kind": "ended", "of": of, "outcome": "failed"}),
+                "cut" => json!({"kind": "ended", "of": of, "outcome": "cancelled", "by_parent": true}),
+                "from" => json!({"kind": "forget", "from": of}),
+                "names" => json!({"kind": "forget", "names": [name]}),
+                "restart" => json!({"kind": "forget", "floor": 1}),
+                kind => json!({"kind": kind, "name": name, "topic": name, "of": of}),
+            };
+            (entry["seq"], entry["at"]) = (json!(seq), json!(0));
+            review.push(&serde_json::from_str(&entry.to_string()).unwrap());
+        }
+        review
+    }
+
+    #[test]
+    fn only_a_kept_body_or_child_after_an_undone_step_is_stale() {
+        for (entries, from, advised) in [
+            ("make a, body b, undo a 1", None, Some(1)),
+            ("body z, error a, make a, spawn b, undo a 3", None, Some(2)),
+            ("make a, body b, undo a 1, make a, undo a 4", None, Some(1)),
+            ("make a, body b, body c, undo a 1", Some(3), Some(1)),
+            ("make a, body b, undo a 1", Some(2), None),
+            ("body b, make a, sleep c, result choice, error d, undo a 2", None, None),
+            ("make a, make b, undo b 2, undo a 1", None, None),
+            ("make a, spawn b, spawn c, names b, cut 3, undo a 1", None, None),
+            ("make a, body b, undo a 1, failed 3, kept a 1", None, None),
+            ("make a, body b, undo a 1, from 1, make a, undo a 5", None, None),
+            ("gave_up a, make a, body b, undo a 2", None, None),
+            ("gave_up a, make a, body b, forget 1, undo a 2", None, Some(2)),
+        ] {
+            assert_eq!(review(entries).stale(from).map(|(from, _)| from.seq), advised, "{entries}");
+        }
+    }
+
+    #[test]
+    fn a_warning_names_at_most_twenty_steps() {
+        let all = ["make a#", "body b#", "undo a# #"].map(|it| (1..=30).map(|n| it.replace('#', &n.to_string())));
+        let warnings = review(&all.into_iter().flatten().collect::<Vec<_>>().join(", ")).replay_warnings(ID, None);
+        assert_eq!([warnings[0].matches('"').count(), warnings[0].matches("and 20 more").count()], [40, 2]);
+    }
+
+    #[test]
+    fn a_failed_undo_says_whether_the_replay_repeats_its_step() {
+        for (rest, from, fate) in
+            [(", kept a 1", None, "keeps"), (", kept a 1", Some(1), "repeats"), ("", None, "repeats")]
+        {
+            assert!(review(&format!("make a, undo a 1, failed 2{rest}")).replay_warnings(ID, from)[0].contains(fate));
+        }
+        assert!(Review::after(7).replay_warnings(ID, None)[0].contains("first 7 entries were not checked"));
+    }
+
+    #[test]
+    fn a_forget_frees_a_message_and_a_restart_does_not() {
+        for (rest, count) in [("close t", 1), ("from 3", 2), ("restart, from 1", 1)] {
+            let review = review(&format!("message t, message t, result r 1, {rest}"));
+            assert_eq!(review.untaken(), Some((count, "\"t\"".to_owned())), "{rest}");
+        }
+    }
+}

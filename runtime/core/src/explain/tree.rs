@@ -1,0 +1,151 @@
+//! Explains what an execution's journal and its relatives add: unwindings, predecessors and ways to replay.
+
+use super::review::{NAMED_MAX, Review, further_undos};
+use super::{APPLICATION, Blocker, ENGINE, Explanation, OPERATOR, WORKER};
+use crate::flow::name_list;
+use crate::ids::{ExecutionId, LaneId};
+use crate::record::Execution;
+use crate::state::PublicState;
+use crate::steps::{ChildRole, Journal};
+use std::sync::Arc;
+
+/// The facts from an execution's journal, its relatives and the catalogue.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Tree {
+    /// Its journal if [`needs_review`], or the last entries while it is parked.
+    pub review: Review,
+    /// The execution that has the id of its parent.
+    pub parent: Option<Arc<Execution>>,
+    /// The execution that it waits for as a successor, with the last entries of that one.
+    pub predecessor: Option<(Arc<Execution>, Review)>,
+    /// Open descendants that its unwinding does not reach, because their parents have completed.
+    pub descendants: Vec<Arc<Execution>>,
+    /// The other lanes in which its kind is declared or served.
+    pub other_lanes: Vec<LaneId>,
+}
+
+/// Returns true for an end after which an execution unwinds.
+pub fn has_failed(execution: &Execution) -> bool {
+    execution.is_lost()
+}
+
+/// Returns true if the whole journal of an execution matters to its explanation.
+pub fn needs_review(execution: &Execution, journal: &Journal) -> bool {
+    has_failed(execution) || execution.vector().is_terminal() && journal.messages > 0
+}
+
+/// Returns true if a child or an undo runs again through its parent, and not by its own replay.
+pub(super) fn is_up_to_parent(execution: &Execution, tree: &Tree) -> bool {
+    let (Ok(Some(link)), Some(parent)) = (execution.parent(), &tree.parent) else { return false };
+    parent.journal().is_ok_and(|journal| journal.is_some_and(|journal| link.is_heard_by(parent, &journal)))
+        && match link.role {
+            // The replay of a failed parent resumes the child, and also takes its result.
+            ChildRole::Attached => parent.vector().public_state() != PublicState::Completed,
+            ChildRole::Undo => !has_failed(parent),
+            ChildRole::Detached => false,
+        }
+}
+
+/// Returns the unwinding of an ended execution.
+pub(super) fn unwinding(execution: &Execution, review: &Review) -> Option<Blocker> {
+    let steps = |detail| Blocker::new("unwinding", ENGINE, detail).help(&["steps", &execution.id.plain()]);
+    match execution.journal() {
+        Ok(journal) => journal.filter(Journal::is_unwinding).map(|journal| match review.open_undo() {
+            Some(undo) => {
+                let id = undo.id.plain();
+                steps(format!("it runs the undo {id} of {:?}; a replay must wait", undo.step)).help(&["explain", &id])
+            }
+            None => steps(format!(
+                "it cancels its children and runs its undos, of which {} are open; a replay must wait",
+                journal.open_children
+            )),
+        }),
+        Err(error) => Some(steps(error.to_string())),
+    }
+}
+
+/// Returns the lease that outlasts a cancel or an expiry.
+fn lingering(execution: &Execution) -> Option<Blocker> {
+    Some(match execution.lingers_until().transpose()? {
+        Ok(until) => {
+            let detail = "its handler may still run; undos and successors start once the worker returns the lease";
+            Blocker::new("lease_lingers", WORKER, detail).until(Some(until))
+        }
+        Err(error) => Blocker::new("blocked", OPERATOR, error.to_string()),
+    })
+}
+
+/// Returns the wait of a successor.
+pub(super) fn predecessor(tree: &Tree) -> Option<Blocker> {
+    let (holder, review) = tree.predecessor.as_ref()?;
+    let (undo, lingers_until) =
+        (review.open_undo(), lingering(holder).and_then(|lease| lease.changes_at).map(|at| at.0));
+    let state = match undo {
+        Some(undo) => format!("runs the undo {} of {:?}; cancelling that undo skips it", undo.id.plain(), undo.step),
+        None if lingers_until.is_some() => "has ended while its handler may still run".to_owned(),
+        None if holder.vector().is_terminal() => "has yet to unwind".to_owned(),
+        None => format!("is {}", holder.vector().public_state()),
+    };
+    let detail = format!("it starts after {}, which {state}", holder.id.plain());
+    let next = undo.map_or(holder.id, |undo| undo.id).plain();
+    Some(Blocker::new("waits_for_predecessor", WORKER, detail).until(lingers_until).help(&["explain", &next]))
+}
+
+/// Adds the warnings, the advice on a replay, and hints at a mistyped topic or lane.
+pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
+    let (review, id) = (&tree.review, execution.id.plain());
+    let lanes = name_list(tree.other_lanes.iter().map(ToString::to_string), tree.other_lanes.len());
+    for blocker in &mut explanation.blockers {
+        blocker.detail.extend(match blocker.cause.as_str() {
+            "waits_for_message" => review.untaken().map(|(_, topics)| format!("; messages on {topics} lie untaken")),
+            "no_worker" | "no_worker_for_kind" if !lanes.is_empty() => {
+                Some(format!("; its kind is served in lane {lanes}"))
+            }
+            _ => None,
+        });
+    }
+    if !execution.vector().is_terminal() {
+        return;
+    }
+    let listed = |cause, owner, detail| Blocker::new(cause, owner, detail).help(&["steps", &id]);
+    if has_failed(execution) {
+        advise(execution, tree, explanation);
+        explanation.blockers.extend(lingering(execution));
+        let replay = |(undo, text): (ExecutionId, String)| {
+            Blocker::new("undo_failed", OPERATOR, text).help(&["replay", &undo.plain()])
+        };
+        let mut undos = review.failed_undos(None).map(replay);
+        explanation.warnings.extend(undos.by_ref().take(NAMED_MAX));
+        explanation.warnings.extend(further_undos(undos.len()).map(|text| listed("undo_failed", OPERATOR, text)));
+    }
+    explanation.warnings.extend(review.untaken().map(|(count, topics)| {
+        let detail = format!("it ended with {count} untaken message{} on {topics}", if count == 1 { "" } else { "s" });
+        listed("messages_untaken", APPLICATION, detail)
+    }));
+    explanation.warnings.extend(tree.descendants.iter().take(NAMED_MAX).map(|open| {
+        let (id, kind) = (open.id.plain(), &open.spec.kind);
+        let detail = format!("its descendant {id} ({kind}) goes on, because the parent of that one has completed");
+        Blocker::new("descendant_open", OPERATOR, detail).help(&["cancel", &id])
+    }));
+    explanation.warnings.extend(review.gap().map(|text| listed("journal_unchecked", OPERATOR, text)));
+}
+
+/// Offers `--from` before the plain replay, if that would keep steps that may build on undone work.
+fn advise(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
+    let Some((from, clause)) = tree.review.stale(None) else { return };
+    let detail = format!("a plain replay {clause}; use it only if those do not build on undone work");
+    let mut warning = Blocker::new("replay_skips_steps", OPERATOR, detail);
+    // A replay is refused if the end has no command, or if the parent is still open.
+    let is_awaited = is_up_to_parent(execution, tree) && !tree.parent.as_deref().is_some_and(has_failed);
+    if let Some(end) = explanation.blockers.first_mut().filter(|end| end.command.is_some() && !is_awaited) {
+        warning.command = end.command.take();
+        *end = match tree.review.failed_undo_from(from.seq) {
+            // `--from` would repeat a step whose first effect still stands.
+            Some(undo) => end.clone().help(&["replay", &undo.plain()]),
+            None => end.clone().help(&["replay", &execution.id.plain(), &from.option()]),
+        };
+    }
+    explanation.warnings.push(warning);
+    explanation.replay_from = Some(from);
+}
