@@ -4,9 +4,11 @@ use crate::links::{Links, encoded};
 use axum::http::header::{COOKIE, SET_COOKIE};
 use axum::http::{HeaderMap, HeaderValue};
 use axum::response::Response;
+use leasehold_access::Access;
+use leasehold_contract::EngineResult;
 
 /// The signed name of the key with which a browser has logged in.
-pub(crate) const SESSION: &str = "leasehold_session";
+const SESSION: &str = "leasehold_session";
 /// The message of a `POST` for the next page.
 pub(crate) const SAID: &str = "leasehold_said";
 /// `light` or `dark`. Script also sets it.
@@ -15,6 +17,13 @@ pub(crate) const THEME: &str = "leasehold_theme";
 pub(crate) const CLOCK: &str = "leasehold_clock";
 /// The browser's time zone. Only script sets it.
 pub(crate) const ZONE: &str = "leasehold_zone";
+
+/// Returns the names of the login's cookie, in the order in which they are read.
+///
+/// All ports of a host share its cookies, so each store has its own name. Nodes of 0.2.0 know only the plain one.
+pub(crate) async fn session_names(access: &Access) -> EngineResult<[String; 2]> {
+    Ok([format!("{SESSION}_{}", access.store_label().await?), SESSION.to_owned()])
+}
 
 pub(crate) fn get(headers: &HeaderMap, name: &str) -> Option<String> {
     let pairs = headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
@@ -34,7 +43,7 @@ impl Jar {
     }
 
     pub fn set(&self, response: &mut Response, name: &str, value: &str, seconds: u64) {
-        let hidden = if [SESSION, SAID].contains(&name) { "; HttpOnly" } else { "" };
+        let hidden = if name.starts_with(SESSION) || name == SAID { "; HttpOnly" } else { "" };
         let secure = if self.is_secure { "; Secure" } else { "" };
         let (value, path) = (encoded(value), &self.path);
         let line = format!("{name}={value}; Path={path}; Max-Age={seconds}; SameSite=Lax{hidden}{secure}");

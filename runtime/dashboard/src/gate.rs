@@ -82,10 +82,12 @@ pub(crate) async fn caller(request: &Parts, access: &Access) -> EngineResult<Cal
             return Ok(person);
         }
     }
-    match cookies::get(&request.headers, cookies::SESSION) {
-        Some(cookie) if access.has_token() => access.resolve_cookie(&cookie, peer).await,
+    if !access.has_token() {
+        return access.resolve(None, peer).await;
+    }
+    match cookies::session_names(access).await?.iter().find_map(|name| cookies::get(&request.headers, name)) {
+        Some(cookie) => access.resolve_cookie(&cookie, peer).await,
         // A first visit is no denial, and must not be counted as one.
-        None if access.has_token() => Err(Denial::Unauthorized.error("log in with a key")),
-        _ => access.resolve(None, peer).await,
+        None => Err(Denial::Unauthorized.error("log in with a key")),
     }
 }

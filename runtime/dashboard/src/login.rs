@@ -1,6 +1,6 @@
 //! Exchanges a key for a signed cookie, and drops that cookie.
 
-use crate::cookies::{Jar, SESSION};
+use crate::cookies::session_names;
 use crate::fields::Fields;
 use crate::layout::{self, Visit};
 use crate::links::Link;
@@ -41,10 +41,13 @@ pub(crate) async fn enter(
     back: &Link,
     peer: Option<IpAddr>,
 ) -> Response {
-    match access.login(sent.raw("key").unwrap_or_default(), peer).await {
-        Ok(signed) => {
+    let signed = access.login(sent.raw("key").unwrap_or_default(), peer).await;
+    match async { Ok((signed?, session_names(access).await?)) }.await {
+        Ok((signed, names)) => {
             let mut response = Redirect::to(&back.to_string()).into_response();
-            visit.jar.set(&mut response, SESSION, &signed.text, LOGIN_TTL.as_secs());
+            for name in names {
+                visit.jar.set(&mut response, &name, &signed.text, LOGIN_TTL.as_secs());
+            }
             response
         }
         Err(error) if status(&error) == StatusCode::UNAUTHORIZED => {
@@ -55,8 +58,14 @@ pub(crate) async fn enter(
     }
 }
 
-pub(crate) fn leave(jar: &Jar, login: &Link) -> Response {
-    let mut response = Redirect::to(&login.to_string()).into_response();
-    jar.remove(&mut response, SESSION);
+pub(crate) async fn leave(visit: &Visit, access: &Access) -> Response {
+    let names = match session_names(access).await {
+        Ok(names) => names,
+        Err(error) => return layout::refusal(visit, status(&error), &sentence(&error)),
+    };
+    let mut response = Redirect::to(&visit.links.bare("/login").to_string()).into_response();
+    for name in names {
+        visit.jar.remove(&mut response, &name);
+    }
     response
 }

@@ -83,7 +83,7 @@ impl Dashboard {
                     Err(error) => login::form(&visit, &back, Some((status(&error), &sentence(&error)))),
                 };
             }
-            ("/logout", true) => return login::leave(&visit.jar, &visit.links.bare("/login")),
+            ("/logout", true) => return login::leave(&visit, &self.access).await,
             ("/prefer", false) => return prefer(&visit.jar, &query, &back),
             _ => {}
         }

@@ -187,3 +187,23 @@ async fn the_theme_and_the_clock_are_kept() {
     let page = root.get(&page.attrs("[data-theme-switch]", "href")[0]).await;
     assert_eq!(page.attrs("html", "data-theme"), ["dark"]);
 }
+
+#[tokio::test]
+async fn two_stores_on_one_host_keep_their_logins_apart() {
+    let (first, second) = (Site::new().await, Site::with(|access| access.keystore = None).await);
+    let mut browser = first.role("viewer").await;
+    for action in ["/login", "/logout"] {
+        browser.router = second.router.clone();
+        browser.post(action, &[("key", TOKEN)]).await;
+        browser.router = first.router.clone();
+        assert_eq!(browser.get("").await.text(".account b"), "viewer", "{action}");
+    }
+}
+
+#[tokio::test]
+async fn a_login_also_holds_under_the_name_that_older_nodes_use() {
+    let site = Site::new().await;
+    let browser = site.role("viewer").await;
+    browser.cookies.lock().unwrap().retain(|name, _| name == "leasehold_session");
+    assert_eq!(browser.get("").await.text(".account b"), "viewer");
+}

@@ -211,3 +211,17 @@ async fn ten_viewers_read_the_store_as_often_as_one() {
     }
     assert!(costs[1] > 0 && costs[2] <= 2 * costs[1], "{costs:?}");
 }
+
+#[tokio::test]
+async fn a_schedule_counts_for_its_alert_from_the_third_skip_in_a_row() {
+    let site = Site::new().await;
+    let schedule = leasehold_sdk::Schedule::every("sync", Duration::from_secs(60));
+    site.client.put_schedule(schedule.submit("sync", &1)).await.unwrap();
+    for (skipped, counted) in [0, 0, 0, 1, 2].into_iter().enumerate() {
+        site.advance(Duration::from_secs(60));
+        let has = async |line: String| site.engine.metrics().await.contains(&format!("leasehold_schedule_{line}\n"));
+        crate::site::eventually("it fires", async || has(format!("times_total{{result=\"skipped\"}} {skipped}")).await)
+            .await;
+        assert!(has(format!("repeated_skips_total{{reason=\"overlap\"}} {counted}")).await, "{skipped}");
+    }
+}

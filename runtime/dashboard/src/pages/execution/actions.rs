@@ -4,13 +4,14 @@ use super::{Subject, id, reason_field, replay};
 use crate::fields::refused;
 use crate::prelude::*;
 use leasehold_contract::{
-    CancelExecution, ChangePriority, CommandSource, FenceTriple, HoldExecution, JsonText, ReleaseHold, ReplayExecution,
-    ReplaySteps, RescheduleExecution, ResumeExecution, SendMessage,
+    CancelExecution, ChangePriority, CommandSource, Explanation, FenceTriple, HoldExecution, JsonText, ReleaseHold,
+    ReplayExecution, ReplaySteps, RescheduleExecution, ResumeExecution, SendMessage,
 };
 use leasehold_core::ids::{ExecutionId, SignalId};
 use leasehold_core::record::ResumeTrigger;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
+use std::sync::Arc;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
@@ -62,7 +63,16 @@ impl Action {
     pub fn is_offered(self, cx: &Cx, subject: &Subject) -> bool {
         use PublicState::{Active, Delayed, RateLimited, Suspended, Waiting};
         let (state, is_open, is_held) = (subject.state(), !subject.has_ended(), subject.is_blocked_by("held"));
-        let is_attached = subject.terms.as_ref().is_ok_and(|terms| terms.is_attached);
+        // The explanation points to the parent where that one must be replayed instead.
+        let points_to_parent = |found: &Arc<Explanation>| {
+            found
+                .blockers
+                .first()
+                .and_then(|end| end.command.as_ref())
+                .is_some_and(|line| line.starts_with("leasehold explain"))
+        };
+        let is_attached = subject.terms.as_ref().is_ok_and(|terms| terms.parent_id.is_some())
+            && subject.explanation.as_ref().is_ok_and(points_to_parent);
         let is_spent = subject.terms.as_ref().is_ok_and(|terms| terms.replays >= terms.max_replays);
         let is_barred =
             is_attached || is_spent || ["unwinding", "flow_cancelled"].iter().any(|it| subject.is_blocked_by(it));
@@ -197,6 +207,7 @@ fn awaited_topic(subject: &Subject) -> Option<String> {
     let opening = command(&["send", &subject.id.plain()]) + " ";
     let mut blockers = subject.explanation.as_ref().ok()?.blockers.iter();
     let word = blockers.find_map(|blocker| blocker.command.as_ref()?.strip_prefix(&opening))?;
+    let word = word.strip_prefix("--value JSON -- ").or(word.strip_suffix(" --value JSON")).unwrap_or(word);
     let quoted = word.strip_prefix('\'').and_then(|word| word.strip_suffix('\''));
     Some(quoted.map_or_else(|| word.to_owned(), |text| text.replace(r"'\''", "'")))
 }

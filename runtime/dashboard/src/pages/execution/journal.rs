@@ -10,6 +10,9 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 /// The bytes of a reason that a row keeps. The side panel reads the whole entry.
 const REASON_BYTES: usize = 240;
 
+/// The note of a step whose undo has failed.
+pub(super) const KEPT: &str = "not undone";
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// One try of a body.
@@ -21,6 +24,10 @@ pub(super) enum Kind {
     Message,
     /// A step that has taken a message.
     Receive,
+    /// The handler has gone on without a step.
+    GaveUp,
+    /// A step that has closed a topic.
+    Close,
     Restart,
     /// An error that belongs to no step.
     Misuse,
@@ -57,6 +64,7 @@ pub(super) struct Step {
     pub is_forgotten: bool,
     /// True if its undo has started, which also forgets it.
     pub is_undone: bool,
+    pub note: Option<&'static str>,
 }
 
 impl Step {
@@ -71,7 +79,7 @@ impl Step {
 
     /// Returns true if a replay from here runs it again.
     pub fn is_replayable(&self) -> bool {
-        matches!(self.kind, Kind::Try | Kind::Sleep | Kind::Child | Kind::Receive)
+        matches!(self.kind, Kind::Try | Kind::Sleep | Kind::Child | Kind::Receive | Kind::Close)
     }
 }
 
@@ -126,13 +134,22 @@ impl Journal {
             EntryKind::Spawn if entry.undoes.is_some() => {
                 let undone = entry.undoes.and_then(|seq| self.place(seq));
                 if let Some(place) = undone.filter(|place| !self.steps[*place].is_forgotten) {
-                    self.steps[place].is_undone = true;
+                    (self.steps[place].is_undone, self.steps[place].note) = (true, None);
                     self.forget(&self.steps[place].name.clone(), entry.at);
                 }
                 self.begin(entry, Kind::Undo);
             }
             EntryKind::Spawn => self.begin(entry, Kind::Child),
             EntryKind::Message => self.begin(entry, Kind::Message),
+            EntryKind::GaveUp => self.begin(entry, Kind::GaveUp),
+            EntryKind::Close => self.begin(entry, Kind::Close),
+            EntryKind::Kept => {
+                if let Some(place) = entry.undoes.and_then(|seq| self.place(seq)) {
+                    let step = &mut self.steps[place];
+                    (step.is_undone, step.is_forgotten, step.note) = (false, false, Some(KEPT));
+                    self.kept.insert(step.name.clone(), vec![place]);
+                }
+            }
             EntryKind::Ended => {
                 if let Some(place) = entry.of.and_then(|seq| self.place(seq)) {
                     let step = &mut self.steps[place];
@@ -141,8 +158,14 @@ impl Journal {
                 }
             }
             EntryKind::Forget => {
+                if let Some(lifted) = entry.of.and_then(|seq| self.place(seq)) {
+                    self.steps[lifted].is_forgotten = true;
+                }
                 let mut names = entry.names.clone().unwrap_or_default();
                 if let Some(from) = entry.floor.map(|_| 0).or(entry.from) {
+                    let covered =
+                        self.steps.iter_mut().rev().take_while(|it| it.seq >= from && it.kind != Kind::Restart);
+                    covered.filter(|step| step.kind == Kind::GaveUp).for_each(|step| step.is_forgotten = true);
                     names.extend(self.forgotten_from(from).into_iter().map(|step| step.name.clone()));
                 }
                 for name in &names {
@@ -183,6 +206,7 @@ impl Journal {
             undo: entry.undo.as_ref().map(|undo| undo.execution_kind.clone()),
             is_forgotten: false,
             is_undone: false,
+            note: entry.of.filter(|_| kind == Kind::Child).map(|_| "adopted"),
         };
         if step.is_replayable() {
             let places = self.kept.entry(step.name.clone()).or_default();

@@ -205,3 +205,10 @@ async fn unknown(cx: &Cx) -> Answer {
     };
     Page::new(Section::Executions, "No such execution", body).status(StatusCode::NOT_FOUND).reply()
 }
+
+/// Gives the engine's clause a capital and a full stop.
+fn as_sentence(clause: &str) -> String {
+    let mut letters = clause.chars();
+    let first = letters.next().into_iter().flat_map(char::to_uppercase);
+    first.chain(letters).chain((!clause.ends_with(['.', '!', '?'])).then_some('.')).collect()
+}

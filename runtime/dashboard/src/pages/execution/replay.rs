@@ -1,7 +1,8 @@
 //! Asks before a replay, and lists the steps that will run again.
 
+use super::journal::KEPT;
 use super::timeline::step_look;
-use super::{Subject, history, reason_field};
+use super::{Subject, as_sentence, history, reason_field};
 use crate::fields::refused;
 use crate::prelude::*;
 use leasehold_core::state::PublicState;
@@ -12,17 +13,35 @@ const NAMED_MAX: usize = 12;
 pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
     let (history, _) = history::read(cx, subject).await?;
     let (journal, plain) = (&history.own.journal, subject.id.plain());
+    let explanation = subject.explanation.as_ref().map_err(Clone::clone)?;
+    let advised = explanation.replay_from.as_ref().map(|from| (from.seq, &from.name));
+    // The advised step may lie before the entries that the page has read.
+    let find = |seq| journal.step(seq).map(|step| (seq, &step.name)).or(advised.filter(|from| from.0 == seq));
     let from = match cx.query.parse::<u64>("step")? {
-        Some(seq) => Some(journal.step(seq).ok_or_else(|| refused("step", &"the journal has no such step"))?),
+        Some(seq) => Some(find(seq).ok_or_else(|| refused("step", &"the journal has no such step"))?),
         None => None,
     };
     let is_completed = subject.state() == PublicState::Completed;
-    let first = from.map_or(if is_completed { 0 } else { u64::MAX }, |step| step.seq);
+    let first = from.map_or(if is_completed { 0 } else { u64::MAX }, |(seq, _)| seq);
     let (again, kept): (Vec<_>, Vec<_>) =
         journal.latest().into_iter().partition(|it| it.is_forgotten || it.seq >= first);
     let kept = kept.len();
     let at_least = if history.is_partial { "At least " } else { "" };
+    let warnings = |cause: &'static str| explanation.warnings.iter().filter(move |warning| warning.cause == cause);
+    let ask = cx.links.execution(subject.id).at("replay");
     let body = html! {
+        @for warning in warnings("undo_failed").chain(warnings("journal_unchecked")) {
+            (notice(Tone::Bad, html! { (as_sentence(&warning.detail)) }))
+        }
+        @if again.iter().any(|step| step.note == Some(KEPT)) {
+            (notice(Tone::Bad, html! { "This replay repeats a step that is not reversed. Replay its undo first." }))
+        }
+        @if let Some((seq, step)) = advised.filter(|(seq, _)| *seq < first) {
+            @for warning in warnings("replay_skips_steps") {
+                (notice(Tone::Late, html! { (as_sentence(&warning.detail)) }))
+            }
+            p { a.button href=(ask.with("step", seq)) data-dialog { "Replay from " (step) " instead…" } }
+        }
         @if again.is_empty() {
             p {
                 "This one execution runs again with the same payload, and has all its retries again."
@@ -47,9 +66,9 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
         (reason_field())
     };
     let (question, line) = match from {
-        Some(step) => {
-            let option = format!("--from={}", step.name);
-            (format!("Replay {name} from {}?", step.name), command(&["replay", &plain, &option]))
+        Some((_, step)) => {
+            let option = format!("--from={step}");
+            (format!("Replay {name} from {step}?"), command(&["replay", &plain, &option]))
         }
         None => (format!("Replay {name}?"), command(&["replay", &plain])),
     };

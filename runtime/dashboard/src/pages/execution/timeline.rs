@@ -138,6 +138,7 @@ pub(super) fn step_look(step: &Step, child: Option<&ExecutionInfo>) -> Look {
     match (step.kind, step.outcome) {
         (Kind::Message, _) => ("mail", Tone::Idle, "Arrived"),
         (Kind::Restart, _) => ("undo", Tone::Idle, "Restarted"),
+        (Kind::GaveUp, _) => look(PublicState::Skipped),
         (Kind::Misuse, _) => ("warning", Tone::Late, "Misused"),
         (_, Some(outcome)) => look(outcome),
         (Kind::Sleep, None) => ("delayed", Tone::Idle, "Sleeping"),
@@ -182,6 +183,8 @@ pub(super) const fn noun(kind: Kind) -> &'static str {
         Kind::Undo => "undo",
         Kind::Message => "message",
         Kind::Receive => "took a message",
+        Kind::GaveUp => "given up",
+        Kind::Close => "closed a topic",
     }
 }
 
@@ -301,6 +304,7 @@ impl Timeline<'_> {
             _ => {}
         }
         line.note(step.is_undone, "undone");
+        line.notes.extend(step.note.map(str::to_owned));
         line.note(line.is_dimmed && !step.is_undone && step.error.is_none(), "forgotten");
         line
     }

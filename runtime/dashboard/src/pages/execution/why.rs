@@ -1,9 +1,9 @@
 //! Says why an execution waits or how it has ended, with the remedy beside each cause.
 
-use super::Subject;
 use super::actions::Action;
 use super::journal::Kind;
 use super::rows::History;
+use super::{Subject, as_sentence};
 use crate::pages::approvals;
 use crate::prelude::*;
 use leasehold_contract::{Blocker, PendingApproval};
@@ -17,6 +17,7 @@ pub(super) struct Reason<'a> {
     headline: String,
     tone: Tone,
     blockers: &'a [Blocker],
+    warnings: &'a [Blocker],
     approval: Option<&'a PendingApproval>,
 }
 
@@ -31,13 +32,14 @@ fn heading(blocker: &Blocker, state: PublicState) -> (&'static str, Tone) {
         "sleeping" => ("Sleeping", Tone::Idle),
         "delayed" => ("Waits for its start time", Tone::Idle),
         "waits_for_children" => ("Waits for children", Tone::Idle),
+        "waits_for_predecessor" => ("Waits for the execution before it", Tone::Idle),
         "dependency_open" => ("Waits for members of its flow", Tone::Idle),
         "flow_incomplete" => ("Its flow is incomplete", Tone::Late),
         "queued" | "granted" => ("Waits for its turn", Tone::Idle),
         "retry_backoff" => ("Waits for a retry", Tone::Late),
         "step_backoff" => ("Waits to try a step again", Tone::Late),
         "lease_expired" | "lease_revoked" => ("Its worker lost the lease", Tone::Late),
-        "no_worker" | "no_worker_for_kind" | "capability_missing" | "workers_draining" => {
+        "no_worker" | "no_worker_for_kind" | "handler_missing" | "capability_missing" | "workers_draining" => {
             ("No worker can run it", Tone::Late)
         }
         "workers_busy" => ("All its workers are busy", Tone::Late),
@@ -49,13 +51,6 @@ fn heading(blocker: &Blocker, state: PublicState) -> (&'static str, Tone) {
         "dependency_failed" => ("Skipped, because an upstream did not succeed", Tone::Idle),
         _ => (look(state).2, look(state).1),
     }
-}
-
-/// Gives the engine's clause a capital and a full stop.
-fn as_sentence(clause: &str) -> String {
-    let mut letters = clause.chars();
-    let first = letters.next().into_iter().flat_map(char::to_uppercase);
-    first.chain(letters).chain((!clause.ends_with(['.', '!', '?'])).then_some('.')).collect()
 }
 
 impl<'a> Reason<'a> {
@@ -91,7 +86,8 @@ impl<'a> Reason<'a> {
             }
             _ => words.to_owned(),
         };
-        Self { headline, tone, blockers, approval }
+        let warnings = explanation.map_or(&[][..], |explanation| &explanation.warnings);
+        Self { headline, tone, blockers, warnings, approval }
     }
 
     /// Shows the state, or the reason of a park in its place.
@@ -111,7 +107,7 @@ impl<'a> Reason<'a> {
         let (first, status) = (self.blockers.first(), &subject.status);
         let deadline = subject.explanation.as_ref().ok().and_then(|explanation| explanation.deadline_at);
         // The causes of an ended execution share one remedy, and it is shown once.
-        let is_new = |blocker: &Blocker| first.is_some_and(|first| first.command != blocker.command);
+        let is_new = |blocker: &Blocker| first.is_none_or(|first| first.command != blocker.command);
         // A waitpoint's key tells people more than its id.
         let key = self.approval.filter(|it| !it.needs_review).and_then(|approval| approval.waiting_for.first());
         let vote = key
@@ -153,9 +149,10 @@ impl<'a> Reason<'a> {
                 @if let Err(error) = &subject.explanation { (failed(error)) }
                 @if let Some(approval) = self.approval { (approvals::votes(cx, approval)) }
                 @if let Some(line) = line { (shell(&line)) }
-                @if self.blockers.len() > 1 {
-                    ul.also { @for blocker in &self.blockers[1..] {
-                        @let tone = heading(blocker, subject.state()).1.max(Tone::Late);
+                @if self.blockers.len() > 1 || !self.warnings.is_empty() {
+                    ul.also { @for blocker in self.blockers.iter().skip(1).chain(self.warnings) {
+                        @let own = heading(blocker, subject.state()).1.max(Tone::Late);
+                        @let tone = if self.warnings.contains(blocker) { Tone::Late } else { own };
                         li {
                             (mark(if tone == Tone::Late { "warning" } else { "info" }, tone, "Also"))
                             p {
@@ -216,15 +213,23 @@ fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Marku
         (["promote", ..], _) => offers(Action::Promote),
         (["resume", ..], _) => offers(Action::Resume),
         (["release-hold", ..], _) => offers(Action::Release),
+        (["replay", id], _) if *id != subject.id.plain() => shows("Show the undo", cx.links.executions().at(id)),
+        (["replay", _, _, ..], _) if Action::Replay.is_offered(cx, subject) => html! {
+            @if let Some(from) = subject.explanation.as_ref().ok().and_then(|found| found.replay_from.as_ref()) {
+                (asks(&format!("Replay from {}", from.name), Action::Replay.link(cx, subject).with("step", from.seq)))
+            }
+        },
         (["replay", ..], _) => offers(Action::Replay),
         (["send", ..], _) => offers(Action::Send),
         (["flow", "replay", ..], Some(flow)) if cx.may(Scope::Operate) => asks("Replay the flow", flow.at("replay")),
         (["flow", ..], Some(flow)) => shows("Show the flow", flow),
-        (["explain", id], _) => {
+        (["explain" | "cancel", id], _) => {
             let is_parent = subject.terms.as_ref().is_ok_and(|terms| terms.parent_id == id.parse().ok());
-            shows(if is_parent { "Show its parent" } else { "Show that member" }, cx.links.executions().at(id))
+            let other =
+                if blocker.cause.starts_with("dependency_") { "Show that member" } else { "Show that execution" };
+            shows(if is_parent { "Show its parent" } else { other }, cx.links.executions().at(id))
         }
-        (["workers", ..], _) => shows("Show the workers", cx.links.workers()),
+        (["workers" | "tasks", ..], _) => shows("Show the workers", cx.links.workers()),
         (["budget", _, id, ..], _) => shows("Show the budget", cx.links.budget(id)),
         (["quota", "key", _, id, ..] | ["quota", _, id, ..], _) => shows("Show the quota", cx.links.quota(id)),
         _ if !cx.caller.owns_lane(lane) => html! {},

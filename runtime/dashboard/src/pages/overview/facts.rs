@@ -148,6 +148,8 @@ async fn stats(cx: &Cx) -> EngineResult<EngineStats> {
         }
         total.runnable += lane.runnable;
         total.oldest_runnable_ms = total.oldest_runnable_ms.max(lane.oldest_runnable_ms);
+        total.unreversed += lane.unreversed;
+        total.oldest_undo_ms = total.oldest_undo_ms.max(lane.oldest_undo_ms);
         total.last_hour += lane.last_hour;
     }
     stats.total = total;

@@ -3,9 +3,13 @@
 use super::facts::{Facts, LANES_READ, LANES_SHOWN, Lane, Trouble};
 use crate::prelude::*;
 use leasehold_contract::ErrorGroup;
+use leasehold_core::steps::UNDO_TAG;
 
 /// The most findings about groups of errors. The page of errors has the rest.
 const GROUPS_MAX: usize = 4;
+
+/// The age from which an open undo is reported.
+const UNDO_LATE_MS: u64 = 300_000;
 
 pub(super) struct Finding {
     tone: Tone,
@@ -44,6 +48,7 @@ impl Finding {
 pub(super) fn all(cx: &Cx, facts: &Facts) -> Vec<Finding> {
     let mut found = Vec::new();
     of_server(cx, facts, &mut found);
+    of_undos(cx, facts, &mut found);
     found.extend(facts.lanes.iter().take(LANES_SHOWN).filter_map(|lane| of_lane(cx, lane)));
     let further = facts.lanes.iter().skip(LANES_SHOWN).filter(|lane| lane.trouble.is_some()).count() as u64;
     if further > 0 {
@@ -51,7 +56,8 @@ pub(super) fn all(cx: &Cx, facts: &Facts) -> Vec<Finding> {
         found.push(Finding::new(Tone::Late, what, html! {}, button("All lanes", &cx.links.lanes())).of_lane());
     }
     let groups = facts.errors.iter().flat_map(|page| &page.items);
-    let mut of_groups = groups.filter_map(|group| of_group(cx, facts, group));
+    let (undos, others): (Vec<_>, Vec<_>) = groups.partition(|group| group.is_undo);
+    let mut of_groups = undos.into_iter().chain(others).filter_map(|group| of_group(cx, facts, group));
     found.extend(of_groups.by_ref().take(GROUPS_MAX));
     if let further @ 1.. = of_groups.count() as u64 {
         let what = format!("The page of errors has {} like these.", plural(further, "further group"));
@@ -92,6 +98,24 @@ fn of_server(cx: &Cx, facts: &Facts, found: &mut Vec<Finding>) {
         let detail =
             html! { "The watchdog reports: " (reasons.join(", ")) ". Run " code { "leasehold doctor --deep" } "." };
         found.push(Finding::new(Tone::Bad, what, detail, system()));
+    }
+}
+
+/// Reports undos from the stored counts, which outlast a restart and the hour of a group of errors.
+fn of_undos(cx: &Cx, facts: &Facts, found: &mut Vec<Finding>) {
+    let tag = format!("{}={}", UNDO_TAG.0, UNDO_TAG.1);
+    let list = |text, states| button(text, &cx.links.executions().with("tag", &tag).with("state", states));
+    if let count @ 1.. = facts.stats.total.unreversed {
+        let what = format!("{} a step that its undo did not reverse.", verb(count, "ended execution", "keep"));
+        let detail = html! { "Mend the cause, and replay the undo." };
+        found.push(Finding::new(Tone::Bad, what, detail, list("Show the failed undos", "failed,expired,cancelled")));
+    }
+    let oldest = facts.lanes.iter().filter_map(|lane| Some((lane.stats.oldest_undo_ms?, &lane.id))).max();
+    if let Some((ms, lane)) = oldest.filter(|(ms, _)| *ms >= UNDO_LATE_MS) {
+        let what = format!("An undo in the lane {lane} is still open after {}.", rough(ms));
+        let detail =
+            html! { "Further undos, replays and successors of its execution wait until it ends or is cancelled." };
+        found.push(Finding::new(Tone::Late, what, detail, list("Show the open undos", "open")));
     }
 }
 

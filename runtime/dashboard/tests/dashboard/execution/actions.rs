@@ -70,6 +70,7 @@ async fn a_message_that_is_sent_twice_arrives_once() {
     let page = root.get(&path(run.id)).await;
     assert_eq!(page.text(".title .pill"), "Waits for a message");
     assert_eq!(page.says("Its handler listens on").text("#why .tag"), "the user's");
+    page.says(r"'the user'\''s' --value JSON");
     let question = root.get(&page.link("Send a message")).await;
     assert_eq!(question.attrs("[name=topic]", "value"), ["the user's"]);
     for _ in 0..2 {

@@ -2,6 +2,7 @@
 
 mod actions;
 mod timeline;
+mod undos;
 mod values;
 
 use crate::site::{Seen, Site};
@@ -9,6 +10,7 @@ use leasehold_contract::{ClaimPolicy, FailureReason, Handle, Leases, ListSteps, 
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{ExecutionId, LeaseFence, WorkerId, WorkerInstanceId};
+use leasehold_core::steps::{STEPS_2_CAPABILITY, STEPS_CAPABILITY};
 use serde_json::Value;
 
 /// A text that would be an element if a page did not escape it.
@@ -54,7 +56,7 @@ impl<'a> Run<'a> {
             max_wait_ms: Some(1000),
             request_id: None,
         };
-        let offered = CapabilitySet::parse_offered([leasehold_contract::STEPS_CAPABILITY]).unwrap();
+        let offered = CapabilitySet::parse_offered([STEPS_CAPABILITY, STEPS_2_CAPABILITY]).unwrap();
         let handle = site.engine.claim(&lane.parse().unwrap(), &offered, &policy).await.unwrap().unwrap();
         let snapshot = site.engine.describe_execution(id).await.unwrap().unwrap();
         let (lease, attempt_id) = (snapshot.current_lease.unwrap(), snapshot.current_attempt.unwrap().attempt_id);

@@ -1,0 +1,156 @@
+//! Shows what an end leaves behind: undos, steps that a replay skips, messages and descendants.
+
+use super::{MARKUP, Run, path, rows};
+use crate::site::{Seen, Site, eventually};
+use leasehold_contract::{ExplainExecution, Explanation, Looking, SendMessage, Streams};
+use leasehold_core::backoff::FailureClass::Permanent;
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::state::PublicState;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+fn body(name: &str) -> Value {
+    json!({"kind": "result", "name": name, "took_ms": 0})
+}
+
+fn reversible(name: &str) -> Value {
+    json!({"kind": "result", "name": name, "took_ms": 0, "undo": {"execution_kind": "refund", "lane_id": "undo"}})
+}
+
+fn spawn(lane: &str) -> Value {
+    json!({"kind": "spawn", "name": lane, "child": {"execution_kind": lane, "lane_id": lane}})
+}
+
+async fn explain(site: &Site, id: ExecutionId) -> Explanation {
+    site.engine.explain_execution(ExplainExecution::new(id)).await.unwrap()
+}
+
+/// Opens the page of an ended execution once it has unwound.
+async fn unwound(site: &Site, id: ExecutionId) -> Seen {
+    eventually("it has unwound", async || explain(site, id).await.blockers.iter().all(|it| it.cause != "unwinding"))
+        .await;
+    site.advance(Duration::from_secs(2));
+    site.root().await.get(&path(id)).await
+}
+
+/// Stores these steps, and fails.
+async fn failed(site: &Site, entries: Value) -> ExecutionId {
+    let mut run = Run::new(site, "order").await;
+    let id = run.id;
+    run.write(entries).await;
+    run.fail("no", Permanent).await;
+    id
+}
+
+#[tokio::test]
+async fn a_replay_that_would_skip_later_work_offers_to_start_from_the_undone_step() {
+    for name in ["create", MARKUP] {
+        let site = Site::new().await;
+        let id = failed(&site, json!([body("load"), reversible(name), body("firewall")])).await;
+        site.complete("undo", "").await;
+        let (page, root) = (unwound(&site, id).await, site.root().await);
+        assert_eq!(page.all("#why .button"), [&format!("Replay from {name}…"), "Replay…"]);
+        let plain = root.get(&(path(id) + "/replay")).await;
+        let advised = root.get(&plain.says("but not the later \"firewall\"").link("Replay from")).await;
+        assert_eq!(advised.all(".again li"), [name, "firewall"]);
+        assert!(!advised.page().contains("instead") && plain.select("x-y").is_empty());
+        assert_eq!(root.confirm(&advised, &[]).await.all(".forgotten .label a"), [name, "firewall"]);
+    }
+}
+
+#[tokio::test]
+async fn a_failed_undo_is_reported_until_its_replay_completes() {
+    let site = Site::new().await;
+    let id = failed(&site, json!([reversible("reserve"), reversible("charge")])).await;
+    site.fail("undo", "bank down").await;
+    site.complete("undo", "").await;
+    site.advance(Duration::from_hours(2));
+    let (page, root) = (unwound(&site, id).await, site.root().await);
+    page.says("The step \"charge\" is not reversed, and a replay keeps its result").says("charge not undone");
+    assert!(!page.text("#why").contains("--from"), "that would charge twice");
+    root.get(&(path(id) + "/replay?step=1")).await.says("bank down").says("Replay its undo first");
+    assert!(site.engine.metrics().await.contains("leasehold_undos_failed_total{outcome=\"failed\"} 1\n"));
+    let overview = root.get("").await;
+    root.get(&overview.says("1 ended execution keeps a step").link("Show the failed undos")).await.says("bank down");
+
+    root.post(&(page.link("Show the undo") + "/replay"), &[]).await;
+    site.complete("undo", "").await;
+    assert!(!unwound(&site, id).await.page().contains("not reversed"));
+    assert!(!root.get("").await.page().contains("keeps a step"));
+}
+
+#[tokio::test]
+async fn a_successor_names_the_lease_and_then_the_undo_that_it_waits_for() {
+    let site = Site::new().await;
+    let submit = async || site.submit(site.client.submit("order", "{}").lane("work").replacing("k")).await;
+    let mut run = Run::claim(&site, "work", submit().await).await;
+    run.write(json!([reversible("hold")])).await;
+    submit().await;
+    let last = submit().await;
+    assert_eq!(explain(&site, run.id).await.blockers.last().unwrap().cause, "lease_lingers");
+    let waits = explain(&site, last).await.blockers.remove(0);
+    assert_eq!(
+        waits.detail,
+        format!("it starts after {}, which has ended while its handler may still run", run.id.plain())
+    );
+
+    site.advance(Duration::from_millis(waits.changes_at.unwrap().0.since(site.now()) + 1));
+    eventually("the undo is named", async || explain(&site, last).await.blockers[0].detail.contains("of \"hold\""))
+        .await;
+    let root = site.root().await;
+    let undo = root.get(&path(last)).await.says("Waits for the execution before it").link("Show that execution");
+    site.advance(Duration::from_secs(299));
+    assert!(!root.get("").await.page().contains("is still open"));
+    site.advance(Duration::from_secs(1));
+    root.get(&root.get("").await.says("An undo in the lane undo is still open").link("Show the open undos"))
+        .await
+        .says("refund");
+    root.post(&(undo + "/cancel"), &[]).await;
+    site.until(last, PublicState::Waiting).await;
+    assert!(!root.get("").await.says("keeps a step").page().contains("is still open"));
+    assert!(site.engine.metrics().await.contains("leasehold_undos_failed_total{outcome=\"cancelled\"} 1\n"));
+}
+
+#[tokio::test]
+async fn any_end_shows_its_untaken_messages() {
+    for completes in [true, false] {
+        let site = Site::new().await;
+        let mut run = Run::new(&site, "batch").await;
+        let id = run.id;
+        for topic in ["item", "item", "itme"] {
+            site.engine.send_message(SendMessage::new(id, topic)).await.unwrap();
+        }
+        let close = json!({"kind": "close", "name": "rest", "topic": "other"});
+        run.write(json!([{"kind": "result", "name": "take", "of": 1}, {"kind": "gave_up", "name": "slow"}, close]))
+            .await;
+        if completes {
+            run.complete("").await;
+        } else {
+            run.fail("no", Permanent).await;
+        }
+        let page = unwound(&site, id).await;
+        let rows = rows(page.says("It ended with 2 untaken messages on \"item\", \"itme\"")).join("\n");
+        assert!(rows.contains("slow given up") && rows.contains("rest closed a topic"), "{rows}");
+    }
+}
+
+#[tokio::test]
+async fn the_children_of_a_completed_child_outlive_their_root_and_are_replayed_alone() {
+    for depth in [1, 2] {
+        let site = Site::new().await;
+        let (root, mut run) = (site.root().await, Run::new(&site, "root").await);
+        let mut leaf = run.append(json!([spawn("below")]), Some(9)).await[0];
+        for _ in 0..depth {
+            let mut middle = Run::claim(&site, "below", leaf).await;
+            leaf = middle.write(json!([spawn("below")])).await[0];
+            middle.complete("").await;
+        }
+        root.post(&(path(run.id) + "/cancel"), &[])
+            .await
+            .says(&format!("Its descendant {} (below) goes on", leaf.plain()));
+        site.fail("below", "no").await;
+        assert_eq!(explain(&site, run.id).await.warnings, []);
+        root.confirm(&root.get(&root.get(&path(leaf)).await.link("Replay…")).await, &[]).await;
+        assert_eq!(site.state(leaf).await, PublicState::Waiting);
+    }
+}
