@@ -6,8 +6,11 @@ use crate::error::CliError;
 use crate::{output, waits};
 use clap::Args;
 use leasehold_client::wire::DeliverApprovalSignalRequest;
+use leasehold_contract::SignalOutcome;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::WaitpointId;
+use leasehold_core::suspension::SignalEffect;
+use std::io::IsTerminal;
 
 /// Answer an execution that waits for an approval.
 #[derive(Args, Debug)]
@@ -50,8 +53,27 @@ impl ApproveArgs {
             ..DeliverApprovalSignalRequest::default()
         };
         let answer = server.ask(server.routes().deliver_approval_signal(&id, &request)).await?;
-        output::delivered(&answer, self.connection.json);
+        // Scripts read the signal's id and effect. A person needs only the sentence.
+        if self.connection.json || !std::io::stdout().is_terminal() {
+            output::delivered(&answer, self.connection.json);
+        }
+        if !self.connection.json {
+            output::note(&output::printable(&format!("{signal_name} by {}; {}", self.by, effect(&answer))));
+        }
         Ok(())
+    }
+}
+
+const fn effect(answer: &SignalOutcome) -> &'static str {
+    match answer {
+        SignalOutcome::Accepted { effect: SignalEffect::ResumeConditionSatisfied, .. } => "the execution goes on",
+        SignalOutcome::Accepted { effect: SignalEffect::AppendedToWaitpoint, .. } => "the execution needs more votes",
+        SignalOutcome::Accepted { effect: SignalEffect::BufferedForPendingWaitpoint, .. } => {
+            "the wait has yet to begin"
+        }
+        SignalOutcome::Accepted { effect: SignalEffect::AppendedToWaitpointDuplicate, .. }
+        | SignalOutcome::Duplicate { .. } => "an earlier vote counts in its place",
+        SignalOutcome::Accepted { .. } => "the wait does not count this vote",
     }
 }
 

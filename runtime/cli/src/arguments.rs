@@ -68,6 +68,8 @@ pub(crate) fn apply(invocation: Invocation, command: Command) -> Command {
             aim(&invocation, command.connection());
             if let ClientCommand::Submit(args) = &mut command {
                 args.names_namespace = invocation.is_typed("namespace");
+                (args.declared.names_lane, args.declared.names_priority) =
+                    (invocation.is_typed("lane"), invocation.is_typed("priority"));
             }
             Command::Client(ModalCommand::around(command, invocation))
         }

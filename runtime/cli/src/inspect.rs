@@ -59,6 +59,13 @@ impl InspectArgs {
         if !attempts.is_empty() {
             output::data(&format!("\n{}", attempts_table(&attempts)));
         }
+        // The table has one line of each reason.
+        let last = attempts.iter().rev().find_map(|it| Some((it.attempt_index, it.failure_reason.as_deref()?)));
+        let shown = execution.status.reason.as_deref();
+        if let Some((index, reason)) = last.filter(|(_, reason)| reason.contains('\n') && shown != Some(reason)) {
+            let lines: Vec<_> = reason.lines().map(output::printable).collect();
+            output::data(&format!("\nthe whole reason of attempt {index}:\n  {}", lines.join("\n  ")));
+        }
         Ok(())
     }
 }
@@ -84,8 +91,10 @@ fn facts(
 ) -> Table {
     let (mut table, info) = (Table::of_pairs(), &status.info);
     let mut fact = |name: &str, value: &str| {
-        if !value.is_empty() {
-            table.row([name, value]);
+        // A reason may be a traceback. Its lines stay in the column of the values.
+        let has_lines = ["reason", "blocking detail"].contains(&name);
+        for (place, line) in value.split_terminator(|c| has_lines && c == '\n').enumerate() {
+            table.row([if place == 0 { name } else { "" }, line]);
         }
     };
     fact("execution", &info.execution_id.to_string());
@@ -145,8 +154,10 @@ fn progress(progress: &ProgressView) -> String {
 fn attempts_table(attempts: &[AttemptView]) -> Table {
     let mut table = Table::new(["ATTEMPT", "TYPE", "STATE", "EPOCH", "WORKER", "STARTED", "ENDED", "FAILURE"]);
     for attempt in attempts {
-        let failure = [attempt.failure_category.as_deref(), attempt.failure_reason.as_deref()];
-        let failure: Vec<_> = failure.into_iter().flatten().filter(|part| !part.is_empty()).collect();
+        let reason = attempt.failure_reason.as_deref().unwrap_or_default();
+        let category = attempt.failure_category.as_deref().filter(|name| reason.split(':').next() != Some(name));
+        let failure: Vec<_> =
+            category.into_iter().chain(reason.lines().next()).filter(|part| !part.is_empty()).collect();
         table.row([
             &attempt.attempt_index.to_string(),
             attempt.attempt_type.as_str(),

@@ -71,6 +71,7 @@ mod submit;
 mod suspended;
 mod table;
 mod tail;
+mod tasks;
 mod time;
 mod trends;
 mod wait;

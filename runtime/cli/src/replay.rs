@@ -32,12 +32,17 @@ impl ReplayArgs {
                 let from = server.ask(Box::pin(find_step(&server.engine, execution_id, name))).await?;
                 let mut args = ReplaySteps::new(execution_id, from);
                 (args.requested_by, args.reason) = (requested_by, reason);
-                server.engine.replay_steps(args)
+                server.engine.replay_steps_with_warnings(args)
             }
-            None => server.engine.replay_execution(ReplayExecution { execution_id, requested_by, reason }),
+            None => {
+                server.engine.replay_execution_with_warnings(ReplayExecution { execution_id, requested_by, reason })
+            }
         };
         let done = server.ask(call).await?;
         output::outcome(&json!(done), &[&done.execution_id, &done.public_state], self.connection.json);
+        for warning in done.warnings.iter().filter(|_| !self.connection.json) {
+            output::note(&format!("warning: {}", output::printable(warning)));
+        }
         Ok(())
     }
 }

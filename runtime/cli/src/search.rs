@@ -82,9 +82,10 @@ pub(crate) async fn explain(server: Server, fields: Value, as_json: bool) -> Res
     let mut lines = vec![format!("{} {}", explanation.execution_id.plain(), explanation.summary)];
     lines.extend(explanation.deadline_at.map(|at| format!("It expires at {}", moment(at, now))));
     lines.extend(explanation.limits.iter().map(|limit| format!("It is attached to {limit}")));
-    for (number, blocker) in (1..).zip(&explanation.blockers) {
+    let numbered = (1..).zip(&explanation.blockers).map(|(number, blocker)| (format!("{number}."), blocker));
+    for (mark, blocker) in numbered.chain(explanation.warnings.iter().map(|warning| ("!!".to_owned(), warning))) {
         let (cause, detail, owner) = (&blocker.cause, &blocker.detail, &blocker.owner);
-        lines.extend([String::new(), format!("{number}. {cause}: {detail}"), format!("   up to  {owner}")]);
+        lines.extend([String::new(), format!("{mark} {cause}: {detail}"), format!("   up to  {owner}")]);
         lines.extend(blocker.changes_at.map(|at| format!("   until  {}", moment(at, now))));
         lines.extend(blocker.command.as_ref().map(|command| format!("   try    {command}")));
     }

@@ -6,7 +6,7 @@ use crate::table::Table;
 use crate::time::utc;
 use crate::{output, render};
 use clap::Args;
-use leasehold_contract::{ListSteps, StepEntry, Streams};
+use leasehold_contract::{EntryKind, ListSteps, StepEntry, Streams};
 use leasehold_core::steps::JsonText;
 
 /// The characters of a value, a reason or a list of names in the table.
@@ -73,13 +73,20 @@ fn table(entries: &[StepEntry]) -> Table {
 fn detail(entry: &StepEntry) -> String {
     let short = |text: &str| output::shortened(text, TEXT_MAX);
     // The value of a step that took a message only says that it did.
-    let taken = entry.of.filter(|_| entry.outcome.is_none());
+    let taken = entry.of.filter(|_| entry.kind == EntryKind::Result);
     let value = entry.value.as_ref().map(JsonText::bytes);
     let is_message = taken.is_some() && value.is_some_and(|value| value[..] == *br#""message""#);
     let parts = [
         entry.child_id.map(|id| id.plain()),
         entry.outcome.map(|state| format!("{state}{}", if entry.by_parent { " by its parent" } else { "" })),
-        entry.undoes.map(|seq| format!("undoes {seq}")),
+        match entry.kind {
+            EntryKind::Kept => entry.undoes.map(|seq| format!("so {seq} is not undone")),
+            EntryKind::Spawn if entry.undoes.is_none() => entry.of.map(|seq| format!("adopted from {seq}")),
+            EntryKind::Forget => entry.of.map(|seq| format!("lifts {seq}")),
+            EntryKind::Close => entry.topic.as_ref().map(|topic| format!("topic {topic:?}")),
+            EntryKind::GaveUp => Some("the handler went on without it".to_owned()),
+            _ => entry.undoes.map(|seq| format!("undoes {seq}")),
+        },
         taken.map(|seq| format!("took {} {seq}", if is_message { "message" } else { "entry" })),
         entry.floor.map(|_| "restart".to_owned()).or_else(|| entry.from.map(|seq| format!("all steps from {seq}"))),
         entry.names.as_ref().map(|names| short(&format!("{names:?}"))),
@@ -96,6 +103,18 @@ fn detail(entry: &StepEntry) -> String {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn an_entry_says_what_it_does_to_an_earlier_one() {
+        for (members, shown) in [
+            (r#""kind": "spawn", "of": 1"#, "adopted from 1"),
+            (r#""kind": "forget", "of": 1"#, "lifts 1"),
+            (r#""kind": "kept", "undoes": 1, "outcome": "failed""#, "failed  so 1 is not undone"),
+        ] {
+            let entry = serde_json::from_str(&format!(r#"{{"seq": 2, "at": 0, {members}}}"#)).unwrap();
+            assert_eq!(super::detail(&entry), shown);
+        }
+    }
+
     #[test]
     fn a_taken_message_is_no_value() {
         let taken = r#"{"seq": 2, "at": 0, "kind": "result", "name": "ask", "value": "message", "of": 1}"#;

@@ -3,19 +3,22 @@
 use crate::connection::Connection;
 use crate::error::{CliError, invalid};
 use crate::reconnect::Reconnect;
+use crate::server::Server;
 use crate::start::{self, Start};
+use crate::tasks::{self, DEFAULT_NAMESPACE, Declared};
 use crate::{limits, output, payload, wait};
 use clap::Args;
+use leasehold_client::Call;
 use leasehold_client::wire::{CreateExecutionAnswer, CreateExecutionRequest};
+use leasehold_contract::TaskEntry;
 use leasehold_core::error::EngineError;
+use leasehold_core::ids::SignalId;
 use leasehold_input::KeyMode;
 use serde_json::value::{RawValue, to_raw_value};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
-
-const DEFAULT_NAMESPACE: &str = "default";
 
 /// Submit an execution.
 #[derive(Args, Debug)]
@@ -65,6 +68,8 @@ pub struct SubmitArgs {
     refuse_different: bool,
     #[command(flatten)]
     keys: Keys,
+    #[command(flatten)]
+    pub(crate) declared: AsDeclared,
     /// Wait until it has ended; anything but completed ends with exit code 1.
     #[arg(long)]
     pub wait: bool,
@@ -77,7 +82,24 @@ pub struct SubmitArgs {
 
 #[derive(Args, Debug)]
 #[group(skip)]
+pub(crate) struct AsDeclared {
+    /// Take the lane, the priority and the policy from the task that workers declare. Other options override them.
+    #[arg(long = "as-declared")]
+    is_wanted: bool,
+    /// True if `lane` was typed.
+    #[arg(skip)]
+    pub names_lane: bool,
+    /// True if `priority` was typed.
+    #[arg(skip)]
+    pub names_priority: bool,
+}
+
+#[derive(Args, Debug)]
+#[group(skip)]
 struct Keys {
+    /// Keep the idempotency key for as long as the execution is stored, and not only for a day.
+    #[arg(long, requires = "idempotency_key", conflicts_with_all = ["singleton", "replacing", "debounce"])]
+    keep_key: bool,
     /// Apply the limits of the quota policy to this key alone, such as a customer.
     #[arg(long, value_name = "KEY")]
     quota_key: Option<String>,
@@ -93,6 +115,9 @@ struct Keys {
     /// Let --debounce delay an execution by at most this time in all: 30s, 10m.
     #[arg(long, value_name = "DURATION", requires = "debounce")]
     debounce_max: Option<String>,
+    /// Let the execution of --debounce start only after the running one of its key has ended.
+    #[arg(long, requires = "debounce", conflicts_with_all = ["idempotency_key", "singleton", "replacing"])]
+    after_end: bool,
 }
 
 impl Keys {
@@ -108,6 +133,12 @@ impl Keys {
             let most = leasehold_input::duration(text).map_err(|error| invalid("--debounce-max", error))?;
             policy["debounce_max_ms"] = leasehold_client::wire::millis(most).into();
         }
+        if self.keep_key {
+            policy["keep_key"] = true.into();
+        }
+        if self.after_end {
+            policy["debounce_waits"] = true.into();
+        }
         let (option, mode, key) = match (&self.singleton, &self.replacing, &self.debounce) {
             (Some(key), ..) => ("--singleton", KeyMode::Singleton, key),
             (_, Some(key), _) => ("--replacing", KeyMode::Replacing, key),
@@ -120,7 +151,7 @@ impl Keys {
 
 impl SubmitArgs {
     /// The request, as far as it does not depend on the server's clock.
-    fn request(&self) -> Result<CreateExecutionRequest, CliError> {
+    fn request(&self, task: Option<&TaskEntry>) -> Result<CreateExecutionRequest, CliError> {
         let payload = payload::read(self.payload.as_deref(), self.payload_file.as_deref())?;
         if !self.connection.json {
             payload::warn_if_malformed(&payload);
@@ -129,13 +160,22 @@ impl SubmitArgs {
             return Err(invalid("--debounce", "it takes a key and needs a delay, as in --debounce doc-7 --in 30s"));
         }
         let mut policy = policy(self.policy.as_deref(), &self.budget, self.quota)?;
+        let declared =
+            task.and_then(|task| task.policy.as_ref()).map(|json| tasks::members(json.bytes())).transpose()?;
+        for (name, value) in declared.into_iter().flatten() {
+            if policy.get(&name).is_none() {
+                policy[name] = value;
+            }
+        }
+        let lane = task.filter(|_| !self.declared.names_lane).map_or(&*self.lane, |task| task.lane_id.as_str());
+        let priority = task.filter(|_| !self.declared.names_priority).and_then(|task| task.priority);
         let key = self.keys.attach(&mut policy, &self.kind)?;
         Ok(CreateExecutionRequest {
             namespace: Some(self.namespace.clone()).filter(|name| self.names_namespace || name != DEFAULT_NAMESPACE),
-            lane_id: Some(self.lane.clone()),
+            lane_id: Some(lane.to_owned()),
             execution_kind: self.kind.clone(),
             input_payload: Some(payload.into()),
-            priority: self.priority.into(),
+            priority: priority.unwrap_or(self.priority).into(),
             creator_identity: "cli".to_owned(),
             tags: tags(&self.tags)?,
             idempotency_key: key.or_else(|| self.idempotency_key.clone()),
@@ -145,14 +185,44 @@ impl SubmitArgs {
         })
     }
 
+    /// Sends the request. With several addresses it may be sent twice, so a singleton needs a token.
+    async fn create(
+        &self,
+        server: &Server,
+        request: &CreateExecutionRequest,
+    ) -> Result<CreateExecutionAnswer, CliError> {
+        let has_mode = self.idempotency_key.is_none() && request.idempotency_key.is_some();
+        let Some(policy) = request.policy.as_deref().filter(|_| has_mode && server.urls().count() > 1) else {
+            return server.ask(server.routes().create_execution(request)).await;
+        };
+        let mut policy = Value::from(tasks::members(policy.get().as_bytes())?);
+        policy["submit_token"] = SignalId::new().to_string().into();
+        let with_token = CreateExecutionRequest { policy: policy_text(&policy)?, ..request.clone() };
+        match server.ask(server.routes().create_execution(&with_token)).await {
+            // An older server or format knows no token, and has created nothing.
+            Err(error)
+                if error.refusal().is_some_and(|it| ["invalid_policy_json", "unavailable"].contains(&it.code())) =>
+            {
+                let once =
+                    Call::new(leasehold_operations::named("create_execution"), &[]).json(request).repeatable(false);
+                server.ask(Box::pin(server.engine.call(once))).await
+            }
+            answer => answer,
+        }
+    }
+
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let mut request = self.request()?;
         let server = self.connection.server()?;
+        let mut request = if self.declared.is_wanted {
+            self.request(Some(Declared::read(&server, &self.kind, &self.namespace).await?.chosen(&self.lane)?))?
+        } else {
+            self.request(None)?
+        };
         request.delay_until = match self.delay_ms {
             Some(delay_ms) => Some(start::later(&server, Duration::from_millis(delay_ms)).await?),
             None => self.start.resolve(&server).await?,
         };
-        let (id, outcome, mut shown) = match server.ask(server.routes().create_execution(&request)).await? {
+        let (id, outcome, mut shown) = match self.create(&server, &request).await? {
             CreateExecutionAnswer::Created { execution, public_state } => {
                 (execution.execution_id, "created", json!({"public_state": public_state}))
             }
@@ -171,8 +241,12 @@ impl SubmitArgs {
         };
         let names_limit =
             |policy: &RawValue| ["budget_ids", "quota_policy_id"].iter().any(|m| policy.get().contains(m));
-        if request.policy.as_deref().is_some_and(names_limit) {
-            let warnings = limits::warnings(&server, id).await;
+        let has_limit = request.policy.as_deref().is_some_and(names_limit);
+        let mut warnings = if has_limit { limits::warnings(&server, id).await } else { Vec::new() };
+        if outcome == "created" && !self.declared.is_wanted {
+            warnings.extend(tasks::warning(&server, &request, &self.namespace).await);
+        }
+        if has_limit || !warnings.is_empty() {
             for warning in warnings.iter().filter(|_| !self.connection.json) {
                 output::note(&format!("warning: {}", output::printable(warning)));
             }
@@ -251,7 +325,8 @@ mod tests {
     fn request(line: &str) -> Result<(Option<String>, Value), String> {
         let command = SubmitArgs::augment_args(clap::Command::new("submit"));
         let matches = command.try_get_matches_from(line.split(' ')).map_err(|error| error.to_string())?;
-        let request = SubmitArgs::from_arg_matches(&matches).unwrap().request().map_err(|error| error.to_string())?;
+        let request =
+            SubmitArgs::from_arg_matches(&matches).unwrap().request(None).map_err(|error| error.to_string())?;
         Ok((request.idempotency_key, json!(request.policy)))
     }
 

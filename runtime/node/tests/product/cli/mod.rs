@@ -23,6 +23,7 @@ mod shell;
 mod steps;
 mod streams;
 mod tail;
+mod tasks;
 mod tls;
 mod trends;
 mod waits;

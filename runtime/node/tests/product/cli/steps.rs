@@ -1,19 +1,12 @@
 //! Journals: `steps`, `send` and `replay --from`.
 
 use crate::cli::Server;
-use leasehold::contract::{EntryKind, NewEntry, PollTasks, Streams, Work, WriteSteps};
+use leasehold::contract::{ClaimedExecution, EntryKind, NewEntry, PollTasks, Streams, Work, WriteSteps};
+use leasehold::{Child, HandlerError, Steps};
 use serde_json::json;
 use std::time::Duration;
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_message_is_listed_and_a_replay_finds_a_step_by_its_name() {
-    let server = Server::start().await;
-    let id = server.submit(&["order"]).await;
-    let send = ["send", &id, "news", "--text", "007", "--idempotency-key", "k"];
-    assert_eq!(server.json(&send).await, json!({"outcome": "sent", "seq": 1}));
-    assert_eq!(server.run(&send).await.data.trim(), "duplicate  1");
-    server.run(&["send", &id, "news", "--value", "hello"]).await.says(1, "--text");
-
+pub(super) async fn claim(server: &Server) -> ClaimedExecution {
     let poll = PollTasks {
         lanes: vec!["default".parse().unwrap()],
         worker_id: "w".parse().unwrap(),
@@ -24,7 +17,19 @@ async fn a_message_is_listed_and_a_replay_finds_a_step_by_its_name() {
         max_wait: Duration::from_secs(60),
         request_id: None,
     };
-    let held = server.node.engine().poll_tasks(poll).await.unwrap().remove(0).claimed;
+    server.node.engine().poll_tasks(poll).await.unwrap().remove(0).claimed
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_message_is_listed_and_a_replay_finds_a_step_by_its_name() {
+    let server = Server::start().await;
+    let id = server.submit(&["order"]).await;
+    let send = ["send", &id, "news", "--text", "007", "--idempotency-key", "k"];
+    assert_eq!(server.json(&send).await, json!({"outcome": "sent", "seq": 1}));
+    assert_eq!(server.run(&send).await.data.trim(), "duplicate  1");
+    server.run(&["send", &id, "news", "--value", "hello"]).await.says(1, "--text");
+
+    let held = claim(&server).await;
     let mut write = WriteSteps::new(held.execution_id, held.fence(), 1, 0);
     write.entries.extend(["pack", "ship"].map(|name| NewEntry::named(EntryKind::Result, name)));
     let mut misuse = NewEntry::named(EntryKind::Error, "pay");
@@ -48,4 +53,26 @@ async fn a_message_is_listed_and_a_replay_finds_a_step_by_its_name() {
     server.run(&["replay", &id, "--from", "shop"]).await.says(1, "no step has the name `shop`");
     server.json(&["replay", &id, "--from", "ship"]).await;
     assert_eq!(server.json(&["steps", &id, "--after", "4"]).await["items"][0]["from"], 3);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replay_warns_of_the_steps_that_it_skips_and_a_traceback_keeps_its_lines() {
+    async fn deploy(steps: Steps) -> Result<(), HandlerError> {
+        steps.run("create", |_| async { Ok::<_, HandlerError>(1) }).undo(|_| Child::new("destroy", "")).await?;
+        steps.run("firewall", |_| async { Ok::<_, HandlerError>(2) }).await?;
+        Err(HandlerError::permanent("Refused: no\n  in publish\u{1b}").with_category("Refused"))
+    }
+    let server = Server::start().await;
+    let worker = server.node.worker("w").on("deploy", deploy).on("destroy", async || ());
+    let _worker = worker.start().await.unwrap();
+    let id = server.submit(&["deploy"]).await;
+    let advised =
+        async { while !server.run(&["explain", &id]).await.data.contains("--from=create\n\n!! replay_skips") {} };
+    tokio::time::timeout(super::PATIENCE, advised).await.unwrap();
+    let shown = server.run(&["inspect", &id]).await.data;
+    assert!(
+        shown.contains("    in publish\\u{1b}\n") && !shown.contains("\\n") && !shown.contains("Refused: Refused"),
+        "{shown}"
+    );
+    server.run(&["replay", &id]).await.says(0, "repeats the undone \"create\" but not the later \"firewall\"");
 }

@@ -91,3 +91,12 @@ async fn a_key_is_rotated_from_a_file() {
     let gone = server.run(&["rotate-key", "k10", "--secret-file", "/nowhere"]).await;
     assert_eq!(gone.code, Some(1));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_vote_says_what_it_has_done() {
+    let server = Server::start().await;
+    let (id, waitpoint, _) = suspended(&server).await;
+    let vote = ["approve", &id, &waitpoint, "--by", "ann"];
+    server.run(&vote).await.says(0, "approved by ann; the execution goes on");
+    server.run(&vote).await.says(0, "an earlier vote counts");
+}

@@ -1,0 +1,126 @@
+//! `leasehold tasks`, and the comparison of a submit with what workers declare.
+
+use crate::error::{CliError, invalid};
+use crate::fields::typed;
+use crate::server::Server;
+use crate::table::Table;
+use crate::{output, render};
+use leasehold_client::wire::CreateExecutionRequest;
+use leasehold_contract::{ListTasks, TaskEntry, Workers};
+use leasehold_core::policy::ExecutionPolicy;
+use serde_json::{Map, Value, json};
+
+pub(crate) const DEFAULT_NAMESPACE: &str = "default";
+
+pub(crate) async fn list(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
+    let page = server.ask(server.engine.list_tasks(typed(&fields)?)).await?;
+    if as_json {
+        render::show(&page, true);
+        return Ok(());
+    }
+    let mut table = Table::new(["KIND", "LANE", "NAMESPACE", "WORKERS", "RETRIES", "DESCRIPTION"]);
+    for task in &page.items {
+        let policy = task.policy.as_ref().map(|json| ExecutionPolicy::from_json(json.bytes())).transpose()?;
+        let retries = policy.map(|policy| policy.retry_policy.map_or(0, |retry| retry.max_retries).to_string());
+        table.row([
+            &*task.execution_kind,
+            task.lane_id.as_str(),
+            task.namespace.as_str(),
+            &task.workers.to_string(),
+            &retries.unwrap_or_default(),
+            task.description.as_deref().unwrap_or_default(),
+        ]);
+    }
+    if page.items.is_empty() {
+        output::note("no task is declared; a worker declares its tasks when it starts");
+    } else {
+        output::data(&table.to_string());
+    }
+    render::more("cursor", page.next.as_deref());
+    Ok(())
+}
+
+/// Lists the declarations of a kind. A confined key gets those of its own namespace.
+async fn of_namespace(server: &Server, kind: &str, namespace: &str) -> Result<Vec<TaskEntry>, CliError> {
+    let mut args: ListTasks = typed(&json!({"execution_kind": kind, "namespace": namespace}))?;
+    match server.ask(server.engine.list_tasks(args.clone())).await {
+        Err(error) if error.refusal().is_some_and(|refusal| refusal.code() == "namespace_refused") => {
+            args.namespace = None;
+            Ok(server.ask(server.engine.list_tasks(args)).await?.items)
+        }
+        page => Ok(page?.items),
+    }
+}
+
+/// The declarations of one kind.
+pub(crate) struct Declared(Vec<TaskEntry>);
+
+impl Declared {
+    /// Reads those of a namespace, or else those of the default one, whose workers often serve all.
+    pub async fn read(server: &Server, kind: &str, namespace: &str) -> Result<Self, CliError> {
+        let mut tasks = of_namespace(server, kind, namespace).await?;
+        if tasks.is_empty() && namespace != DEFAULT_NAMESPACE {
+            tasks = of_namespace(server, kind, DEFAULT_NAMESPACE).await?;
+        }
+        Ok(Self(tasks))
+    }
+
+    /// Returns the declaration of this lane, or the only one.
+    fn of(&self, lane: &str) -> Option<&TaskEntry> {
+        self.0.iter().find(|task| task.lane_id.as_str() == lane).or(self.0.first().filter(|_| self.0.len() == 1))
+    }
+
+    fn lanes(&self) -> String {
+        self.0.iter().map(|task| task.lane_id.as_str()).collect::<Vec<_>>().join(", ")
+    }
+
+    /// Returns the declaration that `--as-declared` takes.
+    pub fn chosen(&self, lane: &str) -> Result<&TaskEntry, CliError> {
+        self.of(lane).ok_or_else(|| match self.0.len() {
+            0 => invalid("--as-declared", "no worker has declared this kind; `leasehold tasks` lists the known ones"),
+            _ => invalid("--as-declared", format!("it is declared for {}; choose one with --lane", self.lanes())),
+        })
+    }
+
+    /// Returns a warning if the lane, the retries or the limits of a request are not the declared ones.
+    pub fn difference(&self, request: &CreateExecutionRequest) -> Result<Option<String>, CliError> {
+        let (lane, mut parts) = (request.lane_id.as_deref().unwrap_or_default(), Vec::new());
+        if !self.0.is_empty() && self.0.iter().all(|task| task.lane_id.as_str() != lane) {
+            parts.push(format!("lane (declared: {})", self.lanes()));
+        }
+        if let Some(declared) = self.of(lane).and_then(|task| task.policy.as_ref()) {
+            let given = terms(request.policy.as_deref().map_or("{}", |json| json.get()).as_bytes())?;
+            let differing = terms(declared.bytes())?.into_iter().filter(|term| !given.contains(term));
+            parts.extend(differing.map(|(name, _)| name.to_owned()));
+        }
+        let (kind, parts) = (&request.execution_kind, parts.join(", "));
+        let warning = format!("the submit differs from the task {kind} in {parts}; --as-declared takes these from it");
+        Ok((!parts.is_empty()).then_some(warning))
+    }
+}
+
+pub(crate) fn members(policy: &[u8]) -> Result<Map<String, Value>, CliError> {
+    serde_json::from_slice(policy).map_err(|error| invalid("policy", error))
+}
+
+/// Returns the parts of a policy that are compared, in one spelling.
+fn terms(json: &[u8]) -> Result<[(&'static str, Value); 4], CliError> {
+    let mut policy = ExecutionPolicy::from_json(json)?;
+    let times = policy.timeout_policy.unwrap_or_default();
+    policy.budget_ids.sort_unstable();
+    Ok([
+        ("retries", json!(policy.retry_policy.filter(|retry| retry.max_retries > 0))),
+        ("time limits", json!([times.attempt_timeout_ms, times.execution_deadline_ms])),
+        ("budgets", json!(policy.budget_ids)),
+        ("quota", json!(members(json)?.get("quota_policy_id"))),
+    ])
+}
+
+/// Compares a submit that has succeeded. An older server, and a key without the scope, have nothing to compare with.
+pub(crate) async fn warning(server: &Server, request: &CreateExecutionRequest, namespace: &str) -> Option<String> {
+    match Declared::read(server, &request.execution_kind, namespace).await.and_then(|all| all.difference(request)) {
+        Ok(warning) => warning,
+        Err(error) if error.refusal().is_some_and(|refusal| refusal.status.is_client_error()) => None,
+        Err(error) => Some(format!("the submit was not compared with its declared task: {error}")),
+    }
+}
