@@ -42,7 +42,8 @@ def test_a_race_has_one_winner_on_every_run_and_replay(leasehold, race, renders)
         is_stored = asyncio.Event()
 
         async def slow(_):
-            await (never() if race is first_completed else is_stored.wait())
+            if not winners:
+                await (never() if race is first_completed else is_stored.wait())
             return "slow"
 
         async def fast():
