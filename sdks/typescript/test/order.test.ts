@@ -8,7 +8,7 @@ import { engine, signal, until, worker } from "./rig.js";
 /** Runs a function in one place at a time, as `p-limit` does. */
 function limiter() {
   let last: Promise<unknown> = Promise.resolve();
-  return <T>(work: () => Promise<T>) => (last = last.then(work, work)) as Promise<T>;
+  return <T>(work: () => Promise<T>) => (last = last.then(work, work));
 }
 
 const refuse = () => Promise.reject(new Permanent("no"));
