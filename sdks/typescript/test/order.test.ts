@@ -1,4 +1,5 @@
 // Branches of a handler take the same path on every run.
+import { once } from "node:events";
 import { setImmediate } from "node:timers/promises";
 import { Client, type Context, Permanent, type Steps } from "leasehold";
 import { expect, onTestFinished, test, vi } from "vitest";
@@ -129,4 +130,26 @@ test("a run without a body or a wait is logged after a minute", async () => {
   onTestFinished(() => clock.mockRestore());
   await until(() => expect(w.lines).toEqual([expect.stringMatching(/^\[locked .*no body and no wait/)]));
   lock.resolve();
+});
+
+test("a run that has lost its lease takes no other path from its successor's entries", async () => {
+  const [e, paths, stale] = [await engine(), [] as string[], signal()];
+  const w = worker().on("race", async (_, steps, ctx) => {
+    const hang = async () => {
+      await Promise.all([once(ctx.signal, "abort"), e.client.call("revoke_lease", { execution_id: ctx.id })]);
+      stale.resolve();
+    };
+    const nap = steps.sleep("nap", { hours: 1 }).then(() => "nap");
+    await steps.run("first", () => 1);
+    const body = steps.run("body", async () => ctx.attempt || hang()).then(() => "body");
+    const winner = await Promise.race([body, nap]);
+    await steps.run(["after", winner], () => paths.push(winner));
+    await steps.sleep("rest", { days: 1 });
+  });
+  await e.start(w);
+  const run = await e.client.submit("race");
+  await until(async () => expect((await run.status()).public_state).toBe("delayed"));
+  await run.promote();
+  await stale;
+  expect(paths).toEqual(["body"]);
 });

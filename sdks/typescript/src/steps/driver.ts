@@ -117,7 +117,7 @@ class Driver {
           news.apply = () => state.push({ kind: "woke" });
         } else {
           const entries = await readEntries(this.lease, state.journal.length);
-          news.apply = () => state.learn(entries);
+          news.apply = () => this.#learn(state, entries, state.journal.length);
         }
       } catch (error) {
         news.apply = () => this.#leave(error);
@@ -156,11 +156,21 @@ class Driver {
     this.#thaw(state);
     state.learn(answer.items);
     try {
-      while (state.journal.length < answer.length) state.learn(await nextPage(lease, state.journal.length));
+      while (state.journal.length < answer.length) {
+        const outcome = this.#learn(state, await nextPage(lease, state.journal.length), answer.length);
+        if (outcome) return outcome;
+      }
     } catch (error) {
       return this.#leave(error);
     }
     return undefined;
+  }
+
+  /** Learns what a read has found. No lease fences a read, and a step after `written` is that of a successor. */
+  #learn(state: State, entries: Entry[], written: number): Outcome | undefined {
+    if (entries.every((entry) => entry.seq <= written || isNews(entry))) return void state.learn(entries);
+    this.lease.lose("lease_lost");
+    return LEAVE;
   }
 
   #thaw(state: State): void {
