@@ -77,6 +77,27 @@ def test_the_earlier_message_wins_a_race_and_the_loser_takes_none(leasehold):
     assert run.result() == ["b", "a"]
 
 
+def test_a_run_that_reads_the_entries_of_its_successor_starts_no_other_path(leasehold):
+    begun, reasons, paths = threading.Event(), [], []
+
+    async def handler(steps, ctx):
+        ctx.on_run_end(lambda: reasons.append(ctx.reason))
+        work = steps.run("work", lambda _: "work" if ctx.attempt else begun.set() or never())
+        branches = map(asyncio.create_task, (work, steps.sleep("hour", 3600)))
+        done, _ = await asyncio.wait([*branches], return_when=asyncio.FIRST_COMPLETED)
+        won = done.pop().result()
+        await steps.run(("after", won), lambda _: paths.append(won))
+        await steps.sleep("day", 86_400)
+
+    run = start(leasehold, handler)
+    eventually(lambda: begun.is_set() and run.steps())
+    leasehold.client.call("revoke_lease", execution_id=run.id)
+    eventually(lambda: "parked" in reasons)
+    run.promote()
+    eventually(lambda: "lease_lost" in reasons)
+    assert paths == ["work"]
+
+
 def test_threads_get_their_results_in_the_order_of_the_journal(leasehold):
     seen = []
 

@@ -21,6 +21,7 @@ HOLD_PAUSE = 0.1
 """The seconds between two looks at a branch that holds the park off."""
 
 NEWS_PAUSE = 0.5
+NEWS = ("ended", "message", "woke")
 
 
 async def drive(run: Run) -> Ending:
@@ -150,6 +151,10 @@ class _Driver:
                 raise LeaseLost
             if (entries := news.result()) is None:
                 run.write(Entry({"kind": "woke"}))
+            elif any(entry["kind"] not in NEWS for entry in entries):
+                # Reads are not fenced. Only a later lease, or the end of this one, adds such an entry.
+                self._lease.lose({})
+                raise LeaseLost
             else:
                 run.learn(entries)
 
@@ -187,7 +192,7 @@ class _Driver:
             run.has_journal = True
             run.wake(None)
         # The answer lacks our own values. All its entries that are no news are ours, in order.
-        own = (item for item in answer["items"] if item["kind"] not in ("ended", "message", "woke"))
+        own = (item for item in answer["items"] if item["kind"] not in NEWS)
         for item, entry in zip(own, (entry for entry in entries if entry.members["kind"] != "woke"), strict=False):
             item["value"] = entry.value and entry.value.data
             if "undo" in entry.members:
@@ -199,7 +204,7 @@ class _Driver:
             return Parked()
         self._thaw()
         while self._journal.length < answer["length"]:
-            run.learn(await catch_up(lease, self._journal))
+            run.learn([one for one in await catch_up(lease, self._journal) if one["seq"] <= answer["length"]])
         return None
 
     def _thaw(self) -> None:
