@@ -21,6 +21,10 @@ const READ_ENTRIES: usize = 128;
 /// The most children of one parent that are read.
 const CHILDREN_MAX: usize = 256;
 
+/// The most children that are reviewed because a replay resumes them, and the entries of each.
+const RESUMED_MAX: usize = 64;
+const RESUMED_ENTRIES: u64 = 1000;
+
 /// The most relatives whose journals are read, and the most predecessors.
 const RELATIVES_MAX: usize = 16;
 
@@ -32,9 +36,7 @@ pub(crate) async fn replay_warnings(
 ) -> EngineResult<Vec<String>> {
     let reader = Reader { engine, op: "replay_execution" };
     match engine.get(reader.op, id).await {
-        Ok(execution) if has_failed(&execution) => {
-            Ok(reader.review(&execution, ENTRIES_MAX).await?.replay_warnings(id, from))
-        }
+        Ok(execution) if has_failed(&execution) => Ok(reader.whole(&execution).await?.replay_warnings(id, from)),
         Err(error) if error.code() != EngineError::execution_not_found().code() => Err(error),
         _ => Ok(Vec::new()),
     }
@@ -43,9 +45,7 @@ pub(crate) async fn replay_warnings(
 pub(super) async fn read(engine: &EngineHandle, op: &'static str, execution: &Execution) -> EngineResult<Tree> {
     let (reader, mut tree) = (Reader { engine, op }, Tree::default());
     match execution.journal()? {
-        Some(journal) if needs_review(execution, &journal) => {
-            tree.review = reader.review(execution, ENTRIES_MAX).await?
-        }
+        Some(journal) if needs_review(execution, &journal) => tree.review = reader.whole(execution).await?,
         Some(journal) if journal.park.is_some() => tree.review = reader.review(execution, TAIL_ENTRIES).await?,
         _ => {}
     }
@@ -81,6 +81,21 @@ impl Reader<'_> {
             for stored in records.iter().flatten().filter_map(Record::named::<StoredStep>) {
                 review.read(&stored);
             }
+        }
+        Ok(review)
+    }
+
+    /// Folds the journal of an ended execution, and those of the descendants that its replay resumes.
+    async fn whole(&self, execution: &Execution) -> EngineResult<Review> {
+        let mut review = self.review(execution, ENTRIES_MAX).await?;
+        let mut left = review.resumed_mut();
+        for _ in 0..RESUMED_MAX {
+            let Some((id, place)) = left.pop() else { break };
+            let own = match self.find(Some(id)).await? {
+                Some(child) => self.review(&child, RESUMED_ENTRIES).await?,
+                None => Review::default(),
+            };
+            left.extend(place.insert(own).resumed_mut());
         }
         Ok(review)
     }

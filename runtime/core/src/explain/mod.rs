@@ -51,7 +51,7 @@ pub struct Explanation {
     /// The approval that it waits for, with the votes so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub approval: Option<crate::approval::PendingApproval>,
-    /// What its end has left behind, such as a failed undo or untaken messages.
+    /// The loose ends of an ended execution, such as a failed undo or untaken messages.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Blocker>,
     /// The step to replay from, if a plain replay would repeat an undone step and keep a later body or child.

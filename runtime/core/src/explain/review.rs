@@ -32,6 +32,16 @@ struct Step {
     has_acted: bool,
     is_undone: bool,
     message: Option<u64>,
+    child_id: Option<ExecutionId>,
+}
+
+/// A forgotten child. A replay resumes it with its finished steps, unless its payload changes.
+#[derive(Clone, Debug)]
+struct Resumed {
+    seq: u64,
+    id: ExecutionId,
+    /// `None` until its journal is read.
+    review: Option<Review>,
 }
 
 /// The state of a journal after some consecutive entries.
@@ -52,6 +62,7 @@ pub struct Review {
     untaken: BTreeMap<u64, String>,
     taken: BTreeMap<u64, String>,
     children: BTreeSet<ExecutionId>,
+    resumed: BTreeMap<String, Resumed>,
 }
 
 impl Review {
@@ -93,6 +104,9 @@ impl Review {
                 for seq in seqs {
                     self.forget(seq);
                 }
+                if entry.from.is_some() {
+                    self.resumed.retain(|_, child| child.seq < from);
+                }
             }
             _ => {}
         }
@@ -100,6 +114,7 @@ impl Review {
 
     fn store(&mut self, name: &str, entry: &StepEntry) {
         let before = self.names.get(name).copied().and_then(|seq| self.forget(seq));
+        self.resumed.remove(name);
         let is_result = entry.kind == EntryKind::Result;
         let step = Step {
             name: name.to_owned(),
@@ -109,6 +124,7 @@ impl Review {
             has_acted: entry.kind == EntryKind::Spawn || is_result && (entry.took_ms.is_some() || entry.undo.is_some()),
             is_undone: false,
             message: entry.of.filter(|_| is_result),
+            child_id: entry.child_id,
         };
         self.taken.extend(step.message.and_then(|seq| self.untaken.remove_entry(&seq)));
         self.children.extend(entry.child_id);
@@ -120,6 +136,7 @@ impl Review {
         let step = self.steps.remove(&seq)?;
         self.names.remove(&step.name);
         self.failed_undos.remove(&seq);
+        self.resumed.extend(step.child_id.map(|id| (step.name.clone(), Resumed { seq, id, review: None })));
         self.untaken.extend(step.message.and_then(|seq| self.taken.remove_entry(&seq)));
         Some(step)
     }
@@ -144,6 +161,38 @@ impl Review {
     /// Returns the children that were spawned since the last restart, without undos.
     pub fn children(&self) -> impl Iterator<Item = ExecutionId> {
         self.children.iter().copied()
+    }
+
+    /// Returns the children that a replay resumes, each with the place for its own review.
+    pub fn resumed_mut(&mut self) -> Vec<(ExecutionId, &mut Option<Self>)> {
+        self.resumed.values_mut().map(|child| (child.id, &mut child.review)).collect()
+    }
+
+    /// Returns the descendants that a replay `from` an entry resumes, with their names.
+    fn all_resumed(&self, from: Option<u64>) -> Vec<(&str, &Resumed)> {
+        let mut all = Vec::new();
+        for (name, child) in self.resumed.iter().filter(|(_, child)| from.is_none_or(|from| child.seq < from)) {
+            all.push((name.as_str(), child));
+            all.extend(child.review.iter().flat_map(|review| review.all_resumed(None)));
+        }
+        all
+    }
+
+    /// Returns the bodies and children whose work a replay keeps, by their entries.
+    fn kept(&self) -> BTreeMap<u64, &str> {
+        let own = self.steps.iter().filter(|(_, step)| step.has_acted && !step.is_undone);
+        let keeps = |child: &Resumed| child.review.as_ref().is_some_and(|review| !review.kept().is_empty());
+        let children = self.resumed.iter().filter(|(_, child)| keeps(child)).map(|(name, child)| (child.seq, &**name));
+        own.map(|(seq, step)| (*seq, &*step.name)).chain(children).collect()
+    }
+
+    /// Returns [`Self::stale`] of each resumed descendant that has such steps.
+    pub(super) fn stale_children(&self, from: Option<u64>) -> Vec<(ExecutionId, ReplayFrom, String)> {
+        let stale = self.all_resumed(from).into_iter().filter_map(|(name, child)| {
+            let (first, clause) = child.review.as_ref()?.stale(None)?;
+            Some((child.id, first, format!("resumes the child {name:?}, which {clause}")))
+        });
+        stale.collect()
     }
 
     pub(super) fn open_undo(&self) -> Option<&Undo> {
@@ -180,32 +229,42 @@ impl Review {
     /// Returns the step from which all of them run again, and a clause that names them.
     pub(super) fn stale(&self, from: Option<u64>) -> Option<(ReplayFrom, String)> {
         let end = from.unwrap_or(u64::MAX);
-        let given_up: BTreeSet<_> = self.given_up.range(..end).map(|(_, name)| name).collect();
-        let steps = || self.steps.iter().filter(|(_, step)| !given_up.contains(&step.name));
-        let kept = || steps().filter(|(seq, step)| **seq < end && step.has_acted && !step.is_undone);
-        let last = *kept().next_back()?.0;
+        let given_up: BTreeSet<_> = self.given_up.range(..end).map(|(_, name)| name.as_str()).collect();
+        let steps = || self.steps.iter().filter(|(_, step)| !given_up.contains(&*step.name));
+        let mut kept = self.kept();
+        kept.retain(|seq, name| *seq < end && !given_up.contains(name));
+        let last = *kept.last_key_value()?.0;
         let is_before = |step: &&Step| step.is_undone && step.reversible_at.is_some_and(|seq| seq < last);
         let undone: Vec<_> = steps().map(|(_, step)| step).filter(is_before).collect();
         let first = undone.iter().min_by_key(|step| step.first_seq)?;
-        let later: Vec<_> = kept().filter(|(seq, _)| **seq > first.first_seq).map(|(_, step)| &*step.name).collect();
+        let later: Vec<_> = kept.range(first.first_seq..).map(|(_, name)| *name).collect();
         let undone: Vec<_> = undone.iter().map(|step| &*step.name).collect();
         let clause = format!("repeats the undone {} but not the later {}", listed(&undone), listed(&later));
         Some((ReplayFrom { seq: first.first_seq, name: first.name.clone() }, clause))
     }
 
-    /// Returns the sentence on the entries that were not read, if there are any.
+    /// Returns the sentence on the entries and children that were not read, if there are any.
     pub(super) fn gap(&self) -> Option<String> {
-        (self.unread > 0).then(|| format!("the first {} entries were not checked for undos and messages", self.unread))
+        let is_whole = |child: &Resumed| child.review.as_ref().is_some_and(|review| review.unread == 0);
+        match (self.unread, self.all_resumed(None).iter().filter(|(_, child)| !is_whole(child)).count()) {
+            (0, 0) => None,
+            (0, children) => {
+                Some(format!("{children} of the children that a replay resumes were not checked for undos"))
+            }
+            (entries, _) => Some(format!("the first {entries} entries were not checked for undos and messages")),
+        }
     }
 
     /// Returns the warnings of a replay, which runs all steps `from` an entry on again.
     pub fn replay_warnings(&self, id: ExecutionId, from: Option<u64>) -> Vec<String> {
-        let stale = self.stale(from).map(|(first, clause)| {
+        let own = self.stale(from).map(|(first, clause)| (id, first, clause));
+        let stale = own.into_iter().chain(self.stale_children(from)).map(|(id, first, clause)| {
             let (id, option) = (id.plain(), quoted(&first.option()));
-            format!("this replay {clause}; if those build on undone work, cancel it and run `leasehold replay {id} {option}`")
+            let remedy = format!("cancel it and run `leasehold replay {id} {option}`");
+            format!("this replay {clause}; if those build on undone work, {remedy}")
         });
         let mut undos = self.failed_undos(from).map(|(_, text)| text);
-        let mut warnings: Vec<_> = stale.into_iter().chain(undos.by_ref().take(NAMED_MAX)).collect();
+        let mut warnings: Vec<_> = stale.chain(undos.by_ref().take(NAMED_MAX)).collect();
         warnings.extend(further_undos(undos.len()).into_iter().chain(self.gap()));
         warnings
     }

@@ -1,7 +1,7 @@
 //! Explains what an execution's journal and its relatives add: unwindings, predecessors and ways to replay.
 
 use super::review::{NAMED_MAX, Review, further_undos};
-use super::{APPLICATION, Blocker, ENGINE, Explanation, OPERATOR, WORKER};
+use super::{APPLICATION, Blocker, ENGINE, Explanation, OPERATOR, ReplayFrom, WORKER};
 use crate::flow::name_list;
 use crate::ids::{ExecutionId, LaneId};
 use crate::record::Execution;
@@ -133,19 +133,31 @@ pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanat
 
 /// Offers `--from` before the plain replay, if that would keep steps that may build on undone work.
 fn advise(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
-    let Some((from, clause)) = tree.review.stale(None) else { return };
-    let detail = format!("a plain replay {clause}; use it only if those do not build on undone work");
-    let mut warning = Blocker::new("replay_skips_steps", OPERATOR, detail);
+    let own = tree.review.stale(None);
+    let replay =
+        |blocker: Blocker, id: ExecutionId, from: &ReplayFrom| blocker.help(&["replay", &id.plain(), &from.option()]);
+    let skips = |clause: &str| {
+        let detail = format!("a plain replay {clause}; use it only if those do not build on undone work");
+        Blocker::new("replay_skips_steps", OPERATOR, detail)
+    };
+    // Each of these children is replayed first. Its parent's replay then takes its result.
+    let children = tree.review.stale_children(own.as_ref().map(|(from, _)| from.seq));
+    explanation.warnings.extend(children.iter().map(|(id, from, clause)| replay(skips(clause), *id, from)));
+    let mut warning = own.as_ref().map(|(_, clause)| skips(clause));
+    explanation.replay_from = own.map(|(from, _)| from);
     // A replay is refused if the end has no command, or if the parent is still open.
     let is_awaited = is_up_to_parent(execution, tree) && !tree.parent.as_deref().is_some_and(has_failed);
     if let Some(end) = explanation.blockers.first_mut().filter(|end| end.command.is_some() && !is_awaited) {
-        warning.command = end.command.take();
-        *end = match tree.review.failed_undo_from(from.seq) {
-            // `--from` would repeat a step whose first effect still stands.
-            Some(undo) => end.clone().help(&["replay", &undo.plain()]),
-            None => end.clone().help(&["replay", &execution.id.plain(), &from.option()]),
-        };
+        warning = warning.map(|warning| Blocker { command: end.command.clone(), ..warning });
+        if let Some((child, ..)) = children.last() {
+            *end = end.clone().help(&["explain", &child.plain()]);
+        } else if let Some(from) = &explanation.replay_from {
+            *end = match tree.review.failed_undo_from(from.seq) {
+                // `--from` would repeat a step whose first effect still stands.
+                Some(undo) => end.clone().help(&["replay", &undo.plain()]),
+                None => replay(end.clone(), execution.id, from),
+            };
+        }
     }
-    explanation.warnings.push(warning);
-    explanation.replay_from = Some(from);
+    explanation.warnings.extend(warning);
 }

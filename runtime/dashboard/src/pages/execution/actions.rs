@@ -4,14 +4,13 @@ use super::{Subject, id, reason_field, replay};
 use crate::fields::refused;
 use crate::prelude::*;
 use leasehold_contract::{
-    CancelExecution, ChangePriority, CommandSource, Explanation, FenceTriple, HoldExecution, JsonText, ReleaseHold,
-    ReplayExecution, ReplaySteps, RescheduleExecution, ResumeExecution, SendMessage,
+    CancelExecution, ChangePriority, CommandSource, FenceTriple, HoldExecution, JsonText, ReleaseHold, ReplayExecution,
+    ReplaySteps, RescheduleExecution, ResumeExecution, SendMessage,
 };
 use leasehold_core::ids::{ExecutionId, SignalId};
 use leasehold_core::record::ResumeTrigger;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
-use std::sync::Arc;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Action {
@@ -64,15 +63,9 @@ impl Action {
         use PublicState::{Active, Delayed, RateLimited, Suspended, Waiting};
         let (state, is_open, is_held) = (subject.state(), !subject.has_ended(), subject.is_blocked_by("held"));
         // The explanation points to the parent where that one must be replayed instead.
-        let points_to_parent = |found: &Arc<Explanation>| {
-            found
-                .blockers
-                .first()
-                .and_then(|end| end.command.as_ref())
-                .is_some_and(|line| line.starts_with("leasehold explain"))
-        };
-        let is_attached = subject.terms.as_ref().is_ok_and(|terms| terms.parent_id.is_some())
-            && subject.explanation.as_ref().is_ok_and(points_to_parent);
+        let parent = subject.terms.as_ref().ok().and_then(|terms| terms.parent_id);
+        let advice = subject.explanation.as_ref().ok().and_then(|found| found.blockers.first()?.command.as_ref());
+        let is_attached = parent.is_some_and(|id| advice == Some(&command(&["explain", &id.plain()])));
         let is_spent = subject.terms.as_ref().is_ok_and(|terms| terms.replays >= terms.max_replays);
         let is_barred =
             is_attached || is_spent || ["unwinding", "flow_cancelled"].iter().any(|it| subject.is_blocked_by(it));

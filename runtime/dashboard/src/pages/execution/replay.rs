@@ -36,10 +36,10 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
         @if again.iter().any(|step| step.note == Some(KEPT)) {
             (notice(Tone::Bad, html! { "This replay repeats a step that is not reversed. Replay its undo first." }))
         }
+        @for warning in warnings("replay_skips_steps").filter(|_| advised.is_none_or(|(seq, _)| seq < first)) {
+            (notice(Tone::Late, html! { (as_sentence(&warning.detail)) }))
+        }
         @if let Some((seq, step)) = advised.filter(|(seq, _)| *seq < first) {
-            @for warning in warnings("replay_skips_steps") {
-                (notice(Tone::Late, html! { (as_sentence(&warning.detail)) }))
-            }
             p { a.button href=(ask.with("step", seq)) data-dialog { "Replay from " (step) " instead…" } }
         }
         @if again.is_empty() {

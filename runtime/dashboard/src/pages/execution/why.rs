@@ -214,6 +214,7 @@ fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Marku
         (["resume", ..], _) => offers(Action::Resume),
         (["release-hold", ..], _) => offers(Action::Release),
         (["replay", id], _) if *id != subject.id.plain() => shows("Show the undo", cx.links.executions().at(id)),
+        (["replay", id, ..], _) if *id != subject.id.plain() => shows("Show the child", cx.links.executions().at(id)),
         (["replay", _, _, ..], _) if Action::Replay.is_offered(cx, subject) => html! {
             @if let Some(from) = subject.explanation.as_ref().ok().and_then(|found| found.replay_from.as_ref()) {
                 (asks(&format!("Replay from {}", from.name), Action::Replay.link(cx, subject).with("step", from.seq)))

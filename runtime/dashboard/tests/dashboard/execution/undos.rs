@@ -2,7 +2,7 @@
 
 use super::{MARKUP, Run, path, rows};
 use crate::site::{Seen, Site, eventually};
-use leasehold_contract::{ExplainExecution, Explanation, Looking, SendMessage, Streams};
+use leasehold_contract::{Executions, ExplainExecution, Explanation, Looking, ReplayExecution, SendMessage, Streams};
 use leasehold_core::backoff::FailureClass::Permanent;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
@@ -152,5 +152,27 @@ async fn the_children_of_a_completed_child_outlive_their_root_and_are_replayed_a
         assert_eq!(explain(&site, run.id).await.warnings, []);
         root.confirm(&root.get(&root.get(&path(leaf)).await.link("Replay…")).await, &[]).await;
         assert_eq!(site.state(leaf).await, PublicState::Waiting);
+    }
+}
+
+#[tokio::test]
+async fn a_replay_also_warns_of_the_steps_that_a_resumed_child_keeps() {
+    let (create, firewall) = (reversible("create"), body("firewall"));
+    for (own, of_child, warning) in [
+        (json!([spawn("vm")]), json!([create, firewall]), Some("resumes the child \"vm\", which repeats the undone")),
+        (json!([create, spawn("vm")]), json!([firewall]), Some("but not the later \"vm\"")),
+        (json!([create, spawn("vm")]), json!([]), None),
+    ] {
+        let site = Site::new().await;
+        let mut run = Run::new(&site, "deploy").await;
+        let (id, child) = (run.id, run.write(own).await[0]);
+        Run::claim(&site, "vm", child).await.append(of_child, Some(9)).await;
+        run.fail("no", Permanent).await;
+        site.complete("undo", "").await;
+        let shown = unwound(&site, id).await.text("#why");
+        assert_eq!(shown.contains("--from=create"), warning.is_some(), "{shown}");
+        let replay = ReplayExecution { execution_id: id, requested_by: None, reason: None };
+        let warnings = site.engine.replay_execution_with_warnings(replay).await.unwrap().warnings;
+        assert!(warning.map_or(warnings.is_empty(), |text| warnings[0].contains(text)), "{warnings:?}");
     }
 }
