@@ -94,7 +94,7 @@ async fn a_failed_undo_has_a_group_of_its_own() {
     let (parent, mut entry) = (node.create().await, result(1));
     entry.undo = Some(Box::new(ChildRequest::new("work")));
     let task = claim(&node).await;
-    node.engine.write_steps(write(&task, 0, entry, None)).await.unwrap();
+    node.engine.write_steps(write(&task, 0, entry, Some(9))).await.unwrap();
     node.engine.cancel_execution(cancellation(parent)).await.unwrap();
     settle().await;
     let undo = node.claim().await;
