@@ -72,7 +72,7 @@ fn undos(effect: &Call, ledger: &Ledger, findings: &mut Findings) {
         if !end.warns("undo_failed", &format!("{:?}", effect.step)) {
             findings.add("silent failure of an undo", effect);
         }
-    } else if ledger.is_stored(effect) {
+    } else if ledger.is_stored(effect, u64::MAX) {
         findings.add("no undo", effect);
     } else if !ledger.is_cut_off(effect) && !effect.is_dropped {
         findings.add("neither stored nor undone", effect);
@@ -90,7 +90,9 @@ fn order(lines: &[Line], effect: &Call, ledger: &Ledger, findings: &mut Findings
         if let Some(late) = ledger.effects().filter(is_awaited).find(|call| call.end > undo.start) {
             findings.add("undo before an effect", format!("{undo} and {late}"));
         }
-        if let Some(early) = ledger.effects().find(|call| call.step == SUCCESSOR && call.start < undo.end) {
+        if let Some(early) = ledger.effects().find(|call| call.step == SUCCESSOR && call.start < undo.end)
+            && !ledger.is_cut_off(undo)
+        {
             findings.add("successor before an undo", format!("{early} and {undo}"));
         }
     }

@@ -86,6 +86,13 @@ impl fmt::Display for Call {
     }
 }
 
+impl Replay {
+    /// Returns true if a warning names the step of an earlier call, or a child around it.
+    pub fn warns_of(&self, call: &Call) -> bool {
+        call.start < self.at && self.warnings.iter().flat_map(|text| text.split('"')).any(|step| call.is_within(step))
+    }
+}
+
 impl End {
     pub fn is_completed(&self) -> bool {
         self.explain["state"] == "completed"
@@ -127,10 +134,12 @@ impl Ledger {
         !self.is_undone(effect) && !self.is_written_off(effect)
     }
 
-    /// Returns true if a journal has the result of a call under its key.
-    pub(crate) fn is_stored(&self, effect: &Call) -> bool {
+    /// Returns true if a journal has the result of a call under its key that began before this time.
+    pub(crate) fn is_stored(&self, effect: &Call, before: u64) -> bool {
         let entries = self.ends.values().flat_map(|end| &end.journal).filter(|entry| entry["kind"] == "result");
-        entries.filter_map(|entry| self.effect_of(entry["value"].as_str())).any(|stored| stored.key == effect.key)
+        entries
+            .filter_map(|entry| self.effect_of(entry["value"].as_str()))
+            .any(|stored| stored.key == effect.key && stored.start < before)
     }
 
     pub(crate) fn is_cut_off(&self, call: &Call) -> bool {

@@ -13,7 +13,8 @@ pub struct Walk<'a> {
 impl<'a> Walk<'a> {
     /// Checks lines in a scope. If the handler has passed them, each must have left its effect.
     pub fn lines(&mut self, lines: &[Line], scope: &str, is_passed: bool) {
-        for line in lines {
+        for (place, line) in lines.iter().enumerate() {
+            self.sequence(line, &lines[place + 1..], scope);
             match line {
                 Line::Run(body) if is_passed => {
                     if !self.effects(slice::from_ref(line), scope).iter().any(|call| self.ledger.is_live(call)) {
@@ -25,7 +26,11 @@ impl<'a> Walk<'a> {
                 Line::Run(_) | Line::Pause(_) | Line::Sleep(..) | Line::Receive(_) | Line::Close(_) => {}
                 Line::Child(_, lines) => self.lines(lines, scope, is_passed),
                 Line::Loop(lines) => (0..ROUNDS).for_each(|round| self.lines(lines, &format!("{round}/"), is_passed)),
-                Line::Join(branches) | Line::Group(branches) => self.lines(&branches.concat(), scope, is_passed),
+                Line::Join(branches) | Line::Group(branches) => {
+                    for lines in branches {
+                        self.lines(lines, scope, is_passed);
+                    }
+                }
                 Line::Changed(versions) => {
                     self.lines(&versions[usize::from(self.ledger.has_new_code)], scope, is_passed)
                 }
@@ -46,6 +51,25 @@ impl<'a> Walk<'a> {
             .effects()
             .filter(|call| call.step.starts_with(scope) && body(lines, call.name()).is_some())
             .collect()
+    }
+
+    /// Finds a result that rests on an undone effect of an earlier line, although a replay has repeated that one.
+    fn sequence(&mut self, line: &Line, later: &[Line], scope: &str) {
+        let (ledger, earlier) = (self.ledger, self.effects(slice::from_ref(line), scope));
+        for kept in self.effects(later, scope) {
+            let is_repeated = |undone: &Call| {
+                let mut repeats = earlier.iter().filter(|call| call.step == undone.step && call.start > kept.start);
+                undone.end < kept.start
+                    && ledger.is_undone(undone)
+                    && repeats.any(|call| ledger.has_returned(&call.receipt))
+            };
+            if let Some(undone) = earlier.iter().find(|call| is_repeated(call))
+                && ledger.has_returned(&kept.receipt)
+                && !ledger.replays.iter().any(|replay| replay.warns_of(kept))
+            {
+                self.findings.add("stale step", format!("{kept} after {undone}"));
+            }
+        }
     }
 
     fn received(&mut self, topic: &str) {
@@ -77,10 +101,8 @@ impl<'a> Walk<'a> {
         // Only a replay may choose anew. It cannot warn of an effect that was cut off before it was stored.
         let may_follow = |first: &Call, second: &Call| {
             ledger.replays.iter().filter(|replay| (first.start..second.start).contains(&replay.at)).any(|replay| {
-                let is_named =
-                    replay.warnings.iter().flat_map(|text| text.split('"')).any(|step| first.is_within(step));
-                let is_unknown = !ledger.is_stored(first) && (is_reopened || !replay.repeats.is_empty());
-                !ledger.is_live(first) || is_named || is_unknown
+                let is_unknown = !ledger.is_stored(first, replay.at) && (is_reopened || !replay.repeats.is_empty());
+                !ledger.is_live(first) || replay.warns_of(first) || is_unknown
             })
         };
         let (left, right) = (self.effects(&arms[0], scope), self.effects(&arms[1], scope));

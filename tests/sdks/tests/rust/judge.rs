@@ -89,7 +89,9 @@ fn a_race_takes_one_path_unless_an_operator_knows() {
     shipped.replay(&["a", "ship"], &[]).step("cancel#1").shows(&[]);
     shipped.replay(&[], &[r#"it keeps "ship""#]).step("cancel#1").shows(&[]);
     raced.call("ship#1").replay(&[], &[]).step("cancel#1").shows(&["both paths of a race"]);
-    raced.call("ship#1").replay(&["a"], &[]).step("cancel#1").shows(&[]);
+    let turned = raced.call("ship#1").replay(&["a"], &[]).step("cancel#1");
+    turned.shows(&[]);
+    turned.replay(&["a", "cancel"], &[]).step("ship#2").with("key", "ship#1").shows(&[]);
 }
 
 #[test]
@@ -124,6 +126,20 @@ fn a_success_leaves_each_effect_of_its_path() {
 }
 
 #[test]
+fn a_replay_keeps_no_step_after_an_undone_one_in_silence() {
+    let refunded = Case::new(saga(), "completed").step("pay#1").step("ship#1").undo("pay#1");
+    let kept = refunded.push("/result", json!(["pay#2", "ship#1"]));
+    kept.replay(&[], &[]).step("pay#2").shows(&["stale step"]);
+    kept.replay(&[], &[r#"it keeps "ship""#]).step("pay#2").shows(&[]);
+    refunded
+        .replay(&["pay", "ship"], &[])
+        .step("pay#2")
+        .step("ship#2")
+        .push("/result", json!(["pay#2", "ship#2"]))
+        .shows(&[]);
+}
+
+#[test]
 fn an_effect_is_undone_once_or_reported() {
     let paid = Case::new(saga(), "cancelled").step("pay#1");
     paid.shows(&["no undo"]);
@@ -150,6 +166,9 @@ fn an_undo_follows_the_bodies_and_precedes_the_successor() {
     paid.with("end", 999).undo("pay#1").shows(&["undo before an effect"]);
     paid.call("ship#1").with("end", 999).undo("pay#1").shows(&["undo before an effect"]);
     paid.call("successor#1").undo("pay#1").shows(&["successor before an undo"]);
+    let overtaken = paid.undo("pay#1").with("end", 999).with("execution", "u").undo("pay#1").call("successor#1");
+    overtaken.shows(&["successor before an undo"]);
+    overtaken.push("/lost", json!(["u", 0])).shows(&[]);
 }
 
 #[test]
