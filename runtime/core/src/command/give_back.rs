@@ -121,9 +121,17 @@ impl Decide for SettleDelivery {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<bool, Rejection> {
-        let Ok(held) = held(view, context, self.execution_id, self.fence) else { return Ok(false) };
+        let Some(execution) = view.find_execution(self.execution_id) else { return Ok(false) };
         let handed_out = HandedOut(self.fence.lease_epoch);
-        if held.execution.extension::<HandedOut>()?.as_ref() == Some(&handed_out) {
+        let is_handed_out = execution.extension::<HandedOut>()?.as_ref() == Some(&handed_out);
+        let Ok(held) = held(view, context, self.execution_id, self.fence) else {
+            // No worker has the task, so none would end its lingering lease.
+            if !self.is_delivered && !is_handed_out {
+                super::steps::let_go(view, context, self.execution_id, self.fence)?;
+            }
+            return Ok(false);
+        };
+        if is_handed_out {
             return Ok(self.is_delivered);
         }
         let mut next = (*held.execution).clone();

@@ -4,8 +4,8 @@ use crate::fixture::{TTL_MS, World, holder, instance, refused, worker};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::limits::StopLease;
 use leasehold_core::command::{
-    AppendFrame, CancelExecution, Claim, ClaimOutcome, ClaimedExecution, CommandSource, Delay, FailExecution,
-    FenceTriple, GiveBack, ReplayExecution, RevokeLease, Settle, SettleDelivery, UnblockExecution,
+    AppendFrame, AppendSteps, CancelExecution, Claim, ClaimOutcome, ClaimedExecution, CommandSource, Delay,
+    FailExecution, FenceTriple, GiveBack, ReplayExecution, RevokeLease, Settle, SettleDelivery, UnblockExecution,
 };
 use leasehold_core::format::Format;
 use leasehold_core::handle::HandleKind;
@@ -220,5 +220,21 @@ fn a_real_wait_keeps_its_stream_and_its_time_and_so_does_format_3() {
         let mut w = World::new();
         w.format = Format::THREE;
         assert_eq!(rerun(w, true, cut), goes_on);
+    }
+}
+
+#[test]
+fn a_cancelled_task_that_nobody_took_does_not_linger() {
+    for is_handed_out in [false, true] {
+        let mut w = World::new();
+        let execution_id = w.create();
+        let fence = w.claim(execution_id).fence();
+        w.run(AppendSteps::new(leasehold_core::steps::WriteSteps::new(execution_id, fence, 1, 0), Vec::new())).unwrap();
+        if is_handed_out {
+            assert_eq!(w.run(SettleDelivery { execution_id, fence, is_delivered: true }), Ok(true));
+        }
+        w.cancel(execution_id);
+        assert_eq!(w.run(SettleDelivery { execution_id, fence, is_delivered: false }), Ok(false));
+        assert_eq!(w.execution(execution_id).lingers_until().unwrap().is_some(), is_handed_out);
     }
 }

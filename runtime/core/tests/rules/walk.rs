@@ -240,6 +240,12 @@ impl Walk {
         if decision.outcome.is_err() {
             return;
         }
+        if matches!(command, Command::AppendSteps(args) if args.write.linger_ms.is_some())
+            && let Some(ended) = before.filter(|execution| execution.lingers_until().unwrap().is_some())
+        {
+            let last = ended.attempt.as_ref().unwrap();
+            return assert_eq!((fence.lease_id, fence.lease_epoch), (Some(last.lease_id), Some(ended.lease_epoch)));
+        }
         let lease = before.and_then(|execution| execution.lease.as_ref()).expect("a lease was held");
         assert_eq!(fence, lease.fence().into(), "{command:?}");
         let until = self.world.promised_until.map_or(lease.expires_at, |at| at.max(lease.expires_at));
@@ -333,6 +339,7 @@ fn fence_of(command: &Command) -> Option<(FenceTriple, CommandSource)> {
         Command::WaitChildren(args) => Some((args.fence, args.source.clone())),
         Command::Suspend(args) => Some((args.fence, holder)),
         Command::AppendSteps(args) => Some((args.write.fence.into(), holder)),
+        Command::AwaitHandler(args) => Some((args.call.fence.into(), holder)),
         Command::CreateWaitpoint(args) => Some((args.fence, holder)),
         Command::CancelExecution(args) if args.source.is_worker() => Some((args.fence, holder)),
         _ => None,
