@@ -13,6 +13,14 @@ use tokio_util::sync::CancellationToken;
 /// Renewals that may fail in a row before a lease counts as unhealthy.
 const FAILURES_BORNE: u32 = 3;
 
+/// The most reclaims of a task whose server names none.
+const RECLAIMS_DEFAULT: u32 = 10;
+
+fn is_suspect(assignment: &Assignment) -> bool {
+    let most = assignment.terms.as_ref().map_or(RECLAIMS_DEFAULT, |terms| terms.max_reclaim_count);
+    assignment.lease_reclaim_count >= most.div_ceil(2).max(1)
+}
+
 /// A lease while its handler runs. Its renewals count [steady time](Host::steady_now).
 #[derive(Debug)]
 pub(crate) struct Lease {
@@ -67,7 +75,7 @@ impl Lease {
             trace: assignment.trace.take(),
             steps: assignment.steps.take(),
             arrived_at: host.steady_now(),
-            is_suspect: crate::suspects::is_suspect(assignment),
+            is_suspect: is_suspect(assignment),
             terms: assignment.terms.take(),
             calls: AtomicU32::new(0),
             ended: AtomicBool::new(false),

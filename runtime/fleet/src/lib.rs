@@ -55,6 +55,7 @@ mod pool;
 mod prefetch;
 mod presence;
 mod registry;
+mod renew;
 mod renewals;
 mod run;
 mod settle;
@@ -66,7 +67,8 @@ pub use handle::{DrainReport, FleetHandle};
 pub use options::{FleetOptions, FleetProfile, SLOTS_MAX};
 pub use outcome::{CATEGORY_PANIC, CATEGORY_RESULT, CATEGORY_SUSPEND, HandlerOutcome};
 pub use pausing::{Asking, Pause, Pausing, SuspendError};
-pub use pool::{FleetHealth, FleetStatus};
+pub use places::FleetHealth;
+pub use pool::FleetStatus;
 #[doc(hidden)]
 pub use {registry::Fleets, run::panic_message};
 

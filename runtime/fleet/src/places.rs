@@ -3,7 +3,6 @@
 use crate::Intake;
 use crate::intensity::Intensity;
 use crate::lease::Lease;
-use crate::pool::{FleetHealth, Halts};
 use crate::prefetch::{Held, Prefetched};
 use leasehold_core::ids::LeaseId;
 use leasehold_core::time::TimestampMs;
@@ -13,6 +12,28 @@ use std::sync::atomic::Ordering;
 
 /// The time without prefetch after a task that must not wait. More of its sort would only be claimed and given back.
 const PREFETCH_PAUSE_MS: u64 = 60_000;
+
+/// The health of a fleet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FleetHealth {
+    /// It claims, unless it is paused or on standby.
+    Claiming,
+    /// Its handlers, or its own loops, have failed too often; it claims
+    /// nothing until it is told to resume.
+    Unhealthy,
+    /// It claims nothing any more and waits for its handlers.
+    Draining,
+    /// It has ended.
+    Stopped,
+}
+
+/// The reasons for which a healthy fleet claims nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Halts {
+    pub is_paused: bool,
+    pub is_on_standby: bool,
+    pub has_no_handler: bool,
+}
 
 /// The state of a fleet that lies behind its lock.
 pub(crate) struct State {

@@ -4,7 +4,7 @@ use crate::intensity::Intensity;
 use crate::lease::Lease;
 use crate::options::{FleetOptions, FleetProfile};
 use crate::outcome::HandlerOutcome;
-use crate::places::{State, count};
+use crate::places::{FleetHealth, Halts, State, count};
 use crate::prefetch::{Held, Prefetched};
 use crate::suspects::Suspects;
 use crate::{Host, Intake};
@@ -18,20 +18,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
-
-/// The health of a fleet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FleetHealth {
-    /// It claims, unless it is paused or on standby.
-    Claiming,
-    /// Its handlers, or its own loops, have failed too often; it claims
-    /// nothing until it is told to resume.
-    Unhealthy,
-    /// It claims nothing any more and waits for its handlers.
-    Draining,
-    /// It has ended.
-    Stopped,
-}
 
 /// A snapshot of a fleet's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,14 +45,6 @@ pub(crate) enum Wanted {
 
 /// Starts the handler of a task.
 type Start = Box<dyn Fn(Task, Arc<Pool>, Arc<Lease>) -> BoxFuture<'static, HandlerOutcome> + Send + Sync>;
-
-/// The reasons for which a healthy fleet claims nothing.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Halts {
-    pub is_paused: bool,
-    pub is_on_standby: bool,
-    pub has_no_handler: bool,
-}
 
 /// The shared state of a fleet.
 pub(crate) struct Pool {

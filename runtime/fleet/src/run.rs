@@ -7,7 +7,7 @@ use crate::outcome::{CATEGORY_PANIC, HandlerOutcome};
 use crate::pausing::Pause;
 use crate::pool::Pool;
 use crate::prefetch::Held;
-use crate::renewals;
+use crate::renew::renew;
 use crate::settle::{self, Settled};
 use futures::FutureExt;
 use leasehold_contract::Task;
@@ -67,7 +67,7 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
     }
     // It may have been cancelled or replaced while it waited.
     if pool.profile.prefetch > 0 && pool.host.steady_now() > lease.arrived_at.plus(FRESH_MS) {
-        renewals::renew(&pool, lease.clone(), lease.claimed.lease_ttl_ms).await;
+        renew(&pool, lease.clone(), lease.claimed.lease_ttl_ms).await;
         if lease.token.is_cancelled() {
             return settle::give_back(&pool, &lease, false).await;
         }

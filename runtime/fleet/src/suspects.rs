@@ -4,7 +4,6 @@
 //! They go back unstarted, because a delay would reset their count, and the fleet claims nothing meanwhile.
 
 use crate::lease::Lease;
-use leasehold_contract::Assignment;
 use leasehold_core::ids::LeaseId;
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeSet;
@@ -12,14 +11,6 @@ use tokio::sync::watch;
 
 /// The time for which a suspect runs without another.
 const APART_MS: u64 = 60_000;
-
-/// The most reclaims of a task whose server names none.
-const RECLAIMS_DEFAULT: u32 = 10;
-
-pub(crate) fn is_suspect(assignment: &Assignment) -> bool {
-    let most = assignment.terms.as_ref().map_or(RECLAIMS_DEFAULT, |terms| terms.max_reclaim_count);
-    assignment.lease_reclaim_count >= most.div_ceil(2).max(1)
-}
 
 #[derive(Default)]
 pub(crate) struct Suspects(watch::Sender<Held>);

@@ -2,8 +2,8 @@
 
 use super::draft::{Draft, FlowDraft};
 use super::outcome::{Created, Outcome, SubmittedFlow, created};
+use super::seen_limits::SeenLimits;
 use super::target::{Target, in_order, sendable};
-use super::warnings::SeenLimits;
 use super::{Flow, Submission};
 use async_trait::async_trait;
 use leasehold_actors::EngineHandle;

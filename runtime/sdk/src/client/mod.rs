@@ -32,6 +32,7 @@ mod remote;
 mod schedule;
 mod schedules;
 mod search;
+mod seen_limits;
 mod signal;
 mod steps;
 mod submission;
@@ -96,7 +97,7 @@ both_clients!(
         /// Sends many submissions, up to 500 at a time; an answer each, in order.
         /// Those of one partition become durable together.
         pub async fn submit_many(&self, submissions: impl IntoIterator<Item = Submission>) -> Vec<EngineResult<Submitted>> {
-            target::submit_many(&*self.target, submissions.into_iter().map(|submission| submission.draft)).await
+            submission::submit_many(&*self.target, submissions.into_iter().map(|submission| submission.draft)).await
         }
 
         /// Waits until an execution has ended, at most `max`.

@@ -5,8 +5,8 @@
 use super::draft::{Draft, FlowDraft};
 use super::key_order::KeyOrder;
 use super::outcome::{Created, Outcome, SubmittedFlow, created};
+use super::seen_limits::SeenLimits;
 use super::target::{Target, in_order, sendable};
-use super::warnings::SeenLimits;
 use crate::remote::{Addresses, RemoteError};
 use async_trait::async_trait;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};

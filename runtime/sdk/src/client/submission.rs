@@ -220,3 +220,22 @@ impl IntoFuture for Submission {
         self.send().boxed()
     }
 }
+
+/// The most executions in one batch.
+const BATCH_MAX: usize = 500;
+
+pub(super) async fn submit_many(
+    target: &dyn Target,
+    submissions: impl Iterator<Item = Draft>,
+) -> Vec<EngineResult<Submitted>> {
+    let mut submissions = submissions.peekable();
+    let mut answers = Vec::with_capacity(submissions.size_hint().0);
+    while submissions.peek().is_some() {
+        let batch: Vec<_> = submissions.by_ref().take(BATCH_MAX).collect();
+        let reviews: Vec<_> = batch.iter().map(Review::of).collect();
+        for (review, created) in reviews.into_iter().zip(target.create_batch(batch).await) {
+            answers.push(review.judge(target, created).await);
+        }
+    }
+    answers
+}

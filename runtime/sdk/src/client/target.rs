@@ -1,16 +1,13 @@
 //! Defines what differs between an engine in this process and a server, and the loops that both share.
 
 use super::draft::{Draft, FlowDraft};
-use super::outcome::{Created, Outcome, Submitted, SubmittedFlow};
-use super::warnings::{Review, SeenLimits};
+use super::outcome::{Created, Outcome, SubmittedFlow};
+use super::seen_limits::SeenLimits;
 use async_trait::async_trait;
 use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::{DeliverSignal, Engine, EngineError, EngineResult, SignalOutcome};
 use leasehold_core::ids::ExecutionId;
 use std::time::Duration;
-
-/// The most executions in one batch.
-const BATCH_MAX: usize = 500;
 
 /// The pause before a wait that was interrupted goes on.
 const WAIT_PAUSE: Duration = Duration::from_millis(50);
@@ -47,22 +44,6 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
 
     /// Returns nothing if the execution has not ended within `max`.
     async fn outcome(&self, id: ExecutionId, max: Duration) -> EngineResult<Option<Outcome>>;
-}
-
-pub(super) async fn submit_many(
-    target: &dyn Target,
-    submissions: impl Iterator<Item = Draft>,
-) -> Vec<EngineResult<Submitted>> {
-    let mut submissions = submissions.peekable();
-    let mut answers = Vec::with_capacity(submissions.size_hint().0);
-    while submissions.peek().is_some() {
-        let batch: Vec<_> = submissions.by_ref().take(BATCH_MAX).collect();
-        let reviews: Vec<_> = batch.iter().map(Review::of).collect();
-        for (review, created) in reviews.into_iter().zip(target.create_batch(batch).await) {
-            answers.push(review.judge(target, created).await);
-        }
-    }
-    answers
 }
 
 /// Separates the items that can be sent. The second list notes for each item if it is among them.

@@ -2,15 +2,11 @@
 
 use super::draft::Draft;
 use super::outcome::{Created, Submitted};
+use super::seen_limits::Limit;
 use super::target::Target;
 use leasehold_contract::{DIFFERS_UNKNOWN, EngineError, EngineResult, ExplainExecution, ReplayAnswer, Replayed};
-use leasehold_core::ids::{BudgetId, ExecutionId, QuotaPolicyId};
+use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
-use std::collections::HashSet;
-use std::sync::{Mutex, PoisonError};
-
-/// The most limits that one client looks up. An application with a budget for each job soon pays nothing more.
-const LIMITS_MAX: usize = 256;
 
 pub(crate) fn log_warnings<'a>(warnings: impl IntoIterator<Item = &'a String>) {
     for warning in warnings {
@@ -23,26 +19,6 @@ pub(super) fn replayed(answer: ReplayAnswer) -> Replayed {
         tracing::warn!(execution = %answer.execution_id, warning, "a replay may not do what was meant");
     }
     answer.into()
-}
-
-#[derive(PartialEq, Eq, Hash)]
-enum Limit {
-    Quota(QuotaPolicyId),
-    Budget(BudgetId),
-}
-
-/// The limits that a client has looked up.
-#[derive(Default)]
-pub(super) struct SeenLimits(Mutex<HashSet<Limit>>);
-
-impl SeenLimits {
-    /// Returns true if any of these is new.
-    fn add(&self, limits: Vec<Limit>) -> bool {
-        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let before = seen.len();
-        seen.extend(limits.into_iter().take(LIMITS_MAX - before));
-        seen.len() > before
-    }
 }
 
 /// The parts of a submission that are needed again once it has its answer.

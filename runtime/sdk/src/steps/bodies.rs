@@ -3,11 +3,8 @@
 //! Such a *stalled* body, as in a `FuturesUnordered` whose first result was taken, cannot end. A run that waited
 //! for it would neither park nor raise an error.
 
-use super::site::{BODY, Site};
-use super::turns::Bell;
 use std::collections::{BTreeMap, HashSet};
-use std::sync::Arc;
-use std::task::{Poll, Waker};
+use std::task::Waker;
 
 #[derive(Default)]
 pub(super) struct Bodies {
@@ -53,50 +50,12 @@ impl Bodies {
         true
     }
 
-    fn polled(&mut self, body: u64, waker: &Waker) {
+    pub fn polled(&mut self, body: u64, waker: &Waker) {
         if self.probed.take_if(|probed| *probed == body).is_some() {
             self.may_have_stalled = false;
         }
         if self.stalled.remove(&body) || self.running.contains_key(&body) {
             self.running.insert(body, waker.clone());
         }
-    }
-}
-
-/// Counts a body as running until it is dropped.
-struct Running<'a> {
-    site: &'a Site,
-    number: u64,
-    /// The body's own waker. A copy that it leaves in a connection thus does not look like a wait of the handler.
-    bell: Arc<Bell>,
-    warns: bool,
-}
-
-impl Drop for Running<'_> {
-    fn drop(&mut self) {
-        self.bell.detach();
-        self.site.run.state().bodies.end(self.number);
-        if self.warns {
-            self.site.warn(
-                "a body with an undo or a transaction was dropped before its end, so its effect may have no undo; \
-                 await it to its end, or raise its timeout or the worker's cancel_grace",
-            );
-        }
-    }
-}
-
-impl Site {
-    /// Runs a future as a body. The drop of a shielded one is logged.
-    pub async fn as_body<T>(&self, is_shielded: bool, body: impl Future<Output = T>) -> T {
-        let number = self.run.state().begin_body();
-        let mut running = Running { site: self, number, bell: Bell::rung(), warns: is_shielded };
-        let mut body = std::pin::pin!(BODY.scope(Some(number), body));
-        std::future::poll_fn(|cx| {
-            self.run.state().bodies.polled(number, cx.waker());
-            let polled = running.bell.poll(body.as_mut(), cx).unwrap_or(Poll::Pending);
-            running.warns &= polled.is_pending();
-            polled
-        })
-        .await
     }
 }

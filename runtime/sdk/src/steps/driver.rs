@@ -2,13 +2,12 @@
 
 use super::cache::{Cache, Handover, Key};
 use super::ending::{Start, handle, warn_of_leftovers};
-use super::holds::Hold;
 use super::linger::linger;
-use super::link::{self, News};
+use super::link::{self, News, engine_time};
 use super::options::{OnBug, StepDefaults};
 use super::plan::{Move, Write};
 use super::site::{BODY, Shared};
-use super::state::Stop;
+use super::state::{Hold, Stop};
 use super::turns::Turns;
 use crate::worker::{HandlerError, IntoOutcome, category};
 use futures::future::{BoxFuture, FutureExt, OptionFuture};
@@ -111,11 +110,6 @@ pub(super) fn give_back_until(context: &HandlerContext, task: &Task, reason: &st
     engine_time(context, task).plus(GIVE_BACK_MS)
 }
 
-/// Returns the engine's time of the claim or the last renewal. A remote worker's own clock may differ by any amount.
-pub(crate) fn engine_time(context: &HandlerContext, task: &Task) -> TimestampMs {
-    context.lease_expires_at().minus(task.claimed.lease_ttl_ms)
-}
-
 struct Driver<'a> {
     run: Arc<Shared>,
     turns: Turns,
@@ -170,9 +164,6 @@ impl Driver<'_> {
                 Move::Write(write) => {
                     (news, silent_until) = (None, None);
                     let parks = write.park.is_some();
-                    if parks {
-                        self.warn_of_cut_branch();
-                    }
                     self.write(write, parks).await
                 }
                 // The handler may have come to rest with its last turn.
@@ -227,7 +218,7 @@ impl Driver<'_> {
 
     fn warn_of_cut_branch(&self) {
         let line = self.run.state().line;
-        if let Some(line) = line.filter(|line| self.turns.awaits_more() == Some(true) && self.cache.is_new(line)) {
+        if let Some(line) = line.filter(|line| self.cache.is_new(line)) {
             let remedy = "wrap it in Steps::busy if it must go on; race a wait with Steps::sleep to limit its time";
             tracing::warn!(execution = %self.key.0, %line, remedy, "a park drops a future that is no step");
         }
@@ -235,6 +226,10 @@ impl Driver<'_> {
 
     fn hear(&self, news: EngineResult<News>) -> ControlFlow<Stop> {
         match news {
+            // A read is not fenced. A step that this run has not written shows that another worker has the lease.
+            Ok(News::Entries(entries)) if entries.iter().any(|entry| !entry.kind.is_news()) => {
+                return Break(Stop::Leave);
+            }
             Ok(News::Entries(entries)) => self.run.state().learn(&entries),
             Ok(News::Due) => self.run.state().queue.push_back(NewEntry::new(EntryKind::Woke)),
             Err(error) => return Break(self.leave(&error)),
@@ -247,7 +242,13 @@ impl Driver<'_> {
         let run = self.run.clone();
         let answer = if may_park {
             self.handover = Some(self.cache.announce(self.key));
-            send(&run, &write).await
+            let awaits_more = run.state().is_waiting() && self.turns.awaits_more() == Some(true);
+            let answer = send(&run, &write).await;
+            // Another thread may have held the waker of a finished wait for a moment, so a second look decides.
+            if awaits_more && (self.turns.is_woken() || self.turns.awaits_more() == Some(true)) {
+                self.warn_of_cut_branch();
+            }
+            answer
         } else {
             self.turns.beside(send(&run, &write)).await
         };
@@ -271,7 +272,7 @@ impl Driver<'_> {
                 return Continue(());
             }
             match self.turns.beside(link::next_page(&run.context, known)).await {
-                Ok(entries) => self.learn_own(&entries),
+                Ok(entries) => self.learn_own(&entries[..entries.partition_point(|entry| entry.seq <= answer.length)]),
                 Err(error) => return Break(self.leave(&error)),
             }
         }

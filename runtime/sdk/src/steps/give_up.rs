@@ -1,22 +1,14 @@
 //! Stores that the handler has dropped a step, so that later runs and replays take the same path.
 
-use super::Name;
 use super::failed::StepFailed;
-use super::holds::{Hold, PATIENCE};
+use super::holds::PATIENCE;
 use super::journal::{GivenUp, Stored};
 use super::order::Place;
 use super::site::{Blocked, Site};
-use super::state::{Need, State};
+use super::state::{Dropped, Hold, Need, State};
 use leasehold_core::steps::{EntryKind, FORGET_NAMES_MAX, NewEntry};
 use std::collections::BTreeSet;
 use std::time::Duration;
-
-/// A step that the handler has awaited and then dropped.
-pub(super) struct Dropped {
-    pub name: Name,
-    /// The failed step that the handler had just seen, as in `try_join!`.
-    cause: Option<String>,
-}
 
 /// Gives its step up if it is dropped before [`Self::end`].
 pub(super) struct Awaiting<'a>(Option<&'a Site>);
@@ -112,7 +104,8 @@ impl State {
             entry.of = Some(seq);
             self.queue.push_back(entry);
         }
-        self.queue.extend(Vec::from_iter(names).chunks(FORGET_NAMES_MAX).map(|names| forget_entry(names.to_vec())));
+        let names: Vec<_> = names.into_iter().collect();
+        self.queue.extend(names.chunks(FORGET_NAMES_MAX).map(|names| forget_entry(names.to_vec())));
     }
 }
 

@@ -1,23 +1,12 @@
 //! Keeps a run from parking while one of its branches can still go on.
 
-use super::driver::engine_time;
 use super::handle::Steps;
 use super::site::Shared;
-use leasehold_contract::Task;
-use leasehold_fleet::HandlerContext;
+use super::state::Hold;
 use std::time::Duration;
 
 /// The longest time for which a run waits on its own, where it could park.
 pub(super) const PATIENCE: Duration = Duration::from_secs(5);
-
-/// A reason not to park. Times are those of the worker's monotonic clock.
-#[derive(Clone, Copy)]
-pub(super) enum Hold {
-    Busy,
-    Until(Duration),
-    /// A step that was given up is awaited, so a timer of the handler may be about to give it up again.
-    Timer(Duration),
-}
 
 /// Ends its hold when it is dropped.
 pub(super) struct Holding<'a>(&'a Shared, u64);
@@ -76,11 +65,4 @@ impl Shared {
                 Hold::Timer(until) => may_wake && lasts(until),
             })
     }
-}
-
-/// Returns the time at which a run that starts now has used half of its attempt timeout.
-pub(super) fn half_time(context: &HandlerContext, task: &Task) -> Duration {
-    context.terms().and_then(|terms| terms.attempt_timeout_at).map_or(Duration::MAX, |end| {
-        context.engine().clock().monotonic() + Duration::from_millis(end.since(engine_time(context, task)) / 2)
-    })
 }

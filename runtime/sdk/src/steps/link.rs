@@ -1,8 +1,8 @@
-//! Reads journals from the engine, and only the entries that a worker lacks.
+//! Reads times and journals from the engine, and of a journal only the entries that a worker lacks.
 
 use super::cache::{Cache, Key};
 use super::journal::Journal;
-use leasehold_contract::{EngineError, EngineResult};
+use leasehold_contract::{EngineError, EngineResult, Task};
 use leasehold_core::steps::{NewEntry, StepEntry};
 use leasehold_core::time::TimestampMs;
 use leasehold_fleet::HandlerContext;
@@ -77,4 +77,16 @@ pub(super) async fn news(context: &HandlerContext, after: u64, wake_at: Option<T
         return Ok(News::Due);
     }
     Ok(News::Entries(context.list_steps(after).await?.items))
+}
+
+/// Returns the engine's time of the claim or the last renewal. A remote worker's own clock may differ by any amount.
+pub(crate) fn engine_time(context: &HandlerContext, task: &Task) -> TimestampMs {
+    context.lease_expires_at().minus(task.claimed.lease_ttl_ms)
+}
+
+/// Returns the time at which a run that starts now has used half of its attempt timeout.
+pub(super) fn half_time(context: &HandlerContext, task: &Task) -> Duration {
+    context.terms().and_then(|terms| terms.attempt_timeout_at).map_or(Duration::MAX, |end| {
+        context.engine().clock().monotonic() + Duration::from_millis(end.since(engine_time(context, task)) / 2)
+    })
 }

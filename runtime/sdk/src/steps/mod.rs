@@ -67,6 +67,7 @@ mod options;
 mod order;
 mod plan;
 mod run;
+mod running;
 mod site;
 mod state;
 mod suspend;
@@ -84,7 +85,8 @@ pub use options::{OnBug, StepDefaults};
 pub use run::Run;
 pub(crate) use {
     cache::Cache,
-    driver::{decline, drive, engine_time, give_back, give_back_if_begun},
+    driver::{decline, drive, give_back, give_back_if_begun},
+    link::engine_time,
     site::Shared,
 };
 

@@ -2,6 +2,9 @@
 //!
 //! No step returns when it finds its outcome. It queues for its turn, and the driver grants one turn whenever the
 //! handler is quiet. A step that is not polled in its turn loses it, and queues again when it is next awaited.
+//!
+//! Only a quiet handler shows whether a step has siblings, and that costs a second poll. So a cached journal notes how
+//! many results its handler took before its first branch, and later runs on this worker take those without a turn.
 
 use std::collections::BTreeMap;
 use std::task::Waker;
@@ -32,6 +35,10 @@ pub(super) struct Turn {
 pub(super) struct Order {
     queue: BTreeMap<Turn, Waker>,
     granted: Option<Turn>,
+    /// True once a step has had its turn while the handler awaited anything else.
+    pub has_branched: bool,
+    /// The number of results of bodies that this run has returned.
+    pub results: u64,
 }
 
 impl Order {
@@ -49,12 +56,13 @@ impl Order {
     }
 
     /// Ends the last turn, and grants the next if it is allowed. Returns true if it has woken a step.
-    pub fn grant(&mut self, is_allowed: impl FnOnce(&Turn) -> bool) -> bool {
+    pub fn grant(&mut self, is_alone: bool, is_allowed: impl FnOnce(&Turn) -> bool) -> bool {
         self.granted = self.queue.first_entry().filter(|first| is_allowed(first.key())).map(|first| {
             let (turn, waker) = first.remove_entry();
             waker.wake();
             turn
         });
+        self.has_branched |= self.granted.is_some() && !(is_alone && self.queue.is_empty());
         self.granted.is_some()
     }
 

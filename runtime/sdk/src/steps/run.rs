@@ -117,6 +117,9 @@ impl<'a, T: Serialize + DeserializeOwned + Send + 'a> Future for Run<'a, T> {
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         if let Some((site, body)) = self.call.take() {
+            if let Some(Ok(value)) = site.straight_result().map(|json| serde_json::from_slice(&json)) {
+                return Poll::Ready(Ok(value));
+            }
             let (options, is_shielded, undo) = (std::mem::take(&mut self.options), self.is_shielded, self.undo.take());
             self.running =
                 async move { site.awaiting().await?.end(run(&site, body, &options, is_shielded, undo).await) }.boxed();
@@ -141,7 +144,10 @@ async fn run<'a, T: Serialize + DeserializeOwned + Send + 'a>(
     let mut queued = None;
     loop {
         let step = match site.next_try(queued, is_shielded).await? {
-            Next::Return(value) => return site.decode(value, RENAME).await,
+            Next::Return(value) => {
+                site.count_result();
+                return site.decode(value, RENAME).await;
+            }
             Next::Try(step) => step,
         };
         let tried = async {
@@ -193,6 +199,25 @@ pub(super) struct Queued {
 }
 
 impl Site {
+    /// Returns the stored result if an earlier run has shown that it needs no [turn](super::order).
+    fn straight_result(&self) -> Option<Bytes> {
+        let mut state = self.run.state();
+        let is_known = state.order.results < state.journal.straight_results && !state.order.has_branched;
+        if !is_known || self.run.has_given_up || !matches!(self.enter(&mut state), Poll::Ready(Ok(()))) {
+            return None;
+        }
+        let Stored::Result { value, of: None } = state.journal.stored(&self.name)? else { return None };
+        value.clone().inspect(|_| state.order.results += 1)
+    }
+
+    fn count_result(&self) {
+        let mut state = self.run.state();
+        state.order.results += 1;
+        if !state.order.has_branched {
+            state.journal.straight_results = state.order.results;
+        }
+    }
+
     /// Waits for the turn of the step's outcome, or for that of its next try.
     pub async fn next_try(&self, queued: Option<Queued>, is_shielded: bool) -> Result<Next, StepFailed> {
         let (name, mut place) = (&self.name, Place::START);

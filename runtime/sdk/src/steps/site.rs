@@ -37,7 +37,7 @@ pub(crate) struct Shared {
 
 impl Shared {
     pub(super) fn new(context: HandlerContext, task: Task, journal: Journal, defaults: StepDefaults) -> Self {
-        let (half_time, has_given_up) = (super::holds::half_time(&context, &task), !journal.given_up.is_empty());
+        let (half_time, has_given_up) = (super::link::half_time(&context, &task), !journal.given_up.is_empty());
         let mut state = State::new(journal);
         state.has_version_2 = context.steps().is_some_and(|steps| steps.version >= Some(2));
         Self { context, task, defaults, half_time, has_given_up, state: Mutex::new(state) }
@@ -227,7 +227,7 @@ impl Site {
     }
 
     /// Returns `Ready(Ok)` if a step may go on here and now.
-    fn enter(&self, state: &mut State) -> Poll<Result<(), StepFailed>> {
+    pub fn enter(&self, state: &mut State) -> Poll<Result<(), StepFailed>> {
         if !self.check_place(state) {
             // A park cannot drop that task, so it must end by itself.
             return Poll::Ready(Err(StepFailed::new(&self.name, "called in a spawned task", category::STEP_MISUSED)));

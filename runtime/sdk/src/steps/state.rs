@@ -2,8 +2,6 @@
 
 use super::Name;
 use super::bodies::Bodies;
-use super::give_up::Dropped;
-use super::holds::Hold;
 use super::journal::Journal;
 use super::order::{Order, Place};
 use crate::worker::category;
@@ -15,6 +13,7 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::panic::Location;
 use std::sync::Arc;
 use std::task::Waker;
+use std::time::Duration;
 
 /// The source that can end a wait: a `Sleep`, the backoff of an `Error`, the child of a `Spawn`, or a `Message`.
 /// The name is that of the step, or the topic.
@@ -67,6 +66,22 @@ pub(super) enum Stop {
     Restart(bytes::Bytes),
     /// Gives the task back.
     Leave,
+}
+
+/// A reason not to park. Times are those of the worker's monotonic clock.
+#[derive(Clone, Copy)]
+pub(super) enum Hold {
+    Busy,
+    Until(Duration),
+    /// A step that was given up is awaited, so a timer of the handler may be about to give it up again.
+    Timer(Duration),
+}
+
+/// A step that the handler has awaited and then dropped.
+pub(super) struct Dropped {
+    pub name: Name,
+    /// The failed step that the handler had just seen, as in `try_join!`.
+    pub cause: Option<String>,
 }
 
 /// The place of a blocked branch: the name that it watches, and a number.
@@ -164,7 +179,8 @@ impl State {
             return self.bodies.probe();
         }
         self.give_up();
-        let is_granted = self.order.grant(|turn| match turn.place {
+        let is_alone = self.blocked.is_empty() && self.bodies.is_empty();
+        let is_granted = self.order.grant(is_alone, |turn| match turn.place {
             _ if self.choices > 0 => false,
             Place::START => !self.must_write,
             // Raising a failure beside a body could cut that body short.

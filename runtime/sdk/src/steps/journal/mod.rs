@@ -83,6 +83,8 @@ pub(super) struct Journal {
     pub carried: Option<Bytes>,
     /// The `seq` of the last stored step, or 0.
     pub last_step: u64,
+    /// The number of results that a run on this worker took before its first branch, since the last replay.
+    pub straight_results: u64,
     pub given_up: HashMap<Name, GivenUp>,
     /// The `seq` of the `close` of each topic.
     pub closed: HashMap<Name, u64>,
@@ -218,6 +220,9 @@ impl Journal {
     /// Returns the name that the entry is about.
     fn apply(&mut self, entry: &StepEntry) -> Option<Name> {
         let timer = entry.wake_at.map(|wake_at| Timer { wake_at, ended_by: None });
+        if entry.kind == EntryKind::Forget || entry.undoes.is_some() || entry.by_parent {
+            self.straight_results = 0;
+        }
         match (entry.kind, entry.name.as_deref()) {
             (EntryKind::Result, Some(name)) => {
                 self.undoable.extend(entry.undo.as_ref().map(|_| entry.seq));

@@ -6,10 +6,10 @@ use crate::engine::steps::{Ended, begin, entries, misuse};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use leasehold_backend::{Clock, ManualClock, Sleep};
-use leasehold_contract::{EntryKind, Reads};
+use leasehold_contract::{EntryKind, Leases, Reads, RevokeLease};
 use leasehold_core::state::PublicState;
 use leasehold_sdk::steps::{Run, StepFuture};
-use leasehold_sdk::{Child, Data, HandlerError, Json, Steps, WorkerBuilder};
+use leasehold_sdk::{Child, Data, HandlerError, Json, Steps, TaskInfo, WorkerBuilder};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -201,4 +201,50 @@ async fn each_body_that_ends_after_a_cancel_is_undone_once_all_have_ended() {
         rig.pass(Duration::from_secs(2)).await;
         assert_eq!(world.effects(), ["a", "b", "undo", "undo"], "{lease_ms}");
     }
+}
+
+#[tokio::test]
+async fn branches_after_a_straight_start_share_a_queue_alike_on_each_run() {
+    let (rig, world, worker) = World::start().await;
+    let handler = |world: Data<World>, steps: Steps| async move {
+        world.act(&steps, "start", 0).await?;
+        let items = Mutex::new(0..3);
+        let next = || items.lock().unwrap().next();
+        let (world, steps) = (&world, &steps);
+        let pack = |packer: char, ms| async move {
+            while let Some(item) = next() {
+                world.act(steps, &format!("{packer}{item}"), ms).await.unwrap();
+            }
+        };
+        futures::join!(pack('a', 200), pack('b', 900));
+        nap(steps, "first", 1).await?;
+        nap(steps, "second", 1).await
+    };
+    worker.on("job", handler).start().await.unwrap();
+    assert!(rig.outcome(begin(&rig, "job").await).await.is_success());
+    assert_eq!(world.effects(), ["start", "a0", "a2", "b1"]);
+}
+
+#[tokio::test]
+async fn a_worker_that_has_lost_its_lease_unknowingly_takes_no_other_path() {
+    let (rig, world, worker) = World::start().await;
+    let handler = |world: Data<World>, task: TaskInfo, steps: Steps| async move {
+        let ms = if task.claimed.attempt_index.0 == 0 { 9000 } else { 0 };
+        let path = tokio::select! {
+            _ = world.act(&steps, "pay", ms) => "ship",
+            _ = nap(&steps, "limit", 3) => "cancel",
+        };
+        world.act(&steps, path, 0).await?;
+        nap(&steps, "nap", 60).await
+    };
+    worker.on("job", handler).start().await.unwrap();
+    let id = begin(&rig, "job").await;
+    let revoke =
+        RevokeLease { execution_id: id, expected_lease_id: None, worker_instance_id: None, reason: "test".into() };
+    rig.engine.revoke_lease(revoke).await.unwrap();
+    rig.pass(Duration::from_millis(200)).await;
+    // This ends the limit too, before the first worker would write.
+    rig.client.promote(id).await.unwrap();
+    rig.pass(Duration::from_secs(1)).await;
+    assert_eq!(world.effects(), ["pay", "ship"]);
 }

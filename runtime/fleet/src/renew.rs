@@ -1,0 +1,40 @@
+//! Renews one lease, and records the answer in it.
+
+use crate::lease::Lease;
+use crate::pool::Pool;
+use leasehold_contract::{EngineError, RenewLease};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The least time that a renewal waits for its answer, in ms.
+const DEADLINE_MS_MIN: u64 = 2000;
+
+pub(crate) async fn renew(pool: &Pool, lease: Arc<Lease>, ttl_ms: u64) {
+    let args = RenewLease {
+        execution_id: lease.claimed.execution_id,
+        attempt_index: lease.claimed.attempt_index,
+        fence: lease.claimed.fence().into(),
+        lease_ttl_ms: ttl_ms,
+    };
+    let sent = pool.host.steady_now();
+    // A connection that has gone silent must leave time for another try.
+    let elapsed_ms = (ttl_ms / 3).max(DEADLINE_MS_MIN);
+    let answer = tokio::select! {
+        biased;
+        answer = pool.host.engine().renew_lease(args) => answer,
+        () = pool.sleep(Duration::from_millis(elapsed_ms)) => {
+            Err(EngineError::Timeout { op: "renew_lease", elapsed_ms })
+        }
+    };
+    match answer {
+        Ok(renewed) => lease.renewed(renewed.expires_at, sent, &*pool.host),
+        Err(error) => {
+            lease.renewal_failed();
+            lease.learn(&error);
+            // A failing store is logged once, not for each lease.
+            if !lease.is_lost() && !pool.host.logs_outage() {
+                tracing::warn!(execution = %lease.claimed.execution_id, %error, "a lease was not renewed");
+            }
+        }
+    }
+}

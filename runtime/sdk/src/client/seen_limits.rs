@@ -1,0 +1,28 @@
+//! Remembers the quotas and budgets that a client has looked up, so that it warns of each once.
+
+use leasehold_core::ids::{BudgetId, QuotaPolicyId};
+use std::collections::HashSet;
+use std::sync::{Mutex, PoisonError};
+
+/// The most limits that one client looks up. An application with a budget for each job soon pays nothing more.
+const LIMITS_MAX: usize = 256;
+
+#[derive(PartialEq, Eq, Hash)]
+pub(super) enum Limit {
+    Quota(QuotaPolicyId),
+    Budget(BudgetId),
+}
+
+/// The limits that a client has looked up.
+#[derive(Default)]
+pub(super) struct SeenLimits(Mutex<HashSet<Limit>>);
+
+impl SeenLimits {
+    /// Returns true if any of these is new.
+    pub fn add(&self, limits: Vec<Limit>) -> bool {
+        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = seen.len();
+        seen.extend(limits.into_iter().take(LIMITS_MAX - before));
+        seen.len() > before
+    }
+}
