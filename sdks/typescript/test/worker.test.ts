@@ -266,3 +266,19 @@ test("a run is a span with a link to its submit, around the middleware and the b
   submit.traceState = otel.createTraceState("c=d");
   expect(seen.slice(0, 4)).toEqual([run, "parent", run, "traced"]);
 });
+
+test("the thread renews leases whose sixth is no whole millisecond", async () => {
+  const e = await engine();
+  const check = async (milliseconds: number) => {
+    const [lane, renewal] = [`lane-${milliseconds}`, signal<unknown>()];
+    const url = await proxy(e.url, ({ headers, url }, _, body) => {
+      if (`${url}${body}`.includes("renew")) renewal.resolve(headers.connection);
+    });
+    const w = worker({ url, lease: { milliseconds } }).on(task("long", { lane }), () => renewal);
+    await w.start();
+    return (await new Client({ url }).submit("long", null, { lane })).result();
+  };
+  // Only the thread keeps no connection alive.
+  expect(await Promise.all([8000, 6001].map(check))).toEqual(["close", "close"]);
+  await e.stop();
+});

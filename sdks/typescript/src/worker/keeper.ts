@@ -34,7 +34,7 @@ ${VIA_SOURCE}
 
 function post(url, ca, body) {
   return new Promise((resolve, reject) => {
-    const signal = AbortSignal.timeout(Math.max(leaseMs / 6, 1000));
+    const signal = AbortSignal.timeout(Math.max(Math.ceil(leaseMs / 6), 1000));
     const options = via(workerData.proxy, url, { method: "POST", headers, ca, signal, agent: false });
     const answer = (response) => load("node:stream/consumers").json(response).then(resolve, reject);
     load(url.startsWith("https:") ? "node:https" : "node:http").request(url, options, answer).on("error", reject).end(body);
