@@ -3,6 +3,7 @@
 import asyncio
 import sqlite3
 import threading
+import time
 
 import pytest
 from conftest import PATIENCE, eventually, journal, start
@@ -168,3 +169,42 @@ def test_a_step_overrides_its_task_and_that_its_worker_and_the_error_counts_the_
     for retries, tries in (None, 2), (2, 3):
         with pytest.raises(ExecutionFailed, match=f"after {tries} tries; the task's retries do not apply to steps"):
             leasehold.client.submit("t", retries).result()
+
+
+@pytest.mark.parametrize("shape", ["gather", "threads", "busy", "race"])
+def test_a_body_that_a_lost_worker_has_cut_off_is_undone_although_a_sibling_has_failed(leasehold, hotel, shape):
+    tries, winners = [], []
+
+    def book(step):
+        tries.append(step.key())
+        return len(tries) > 1 or hotel.book()
+
+    def sold_out():
+        hotel.begun.wait(PATIENCE)
+        raise Permanent("sold out")
+
+    def in_threads(steps):
+        steps.gather(lambda: steps.call("car", "car"), lambda: steps.run("book", book, undo=undo))
+
+    async def handler(steps):
+        async def room():
+            if shape == "busy":
+                await steps.run("quote", str)
+                await asyncio.to_thread(time.sleep, 0.02)
+            await steps.run("book", lambda step: asyncio.to_thread(book, step), undo=undo)
+
+        branches = [asyncio.create_task(room(), name="room"), asyncio.create_task(steps.call("car", "car"), name="car")]
+        if shape == "race":
+            done, _ = await asyncio.wait(branches, return_when=asyncio.FIRST_COMPLETED)
+            winners.extend(task.get_name() for task in done)
+        await asyncio.gather(*branches)
+
+    leasehold.stub("car", sold_out)
+    run = start(leasehold, in_threads if shape == "threads" else handler)
+    eventually(lambda: any(entry["kind"] == "ended" for entry in run.steps()))
+    leasehold.client.call("revoke_lease", execution_id=run.id)
+    assert run.wait() == "failed"
+    leasehold.advance()
+    seen = list(hotel.effects), tries[1:], list(winners)
+    hotel.gate.set()
+    assert seen == (["undone"], tries[:1], ["car"] if shape == "race" else [])

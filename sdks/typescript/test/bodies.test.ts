@@ -160,3 +160,23 @@ test("a class in a step's retryOn includes its subclasses", async () => {
   await e.start(worker().on("call", (_, steps) => steps.run("api", fail, { retryOn: [RangeError] })));
   await expect((await e.client.submit("call")).result()).rejects.toMatchObject({ category: "TypeError" });
 });
+
+test.for(["step", "busy"])("a lost body after a %s await is undone, although its rival has failed", async (before) => {
+  const [e, seen, begun, end] = [await engine(), [] as string[], signal(), signal()];
+  const w = worker().on("undo", () => seen.push("undo"));
+  w.on("car", () => begun.then(() => Promise.reject(new Permanent("sold out"))));
+  w.on("trip", async (_, steps, ctx) => {
+    const book = async () => (seen.push("book"), begun.resolve(), ctx.attempt || end);
+    const ready: Promise<unknown> = before === "step" ? steps.run("quote", () => 1) : ctx.progress(1);
+    await Promise.race([ready.then(() => steps.run("book", book, { undo })), steps.call("car", "car", null)]);
+  });
+  await e.start(w);
+  const run = await e.client.submit("trip");
+  const args = { execution_id: run.id };
+  await until(async () => expect((await e.client.call("list_steps", args)).items.at(-1)?.kind).toBe("ended"));
+  await e.client.call("revoke_lease", args);
+  expect(await run.wait()).toBe("failed");
+  await e.advance();
+  end.resolve();
+  expect(seen).toEqual(["book", "book", "undo"]);
+});

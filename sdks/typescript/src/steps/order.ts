@@ -2,6 +2,9 @@
 //
 // Of the outcomes that the handler awaits, the earliest goes first. The handler then runs until no promise can go on.
 // A later run knows more entries, but they all lie behind those that this run knew, so it makes the same choices.
+//
+// A failure waits for running bodies. An earlier attempt may have been lost in that wait, so shielded bodies start
+// before a failure that it has left. Their results lie behind that failure, which thus keeps its place in a race.
 import { clearTimeout, nextTick, setTimeout } from "../core/timers.js";
 import { comparePlaces, type Place, SAVED_WAIT } from "./journal.js";
 import type { State } from "./state.js";
@@ -30,8 +33,14 @@ export class Order {
   #isPatient = true;
   readonly #names: Iterator<string, undefined>;
   #name?: string;
+  /** The last `seq` that an earlier attempt may have left. */
+  readonly #inherited: number;
+  #shielded?: "waiting" | "admitted";
+  /** Ends the time in which inherited failures wait for a busy branch to reach a shielded body. */
+  #catchUp?: NodeJS.Timeout | "over";
 
   constructor(private readonly state: State) {
+    this.#inherited = state.lease.task.attempt_index > 0 ? state.journal.length : -1;
     this.#names = state.journal.steps.keys();
     this.#name = this.#names.next().value;
   }
@@ -54,6 +63,11 @@ export class Order {
 
   resume(): void {
     if (this.pending.length > 0) this.#schedule();
+  }
+
+  /** Returns true if a shielded body may start ahead of the pending outcomes. Otherwise notes that one waits. */
+  admitShielded(): boolean {
+    return (this.#shielded ??= "waiting") === "admitted";
   }
 
   /** Returns the first stored result before `seq` whose step this run has not called. */
@@ -79,7 +93,12 @@ export class Order {
     this.#isScheduled = false;
     if (state.stop || state.isFrozen) return;
     if (!next) return state.startBodies();
-    if (!next.isReady || this.#mustWait(next)) return;
+    if (!next.isReady) return;
+    if (next.forgets && next.place.seq <= this.#inherited) {
+      this.#startShielded();
+      if (this.#isCatchingUp()) return;
+    }
+    if (this.#mustWait(next)) return;
     if (this.#timer) clearTimeout(this.#timer);
     this.#timer = undefined;
     this.#reached = Math.max(this.#reached, next.place.seq);
@@ -87,6 +106,22 @@ export class Order {
     next.deliver();
     this.#schedule();
   };
+
+  #startShielded(): void {
+    if (!this.#shielded) return;
+    this.#shielded = "admitted";
+    this.state.startBodies();
+    this.#shielded = undefined;
+  }
+
+  #isCatchingUp(): boolean {
+    if (this.state.holds === 0) return false;
+    this.#catchUp ??= setTimeout(() => {
+      this.#catchUp = "over";
+      this.resume();
+    }, PATIENCE_MS).unref();
+    return this.#catchUp !== "over";
+  }
 
   #mustWait({ forgets, place }: Delivery): boolean {
     const { state } = this;

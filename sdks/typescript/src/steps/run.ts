@@ -100,7 +100,7 @@ function nextTry(site: Site, queued: Queued | undefined, isShielded: boolean): C
   // A backoff is a wait at once, so that its entry and the park share a write.
   const isQueued = queued && queued.errors !== stored?.errors;
   if (isQueued || (stored && !stored.endedBy)) return { need: "any", sources: [{ kind: "error", name }] };
-  if (!state.mayStartBody) return START;
+  if (!state.mayStartBody && !(isShielded && state.order.admitShielded())) return START;
   state.backoffs.delete(name);
   const [{ execution_id, created_at }, generation] = [state.lease.task, state.journal.generation(name)];
   const body = state.beginBody(isShielded);

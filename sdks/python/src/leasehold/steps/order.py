@@ -2,6 +2,9 @@
 
 A branch whose outcome is known takes a turn. The earliest turn is served once the handler is quiet.
 Bodies start when no turn is left. A handler without branches takes no turns.
+
+A failure waits for running bodies. An earlier attempt may have been lost in that wait, so shielded bodies start
+before a failure that it has left. Their results lie behind that failure, which thus keeps its place in a race.
 """
 
 from __future__ import annotations
@@ -56,18 +59,25 @@ class Order:
         self.count = 0
         self._slow_threads = 0
         self._caught_up = 0.0
+        self._inherited = run.journal.length if run.lease.task["attempt_index"] else -1
+        """The last `seq` that an earlier attempt may have left."""
+        self._shielded: list[asyncio.Future[None]] = []
 
     @property
     def is_empty(self) -> bool:
         return not self._turns
 
-    async def turn(self, ticket: int, locate: Callable[[], Place], *, is_failure: bool = False) -> None:
+    async def turn(
+        self, ticket: int, locate: Callable[[], Place], *, is_failure: bool = False, is_shielded: bool = False
+    ) -> None:
         """Waits until no earlier outcome is awaited. The lower ticket wins a tie."""
         self.count += 1
         turn = _Turn(
             locate(), ticket, self.count, locate, is_failure, asyncio.current_task(), self._run.loop.create_future()
         )
         heapq.heappush(self._turns, turn)
+        if is_shielded:
+            self._shielded.append(turn.served)
         self.advance()
         try:
             await turn.served
@@ -89,19 +99,44 @@ class Order:
             while self._turns:
                 await self._settle()
                 turn = self._earliest()
+                if not turn or run.ending or self.storing:
+                    return
+                is_inherited = turn.is_failure and turn.place[0] <= self._inherited
+                if is_inherited and self._start_shielded():
+                    continue
                 # Raising a failure beside a body could cut that sibling short.
-                if not turn or run.ending or self.storing or (turn.is_failure and run.bodies):
+                if turn.is_failure and run.bodies:
                     return
                 if turn.place == START:
+                    self._shielded.clear()
                     while self._earliest():
                         heapq.heappop(self._turns).served.set_result(None)
-                elif (self._follows_a_limit(turn) or self._follows_a_busy_branch(turn)) and not self._is_urgent():
+                elif (
+                    self._follows_a_limit(turn)
+                    or self._follows_a_busy_branch(turn)
+                    or (is_inherited and run.loop.time() < self._shielded_by and self._is_busy())
+                ) and not self._is_urgent():
                     await asyncio.sleep(PAUSE)
                 else:
                     heapq.heappop(self._turns).served.set_result(None)
         finally:
             self._serving = None
             run.changed.set()
+
+    def _start_shielded(self) -> bool:
+        waiting, self._shielded = [served for served in self._shielded if not served.done()], []
+        for served in waiting:
+            served.set_result(None)
+        return bool(waiting)
+
+    @cached_property
+    def _shielded_by(self) -> float:
+        """The time until which inherited failures wait for a busy branch to reach a shielded body."""
+        return self._run.loop.time() + CATCH_UP_MAX
+
+    def _is_busy(self) -> bool:
+        branches = self._branches
+        return branches.threads > 0 or branches.holds > 0 or "outside" in map(awaited_by, branches.tasks)
 
     async def _settle(self) -> None:
         branches, clock = self._branches, self._run.loop.time
@@ -134,11 +169,11 @@ class Order:
 
     def _follows_a_busy_branch(self, turn: _Turn) -> bool:
         """Returns true if a branch may still be on its way to a step that was stored earlier."""
-        branches, uncalled = self._branches, self._uncalled
+        uncalled = self._uncalled
         is_idle = self._caught_up > CATCH_UP_MAX
         while uncalled and uncalled[-1][0] < turn.place[0]:
             if not is_idle and uncalled[-1][1] not in self._run.named:
-                if branches.threads > 0 or branches.holds or "outside" in map(awaited_by, branches.tasks):
+                if self._is_busy():
                     self._caught_up += PAUSE
                     return True
                 is_idle = True

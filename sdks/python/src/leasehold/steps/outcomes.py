@@ -67,18 +67,21 @@ class Outcomes:
         self.last_failure = ()
         return value
 
-    async def turn(self, name: str, locate: Callable[[], Place], *, is_failure: bool = False) -> None:
+    async def turn(
+        self, name: str, locate: Callable[[], Place], *, is_failure: bool = False, is_shielded: bool = False
+    ) -> None:
         run = self._run
         if run.has_branches or run.bodies:
-            await run.order.turn(self._undelivered.get(name, 0), locate, is_failure=is_failure)
+            await run.order.turn(self._undelivered.get(name, 0), locate, is_failure=is_failure, is_shielded=is_shielded)
             await run.until(name, lambda: None)
 
-    async def start(self, name: str) -> None:
+    async def start(self, name: str, *, is_shielded: bool) -> None:
         """Waits until a body may begin: each awaited outcome is delivered, and each giving up is durable."""
-        await self.turn(name, lambda: START)
+        await self.turn(name, lambda: START, is_shielded=is_shielded)
         while self.unstored():
-            await self._run.until(name, self.unstored)
-            await self.turn(name, lambda: START)
+            with self._run.branches.hold():
+                await self._run.until(name, self.unstored)
+            await self.turn(name, lambda: START, is_shielded=is_shielded)
 
     def unstored(self) -> Need | None:
         self.flush()

@@ -110,7 +110,7 @@ class Tries:
                 if self._is_shielded and run.lease.has_steps_2 and not run.has_journal:
                     run.needs_journal = True  # Only the lease of an execution with a journal lingers.
                     await run.until(self._name, lambda: None if run.has_journal else Need("write"))
-                await run.outcomes.start(self._name)
+                await run.outcomes.start(self._name, is_shielded=self._is_shielded)
                 await self._try(found, body)
         except asyncio.CancelledError:
             self._is_abandoned = True
