@@ -11,6 +11,7 @@ import pytest
 from conftest import PATIENCE, eventually, journal, start, working
 
 from leasehold import Client, Permanent, Worker
+from leasehold.steps.driver import _Driver
 
 
 async def never(_=None):
@@ -346,3 +347,16 @@ def test_a_thread_has_its_hooks_and_a_stalled_run_is_logged(leasehold, caplog, m
         eventually(lambda: f"{run.id} has had no body and no wait" in caplog.text)
     run.result()
     assert (lock.acquire(blocking=False), caplog.text.count("a hook at the end")) == (True, 2)
+
+
+def test_the_driver_rests_while_a_gather_takes_its_stored_results(leasehold, monkeypatch):
+    rounds, next_entries = [], _Driver._next_entries
+    monkeypatch.setattr(_Driver, "_next_entries", lambda self: rounds.append(1) or next_entries(self))
+
+    async def handler(steps):
+        rounds.clear()
+        await asyncio.gather(*[steps.run(("page", number), str) for number in range(100)])
+        await steps.sleep("day", 86_400)
+        return len(rounds)
+
+    assert start(leasehold, handler).result() < 10

@@ -80,6 +80,10 @@ class Spawned(Generic[Out]):
         return result
 
 
+async def _at_once() -> None:
+    """Stands for the work of a step whose result is stored."""
+
+
 class Steps:
     """The steps of one run. Each returns its stored outcome if the journal has one under its name."""
 
@@ -125,6 +129,8 @@ class Steps:
         self._check_body(name, body)
         run, full = self._run, self._claim(name)
         if record := run.plain_result(full):
+            if run.has_branches:
+                await run.outcomes.deliver(full, _at_once, partial(run.journal.place, full))
             return await run.decode(full, record.value, returns, RENAME)
 
         async def tried(step: Step) -> Encoded:

@@ -47,6 +47,8 @@ class Branches:
         self.holds = 0
         """The open calls of `ctx` and blocks of `steps.busy`."""
         self.moves = 0
+        self.is_served = False
+        """True while outcomes are handed out. The run cannot park then, and the driver is woken afterwards."""
         self._moved = asyncio.Event()
 
     def start(self, handler: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
@@ -71,7 +73,7 @@ class Branches:
         self.holds += holds
         self.moves += 1
         self._moved.set()
-        if not threads:  # A thread's step wakes the driver by itself, unless it is stored.
+        if not (threads or self.is_served):  # A thread's step wakes the driver by itself, unless it is stored.
             self._changed.set()
 
     async def next_move(self, seconds: float) -> None:

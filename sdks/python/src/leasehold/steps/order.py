@@ -94,7 +94,7 @@ class Order:
             self._turns.pop().served.cancel()
 
     async def _serve(self) -> None:
-        run = self._run
+        run, self._branches.is_served = self._run, True
         try:
             while self._turns:
                 await self._settle()
@@ -120,7 +120,7 @@ class Order:
                 else:
                     heapq.heappop(self._turns).served.set_result(None)
         finally:
-            self._serving = None
+            self._serving, self._branches.is_served = None, False
             run.changed.set()
 
     def _start_shielded(self) -> bool:

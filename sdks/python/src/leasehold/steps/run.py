@@ -119,11 +119,12 @@ class Run:
         self.named.add(name)
 
     def plain_result(self, name: str) -> Record | None:
-        """Returns a body's stored result if the handler can have it at once, as one without branches does."""
-        if self.has_branches or self.ending or self.is_frozen or name in self.journal.given_up:
+        """Returns a body's stored result if the handler needs at most its turn to have it."""
+        if self.ending or self.is_frozen or name in self.journal.given_up:
             return None
         record = self.journal.records.get(name)
-        self.outcomes.last_failure = ()
+        if not self.has_branches:
+            self.outcomes.last_failure = ()
         return record if record and record.kind == "result" and record.of is None else None
 
     def _check_place(self, name: str) -> None:
