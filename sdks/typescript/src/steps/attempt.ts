@@ -47,7 +47,8 @@ export class Attempt {
   async #run(work: Work): Promise<Queued | undefined> {
     const [{ state, name }, { lease }, { body }] = [this.site, this.site.state, this.next];
     if (state.stop && !state.hasSucceeded) return undefined;
-    if (body.isShielded && state.journal.length === 0 && lease.hasSteps2) state.opening ??= lease.writer.open();
+    if (body.isShielded && !state.journal.isBegun && lease.hasSteps2)
+      state.opening ??= lease.writer.open(state.journal.length);
     if (state.opening) {
       try {
         await state.opening;

@@ -37,8 +37,8 @@ export class Writer {
   }
 
   /** Creates an empty journal, without which the lease would not linger. */
-  open(): Promise<unknown> {
-    return this.#inOrder("", async () => this.#sequence > 0 || this.#send([], { seen: 0 }));
+  open(seen: number): Promise<unknown> {
+    return this.#inOrder("", async () => this.#sequence > 0 || this.#send([], { seen }));
   }
 
   /** Keeps the lease of an ended execution until `release`, for at most the grace. */

@@ -59,7 +59,7 @@ class Run:
         """True during a write that may park. A body that began then would run without a lease."""
         self.is_over = False
         self.may_suspend = False
-        self.has_journal, self.needs_journal = journal.length > 0, False
+        self.has_journal, self.needs_journal = journal.is_begun, False
         self.loop, self.changed = asyncio.get_running_loop(), asyncio.Event()
         self.named: set[str] = set()
         self.branches = Branches(self.changed)
