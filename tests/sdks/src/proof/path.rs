@@ -32,7 +32,7 @@ impl<'a> Walk<'a> {
                     }
                 }
                 Line::Changed(versions) => {
-                    self.lines(&versions[usize::from(self.ledger.has_new_code)], scope, is_passed)
+                    self.lines(&versions[usize::from(self.ledger.has_new_code)], scope, is_passed);
                 }
                 Line::Fork(choice, heads, arms) => {
                     self.exclude(*choice, heads, arms, scope);
