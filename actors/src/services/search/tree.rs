@@ -51,7 +51,7 @@ pub(super) async fn read(engine: &EngineHandle, op: &'static str, execution: &Ex
     }
     if has_failed(execution) {
         tree.parent = reader.find(execution.parent()?.map(|link| link.id)).await?;
-        tree.descendants = reader.descendants(execution, &tree.review).await?;
+        reader.descendants(execution, &mut tree).await?;
     } else if let Some(holder) = reader.predecessor(execution).await? {
         let review = reader.review(&holder, TAIL_ENTRIES).await?;
         tree.predecessor = Some((holder, review));
@@ -111,20 +111,23 @@ impl Reader<'_> {
         Ok(earliest)
     }
 
-    /// Returns the open descendants whose parents have completed. A tree lies in one partition.
-    async fn descendants(&self, root: &Execution, review: &Review) -> EngineResult<Vec<Arc<Execution>>> {
+    /// Adds the descendants that have a failed undo, or are open below a completed parent. A tree lies in one partition.
+    async fn descendants(&self, root: &Execution, tree: &mut Tree) -> EngineResult<()> {
         let keys_of = |review: &Review| -> Vec<_> {
             review.children().take(CHILDREN_MAX).map(|id| RecordKey::Execution(id.uuid())).collect()
         };
-        let (mut keys, mut has_completed) = (keys_of(review), false);
-        let (mut open, mut parents) = (Vec::new(), Vec::new());
+        let (mut keys, mut has_completed) = (keys_of(&tree.review), false);
+        let mut parents = Vec::new();
         for _ in 0..RELATIVES_MAX {
             let records = self.engine.read(self.op, root.id.home(), &keys).await?;
             for child in records.iter().flatten().filter_map(Record::as_execution) {
                 let is_attached = child.parent()?.is_some_and(|link| link.role == ChildRole::Attached);
+                if has_failed(child) && !child.kept_steps()?.is_empty() {
+                    tree.unreversed.push(child.id);
+                }
                 match (is_attached, child.vector().is_terminal()) {
                     (true, true) if child.journal()?.is_some() => parents.push(child.clone()),
-                    (true, false) if has_completed => open.push(child.clone()),
+                    (true, false) if has_completed => tree.descendants.push(child.clone()),
                     _ => {}
                 }
             }
@@ -133,6 +136,6 @@ impl Reader<'_> {
             has_completed = parent.vector().public_state() == PublicState::Completed;
             keys = keys_of(&self.review(&parent, TAIL_ENTRIES).await?);
         }
-        Ok(open)
+        Ok(())
     }
 }

@@ -205,6 +205,14 @@ impl Review {
         (!topics.is_empty()).then(|| (self.untaken.len(), listed(&Vec::from_iter(topics))))
     }
 
+    /// Returns the steps with an undo that have a result although the handler gave them up, if there are any.
+    pub(super) fn hidden(&self) -> Option<String> {
+        let stands = |step: &Step| step.has_acted && step.reversible_at.is_some() && !step.is_undone;
+        let is_hidden = |name: &&str| self.names.get(*name).and_then(|seq| self.steps.get(seq)).is_some_and(stands);
+        let names: Vec<_> = self.given_up.values().map(String::as_str).filter(is_hidden).collect();
+        (!names.is_empty()).then(|| listed(&names))
+    }
+
     /// Returns each failed undo with what it means for a replay `from` an entry, newest first.
     pub(super) fn failed_undos(&self, from: Option<u64>) -> impl ExactSizeIterator<Item = (ExecutionId, String)> {
         self.failed_undos.iter().rev().map(move |(seq, Undo { step, id, failure })| {
@@ -263,9 +271,11 @@ impl Review {
             let remedy = format!("cancel it and run `leasehold replay {id} {option}`");
             format!("this replay {clause}; if those build on undone work, {remedy}")
         });
-        let mut undos = self.failed_undos(from).map(|(_, text)| text);
+        let children = self.all_resumed(from).into_iter().filter_map(|(_, child)| child.review.as_ref());
+        let undos = self.failed_undos(from).chain(children.flat_map(|review| review.failed_undos(None)));
+        let mut undos = undos.map(|(_, text)| text);
         let mut warnings: Vec<_> = stale.chain(undos.by_ref().take(NAMED_MAX)).collect();
-        warnings.extend(further_undos(undos.len()).into_iter().chain(self.gap()));
+        warnings.extend(further_undos(undos.count()).into_iter().chain(self.gap()));
         warnings
     }
 }

@@ -49,7 +49,7 @@ fn named(
     let first = *names.first()?;
     // The pause after a misuse belongs to no step.
     if kind == EntryKind::Error && first.is_empty() {
-        let detail = "its handler misuses steps, and is tried again until its code is mended";
+        let detail = "its handler misuses steps or has a bug, and is tried again until its code is mended";
         return Some(Blocker::new(cause, APPLICATION, detail).until(until).help(&["steps", id]));
     }
     let shown = names.iter().map(ToString::to_string);

@@ -6,7 +6,7 @@ use crate::flow::name_list;
 use crate::ids::{ExecutionId, LaneId};
 use crate::record::Execution;
 use crate::state::PublicState;
-use crate::steps::{ChildRole, Journal};
+use crate::steps::{ChildRole, Journal, STEPS_2_CAPABILITY};
 use std::sync::Arc;
 
 /// The facts from an execution's journal, its relatives and the catalogue.
@@ -21,6 +21,8 @@ pub struct Tree {
     pub predecessor: Option<(Arc<Execution>, Review)>,
     /// Open descendants that its unwinding does not reach, because their parents have completed.
     pub descendants: Vec<Arc<Execution>>,
+    /// Ended descendants with a failed undo.
+    pub unreversed: Vec<ExecutionId>,
     /// The other lanes in which its kind is declared or served.
     pub other_lanes: Vec<LaneId>,
 }
@@ -32,7 +34,8 @@ pub fn has_failed(execution: &Execution) -> bool {
 
 /// Returns true if the whole journal of an execution matters to its explanation.
 pub fn needs_review(execution: &Execution, journal: &Journal) -> bool {
-    has_failed(execution) || execution.vector().is_terminal() && journal.messages > 0
+    let may_have_given_up = execution.spec.requirements.contains(STEPS_2_CAPABILITY);
+    has_failed(execution) || execution.vector().is_terminal() && (journal.messages > 0 || may_have_given_up)
 }
 
 /// Returns true if a child or an undo runs again through its parent, and not by its own replay.
@@ -118,6 +121,13 @@ pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanat
         let mut undos = review.failed_undos(None).map(replay);
         explanation.warnings.extend(undos.by_ref().take(NAMED_MAX));
         explanation.warnings.extend(further_undos(undos.len()).map(|text| listed("undo_failed", OPERATOR, text)));
+        explanation.warnings.extend(tree.unreversed.iter().take(NAMED_MAX).map(|id| {
+            let detail = format!("an undo of its descendant {} has failed, so that step is not reversed", id.plain());
+            Blocker::new("descendant_unreversed", OPERATOR, detail).help(&["explain", &id.plain()])
+        }));
+    } else if let Some(names) = review.hidden() {
+        let detail = format!("its handler gave up on {names}, which took effect regardless; a success runs no undo");
+        explanation.warnings.push(listed("effect_left", APPLICATION, detail));
     }
     explanation.warnings.extend(review.untaken().map(|(count, topics)| {
         let detail = format!("it ended with {count} untaken message{} on {topics}", if count == 1 { "" } else { "s" });

@@ -176,3 +176,27 @@ async fn a_replay_also_warns_of_the_steps_that_a_resumed_child_keeps() {
         assert!(warning.map_or(warnings.is_empty(), |text| warnings[0].contains(text)), "{warnings:?}");
     }
 }
+
+#[tokio::test]
+async fn a_parent_and_its_replay_name_the_failed_undo_of_a_child() {
+    let site = Site::new().await;
+    let mut run = Run::new(&site, "trip").await;
+    let (id, child) = (run.id, run.write(json!([spawn("hotel")])).await[0]);
+    Run::claim(&site, "hotel", child).await.append(json!([reversible("room")]), Some(9)).await;
+    run.fail("no", Permanent).await;
+    site.fail("undo", "desk closed").await;
+    unwound(&site, id).await.says(&format!("An undo of its descendant {} has failed", child.plain()));
+    let replay = ReplayExecution { execution_id: id, requested_by: None, reason: None };
+    let warnings = site.engine.replay_execution_with_warnings(replay).await.unwrap().warnings;
+    assert!(warnings.concat().contains("the step \"room\" is not reversed"), "{warnings:?}");
+}
+
+#[tokio::test]
+async fn a_success_names_a_late_effect_beside_its_fallback() {
+    let site = Site::new().await;
+    let mut run = Run::new(&site, "order").await;
+    let (id, gave_up) = (run.id, |name| json!({"kind": "gave_up", "name": name}));
+    run.write(json!([gave_up("card"), gave_up("bank"), reversible("wallet"), reversible("card")])).await;
+    run.complete("").await;
+    unwound(&site, id).await.says("Its handler gave up on \"card\", which took effect regardless");
+}
