@@ -4,7 +4,7 @@
 
 use super::fencing::{FenceTriple, Source};
 use super::steps::succession;
-use super::{CancelExecution, Decide, RescheduleExecution, retention};
+use super::{CancelExecution, Decide, RescheduleExecution};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
 use crate::format::Format;
@@ -209,13 +209,13 @@ pub(super) fn remember(view: &mut View<'_>, key: IdempotencyKey, execution_id: E
 /// Gives a singleton its key again before a replay. Refuses that while another holder has not settled.
 pub(super) fn take_key_back(view: &mut View<'_>, execution: &Execution, is_named: bool) -> Result<(), EngineError> {
     let is_singleton = execution.spec.policy.as_ref().is_some_and(|policy| policy.dedup_window_ms == Some(1));
-    let Some(key) = retention::key_of(execution).filter(|_| is_singleton) else { return Ok(()) };
+    let Some(key) = execution.held_key().filter(|_| is_singleton) else { return Ok(()) };
     let holder = view.idempotency(&key).and_then(|known| holder_of(view, &known));
     match holder {
         Some(holder) if holder.id == execution.id => return Ok(()),
         // The replay of a flow goes on in later commits, so its member waits instead.
         Some(holder) if !is_named && execution.flow_id.is_some() => {
-            succession::start_after(view, holder.id, execution.id)?
+            succession::start_after(view, holder.id, execution.id)?;
         }
         Some(holder) if !holder.is_settled()? => {
             let detail = format!("{} now holds the key {:?}; replay after its end, or cancel it", holder.id, key.key);

@@ -103,6 +103,26 @@ impl FenceTriple {
     }
 }
 
+/// Arguments of `give_back`. Refused by the validation sequence of writes under a lease.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize, utoipa::ToSchema)]
+#[non_exhaustive]
+pub struct GiveBack {
+    /// The execution.
+    pub execution_id: ExecutionId,
+    /// The proof of the lease.
+    pub fence: LeaseFence,
+    /// True if the handler has begun. The claim then counts, and the next run starts over with the time of this one.
+    #[serde(default)]
+    pub started: bool,
+}
+
+impl GiveBack {
+    /// Returns the arguments for a task that has not started.
+    pub const fn new(execution_id: ExecutionId, fence: LeaseFence) -> Self {
+        Self { execution_id, fence, started: false }
+    }
+}
+
 /// The callers that may act without a fence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Override {

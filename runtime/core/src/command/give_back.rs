@@ -2,6 +2,7 @@
 //!
 //! Only the lease epoch stays raised, so the fence that was given back proves nothing.
 
+pub use super::fencing::GiveBack;
 use super::fencing::{self, Held, OnLapse, Override, Source};
 use super::flow::{FlowView, Halt, On, member_step};
 use super::leasing::{self, Rerun};
@@ -21,32 +22,12 @@ use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
 
-/// Arguments of `give_back`. Refused by the validation sequence of writes under a lease.
-#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
-#[non_exhaustive]
-pub struct GiveBack {
-    /// The execution.
-    pub execution_id: ExecutionId,
-    /// The proof of the lease.
-    pub fence: LeaseFence,
-    /// True if the handler has begun. The claim then counts, and the next run starts over with the time of this one.
-    #[serde(default)]
-    pub started: bool,
-}
-
 /// Outcome of `give_back`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[non_exhaustive]
 pub struct GivenBack {
     /// The state of the execution after the call.
     pub public_state: PublicState,
-}
-
-impl GiveBack {
-    /// Returns the arguments for a task that has not started.
-    pub const fn new(execution_id: ExecutionId, fence: LeaseFence) -> Self {
-        Self { execution_id, fence, started: false }
-    }
 }
 
 pub(super) fn held(
@@ -64,7 +45,7 @@ impl Decide for GiveBack {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<GivenBack, Rejection> {
-        if let Some(public_state) = super::steps::let_go(view, context, self.execution_id, self.fence)? {
+        if let Some(public_state) = super::steps::let_go(view, self.execution_id, self.fence)? {
             return Ok(GivenBack { public_state });
         }
         let held = held(view, context, self.execution_id, self.fence)?;
@@ -127,7 +108,7 @@ impl Decide for SettleDelivery {
         let Ok(held) = held(view, context, self.execution_id, self.fence) else {
             // No worker has the task, so none would end its lingering lease.
             if !self.is_delivered && !is_handed_out {
-                super::steps::let_go(view, context, self.execution_id, self.fence)?;
+                super::steps::let_go(view, self.execution_id, self.fence)?;
             }
             return Ok(false);
         };

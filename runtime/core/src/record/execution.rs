@@ -227,6 +227,12 @@ impl Execution {
         self.extras.get().map_or(Ok(None), |extras| extras.extensions.get())
     }
 
+    /// Returns the idempotency key that goes with it.
+    pub(crate) fn held_key(&self) -> Option<super::IdempotencyKey> {
+        let key = self.extras.get()?.idempotency_key.clone()?;
+        Some(super::IdempotencyKey { namespace: self.spec.namespace.clone(), key })
+    }
+
     /// Returns true if it has a tag.
     pub(crate) fn has_extension<T: Extension>(&self) -> bool {
         self.extras.get().is_some_and(|extras| extras.extensions.contains::<T>())

@@ -22,7 +22,7 @@ fn schedule(bench: &mut Workbench) -> StoreSchedule {
     let (timing, target) = (Timing { every_ms: Some(1000), ..Timing::default() }, ScheduledExecution::new("work"));
     let definition = Definition::new(&timing, Conduct::default(), &Target::Execution(target)).unwrap();
     let address = Address::new(1, "default".parse().unwrap(), "a".to_owned());
-    StoreSchedule { address, definition, salt: bench.mint(), set_number: None }
+    StoreSchedule { address, definition, salt: bench.mint(), set_number: None, is_rollback: None }
 }
 
 fn without(kind: KeptKind) -> impl FnOnce(&mut ChangeSet) {

@@ -1,6 +1,6 @@
 //! Removes single executions with everything derived from them.
 
-use super::reminders::{discard, free_key, key_of, remind};
+use super::reminders::{discard, free_key, remind};
 use crate::command::Subject;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::step::Step;
@@ -141,7 +141,7 @@ fn delete(view: &mut View<'_>, execution: &Execution, now: TimestampMs) {
     if let Some(ResultRef::Stored(_)) = execution.result {
         view.put_blob(BlobKey { execution: id, kind: BlobKind::Result }, None);
     }
-    if let Some(key) = key_of(execution) {
+    if let Some(key) = execution.held_key() {
         free_key(view, key, now);
     }
 }

@@ -12,5 +12,5 @@ pub use executions::{PurgeExecution, RemoveExecutions, Swept};
 pub(super) use flows::refuse_removed;
 pub use flows::{FlowChecked, FlowSwept, KeepFlow, RemoveFlow};
 pub use reminders::DismissReminders;
-pub(super) use reminders::{follow, key_of, remind};
+pub(super) use reminders::{follow, remind};
 pub use settings::{ChangeRetention, RuleChange, SaveSweep};

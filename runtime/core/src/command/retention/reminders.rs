@@ -4,7 +4,7 @@ use crate::command::Subject;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::step::Step;
 use crate::partition::Partition;
-use crate::record::{Execution, IdempotencyKey, Kinded, Named, RecordKey};
+use crate::record::{IdempotencyKey, Kinded, Named, RecordKey};
 use crate::retention::{DAY_MS, Reminded, Reminder};
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -39,17 +39,11 @@ pub(in crate::command) fn remind(view: &mut View<'_>, reminder: Reminder) {
     }
 }
 
-/// Returns the idempotency key that goes with an execution.
-pub(in crate::command) fn key_of(execution: &Execution) -> Option<IdempotencyKey> {
-    let key = execution.extras.get()?.idempotency_key.clone()?;
-    Some(IdempotencyKey { namespace: execution.spec.namespace.clone(), key })
-}
-
 /// Deletes a key that has lapsed and goes with no execution, or leaves a reminder.
 pub(super) fn free_key(view: &mut View<'_>, key: IdempotencyKey, now: TimestampMs) {
     let Some(known) = view.idempotency(&key) else { return };
     let due_at = match view.find_execution(known.execution_id) {
-        Some(first) if key_of(&first).as_ref() == Some(&key) => return,
+        Some(first) if first.held_key().as_ref() == Some(&key) => return,
         _ if now < known.expires_at => known.expires_at,
         Some(first) if first.ended_at().is_none() => {
             known.expires_at.plus((now.since(known.expires_at) / DAY_MS + 1) * DAY_MS)

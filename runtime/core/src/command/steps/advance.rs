@@ -1,5 +1,6 @@
 //! Deletes entries below the floor, cancels children and starts undos, a few entries at a time.
 
+use super::AdvanceJournal;
 use super::ledger::{self, Ledger};
 use crate::command::flow::{FlowView, Halt, On, member_step};
 use crate::command::{CancelExecution, CommandSource, FenceTriple, Step, Subject};
@@ -18,13 +19,6 @@ const TURN_ENTRIES: usize = 64;
 
 /// The most forgotten names that the search for undos remembers. The undo of a further one runs.
 const FORGOTTEN_MAX: usize = 1024;
-
-/// The command of a journal's timer. The timer is set again while work is left.
-#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-pub struct AdvanceJournal {
-    /// The execution.
-    pub execution_id: ExecutionId,
-}
 
 /// Stops the turn until all of these are in memory.
 fn need(view: &mut View<'_>, needs: impl IntoIterator<Item = Need>) -> Result<(), Halt> {

@@ -23,7 +23,7 @@ pub(super) fn is_of(execution: &Execution, fence: LeaseFence) -> Result<bool, En
     Ok(execution.extension::<Linger>()?.is_some_and(|linger| linger.lease == (fence.lease_id, fence.lease_epoch)))
 }
 
-/// Lets a lease linger until another time.
+/// Lets a lease linger until another time, and stages the execution if that is new.
 pub(super) fn keep(
     view: &mut View<'_>,
     next: &mut Execution,
@@ -35,7 +35,9 @@ pub(super) fn keep(
     }
     end(view, next)?;
     view.set_timer(Timer::new(until, &timer_name(next.id), StoredCommand::of(&GiveBack::new(next.id, fence))?));
-    next.set_extension(&Linger { lease: (fence.lease_id, fence.lease_epoch), until })
+    next.set_extension(&Linger { lease: (fence.lease_id, fence.lease_epoch), until })?;
+    view.put_execution(Arc::new(next.clone()));
+    Ok(())
 }
 
 /// Removes a lingering lease with its timer.
@@ -62,9 +64,7 @@ pub(super) fn begin(
     let is_awaited = new.journal()?.is_some_and(|journal| journal.last_write.is_some())
         || new.parent()?.is_some_and(|link| !link.is_reported && link.role != ChildRole::Detached);
     if is_awaited && context.lease_is_live(lease) && view.format() >= Format::FIVE {
-        let mut next = new.clone();
-        keep(view, &mut next, lease.fence(), context.lease_expires_at(lease))?;
-        view.put_execution(Arc::new(next));
+        keep(view, &mut new.clone(), lease.fence(), context.lease_expires_at(lease))?;
     }
     Ok(())
 }
@@ -72,7 +72,6 @@ pub(super) fn begin(
 /// Ends the lease of this fence if it lingers, and then returns the state of its execution.
 pub(in crate::command) fn let_go(
     view: &mut View<'_>,
-    _: &Context,
     id: ExecutionId,
     fence: LeaseFence,
 ) -> Result<Option<PublicState>, EngineError> {

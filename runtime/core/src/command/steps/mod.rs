@@ -16,17 +16,24 @@ mod check;
 mod follow;
 mod ledger;
 mod linger;
+mod replay;
 mod send_message;
 mod spawn;
 pub(super) mod succession;
 mod write;
 
-pub(super) use adopt::before_replay;
-pub use advance::AdvanceJournal;
 pub(super) use follow::{follow, settle_all};
 pub(super) use ledger::forget_from;
 pub(super) use linger::let_go;
+pub(super) use replay::before_replay;
 pub use write::AppendSteps;
 
 /// The most bytes of the reason in a notice. All notices of a write share one record of the log.
 const NOTICE_REASON_BYTES: usize = 512;
+
+/// The command of a journal's timer. The timer is set again while work is left.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct AdvanceJournal {
+    /// The execution.
+    pub execution_id: crate::ids::ExecutionId,
+}

@@ -17,7 +17,6 @@ use crate::steps::{
 };
 use crate::time::TimestampMs;
 use crate::view::View;
-use std::sync::Arc;
 use uuid::Uuid;
 
 /// A write with the ids of its children.
@@ -63,7 +62,6 @@ impl AppendSteps {
             && linger::is_of(execution, fence)?
         {
             linger::keep(view, execution, fence, context.now.plus(ms))?;
-            view.put_execution(Arc::new(execution.clone()));
             return Ok(true);
         }
         let source = &Source::LeaseHolder;
