@@ -1,10 +1,10 @@
-//! Writes users' values as JSON, and refuses the numbers that `serde_json` would turn into `null`.
+//! Writes users' values as JSON, and notices the numbers that `serde_json` would turn into `null`.
 
 use serde::ser::{self, Error as _, Serialize, Serializer};
 use serde_json::{Error, Result};
 use std::fmt::Display;
 
-/// Encodes a value. NaN and infinity are refused with the name of their field.
+/// Encodes a value. It is checked only if its JSON has a `null`.
 pub(crate) fn to_vec<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
     let json = serde_json::to_vec(value)?;
     if str::from_utf8(&json).is_ok_and(|json| json.contains("null")) {
@@ -13,26 +13,32 @@ pub(crate) fn to_vec<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>> {
     Ok(json)
 }
 
-/// Refuses a value that holds NaN or infinity.
+/// Refuses an infinity with the name of its field. NaN is only logged, because it often means that there is no value.
 pub(crate) fn check<T: Serialize + ?Sized>(value: &T) -> Result<()> {
-    value.serialize(Finite)
+    value.serialize(Finder(f64::is_infinite))?;
+    if let Err(error) = value.serialize(Finder(f64::is_nan)) {
+        tracing::warn!(%error, "a value changes in JSON");
+    }
+    Ok(())
 }
 
 fn within(field: impl Display, error: &Error) -> Error {
     Error::custom(format_args!("{field}: {error}"))
 }
 
-/// Visits each number of a value, and writes nothing.
-struct Finite;
+/// Fails at the first number of a value that it looks for, and writes nothing.
+struct Finder(fn(f64) -> bool);
+
+const fn finish(_: Finder) {}
 
 /// Defines the methods that ignore their arguments.
 macro_rules! ignore {
     ($answer:expr, $type:ty: $($method:ident($($argument:ty),*))*) => {
-        $(fn $method(self $(, _: $argument)*) -> Result<$type> { Ok($answer) })*
+        $(fn $method(self $(, _: $argument)*) -> Result<$type> { Ok($answer(self)) })*
     };
 }
 
-impl Serializer for Finite {
+impl Serializer for Finder {
     type Ok = ();
     type Error = Error;
     type SerializeSeq = Self;
@@ -43,14 +49,14 @@ impl Serializer for Finite {
     type SerializeStruct = Self;
     type SerializeStructVariant = Self;
 
-    ignore! { (), ():
+    ignore! { finish, ():
         serialize_i8(i8) serialize_i16(i16) serialize_i32(i32) serialize_i64(i64) serialize_i128(i128)
         serialize_u8(u8) serialize_u16(u16) serialize_u32(u32) serialize_u64(u64) serialize_u128(u128)
         serialize_bool(bool) serialize_char(char) serialize_str(&str) serialize_bytes(&[u8]) serialize_none()
         serialize_unit() serialize_unit_struct(&'static str) serialize_unit_variant(&'static str, u32, &'static str)
     }
 
-    ignore! { Self, Self:
+    ignore! { std::convert::identity, Self:
         serialize_seq(Option<usize>) serialize_map(Option<usize>) serialize_tuple(usize)
         serialize_tuple_struct(&'static str, usize) serialize_tuple_variant(&'static str, u32, &'static str, usize)
         serialize_struct(&'static str, usize) serialize_struct_variant(&'static str, u32, &'static str, usize)
@@ -61,18 +67,18 @@ impl Serializer for Finite {
     }
 
     fn serialize_f64(self, number: f64) -> Result<()> {
-        if number.is_finite() {
+        if !self.0(number) {
             return Ok(());
         }
         Err(Error::custom(format_args!("{number} would arrive as null; use None or a text")))
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<()> {
-        check(value)
+        value.serialize(Self(self.0))
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &'static str, value: &T) -> Result<()> {
-        check(value)
+        value.serialize(Self(self.0))
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(
@@ -82,22 +88,22 @@ impl Serializer for Finite {
         variant: &'static str,
         value: &T,
     ) -> Result<()> {
-        check(value).map_err(|error| within(variant, &error))
+        value.serialize(Self(self.0)).map_err(|error| within(variant, &error))
     }
 }
 
 /// Implements the visitor of a compound value, whose parts may have a name.
 macro_rules! parts {
     ($($visitor:ident::$method:ident($($name:ident)?))*) => {$(
-        impl ser::$visitor for Finite {
+        impl ser::$visitor for Finder {
             type Ok = ();
             type Error = Error;
 
             fn $method<T: Serialize + ?Sized>(&mut self, $($name: &'static str,)? value: &T) -> Result<()> {
-                check(value)$(.map_err(|error| within($name, &error)))?
+                value.serialize(Self(self.0))$(.map_err(|error| within($name, &error)))?
             }
 
-            ignore! { (), (): end() }
+            ignore! { finish, (): end() }
         }
     )*};
 }
@@ -108,7 +114,7 @@ parts! {
     SerializeStruct::serialize_field(name) SerializeStructVariant::serialize_field(name)
 }
 
-impl ser::SerializeMap for Finite {
+impl ser::SerializeMap for Finder {
     type Ok = ();
     type Error = Error;
 
@@ -117,12 +123,12 @@ impl ser::SerializeMap for Finite {
     }
 
     fn serialize_value<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<()> {
-        check(value)
+        value.serialize(Self(self.0))
     }
 
     fn serialize_entry<K: Serialize + ?Sized, T: Serialize + ?Sized>(&mut self, key: &K, value: &T) -> Result<()> {
-        check(value).or_else(|error| Err(within(serde_json::to_string(key)?, &error)))
+        value.serialize(Self(self.0)).or_else(|error| Err(within(serde_json::to_string(key)?, &error)))
     }
 
-    ignore! { (), (): end() }
+    ignore! { finish, (): end() }
 }

@@ -29,6 +29,8 @@ pub(super) struct Turn {
     /// Orders the steps of one place by their arrival.
     pub number: u64,
     pub is_failure: bool,
+    /// True for the start of a shielded body.
+    pub is_shielded: bool,
 }
 
 #[derive(Default)]
@@ -39,6 +41,8 @@ pub(super) struct Order {
     pub has_branched: bool,
     /// The number of results of bodies that this run has returned.
     pub results: u64,
+    /// The length of the journal that earlier attempts may have written.
+    pub inherited: u64,
 }
 
 impl Order {
@@ -55,13 +59,21 @@ impl Order {
         self.queue.remove(&turn);
     }
 
+    /// Returns the first turn. Shielded bodies precede an inherited failure: a lost worker may have cut them off, and
+    /// they need their undos. Their results lie behind that failure, so it still wins its race.
+    fn next(&self) -> Option<Turn> {
+        let first = *self.queue.first_key_value()?.0;
+        let starts = Turn { place: Place::START, number: 0, is_failure: false, is_shielded: false }..;
+        let shielded = || self.queue.range(starts).map(|(turn, _)| *turn).find(|turn| turn.is_shielded);
+        (first.is_failure && first.place.0 <= self.inherited).then(shielded).flatten().or(Some(first))
+    }
+
     /// Ends the last turn, and grants the next if it is allowed. Returns true if it has woken a step.
     pub fn grant(&mut self, is_alone: bool, is_allowed: impl FnOnce(&Turn) -> bool) -> bool {
-        self.granted = self.queue.first_entry().filter(|first| is_allowed(first.key())).map(|first| {
-            let (turn, waker) = first.remove_entry();
+        self.granted = self.next().filter(is_allowed);
+        if let Some(waker) = self.granted.and_then(|turn| self.queue.remove(&turn)) {
             waker.wake();
-            turn
-        });
+        }
         self.has_branched |= self.granted.is_some() && !(is_alone && self.queue.is_empty());
         self.granted.is_some()
     }

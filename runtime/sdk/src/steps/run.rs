@@ -254,6 +254,9 @@ impl Site {
             Ok(Next::Try(self.step(&state.journal, retry_count)))
         });
         let next = next.await;
+        if is_shielded && matches!(next, Ok(Next::Try(_))) {
+            return self.shielded_start().await.and(next);
+        }
         self.deliver(place, next).await
     }
 

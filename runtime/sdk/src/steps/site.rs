@@ -40,6 +40,9 @@ impl Shared {
         let (half_time, has_given_up) = (super::link::half_time(&context, &task), !journal.given_up.is_empty());
         let mut state = State::new(journal);
         state.has_version_2 = context.steps().is_some_and(|steps| steps.version >= Some(2));
+        if task.claimed.attempt_index.0 > 0 {
+            state.order.inherited = context.steps().map_or(0, |steps| steps.length);
+        }
         Self { context, task, defaults, half_time, has_given_up, state: Mutex::new(state) }
     }
 
@@ -161,11 +164,21 @@ impl Site {
 
     /// Waits until the handler is quiet, and has all awaited outcomes before `place`.
     pub fn turn(&self, place: Place, is_failure: bool) -> impl Future<Output = Result<(), StepFailed>> {
+        self.queue(place, is_failure, false)
+    }
+
+    /// Waits until a shielded body may start.
+    pub fn shielded_start(&self) -> impl Future<Output = Result<(), StepFailed>> {
+        self.queue(Place::START, false, true)
+    }
+
+    fn queue(&self, place: Place, is_failure: bool, is_shielded: bool) -> impl Future<Output = Result<(), StepFailed>> {
         let mut queueing = Queueing(&self.run, None);
         std::future::poll_fn(move |cx| {
             let mut state = queueing.0.state();
             std::task::ready!(self.enter(&mut state))?;
-            let turn = *queueing.1.get_or_insert_with(|| Turn { place, number: state.number(), is_failure });
+            let turn =
+                *queueing.1.get_or_insert_with(|| Turn { place, number: state.number(), is_failure, is_shielded });
             if !state.order.take(turn, cx.waker()) {
                 return Poll::Pending;
             }

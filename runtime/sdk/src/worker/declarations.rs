@@ -95,7 +95,7 @@ impl Declaring {
                     *last = Some(answer);
                 }
                 Err(error) if last.is_none() && is_refusal(&error, self.is_only_work) => {
-                    result = result.and(Err(error))
+                    result = result.and(Err(error));
                 }
                 Err(error) => {
                     tracing::warn!(owner = set.owner, %error, "schedules are not declared; trying again");

@@ -248,3 +248,22 @@ async fn a_worker_that_has_lost_its_lease_unknowingly_takes_no_other_path() {
     rig.pass(Duration::from_secs(1)).await;
     assert_eq!(world.effects(), ["pay", "ship"]);
 }
+
+#[tokio::test]
+async fn a_body_that_was_cut_off_beside_a_stored_failure_runs_again_and_is_undone() {
+    let (rig, world, worker) = World::start().await;
+    let handler = |world: Data<World>, task: TaskInfo, steps: Steps| async move {
+        let ms = if task.claimed.attempt_index.0 == 0 { 3_600_000 } else { 0 };
+        let hotel = steps.call::<()>("hotel", Child::json("hotel", &()));
+        futures::try_join!(world.act(&steps, "flight", ms).undo(undo), hotel).map(drop)
+    };
+    let hotel = || async { Err::<(), _>(HandlerError::permanent("full")) };
+    worker.on("job", handler).on("hotel", hotel).start().await.unwrap();
+    let id = begin(&rig, "job").await;
+    rig.pass(Duration::from_millis(200)).await;
+    let revoke =
+        RevokeLease { execution_id: id, expected_lease_id: None, worker_instance_id: None, reason: "test".into() };
+    rig.engine.revoke_lease(revoke).await.unwrap();
+    rig.pass(Duration::from_secs(1)).await;
+    assert_eq!(world.effects(), ["flight", "undo"]);
+}

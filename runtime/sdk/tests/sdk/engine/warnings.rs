@@ -44,9 +44,9 @@ struct Offer {
 }
 
 #[tokio::test]
-async fn a_number_that_would_arrive_as_null_is_refused_with_its_field() {
+async fn a_number_that_would_arrive_as_null_is_refused_or_logged_with_its_field() {
     const ENDLESS: Offer = Offer { limit: Some(f64::INFINITY) };
-    let rig = Rig::start().await;
+    let (log, rig) = (Log::start(), Rig::start().await);
     let handler = |steps: Steps| async move {
         steps.run("none", |_| ok(Offer { limit: None })).await.unwrap();
         assert!(steps.run("result", |_| ok(ENDLESS)).await.unwrap_err().reason.contains("limit: inf"));
@@ -55,7 +55,8 @@ async fn a_number_that_would_arrive_as_null_is_refused_with_its_field() {
     };
     rig.worker().on("job", handler).start().await.unwrap();
     let id = begin(&rig, "job").await;
-    assert!(rig.attempts(id).await.remove(0).failure_reason.unwrap().contains("\"ratios\": NaN"));
+    assert_eq!(rig.attempts(id).await.remove(0).failure_reason, None);
+    log.has(1, &["\"ratios\": NaN"]);
     assert!(rig.client.submit_json("job", &ENDLESS).await.unwrap_err().to_string().contains("limit: inf"));
     assert!(rig.client.send(id, "offer", &ENDLESS).await.unwrap_err().to_string().contains("limit: inf"));
 }
