@@ -19,6 +19,8 @@ const STAGES: &[Stage] = &[
     ("package", package::run, ""),
     ("dist", dist::run, "--prove"),
     ("clients", clients::run, ""),
+    ("interop", sdks::run, "interop"),
+    ("programs", sdks::run, "programs --count 1000 --on-cluster 100 --first SEED"),
     ("soak", sdks::run, "scenarios soak"),
     ("full-size", at_full_size, "--test access --test dashboard"),
     ("sim", sim::run, "--seeds 2000 --from SEED"),
