@@ -12,7 +12,8 @@ use crate::languages::{self, Tools, shown};
 use crate::steps::{self, OnFailure, Step};
 use crate::workspace::{Workspace, execute};
 
-const USAGE: &str = "sdks [--programs FOLDER] [python | typescript | interop | scenarios [ARGS...] | programs [ARGS...]]";
+const USAGE: &str =
+    "sdks [--programs FOLDER] [python | typescript | interop | scenarios [ARGS...] | programs [ARGS...]]";
 
 /// Naming a test beside the programs keeps the features of the tests' build, so nothing is compiled again.
 const BUILD: &str = "build --workspace --bin leasehold --bin sdks --test rust";
