@@ -208,3 +208,28 @@ def test_a_body_that_a_lost_worker_has_cut_off_is_undone_although_a_sibling_has_
     seen = list(hotel.effects), tries[1:], list(winners)
     hotel.gate.set()
     assert seen == (["undone"], tries[:1], ["car"] if shape == "race" else [])
+
+
+@pytest.mark.parametrize("falls_back", [False, True])
+def test_a_failure_lifts_a_giving_up_unless_a_fallback_has_followed(leasehold, falls_back):
+    async def handler(steps):
+        begun, gate = asyncio.Event(), asyncio.Event()
+
+        async def body(_):
+            begun.set()
+            await gate.wait()
+
+        sibling, cancelled = (asyncio.create_task(steps.run(name, body)) for name in ("sibling", "cancelled"))
+        await begun.wait()
+        cancelled.cancel()
+        await asyncio.wait([cancelled])
+        gate.set()
+        await sibling
+        if falls_back:
+            await steps.run("fallback", str)
+        raise RuntimeError
+
+    run = start(leasehold, handler)
+    assert run.wait() == "failed"
+    kinds = [entry["kind"] for entry in run.steps()]
+    assert kinds == ["gave_up", "result", "result" if falls_back else "forget"]

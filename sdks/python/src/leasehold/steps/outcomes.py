@@ -37,6 +37,8 @@ class Outcomes:
         """The names of the last outcome, if that was a failure."""
         self._causes: dict[str, Sequence[str]] = {}
         """The steps that this run has given up, each with the failure that was raised just before."""
+        self._called_before: dict[str, int] = {}
+        """The steps that no earlier run had given up, each with the number of steps that were called by then."""
         self._unwritten: list[str] = []
         self._written: str | None = None
         self._last_step = run.journal.last_step
@@ -118,6 +120,7 @@ class Outcomes:
             self._run.final_errors.pop(name, None)
             if name not in self._journal.given_up:
                 self._unwritten.append(name)
+                self._called_before[name] = len(self._run.named)
                 self._doubt(name)
 
     def _doubt(self, name: str) -> None:
@@ -169,10 +172,15 @@ class Outcomes:
         void = fatal | unseen | given_up.keys()
         acted = max((record.seq for name, record in records.items() if name not in void), default=0)
         # A step stays given up if a fallback has acted, so that the next run takes the same path.
+        # A sibling that was called earlier is no fallback, even if it is stored later.
+        unfollowed = {name for name, count in self._called_before.items() if count == len(self._run.named)}
         lifted = {
             name: one.seq
             for name, one in given_up.items()
-            if name in fatal or fatal.intersection(self._causes.get(name, ())) or (one.error or one).seq > acted
+            if name in fatal
+            or name in unfollowed
+            or fatal.intersection(self._causes.get(name, ()))
+            or (one.error or one).seq > acted
         }
         # Forgetting a hidden result would drop its undo.
         hidden = {name for name in given_up if name in records and records[name].kind == "result"}
