@@ -107,8 +107,8 @@ async fn the_client_sends_writes_that_are_pending_together_in_one_batch() {
 #[tokio::test]
 async fn a_declared_policy_is_listed_in_its_long_form() {
     let api = Harness::new().await;
-    let tasks = json!({"tasks": [{"kind": "a", "lane": "mail", "policy": {"max_retries": 2}}]});
+    let tasks = json!({"tasks": [{"execution_kind": "a", "lane_id": "mail", "policy": {"max_retries": 2}}]});
     assert_eq!(api.send(Method::POST, "/v1/tasks", Some(tasks)).await.body, json!({"written": 1, "warnings": []}));
-    let page = api.send(Method::GET, "/v1/tasks?kind=a", None).await.body;
+    let page = api.send(Method::GET, "/v1/tasks?execution_kind=a", None).await.body;
     assert_eq!(page["items"][0]["policy"], json!({"retry_policy": {"max_retries": 2}}));
 }

@@ -3,6 +3,7 @@
 use crate::EngineHandle;
 use leasehold_actors::partition::{Outlook, PartitionMsg};
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
+use leasehold_core::partition::Partition;
 use leasehold_core::record::Lease;
 use leasehold_core::steps::NEVER;
 use leasehold_core::time::TimestampMs;
@@ -44,6 +45,8 @@ pub(super) struct Look {
     pub is_idle: bool,
     pub versions: Vec<(u64, u64)>,
     pub timer: Option<TimestampMs>,
+    /// The next timer that may move an execution. Those of the system partition, as of a declared task, do not.
+    pub timer_of_work: Option<TimestampMs>,
     pub alarm: Option<Duration>,
     pub leases: Vec<Held>,
     pub ready: BTreeSet<LaneId>,
@@ -57,11 +60,14 @@ impl Look {
             let (lease, attempt_index) = (execution.lease.clone()?, execution.current_attempt_index());
             Some(Held { execution_id: execution.id, lease, attempt_index, promised_until: *promised_until })
         });
+        let partitions = engine.router().routes().partitions().iter().zip(&outlooks);
+        let of_work = partitions.filter(|(partition, _)| **partition != Partition::SYSTEM);
         Self {
             is_idle: outlooks.iter().all(|one| !one.is_busy),
             versions: outlooks.iter().map(|one| one.version).collect(),
+            timer: outlooks.iter().filter_map(|one| one.timer).min(),
             // A park without a time has a timer that never comes.
-            timer: outlooks.iter().filter_map(|one| one.timer).min().filter(|at| *at < NEVER),
+            timer_of_work: of_work.filter_map(|(_, one)| one.timer).min().filter(|at| *at < NEVER),
             alarm: outlooks.iter().filter_map(|one| one.alarm).min(),
             leases: leases.collect(),
             ready: outlooks.iter().flat_map(|one| &one.ready).cloned().collect(),

@@ -213,7 +213,7 @@ impl Skipper {
         course.to = course.to.or_else(|| Some(self.after(skip.by?)));
         let (kept, lapsing): (Vec<_>, Vec<_>) =
             look.leases.iter().partition(|held| skip.keep.contains(&held.lease.lease_id));
-        let timer = look.timer.into_iter().chain(lapsing.iter().map(|held| held.promised_until)).min();
+        let timer = look.timer_of_work.into_iter().chain(lapsing.iter().map(|held| held.promised_until)).min();
         let now = self.clock.now();
         let mut next = match (course.to, timer) {
             (Some(to), _) if to <= now => return Ok(Turn::Stop(Stop::Reached)),
