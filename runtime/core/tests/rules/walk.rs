@@ -52,7 +52,7 @@ fn every_rule_holds_along_random_walks() {
     }
     // The clock of a walk never steps, so nothing is rebased.
     let further = ["put_schedule", "change_schedule", "trigger_schedule", "backfill_schedule"];
-    let timers = ["advance_journal", "fire_schedule"];
+    let timers = ["advance_flow", "advance_journal", "fire_schedule"];
     let expected =
         Command::NAMES.iter().copied().filter(|name| *name != "rebase").chain(further).chain(timers).collect();
     assert_eq!(effective, expected, "every operation had its effect somewhere");
