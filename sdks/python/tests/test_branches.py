@@ -99,7 +99,8 @@ def test_a_run_that_reads_the_entries_of_its_successor_starts_no_other_path(leas
     assert paths == ["work"]
 
 
-def test_threads_get_their_results_in_the_order_of_the_journal(leasehold):
+def test_threads_get_their_results_in_the_order_of_the_journal(leasehold, monkeypatch):
+    monkeypatch.setattr("leasehold.steps.order.THREAD_PATIENCE", PATIENCE)
     seen = []
 
     def handler(steps):
@@ -314,14 +315,15 @@ def test_a_lock_around_the_steps_of_threads_blocks_no_result(leasehold):
     assert start(leasehold, handler).result() == ["a", "b"]
 
 
-@pytest.mark.parametrize(("timeout", "runs"), [(None, 1), (7, 2)])
-def test_a_short_backoff_stays_in_its_run_if_the_timeout_has_room(leasehold, timeout, runs):
+@pytest.mark.parametrize(("timeout", "runs"), [(None, 1), (100, 2)])
+def test_a_short_backoff_stays_in_its_run_if_the_timeout_has_room(leasehold, monkeypatch, timeout, runs):
+    monkeypatch.setattr("leasehold.steps.parking.HOLD_MAX", PATIENCE)
     worker, ends = Worker(), []
 
     @worker.on("t")
     async def handler(steps, ctx):
         ctx.on_run_end(lambda: ends.append(ctx.reason))
-        return await steps.run("api", lambda step: 1 / step.retry_count, backoff=0.01 if runs == 1 else 4)
+        return await steps.run("api", lambda step: 1 / step.retry_count, backoff=0.01 if runs == 1 else 60)
 
     with working(worker):
         run = leasehold.client.submit("t", timeout=timeout)

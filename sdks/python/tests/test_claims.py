@@ -62,7 +62,7 @@ def test_a_task_with_a_limit_does_not_wait_in_a_worker(leasehold, limit):
 
 
 def test_a_task_that_was_replaced_while_it_waited_does_not_start(leasehold, monkeypatch):
-    monkeypatch.setattr("leasehold._worker.attempt.WAIT_MAX_MS", 0, raising=False)
+    monkeypatch.setattr("leasehold._worker.attempt.WAIT_MAX_MS", -1, raising=False)
     gate, begun = threading.Event(), []
     start(leasehold, lambda name: begun.append(name) or gate.wait(PATIENCE), "first", Worker(slots=1, prefetch=10))
     eventually(lambda: begun)

@@ -6,7 +6,7 @@ from datetime import timedelta
 from uuid import uuid4
 
 import pytest
-from conftest import PATIENCE, forward, serve, start, working
+from conftest import PATIENCE, eventually, forward, serve, start, working
 
 from leasehold import (
     AsyncClient,
@@ -317,6 +317,7 @@ def test_clients_workers_and_their_keepers_use_a_given_proxy(leasehold, mock_ser
     worker.on("t")(lambda: renewed.wait(PATIENCE))
     with working(worker):
         assert Client(proxy=proxy).submit("t").result(PATIENCE)
+        eventually(lambda: f"{leasehold.url}/v1/tasks" in targets)
     assert {f"{leasehold.url}/v1/{path}" for path in ("executions", "batch", "tasks")} <= set(targets)
     with pytest.raises(ValueError, match=r"^proxy: give it the form"):
         Client(proxy="socks5://127.0.0.1:1")

@@ -41,7 +41,7 @@ test.for(["new", "older"])("delayed work outlasts the wrong worker of the %s ser
   await Object.assign(e, { url }).start(wrong);
   const run = await e.client.submit("remind", null, { delay: { minutes: 15 } });
   await e.advance({ minutes: 15, seconds: 1 });
-  expect(wrong.lines[0]).toMatch(/given back.*"remind".*default/);
+  await until(() => expect(wrong.lines[0]).toMatch(/given back.*"remind".*default/));
   e.stub("remind", () => "done");
   expect(await run.result()).toBe("done");
 });

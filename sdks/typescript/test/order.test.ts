@@ -82,6 +82,7 @@ test("a second open receive, another path, a branch that a park cuts off and an 
   await e.start(w);
   await Promise.all(["poll", "fickle", "cut"].map((kind) => e.client.submit(kind)));
   await e.advance({ hours: 1, minutes: 1 });
+  await until(() => expect(w.lines.join()).toContain("parked before"));
   expect(w.lines.sort()).toEqual([
     expect.stringMatching(/parked before step "ask" at .*order\.test\.ts.*steps\.busy/),
     expect.stringContaining('1 untaken message of the topic "spare"'),

@@ -54,7 +54,8 @@ test.for(["http", "https"])("a client, a worker and its keeper reach %s through 
   const run = await client.submit("hold");
   await run.status();
   expect(seen.tunnels).toBe(scheme === "https" ? 1 : 0);
-  const w = worker({ ...options, lease: { seconds: 2 } });
+  // A short lease would leave the keeper only a second for its tunnel and its handshake.
+  const w = worker(options);
   await w.on("hold", () => until(() => expect(seen.bytes).toContain('"renew"')).then(() => "held")).start();
   expect(await run.result()).toBe("held");
   expect(w.lines.join() + seen.bytes).not.toMatch(/cannot reach|proxy-authorization/);

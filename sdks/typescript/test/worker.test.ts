@@ -271,10 +271,12 @@ test("the thread renews leases whose sixth is no whole millisecond", async () =>
   const e = await engine();
   const check = async (milliseconds: number) => {
     const [lane, renewal] = [`lane-${milliseconds}`, signal<unknown>()];
+    // The worker itself renews a task that has arrived late, before it starts.
+    let hasBegun = false;
     const url = await proxy(e.url, ({ headers, url }, _, body) => {
-      if (`${url}${body}`.includes("renew")) renewal.resolve(headers.connection);
+      if (hasBegun && `${url}${body}`.includes("renew")) renewal.resolve(headers.connection);
     });
-    const w = worker({ url, lease: { milliseconds } }).on(task("long", { lane }), () => renewal);
+    const w = worker({ url, lease: { milliseconds } }).on(task("long", { lane }), () => ((hasBegun = true), renewal));
     await w.start();
     return (await new Client({ url }).submit("long", null, { lane })).result();
   };
