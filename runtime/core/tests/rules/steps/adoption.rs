@@ -2,6 +2,8 @@
 
 use super::fixture::{result, running, running_with, spawn, undoable};
 use crate::fixture::{World, refused};
+use leasehold_core::command::flow::AddExecutionToFlow;
+use leasehold_core::command::{HoldExecution, ReleaseHold};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::bulk::BulkAction;
 use leasehold_core::state::PublicState::{Active, Completed, Failed, Waiting};
@@ -103,4 +105,42 @@ fn children_and_undos_inherit_the_trace_unless_they_have_their_own() {
     all.extend(world.open_undo(id));
     let trace = |id| world.execution(id).extras.get().unwrap().trace_context.clone().unwrap();
     assert_eq!(all.into_iter().map(|id| trace(id).span_id()[14..].to_owned()).collect::<Vec<_>>(), ["a1", "b2", "a1"]);
+}
+
+#[test]
+fn a_repeated_adoption_resumes_the_child_once_and_keeps_its_hold() {
+    let (mut world, id) = running();
+    let mut entry = json!({"kind": "spawn", "name": "pay", "child": pay()});
+    let execution_id = world.write(id, [entry.clone()])[0];
+    world.run(HoldExecution { execution_id, reason: None }).unwrap();
+    world.cancel(execution_id);
+    entry["of"] = 1.into();
+    let write = world.write_args(id, json!({"entries": [entry]}));
+    assert_eq!([write.clone(), write].map(|write| world.run(write).unwrap().length), [3, 3]);
+    let child = world.execution(execution_id);
+    assert_eq!((child.replay_count, child.vector().is_eligible()), (1, false));
+    world.run(ReleaseHold { execution_id }).unwrap();
+    world.take(execution_id);
+}
+
+#[test]
+fn a_child_that_has_joined_a_flow_is_not_resumed_behind_its_back() {
+    let (mut world, id, execution_id) = failed(vec![result("charge")]);
+    let flow_id = world.create_flow();
+    world.run(AddExecutionToFlow { flow_id, partition: 7, execution_id }).unwrap();
+    assert_ne!(spawn_again(&mut world, id, &pay()), execution_id);
+    assert!(world.entries(id).pop().unwrap().reason.unwrap().contains("has joined a flow"));
+    world.check(flow_id);
+}
+
+#[test]
+fn a_mended_quota_or_quota_key_takes_effect_for_a_child_without_steps() {
+    let limited = |quota, key: &str| json!({"kind": "pay", "policy": {"quota_policy_id": uuid::Uuid::from_u128(quota), "quota_key": key}});
+    for (request, adopts) in [(limited(1, "a"), true), (limited(2, "a"), false), (limited(1, "b"), false)] {
+        let (mut world, id) = running();
+        let child = world.write(id, [json!({"kind": "spawn", "name": "pay", "child": limited(1, "a")})])[0];
+        world.cancel(child);
+        world.give_up(id);
+        assert_eq!(spawn_again(&mut world, id, &request) == child, adopts, "{request}");
+    }
 }
