@@ -5,6 +5,7 @@ use crate::fixture::{World, detail, refused};
 use leasehold_core::command::ReplaySteps;
 use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::steps::{KEPT_MAX, StoredStep};
 
 /// Returns an order whose refund has failed, and that refund.
 fn unrefunded(format: Format) -> (World, ExecutionId, ExecutionId) {
@@ -66,4 +67,24 @@ fn the_undo_of_a_step_that_a_replay_relies_on_is_refused() {
     assert!(detail(&refused(world.rerun(undo), "invalid_input")).contains("\"charge\""));
     world.run(ReplaySteps::new(id, 1)).unwrap();
     world.rerun(undo).expect("the step runs again under a new key");
+}
+
+#[test]
+fn a_failed_undo_beyond_the_list_keeps_its_step_until_its_own_replay() {
+    let (mut world, id) = running();
+    world.hot = true;
+    for entries in vec![undoable("a"); KEPT_MAX + 1].chunks(256) {
+        world.write(id, entries.to_vec());
+    }
+    world.give_up(id);
+    let mut undo = id;
+    while world.turn(id) {
+        let spawn = world.records[&StoredStep::key_of(id, world.head(id).length)].named::<StoredStep>().unwrap();
+        undo = spawn.shown(&[]).unwrap().child_id.unwrap();
+        world.cancel(undo);
+    }
+    assert_eq!(world.execution(id).kept_steps().unwrap().len(), KEPT_MAX);
+    world.rerun(undo).unwrap();
+    world.complete(undo);
+    assert!(world.kinds(id).ends_with("spawn ended kept spawn ended"));
 }

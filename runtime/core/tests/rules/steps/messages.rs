@@ -4,7 +4,7 @@ use super::fixture::{running, running_with};
 use crate::fixture::{World, refused};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::log::Notice;
-use leasehold_core::steps::{MessageOutcome, MessageSent, SendMessage};
+use leasehold_core::steps::{CLOSED_MAX, MessageOutcome, MessageSent, SendMessage};
 use serde_json::json;
 
 #[test]
@@ -85,4 +85,13 @@ fn a_closed_topic_refuses_messages_until_the_close_is_forgotten() {
         world.write(id, [forget]);
         world.message(id, None).unwrap();
     }
+}
+
+#[test]
+fn closed_topics_have_a_bound() {
+    let (mut world, id) = running();
+    let close = |topic: usize| json!({"kind": "close", "name": topic.to_string(), "topic": topic.to_string()});
+    world.write(id, (0..CLOSED_MAX).map(close));
+    let refusal = refused(world.try_write(id, json!({"entries": [close(CLOSED_MAX)]})), "invalid_input");
+    assert!(refusal.to_string().contains("64 topics"), "{refusal}");
 }

@@ -2,6 +2,7 @@
 
 use super::fixture::undoable;
 use crate::fixture::{World, detail, refused};
+use leasehold_core::command::flow::{AddExecutionToFlow, ReplayFlow};
 use leasehold_core::command::{CreateExecution, CreateOutcome, HoldExecution, ReleaseHold, RescheduleExecution};
 use leasehold_core::error::EngineError;
 use leasehold_core::format::Format;
@@ -144,4 +145,19 @@ fn the_new_members_need_a_key_and_format_5() {
         world.format = Format::FOUR;
         refused(try_submit(&mut world, member), "unavailable");
     }
+}
+
+#[test]
+fn a_singleton_in_a_replayed_flow_waits_for_the_holder_of_its_key() {
+    let mut world = World::new();
+    let (flow_id, execution_id) = (world.create_flow(), submit(&mut world, SINGLETON));
+    world.run(AddExecutionToFlow { flow_id, partition: 7, execution_id }).unwrap();
+    world.fail(execution_id);
+    let holder = submit(&mut world, SINGLETON);
+    world.run(ReplayFlow { flow_id, from: None, requested_by: None, reason: None }).unwrap();
+    world.advance_all(flow_id);
+    assert_eq!(world.state(execution_id), Delayed);
+    world.complete(holder);
+    assert_eq!((world.state(execution_id), submit(&mut world, SINGLETON)), (Waiting, execution_id));
+    world.check(flow_id);
 }
