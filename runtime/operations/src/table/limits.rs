@@ -1,0 +1,210 @@
+//! The rows of budgets and quota policies.
+
+#[doc(hidden)]
+#[macro_export]
+macro_rules! rows_of_limits {
+    ($then:ident $($earlier:tt)*) => {
+        $then! {
+            $($earlier)*
+            /// Budgets, which limit the amounts that executions spend.
+            budgets: Budgets {
+                /// Create a budget.
+                ///
+                /// An existing budget stays as it is. Attach it through `budget_ids` in the policy of an execution.
+                call create_budget_with_warnings(CreateBudgetWithWarnings) -> LimitAnswer:
+                    POST "/v1/budgets" [
+                        needs(Operate, Server), extends(create_budget), grows, repeatable, cli("budget create")
+                    ];
+                /// Create a budget.
+                ///
+                /// An existing budget stays as it is. Attach it through `budget_ids` in the policy of an execution.
+                call create_budget(CreateBudget) -> LimitOutcome:
+                    POST "/v1/budgets" [needs(Operate, Server), grows, repeatable];
+                /// Change the limits of a budget.
+                call update_budget_with_calendar(UpdateBudgetWithCalendar) -> BudgetStatus:
+                    POST "/v1/budgets/{budget_id}/update" [
+                        needs(Operate, Server), extends(update_budget), repeatable, cli("budget update")
+                    ];
+                /// Change the limits of a budget.
+                call update_budget(UpdateBudget) -> BudgetStatus:
+                    POST "/v1/budgets/{budget_id}/update" [needs(Operate, Server), repeatable];
+                /// Start no execution of a budget, and refuse its reservations.
+                ///
+                /// Running executions go on, and their reports count.
+                call stop_budget(StopBudget) -> BudgetStatus:
+                    POST "/v1/budgets/{budget_id}/stop" [needs(Operate, Server), added, repeatable, cli("budget stop")];
+                /// End the stop of a budget.
+                call resume_budget(ResumeBudget) -> BudgetStatus:
+                    POST "/v1/budgets/{budget_id}/resume" [
+                        needs(Operate, Server), added, repeatable, cli("budget resume")
+                    ];
+                /// Delete a budget and its usage.
+                ///
+                /// Attached executions then run without it.
+                call delete_budget(DeleteBudget) -> LimitOutcome:
+                    POST "/v1/budgets/{budget_id}/delete" [needs(Operate, Server), repeatable, cli("budget delete")];
+                /// Show a budget with its usage.
+                call get_budget_status(GetBudgetStatus) -> BudgetStatus:
+                    GET "/v1/budgets/{budget_id}" [needs(Read, Limit), cli("budget show")];
+                /// Show the usage and limits under an id, even if no budget has it.
+                call read_budget_usage_and_limits(ReadBudgetUsageAndLimits) -> BudgetUsage:
+                    GET "/v1/budgets/{budget_id}/usage" [needs(Read, Limit), cli("budget usage")];
+                /// List the budgets.
+                call list_budgets(ListBudgets) -> BudgetPage:
+                    GET "/v1/budgets" [needs(Read, Limit), cli("budget list")];
+                /// Set the usage of a budget to zero and start its next interval.
+                call reset_budget(ResetBudget) -> BudgetStatus:
+                    POST "/v1/budgets/{budget_id}/reset" [needs(Operate, Server), cli("budget reset")];
+                /// Count the usage of a lease holder.
+                ///
+                /// A hard breach counts nothing, and closes the budget to new claims.
+                call report_usage_with_warnings(ReportUsageWithWarnings) -> UsageAnswer:
+                    POST "/v1/executions/{execution_id}/usage" [
+                        needs(Work, Limit), extends(report_usage), by_epoch, holder
+                    ];
+                /// Count the usage of a lease holder.
+                ///
+                /// A hard breach counts nothing, and closes the budget to new claims.
+                call report_usage(ReportUsage) -> UsageOutcome:
+                    POST "/v1/executions/{execution_id}/usage" [needs(Work, Limit), by_epoch, holder];
+                /// Count usage that belongs to no execution.
+                ///
+                /// A hard breach counts nothing, and closes the budget to new claims.
+                call report_usage_admin_with_warnings(ReportUsageAdminWithWarnings) -> UsageAnswer:
+                    POST "/v1/budgets/{budget_id}/usage" [
+                        needs(Work, Limit), extends(report_usage_admin), holder, cli("budget report")
+                    ];
+                /// Count usage that belongs to no execution.
+                ///
+                /// A hard breach counts nothing, and closes the budget to new claims.
+                call report_usage_admin(ReportUsageAdmin) -> UsageOutcome:
+                    POST "/v1/budgets/{budget_id}/usage" [needs(Work, Limit), holder];
+                /// Count the usage of an execution so that it can be released later.
+                call record_spend_with_warnings(RecordSpendWithWarnings) -> UsageAnswer:
+                    POST "/v1/budgets/{budget_id}/spend" [
+                        needs(Work, Limit), extends(record_spend), by_epoch, holder, cli("budget spend")
+                    ];
+                /// Count the usage of an execution so that it can be released later.
+                call record_spend(RecordSpend) -> UsageOutcome:
+                    POST "/v1/budgets/{budget_id}/spend" [needs(Work, Limit), by_epoch, holder];
+                /// Subtract the recorded spending of an execution from a budget.
+                ///
+                /// Spending from before the last reset stays out. The reservations of the execution end.
+                call release_budget(ReleaseBudget) -> LimitOutcome:
+                    POST "/v1/budgets/{budget_id}/release" [needs(Work, Server), repeatable, cli("budget release")];
+                /// Set amounts aside for spending that is known only afterwards.
+                ///
+                /// A reservation under a lease ends with that lease.
+                call reserve_budget_with_warnings(ReserveBudgetWithWarnings) -> UsageAnswer:
+                    POST "/v1/budgets/{budget_id}/reserve" [
+                        needs(Work, Limit), extends(reserve_budget), by_epoch, holder, repeatable,
+                        cli("budget reserve")
+                    ];
+                /// Set amounts aside for spending that is known only afterwards.
+                ///
+                /// A reservation under a lease ends with that lease.
+                call reserve_budget(ReserveBudget) -> UsageOutcome:
+                    POST "/v1/budgets/{budget_id}/reserve" [needs(Work, Limit), by_epoch, holder, repeatable];
+                /// Replace a reservation with the amounts that were spent.
+                ///
+                /// A hard breach counts them up to the limit. They count even if the reservation has ended.
+                call settle_budget_with_warnings(SettleBudgetWithWarnings) -> UsageAnswer:
+                    POST "/v1/budgets/{budget_id}/settle" [
+                        needs(Work, Limit), extends(settle_budget), by_epoch, holder, repeatable, cli("budget settle")
+                    ];
+                /// Replace a reservation with the amounts that were spent.
+                ///
+                /// A hard breach counts them up to the limit. They count even if the reservation has ended.
+                call settle_budget(SettleBudget) -> UsageOutcome:
+                    POST "/v1/budgets/{budget_id}/settle" [needs(Work, Limit), by_epoch, holder, repeatable];
+                /// Recount the reservations and waiters of a page of budgets.
+                call reconcile_budget_counters(ReconcileBudgetCounters) -> CountersReconciled:
+                    POST "/v1/admin/reconcile-budgets" [needs(Admin, Server), repeatable, cli("budget reconcile")];
+            }
+            /// Quota policies, which limit the rate and the concurrency of executions.
+            quotas: Quotas {
+                /// Create a quota policy.
+                ///
+                /// An existing one stays as it is. Attach it through `quota_policy_id` in the policy of an execution.
+                call create_quota_policy_with_warnings(CreateQuotaPolicyWithWarnings) -> LimitAnswer:
+                    POST "/v1/quotas" [
+                        needs(Operate, Server), extends(create_quota_policy), grows, repeatable, cli("quota create")
+                    ];
+                /// Create a quota policy.
+                ///
+                /// An existing one stays as it is. Attach it through `quota_policy_id` in the policy of an execution.
+                call create_quota_policy(CreateQuotaPolicy) -> LimitOutcome:
+                    POST "/v1/quotas" [needs(Operate, Server), grows, repeatable];
+                /// Change the limits of a quota policy.
+                ///
+                /// Running executions go on.
+                call update_quota_policy(UpdateQuotaPolicy) -> QuotaStatus:
+                    POST "/v1/quotas/{quota_policy_id}/update" [
+                        needs(Operate, Server), repeatable, cli("quota update")
+                    ];
+                /// Start no execution of a quota policy.
+                ///
+                /// Running executions go on.
+                call stop_quota_policy(StopQuotaPolicy) -> QuotaStatus:
+                    POST "/v1/quotas/{quota_policy_id}/stop" [
+                        needs(Operate, Server), added, repeatable, cli("quota stop")
+                    ];
+                /// End the stop of a quota policy.
+                call resume_quota_policy(ResumeQuotaPolicy) -> QuotaStatus:
+                    POST "/v1/quotas/{quota_policy_id}/resume" [
+                        needs(Operate, Server), added, repeatable, cli("quota resume")
+                    ];
+                /// Delete a quota policy.
+                ///
+                /// Attached executions then run without it.
+                call delete_quota_policy(DeleteQuotaPolicy) -> LimitOutcome:
+                    POST "/v1/quotas/{quota_policy_id}/delete" [
+                        needs(Operate, Server), repeatable, cli("quota delete")
+                    ];
+                /// Show a quota policy with its load.
+                call read_quota_policy_limits(ReadQuotaPolicyLimits) -> QuotaLimits:
+                    GET "/v1/quotas/{quota_policy_id}" [needs(Read, Limit), cli("quota show")];
+                /// List the quota policies.
+                call list_quota_policies(ListQuotaPolicies) -> QuotaPolicyPage:
+                    GET "/v1/quotas" [needs(Read, Limit), cli("quota list")];
+                /// Show one key of a quota policy with its limits and its load.
+                ///
+                /// A key that was never used has the policy's limits and no load.
+                call read_quota_key(ReadQuotaKey) -> QuotaKeyStatus:
+                    GET "/v1/quotas/{quota_policy_id}/keys/{key}" [needs(Read, Server), added, cli("quota key show")];
+                /// Give one key limits of its own.
+                ///
+                /// Its other limits stay as they are. Running executions go on.
+                call set_quota_key(SetQuotaKey) -> QuotaKeyStatus:
+                    PUT "/v1/quotas/{quota_policy_id}/keys/{key}" [
+                        needs(Operate, Server), added, repeatable, cli("quota key set")
+                    ];
+                /// Return one key to the limits of its quota policy.
+                call unset_quota_key(UnsetQuotaKey) -> QuotaKeyStatus:
+                    DELETE "/v1/quotas/{quota_policy_id}/keys/{key}" [
+                        needs(Operate, Server), added, repeatable, cli("quota key unset")
+                    ];
+                /// List the keys of a quota policy that are in use or have limits of their own.
+                call list_quota_keys(ListQuotaKeys) -> QuotaKeyPage:
+                    GET "/v1/quotas/{quota_policy_id}/keys" [needs(Read, Server), added, cli("quota key list")];
+                /// Take a slot for an execution on behalf of an outside scheduler.
+                ///
+                /// The slot lasts for one window, and beyond it while the execution runs.
+                call check_admission(CheckAdmission) -> AdmissionOutcome:
+                    POST "/v1/quotas/{quota_policy_id}/admit" [
+                        needs(Work, Server), manual, repeatable, cli("quota admit")
+                    ];
+                /// Return a slot that an outside scheduler took.
+                ///
+                /// The slot of a claim returns only with its lease.
+                call release_admission(ReleaseAdmission) -> LimitOutcome:
+                    POST "/v1/quotas/{quota_policy_id}/release" [
+                        needs(Work, Server), manual, free, repeatable, cli("quota release")
+                    ];
+                /// Free the overdue slots of a page of quota policies, and recount slots and waiters.
+                call reconcile_quota_counters(ReconcileQuotaCounters) -> CountersReconciled:
+                    POST "/v1/admin/reconcile-quotas" [needs(Admin, Server), repeatable, cli("quota reconcile")];
+            }
+        }
+    };
+}
