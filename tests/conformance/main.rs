@@ -9,6 +9,7 @@
 //! themselves; in all others the case drives every step by name.
 
 mod access;
+mod actors;
 mod api_keys;
 mod automatic;
 mod case;

@@ -9,7 +9,7 @@ use crate::apps::fleet_control::{FleetOrder, FleetView};
 use crate::write::dispatcher::{Floors, Needs, WorkerSpec};
 use bytes::Bytes;
 use leasehold_backend::Owner;
-use leasehold_contract::{Assignment, EngineError, EngineResult, Task, TaskSteps, TaskTerms};
+use leasehold_contract::{ActorTask, Assignment, EngineError, EngineResult, Task, TaskSteps, TaskTerms};
 
 use leasehold_core::event::EventId;
 use leasehold_core::ids::{ExecutionId, LaneId, NodeId, RequestId, WorkerId};
@@ -134,22 +134,40 @@ pub(crate) struct Claimed {
     /// The limits of each task. An older node sends none.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     terms: Vec<TaskTerms>,
+    /// The mailbox of each task, or nothing if no task has one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    actors: Vec<Option<Box<ActorTask>>>,
+    /// The lanes of the tasks that take fair turns.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    fair: Vec<LaneId>,
     needs: Needs,
 }
 
 impl Claimed {
     pub fn new(mut assignments: Vec<Assignment>, needs: Needs) -> Self {
         let terms = assignments.iter_mut().map_while(|one| one.terms.take()).collect();
+        let mut actors: Vec<_> = assignments.iter_mut().map(|one| one.actor.take()).collect();
+        if actors.iter().all(Option::is_none) {
+            actors.clear();
+        }
+        let mut fair: Vec<_> =
+            assignments.iter().filter(|one| one.fair).map(|one| one.claimed.lane_id.clone()).collect();
+        fair.dedup();
         let (tasks, mut steps): (_, Vec<_>) = assignments.into_iter().map(Assignment::into_parts).unzip();
         if steps.iter().all(Option::is_none) {
             steps.clear();
         }
-        Self { tasks, steps, terms, needs }
+        Self { tasks, steps, terms, actors, fair, needs }
     }
 
     pub fn into_parts(self) -> (Vec<Assignment>, Needs) {
         let (mut steps, mut terms) = (self.steps.into_iter(), self.terms.into_iter());
-        let join = |task| Assignment::new(task, steps.next().flatten()).with_terms(terms.next());
+        let mut actors = self.actors.into_iter();
+        let join = |task| {
+            let mut one = Assignment::new(task, steps.next().flatten()).with_terms(terms.next());
+            (one.actor, one.fair) = (actors.next().flatten(), self.fair.contains(&one.claimed.lane_id));
+            one
+        };
         (self.tasks.into_iter().map(join).collect(), self.needs)
     }
 }

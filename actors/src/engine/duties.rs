@@ -20,6 +20,7 @@ type Duty = fn(EngineHandle) -> BoxFuture<'static, ()>;
 const DUTIES: &[(&str, Duty)] = &[
     ("cluster", crate::cluster::duty),
     ("census", crate::services::stats::census::duty),
+    ("findings", crate::services::stats::findings::duty),
     ("cache", |engine| relieve_cache(engine).boxed()),
     ("bulk", crate::services::bulk::duty),
     ("ageing", |engine| crate::services::lanes::ageing::run(engine).boxed()),

@@ -18,6 +18,8 @@ mod start;
 mod tenure;
 
 use crate::env::Env;
+use crate::services::actors::finishes::Finishes;
+use crate::services::actors::watch::Watches;
 pub use crate::services::events::LogTrimmed;
 use crate::services::events::trimmer::Trimmer;
 use crate::write::router::Router;
@@ -49,6 +51,8 @@ pub struct EngineHandle {
     pub(crate) rotation: Arc<Rotation>,
     /// True once the search for stranded executions has begun.
     pub(crate) stranded: Arc<AtomicBool>,
+    pub(crate) finishes: Finishes,
+    pub(crate) watches: Watches,
 }
 
 impl std::fmt::Debug for EngineHandle {
@@ -67,6 +71,8 @@ impl EngineHandle {
             log_trimmer: Arc::default(),
             rotation: Arc::new(Rotation::default()),
             stranded: Arc::default(),
+            finishes: Finishes::default(),
+            watches: Watches::default(),
         }
     }
 

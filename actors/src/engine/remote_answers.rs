@@ -2,11 +2,12 @@
 
 use super::EngineHandle;
 use super::remote_calls::{
-    FOLLOW_EXECUTION, LIST_ERRORS, NEWEST_FLOWS, READ_LANE_DEMAND, READ_LIMITED, READ_STATS, READ_THROUGHPUT,
-    REPORT_ENDS, REREAD_RULES, SET_RETENTION, TAIL_STREAM, TRIM_RETENTION,
+    ACTOR_CHANGES, FOLLOW_EXECUTION, LIST_ERRORS, NEWEST_FLOWS, READ_LANE_DEMAND, READ_LIMITED, READ_STATS,
+    READ_THROUGHPUT, REPORT_ENDS, REREAD_RULES, SET_RETENTION, TAIL_STREAM, TRIM_RETENTION,
 };
 use crate::cluster::protocol::{Call, OpenFeed, arguments_from_json, to_json};
-use crate::services::{retention, stats, streams};
+use crate::services::stats::findings::waits;
+use crate::services::{actors, retention, stats, streams};
 use bytes::Bytes;
 use futures::future::ready;
 use futures::stream::{self, BoxStream, StreamExt};
@@ -22,6 +23,8 @@ pub(crate) async fn answer(engine: EngineHandle, Call { name, arguments }: Call)
         READ_STATS => to_json(&stats::stats_here(&engine, &arguments_from_json(&arguments)?).await),
         READ_THROUGHPUT => to_json(&stats::throughput_here(&engine, &arguments_from_json(&arguments)?)),
         LIST_ERRORS => to_json(&stats::errors_here(&engine, &arguments_from_json(&arguments)?)),
+        stats::kinds::CALL => to_json(&stats::kinds::here(&engine, &arguments_from_json(&arguments)?)),
+        waits::CALL => to_json(&waits::here(&engine, &arguments_from_json(&arguments)?)),
         NEWEST_FLOWS => to_json(&engine.newest_flows_here(&arguments_from_json(&arguments)?).await?),
         READ_LANE_DEMAND => to_json(&stats::demand_here(&engine, &arguments_from_json(&arguments)?).await),
         READ_LIMITED => to_json(&stats::blocked::limited_here(&engine, &arguments_from_json(&arguments)?)),
@@ -49,6 +52,10 @@ pub(crate) async fn feed(
         FOLLOW_EXECUTION => {
             let feed = streams::follow_here(&engine, arguments_from_json(&arguments)?).await?;
             feed.map(|item| to_json(&item?)).boxed()
+        }
+        ACTOR_CHANGES => {
+            let feed = actors::watch::changes_here(&engine, arguments_from_json(&arguments)?).await?;
+            feed.map(|change| change.and_then(|()| to_json(&()))).boxed()
         }
         _ => return Err(unknown(&name)),
     };

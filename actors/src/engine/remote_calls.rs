@@ -22,6 +22,7 @@ pub(crate) const REPORT_ENDS: &str = "report_ends";
 pub(crate) const REREAD_RULES: &str = "reread_rules";
 pub(crate) const TAIL_STREAM: &str = "tail_stream";
 pub(crate) const FOLLOW_EXECUTION: &str = "follow_execution";
+pub(crate) const ACTOR_CHANGES: &str = "actor_changes";
 
 /// Runs an operation on a peer.
 pub(crate) async fn call<T: DeserializeOwned>(

@@ -4,6 +4,7 @@
 //! caller. The state that it shares with the partitions lies in `shared`.
 
 pub(crate) mod access;
+pub(crate) mod actors;
 pub(crate) mod bulk;
 pub(crate) mod events;
 pub(crate) mod executions;

@@ -1,12 +1,13 @@
 //! Pushes durable frames to the tails that wait on this node, and bounds the readers of streams.
 //!
 //! All tails of an execution share one small buffer. A partition never waits for a tail: one that falls behind
-//! the buffer reads the store.
+//! the buffer reads the store. The tail of a durable actor gets no frames, only a new version with each state.
 
 use leasehold_backend::Clock;
 use leasehold_core::decision::Change;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::mailbox::{ActorState, MailboxAddress};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Named, Record};
 use leasehold_core::stream::{Closure, StoredFrame, StreamId};
@@ -35,11 +36,23 @@ pub enum Notice {
     Frame(Arc<StoredFrame>),
     /// A stream of the execution was closed, or the execution ended.
     Closed(ExecutionId),
+    /// The state of an actor was stored or removed.
+    State(Box<MailboxAddress>),
+}
+
+/// The thing that a tail follows.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Source {
+    Execution(ExecutionId),
+    Actor(Box<MailboxAddress>),
 }
 
 impl Notice {
     /// Returns the notice of a change. The end of an execution is announced with its watchers instead.
     pub(crate) fn of(change: &Change) -> Option<Self> {
+        if let Some(state) = change.new.as_ref().or(change.old.as_ref())?.named::<ActorState>() {
+            return Some(Self::State(Box::new(state.address.clone())));
+        }
         match (&change.old, change.new.as_ref()?) {
             (Some(Record::Execution(old)), Record::Execution(new)) => {
                 let was_open =
@@ -55,6 +68,7 @@ impl Notice {
 /// The newest frames of an execution, without gaps, and its tails.
 #[derive(Default)]
 struct Buffer {
+    home: Option<Partition>,
     /// Counts the changes after which a tail must read the store.
     version: u64,
     frames: VecDeque<Arc<StoredFrame>>,
@@ -90,7 +104,7 @@ impl Buffer {
 
 /// The tails and stream readers of a node.
 pub(crate) struct Tails {
-    buffers: Mutex<BTreeMap<ExecutionId, Buffer>>,
+    buffers: Mutex<BTreeMap<Source, Buffer>>,
     places: Semaphore,
     reads: Semaphore,
     catch_ups: Semaphore,
@@ -108,7 +122,7 @@ const fn exhausted(pool: &'static str, max: usize) -> EngineError {
 }
 
 impl Tails {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<ExecutionId, Buffer>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Source, Buffer>> {
         self.buffers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -134,54 +148,79 @@ impl Tails {
 
     /// Registers a tail. It reads the store only afterwards, so that it misses nothing.
     pub(crate) fn open(self: &Arc<Self>, execution_id: ExecutionId) -> Result<Seat, EngineError> {
+        self.seat(execution_id.home(), Source::Execution(execution_id))
+    }
+
+    /// Registers a tail of an actor's state.
+    pub(crate) fn open_actor(self: &Arc<Self>, home: Partition, address: MailboxAddress) -> Result<Seat, EngineError> {
+        self.seat(home, Source::Actor(Box::new(address)))
+    }
+
+    fn seat(self: &Arc<Self>, home: Partition, source: Source) -> Result<Seat, EngineError> {
         self.places.try_acquire().map_err(|_| exhausted("stream_tails", TAILS_MAX))?.forget();
         let mut buffers = self.lock();
-        let tails = &mut buffers.entry(execution_id).or_default().tails;
+        let tails = &mut buffers
+            .entry(source.clone())
+            .or_insert_with(|| Buffer { home: Some(home), ..Buffer::default() })
+            .tails;
         let number = tails.last_key_value().map_or(0, |(last, _)| last + 1);
         tails.insert(number, None);
-        Ok(Seat { tails: self.clone(), execution_id, number })
+        Ok(Seat { tails: self.clone(), source, number })
     }
 
     /// Passes a durable change on. Takes no lock on a node without tails.
     pub(crate) fn publish(&self, notice: Notice) {
-        let id = match &notice {
-            Notice::Frame(frame) => frame.stream.execution_id,
-            Notice::Closed(id) => *id,
+        let (source, frame) = match notice {
+            Notice::Frame(frame) => (Source::Execution(frame.stream.execution_id), Some(frame)),
+            Notice::Closed(id) => (Source::Execution(id), None),
+            Notice::State(address) => (Source::Actor(address), None),
         };
         if self.count() > 0
-            && let Some(buffer) = self.lock().get_mut(&id)
+            && let Some(buffer) = self.lock().get_mut(&source)
         {
-            match notice {
-                Notice::Frame(frame) => buffer.push(frame),
-                Notice::Closed(_) => buffer.reset(),
+            match frame {
+                Some(frame) => buffer.push(frame),
+                None => buffer.reset(),
             }
         }
     }
 
     /// Sends the tails of a partition to the store, because its actor has started or ended.
     pub(crate) fn reload(&self, partition: Partition) {
-        self.lock().iter_mut().filter(|(id, _)| id.home() == partition).for_each(|(_, buffer)| buffer.reset());
+        self.lock().values_mut().filter(|buffer| buffer.home == Some(partition)).for_each(Buffer::reset);
     }
 }
 
 /// The registration of one tail. Dropping it frees its place.
 pub(crate) struct Seat {
     tails: Arc<Tails>,
-    execution_id: ExecutionId,
+    source: Source,
     number: u64,
 }
 
 impl Seat {
     /// Returns the version of the buffer. A tail takes it before it reads the store.
     pub(crate) fn version(&self) -> u64 {
-        self.tails.lock().get(&self.execution_id).map_or(0, |buffer| buffer.version)
+        self.tails.lock().get(&self.source).map_or(0, |buffer| buffer.version)
+    }
+
+    /// Waits for another version than `seen`, and returns it.
+    pub(crate) async fn changed(&self, seen: u64) -> u64 {
+        std::future::poll_fn(|context| match self.tails.lock().get_mut(&self.source) {
+            Some(buffer) if buffer.version == seen => {
+                buffer.tails.insert(self.number, Some(context.waker().clone()));
+                Poll::Pending
+            }
+            other => Poll::Ready(other.map_or(0, |buffer| buffer.version)),
+        })
+        .await
     }
 
     /// Waits for the frames after number `seen`. Returns `None` if the tail must read the store.
     pub(crate) async fn pushed(&self, version: u64, stream: StreamId, seen: u64) -> Option<Vec<Arc<StoredFrame>>> {
         std::future::poll_fn(|context| {
             let mut buffers = self.tails.lock();
-            let Some(buffer) = buffers.get_mut(&self.execution_id).filter(|buffer| buffer.version == version) else {
+            let Some(buffer) = buffers.get_mut(&self.source).filter(|buffer| buffer.version == version) else {
                 return Poll::Ready(None);
             };
             let newest = buffer.frames.back().filter(|frame| frame.stream == stream).map_or(0, |frame| frame.id.seq);
@@ -203,10 +242,10 @@ impl Seat {
 impl Drop for Seat {
     fn drop(&mut self) {
         let mut buffers = self.tails.lock();
-        if let Some(buffer) = buffers.get_mut(&self.execution_id) {
+        if let Some(buffer) = buffers.get_mut(&self.source) {
             buffer.tails.remove(&self.number);
             if buffer.tails.is_empty() {
-                buffers.remove(&self.execution_id);
+                buffers.remove(&self.source);
             }
         }
         self.tails.places.add_permits(1);

@@ -3,7 +3,8 @@
 use crate::fixture::{Fixture, settle, spawn};
 use leasehold_backend::prelude::*;
 use leasehold_contract::{
-    CancelExecution, CommandSource, EngineError, Executions, FenceTriple, Maintenance, Reads, Work,
+    CancelExecution, CommandSource, CreateExecution, EngineError, Executions, FenceTriple, ListActors, Maintenance,
+    Reads, Streams, Work,
 };
 use leasehold_core::event::Fact;
 use leasehold_core::ids::ExecutionId;
@@ -288,4 +289,41 @@ async fn a_full_store_leaves_the_inbox_alone() {
     fixture.clock.advance(SWEEP_MS);
     settle().await;
     assert_eq!(left(&fixture).await, 0);
+}
+
+fn message(fixture: &Fixture) -> CreateExecution {
+    CreateExecution { policy_json: Some(r#"{"mailbox":{"key":"a"}}"#.into()), ..fixture.create_args(fixture.id()) }
+}
+
+async fn in_mailbox(fixture: &Fixture) -> Vec<ExecutionId> {
+    fixture.engine.list_actors(ListActors::default()).await.unwrap().items.remove(0).messages
+}
+
+#[tokio::test]
+async fn a_message_does_not_pass_one_that_committed_behind_the_sweep() {
+    let fixture = fixture().await;
+    let first = message(&fixture);
+    let commit = inbox::begin(&fixture.store, first.execution_id, encode(&first).unwrap());
+    leave(&fixture);
+    fixture.plan.next_read(CallFault::Delay(10));
+    fixture.plan.next_read(CallFault::Delay(10));
+    fixture.engine.announce();
+    settle().await;
+    fixture.clock.advance(10);
+    settle().await;
+    assert_eq!(stored(&fixture).await, 1, "the sweep is between its two pages");
+    commit();
+    let second = inbox::create(&fixture.store, &message(&fixture)).unwrap();
+    fixture.clock.advance(10);
+    settle().await;
+    assert_eq!(in_mailbox(&fixture).await, [first.execution_id, second]);
+}
+
+#[tokio::test]
+async fn neither_a_read_by_id_nor_a_failed_commit_reorders_messages() {
+    let fixture = fixture().await;
+    let ids = [(); 3].map(|()| inbox::create(&fixture.store, &message(&fixture)).unwrap());
+    fixture.plan.next_commit(CommitFault::Permanent);
+    let (state, ()) = tokio::join!(fixture.engine.read_execution_state(ids[2]), fixture.pass(5));
+    assert_eq!((state, in_mailbox(&fixture).await), (Ok(Some(PublicState::WaitingChildren)), ids.to_vec()));
 }

@@ -30,6 +30,17 @@ pub fn put(store: &MemoryStore, execution: ExecutionId, bytes: Vec<u8>) {
     store.with(|data| data.inbox.get_or_insert_default().add(execution, bytes));
 }
 
+/// Takes the next number for an entry, as an open transaction does. The returned function commits it.
+pub fn begin(store: &MemoryStore, execution: ExecutionId, create: Vec<u8>) -> impl FnOnce() {
+    let number = store.with(|data| {
+        let inbox = data.inbox.get_or_insert_default();
+        inbox.numbered += 1;
+        inbox.numbered
+    });
+    let entry = InboxEntry { number, execution, create };
+    move || drop(store.with(|data| data.inbox.get_or_insert_default().entries.insert(number, entry)))
+}
+
 /// Gives the nodes a hint that something is in the inbox.
 pub fn announce(store: &MemoryStore) {
     store.with(|data| {

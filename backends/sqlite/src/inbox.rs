@@ -20,6 +20,7 @@
 use crate::errors::{self, Failure};
 use leasehold_core::command::CreateExecution;
 use leasehold_core::error::{BackendErrorKind, EngineError};
+use leasehold_core::format::Format;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::inbox;
@@ -29,6 +30,9 @@ use sqlx::sqlite::SqliteConnection;
 /// Inserts into the inbox, if the store has the partition.
 const INSERT: &str = "INSERT INTO inbox (partition, execution, create_bytes) \
     SELECT ?1, ?2, ?3 FROM meta WHERE ?1 < flow_partitions";
+
+/// Returns a row if the store has format 5 or a later one.
+const HAS_FORMAT_5: &str = "SELECT 1 FROM pragma_user_version WHERE user_version >= 8";
 
 /// Reads the number of partitions.
 const PARTITIONS: &str = "SELECT flow_partitions FROM meta";
@@ -48,6 +52,12 @@ const PARTITIONS: &str = "SELECT flow_partitions FROM meta";
 /// failed statement.
 pub async fn create(connection: &mut SqliteConnection, create: &CreateExecution) -> Result<ExecutionId, EngineError> {
     let bytes = inbox::encode(create)?;
+    // An older node would ignore the newer members of the policy, or drop the entry after its commit.
+    if create.first_format() >= Format::FIVE
+        && sqlx::query(HAS_FORMAT_5).fetch_optional(&mut *connection).await.map_err(|error| failed(&error))?.is_none()
+    {
+        Format::FOUR.require(Format::FIVE, "inbox::create")?;
+    }
     let id = create.execution_id;
     let insert = sqlx::query(INSERT)
         .bind(i64::from(id.partition()))

@@ -1,5 +1,6 @@
 //! Declares the traits of the derived operations, and exports their types.
 
+pub use crate::actors::*;
 pub use crate::api_keys::*;
 pub use crate::audit::*;
 pub use crate::budget_calendar::*;

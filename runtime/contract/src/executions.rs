@@ -20,6 +20,8 @@ pub trait Executions: Send + Sync {
     /// the items that fall on one partition, either all that pass validation
     /// become durable together or none does. At most
     /// [`BULK_MAX`] items.
+    ///
+    /// The items of one mailbox join it in their order, and may take several commits.
     async fn create_executions(&self, args: Vec<CreateExecution>) -> EngineResult<Vec<EngineResult<CreateOutcome>>>;
 
     /// Cancels, whatever it does.

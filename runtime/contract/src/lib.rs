@@ -14,6 +14,7 @@
 //! right now). All three are retryable. After `outcome_unknown` the write may have been applied, so a repeat is safe if
 //! the operation is idempotent, such as a create with the same id or idempotency key.
 
+mod actors;
 mod api_keys;
 mod audit;
 mod budget_calendar;

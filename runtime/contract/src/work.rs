@@ -1,6 +1,6 @@
 //! Taking work: claims that wait, and the task they hand out.
 
-use crate::{EngineError, EngineResult, SuspensionView, TaskSteps, TaskTerms};
+use crate::{ActorTask, EngineError, EngineResult, SuspensionView, TaskSteps, TaskTerms};
 use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_core::capability::CapabilitySet;
@@ -69,18 +69,35 @@ pub struct Assignment {
     pub trace: Option<Box<TraceContext>>,
     /// Its limits. An older server does not send them.
     pub terms: Option<TaskTerms>,
+    /// Its mailbox and the actor's state, if it is a message.
+    pub actor: Option<Box<ActorTask>>,
+    /// True if its lane takes fair turns. A long prefetch would undo them.
+    pub fair: bool,
 }
 
 impl Assignment {
     /// Takes a task as `poll_tasks` returns it, with the trace among its tags.
     pub fn new(mut task: Task, steps: Option<TaskSteps>) -> Self {
-        Self { trace: TraceContext::lift(&mut task.tags).map(Box::new), task, steps, terms: None }
+        let trace = TraceContext::lift(&mut task.tags).map(Box::new);
+        Self { task, steps, trace, terms: None, actor: None, fair: false }
     }
 
     /// Sets its limits.
     #[must_use]
     pub fn with_terms(self, terms: Option<TaskTerms>) -> Self {
         Self { terms, ..self }
+    }
+
+    /// Sets its mailbox.
+    #[must_use]
+    pub fn with_actor(self, actor: Option<ActorTask>) -> Self {
+        Self { actor: actor.map(Box::new), ..self }
+    }
+
+    /// Marks it as a task of a fair lane.
+    #[must_use]
+    pub fn with_fair(self, fair: bool) -> Self {
+        Self { fair, ..self }
     }
 
     /// Returns the arguments of [`Self::new`].

@@ -1,4 +1,4 @@
-//! `POST /v1/batch`: runs completions, failures, renewals, writes of steps and one poll at the same time.
+//! `POST /v1/batch`: runs completions, failures, renewals, writes of steps, finishes and one poll at the same time.
 //!
 //! Each call goes through the handler of its own route. The poll cannot wait, because it would delay the other answers.
 //!
@@ -15,11 +15,12 @@ use crate::verbatim::{self, RawFields};
 use crate::work::poll_tasks;
 use axum::Json;
 use axum::extract::State;
-use leasehold_contract::{Completed, EngineError, Renewed, StepsWritten, WriteSteps};
-use leasehold_operations::named;
+use leasehold_contract::{Completed, EngineError, FinishMessages, MessagesFinished, Renewed, StepsWritten, WriteSteps};
+use leasehold_operations::{Operation, named};
 use leasehold_wire::{
     AssignmentsAnswer, BATCH_MAX, BatchPoll, CompleteRequest, FailAnswer, FailRequest, ItemError, RenewRequest,
 };
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,6 +52,9 @@ enum BatchCall {
     /// Appends to the journal of an execution.
     #[schema(value_type = WriteSteps)]
     WriteSteps(RawFields),
+    /// Ends messages of an actor. The poll of the same batch can take its next message.
+    #[schema(value_type = FinishMessages)]
+    FinishMessages(RawFields),
 }
 
 /// The answers of a batch, in the order of its calls.
@@ -76,6 +80,8 @@ enum BatchOutcome {
     Refused(Box<ItemError>),
     /// The steps are stored.
     Written(StepsWritten),
+    /// The finish is decided. Its own outcome says whether it is stored.
+    Finished(MessagesFinished),
 }
 
 impl Requested for BatchRequest {
@@ -86,15 +92,20 @@ impl Requested for BatchRequest {
 
 pub(crate) async fn handle(
     State(api): State<Api>,
-    Body(BatchRequest { items }): Body<BatchRequest>,
+    Body(BatchRequest { mut items }): Body<BatchRequest>,
 ) -> Result<Json<BatchAnswer>, Refusal> {
     ids::within("items", items.len() as u64, 0, BATCH_MAX as u64)?;
     let polls = items.iter().filter(|call| matches!(call, BatchCall::PollTasks(_))).count();
     ids::within("items with poll_tasks", polls as u64, 0, 1)?;
+    // The poll must be open when a finish frees the next message, so that one commit does both.
+    let finishes = items.iter().any(|call| matches!(call, BatchCall::FinishMessages(_)));
+    let shift = items.iter().position(|call| finishes && matches!(call, BatchCall::PollTasks(_))).unwrap_or(0);
+    items.rotate_left(shift);
     let has_lease = watch::Sender::new(false);
     let calls =
         items.into_iter().map(|call| in_time(&has_lease, matches!(call, BatchCall::PollTasks(_)), run(&api, call)));
-    let answers = futures::future::join_all(calls).await;
+    let mut answers = futures::future::join_all(calls).await;
+    answers.rotate_right(shift);
     let refused = |refusal| BatchOutcome::Refused(Box::new(api.with_cause(refusal).into()));
     Ok(Json(BatchAnswer { items: answers.into_iter().map(|answer| answer.unwrap_or_else(refused)).collect() }))
 }
@@ -147,12 +158,20 @@ async fn run(api: &Api, call: BatchCall) -> Result<BatchOutcome, Refusal> {
             BatchOutcome::Polled(poll_tasks::answer(api, &worker_id, request, None).await?)
         }
         BatchCall::WriteSteps(fields) => {
-            let json = verbatim::joined(const { named("write_steps") }, BTreeMap::new(), fields, api)?;
-            let mut write = verbatim::read::<WriteSteps>(&json)?;
-            verbatim::check_policies(&mut write)?;
+            let write = arguments(const { named("write_steps") }, fields, api)?;
             BatchOutcome::Written(api.engine.write_steps(write).await?)
         }
+        BatchCall::FinishMessages(fields) => {
+            let finish = arguments(const { named("finish_messages") }, fields, api)?;
+            BatchOutcome::Finished(api.engine.finish_messages(finish).await?)
+        }
     })
+}
+
+fn arguments<A: DeserializeOwned + 'static>(row: &Operation, fields: RawFields, api: &Api) -> Result<A, Refusal> {
+    let mut args: A = verbatim::read(&verbatim::joined(row, BTreeMap::new(), fields, api)?)?;
+    verbatim::check_policies(&mut args)?;
+    Ok(args)
 }
 
 fn target(execution_id: Option<String>) -> Result<Target, Refusal> {

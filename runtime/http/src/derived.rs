@@ -8,7 +8,8 @@ use crate::query;
 use crate::routes::Routes;
 use crate::serve::feed::Seat;
 use crate::serve::{Closing, blocks};
-use crate::verbatim::{self, RawFields};
+use crate::trace::Traced;
+use crate::verbatim::{self, NewWork, RawFields};
 use axum::extract::{FromRequest, FromRequestParts, Request, State};
 use axum::{Extension, Json};
 use futures::TryStream;
@@ -16,12 +17,20 @@ use futures::future::{Either, select};
 use leasehold_contract as contract;
 use leasehold_operations::{Operation, named};
 use leasehold_wire::openapi::{Endpoint, NamespaceQuery};
+use leasehold_wire::{AddressQuery, SendToActorAnswer};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::pin::pin;
 
 macro_rules! route {
+    (call send_to_actor($args:ident) -> $outcome:ident, $row:ident, $routes:ident) => {
+        let handler = move |State(api): State<Api>, trace: Traced, request: Request| async move {
+            let args = arguments($row, request, &api).await?;
+            crate::actors::send(&api, &trace, args).await.map(Json)
+        };
+        $routes.mount($row, Endpoint::of($row).typed::<contract::$args, SendToActorAnswer>(), handler);
+    };
     (feed $name:ident($args:ident) -> $outcome:ident, $row:ident, $routes:ident) => {
         let handler = move |State(api): State<Api>, request: Request| async move {
             let seat = Seat::take(&request)?;
@@ -105,6 +114,14 @@ async fn given(row: &Operation, request: Request, api: &Api) -> Result<Given, Re
     if row.in_namespace {
         path.extend(query::read::<NamespaceQuery>(&parts.uri)?.0.namespace.map(|name| ("namespace".to_owned(), name)));
     }
+    if row.at_address {
+        let AddressQuery { key, namespace, .. } = query::read::<AddressQuery>(&parts.uri)?.0;
+        path.extend(
+            [("key", key), ("namespace", namespace)]
+                .into_iter()
+                .filter_map(|(name, text)| Some((name.to_owned(), text?))),
+        );
+    }
     if row.has_no_body() {
         let query = form_urlencoded::Serializer::new(parts.uri.query().unwrap_or_default().to_owned())
             .extend_pairs(path)
@@ -118,7 +135,11 @@ async fn given(row: &Operation, request: Request, api: &Api) -> Result<Given, Re
     }
     let (request, limit) = (Request::from_parts(parts, body), api.limits.of_row(row.body_bytes));
     if row.is_verbatim {
-        let Body(fields) = Body::<RawFields>::within(limit, request, api).await?;
+        let fields = if row.at_address && row.grows {
+            Body::<NewWork>::within(limit, request, api).await?.0.0
+        } else {
+            Body::<RawFields>::within(limit, request, api).await?.0
+        };
         return verbatim::joined(row, path, fields, api).map(Given::Text);
     }
     let Body(mut fields) = Body::<Map<String, Value>>::within(limit, request, api).await?;

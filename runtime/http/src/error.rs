@@ -151,7 +151,7 @@ impl Refusal {
     pub fn unauthorized() -> Self {
         let error = "missing or invalid Authorization header";
         Self::worded(StatusCode::UNAUTHORIZED, error, "unauthorized", error)
-            .with_hint("send `Bearer` and the server's token in it")
+            .with_hint("send `Bearer` and a key that has not expired, and was not revoked or rotated")
     }
 
     /// A denial of access. Every wrong key gets the same answer, so that it tells nothing about other keys.

@@ -4,6 +4,7 @@ use crate::api::Api;
 use crate::error::Refusal;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{AttemptId, ExecutionId, LeaseId, Namespace, SignalId};
+use leasehold_core::mailbox::MailboxPolicy;
 use leasehold_core::partition::PartitionFamily;
 use std::fmt;
 use std::str::FromStr;
@@ -73,6 +74,7 @@ pub(crate) struct Placement<'a> {
     pub partition_id: Option<u16>,
     pub namespace: &'a Namespace,
     pub idempotency_key: Option<&'a str>,
+    pub policy_json: Option<&'a [u8]>,
 }
 
 impl Api {
@@ -81,7 +83,7 @@ impl Api {
         or_default("namespace", text.or(self.caller.namespace().map(Namespace::as_str)))
     }
 
-    /// The id a create names, or a new one: beside its idempotency key, so
+    /// The id a create names, or a new one: beside its mailbox or its idempotency key, so
     /// that a repeat meets the first one, else spread by its own bytes.
     pub async fn place(&self, placement: Placement<'_>) -> Result<ExecutionId, Refusal> {
         if let Some(text) = placement.execution_id {
@@ -97,6 +99,9 @@ impl Api {
         if let Some(partition) = placement.partition_id {
             self.check_partition("partition_id", partition)?;
             return Ok(ExecutionId::from_parts(partition, uuid));
+        }
+        if let Some(mailbox) = MailboxPolicy::from_policy(placement.policy_json.unwrap_or_default())? {
+            return Ok(mailbox.address(placement.namespace)?.place(uuid, &self.partitions));
         }
         Ok(self.new_executions.execution_id(placement.namespace, placement.idempotency_key, uuid))
     }

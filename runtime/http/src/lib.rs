@@ -22,6 +22,8 @@
 //! * A `now` in a request is accepted and not looked at: time is the store's.
 //! * Every refusal is the envelope `{error, code, message, kind?, retryable?, …}`.
 
+mod actor_token;
+mod actors;
 mod answer;
 mod api;
 mod auth;

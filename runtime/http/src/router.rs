@@ -84,6 +84,7 @@ fn routes() -> Routes {
     // Routes of the server itself.
     routes.add(&whoami::ROW, whoami::handle);
     routes.add(&read_token::ROW, read_token::issue);
+    routes.add(&crate::actor_token::ROW, crate::actor_token::issue);
     let file = |row, media| Endpoint { answers: vec![(200, Content::Media(media))], ..Endpoint::of(row) };
     routes.mount(&backup::ROW, file(&backup::ROW, backup::MEDIA), backup::handle);
     routes.mount(&OPENAPI, file(&OPENAPI, "application/json"), openapi);

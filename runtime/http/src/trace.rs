@@ -14,8 +14,13 @@ pub(crate) struct Traced(Option<TraceContext>);
 impl Traced {
     /// Gives the trace to a create whose policy names none.
     pub fn attach(&self, create: &mut CreateExecution) {
+        self.attach_to(&mut create.policy_json);
+    }
+
+    /// Gives the trace to a policy that names none.
+    pub fn attach_to(&self, policy: &mut Option<bytes::Bytes>) {
         if let Some(trace) = &self.0 {
-            trace.attach(&mut create.policy_json);
+            trace.attach(policy);
         }
     }
 }

@@ -5,7 +5,7 @@
 use crate::api::Api;
 use crate::body::{IGNORED, Requested};
 use crate::error::Refusal;
-use leasehold_contract::{DeclareTasks, JsonText, WriteSteps};
+use leasehold_contract::{ChildRequest, DeclareTasks, FinishMessages, JsonText, WriteSteps};
 use leasehold_operations::Operation;
 use serde::de::DeserializeOwned;
 use serde_json::Map;
@@ -20,6 +20,15 @@ impl Requested for RawFields {
     fn when_empty() -> Option<Self> {
         Some(Self::new())
     }
+}
+
+/// The members of a body that submits work.
+#[derive(serde::Deserialize)]
+#[serde(transparent)]
+pub(crate) struct NewWork(pub RawFields);
+
+impl Requested for NewWork {
+    const ADDS_WORK: bool = true;
 }
 
 /// Returns the JSON of a body, joined with the parameters of its path and the lease of its handle.
@@ -50,14 +59,21 @@ pub(crate) fn read<A: DeserializeOwned>(json: &[u8]) -> Result<A, Refusal> {
     leasehold_input::from_json_ignoring(json, IGNORED).map_err(|error| Refusal::invalid_input(error.to_string()))
 }
 
-/// Checks the policies of children and undos as strictly as that of a create, if the arguments are a write of steps.
+/// Checks the policies of children, undos, tells and reminders as strictly as that of a create.
 pub(crate) fn check_policies(args: &mut dyn Any) -> Result<(), Refusal> {
-    let Some(write) = args.downcast_mut::<WriteSteps>() else { return Ok(()) };
-    let children = write.entries.iter_mut().flat_map(|entry| [&mut entry.child, &mut entry.undo]).flatten();
-    for child in children {
-        if let Some(policy) = &child.policy {
-            child.policy = JsonText::new(leasehold_input::policy(policy.bytes())?);
-        }
+    for entry in args.downcast_mut::<WriteSteps>().into_iter().flat_map(|write| &mut write.entries) {
+        [entry.child.as_deref_mut(), entry.undo.as_deref_mut()].into_iter().flatten().try_for_each(check_policy)?;
+    }
+    for message in args.downcast_mut::<FinishMessages>().into_iter().flat_map(|finish| &mut finish.messages) {
+        let reminders = message.reminders.iter_mut().filter_map(|reminder| reminder.message.as_mut());
+        message.tells.iter_mut().chain(reminders).try_for_each(check_policy)?;
+    }
+    Ok(())
+}
+
+fn check_policy(request: &mut ChildRequest) -> Result<(), Refusal> {
+    if let Some(policy) = &request.policy {
+        request.policy = JsonText::new(leasehold_input::policy(policy.bytes())?);
     }
     Ok(())
 }

@@ -75,6 +75,8 @@ pub struct Operation {
     pub lease_fields: Option<LeaseFields>,
     /// True if its route has a body, and also takes `namespace` in the query.
     pub in_namespace: bool,
+    /// True if its route has a body, and also takes a mailbox's `key` and `namespace` in the query.
+    pub at_address: bool,
     /// True if it is newer than its trait. Its method then has a default body.
     pub is_added: bool,
     /// The released operation to which it adds arguments. It serves that operation's route.
@@ -89,6 +91,13 @@ pub struct Operation {
     pub and_scope: Option<Scope>,
     /// True if a caller without `payloads` gets the answer without the users' values in it.
     pub redacts: bool,
+    /// True if the handler of another route may make this read without its scope. It passes no user's value on.
+    pub is_further_read: bool,
+    /// True if its answer holds the secret of an API key.
+    pub issues_key: bool,
+    /// True if the audit and denials call it by the name that it extends.
+    pub keeps_released_name: bool,
+    audit: Option<bool>,
     topic: &'static str,
 }
 
@@ -117,6 +126,20 @@ impl Operation {
             (Some(other), _) => format!("{} or {other}", self.scope),
             (None, Some(other)) => format!("{} and {other}", self.scope),
             (None, None) => self.scope.to_string(),
+        }
+    }
+
+    /// Returns true if the audit records a call under this scope, before it is made.
+    ///
+    /// # Panics
+    ///
+    /// Panics for a change under `submit` whose row does not say. In a constant this is a compile error.
+    pub const fn is_audited(&self, scope: Scope) -> bool {
+        match (self.audit, scope) {
+            (Some(said), _) if scope as u8 == self.scope as u8 => said,
+            (None, Scope::Submit) => panic!("a row under `submit` needs `audited` or `unaudited`"),
+            (_, Scope::Approve | Scope::Operate | Scope::Admin) => !self.reads,
+            _ => false,
         }
     }
 
@@ -149,6 +172,7 @@ impl Operation {
             is_verbatim: false,
             lease_fields: None,
             in_namespace: false,
+            at_address: false,
             is_added: false,
             extends: None,
             scope,
@@ -156,6 +180,10 @@ impl Operation {
             or_scope: None,
             and_scope: None,
             redacts: false,
+            is_further_read: false,
+            issues_key: false,
+            keeps_released_name: false,
+            audit: None,
             topic: concern,
         }
     }
@@ -175,6 +203,31 @@ impl Operation {
 
     pub(crate) const fn redacts(self) -> Self {
         Self { redacts: true, ..self }
+    }
+
+    pub(crate) const fn audited(self) -> Self {
+        Self { audit: Some(true), ..self }
+    }
+
+    pub(crate) const fn unaudited(self) -> Self {
+        Self { audit: Some(false), ..self }
+    }
+
+    /// Marks a declaration that programs repeat. The guard audits it afterwards, if it has changed something.
+    pub(crate) const fn declares(self) -> Self {
+        self.unaudited()
+    }
+
+    pub(crate) const fn further_read(self) -> Self {
+        Self { is_further_read: true, ..self }
+    }
+
+    pub(crate) const fn issues_key(self) -> Self {
+        Self { issues_key: true, ..self }
+    }
+
+    pub(crate) const fn released_name(self) -> Self {
+        Self { keeps_released_name: true, ..self }
     }
 
     pub(crate) const fn topic(self, topic: &'static str) -> Self {
@@ -237,6 +290,10 @@ impl Operation {
 
     pub(crate) const fn in_namespace(self) -> Self {
         Self { in_namespace: true, ..self }
+    }
+
+    pub(crate) const fn at_address(self) -> Self {
+        Self { at_address: true, ..self }
     }
 
     pub(crate) const fn verbatim(self) -> Self {

@@ -1,7 +1,7 @@
 //! The answer of a poll, whose tasks may come with their steps.
 
 use crate::work::TaskView;
-use leasehold_contract::{Assignment, EngineError, EngineResult, TaskSteps, TaskTerms};
+use leasehold_contract::{ActorTask, Assignment, EngineError, EngineResult, TaskSteps, TaskTerms};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
@@ -20,12 +20,18 @@ pub struct AssignmentView {
     /// Its limits. An older server does not send them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub terms: Option<TaskTerms>,
+    /// Its mailbox and the actor's state, if it is a message.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub actor: Option<Box<ActorTask>>,
+    /// True if its lane takes fair turns. A long prefetch would undo them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub fair: bool,
 }
 
 impl AssignmentView {
     /// Returns a view without limits.
     pub const fn new(task: TaskView, steps: Option<TaskSteps>) -> Self {
-        Self { task, steps, terms: None }
+        Self { task, steps, terms: None, actor: None, fair: false }
     }
 }
 
@@ -36,18 +42,21 @@ impl<'de> Deserialize<'de> for AssignmentView {
         struct Added {
             steps: Option<TaskSteps>,
             terms: Option<TaskTerms>,
+            actor: Option<Box<ActorTask>>,
+            #[serde(default)]
+            fair: bool,
         }
         let json = <&RawValue>::deserialize(from)?.get();
-        let Added { steps, terms } = serde_json::from_str(json).map_err(Error::custom)?;
-        Ok(Self { task: serde_json::from_str(json).map_err(Error::custom)?, steps, terms })
+        let Added { steps, terms, actor, fair } = serde_json::from_str(json).map_err(Error::custom)?;
+        Ok(Self { task: serde_json::from_str(json).map_err(Error::custom)?, steps, terms, actor, fair })
     }
 }
 
 impl TryFrom<AssignmentView> for Assignment {
     type Error = EngineError;
 
-    fn try_from(AssignmentView { task, steps, terms }: AssignmentView) -> EngineResult<Self> {
-        Ok(Self::new(task.try_into()?, steps).with_terms(terms))
+    fn try_from(AssignmentView { task, steps, terms, actor, fair }: AssignmentView) -> EngineResult<Self> {
+        Ok(Self::new(task.try_into()?, steps).with_terms(terms).with_actor(actor.map(|actor| *actor)).with_fair(fair))
     }
 }
 

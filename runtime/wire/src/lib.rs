@@ -11,6 +11,7 @@
 //! * A new field of a request is left out while unset, because an older server refuses unknown fields.
 
 mod access;
+mod actors;
 mod assignment;
 mod base64;
 mod batch;
@@ -35,6 +36,7 @@ mod values;
 mod work;
 
 pub use self::access::*;
+pub use self::actors::*;
 pub use self::assignment::*;
 pub use self::base64::*;
 pub use self::batch::*;

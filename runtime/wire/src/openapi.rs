@@ -7,6 +7,7 @@ mod outline;
 mod requests;
 mod values;
 
+use crate::actors::AddressQuery;
 use crate::error::Envelope;
 use leasehold_operations::Operation;
 use serde_json::{Map, Value, json};
@@ -86,7 +87,8 @@ impl Endpoint {
 
     /// Returns the endpoint of a row of the table, without types. It keeps the name of an operation that it extends.
     pub fn of(row: &Operation) -> Self {
-        let query = row.in_namespace.then(Shape::of::<NamespaceQuery>);
+        let query =
+            row.in_namespace.then(Shape::of::<NamespaceQuery>).or(row.at_address.then(Shape::of::<AddressQuery>));
         Self { query, ..Self::new(row.concern, row.extends.unwrap_or(row.name), row.method, row.path) }
     }
 

@@ -16,6 +16,7 @@ use leasehold_core::record::{
     Requester, ResumePolicy, SuspendDetails, SuspensionReason, SuspensionTimeout, TimeoutBehavior,
 };
 use leasehold_core::suspension::WaitpointBinding;
+use leasehold_core::suspension::note::Note;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::WaitpointToken;
 use leasehold_core::wait_lists::{PendingWaitpointInfo, SuspendedCursor, SuspendedInfo};
@@ -99,6 +100,9 @@ pub struct SuspendRequest {
     pub timeout_behavior: Option<String>,
     /// The worker's note on where to go on.
     pub continuation_metadata_pointer: Option<String>,
+    /// The matter that approvers decide, at most 4,096 bytes. Reading it needs the scope `payloads`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
     /// Makes a repeat safe.
     pub idempotency_key: Option<String>,
     /// The `kind` that came with the handle. One of a suspension cannot suspend again.
@@ -108,6 +112,7 @@ pub struct SuspendRequest {
 
 impl From<SuspendArgs> for SuspendRequest {
     fn from(args: SuspendArgs) -> Self {
+        let note = Note::read(args.continuation_metadata_pointer.as_deref());
         Self {
             suspension_id: Some(args.suspension_id.to_string()),
             waitpoints: args.waitpoints.into_iter().map(Into::into).collect(),
@@ -117,7 +122,8 @@ impl From<SuspendArgs> for SuspendRequest {
             requested_by: Some(args.requested_by.to_string()),
             timeout_at: args.timeout_at.map(Instant),
             timeout_behavior: Some(args.timeout_behavior.to_string()),
-            continuation_metadata_pointer: args.continuation_metadata_pointer,
+            continuation_metadata_pointer: note.pointer.map(str::to_owned),
+            subject: note.subject.map(str::to_owned),
             idempotency_key: args.idempotency_key,
             execution_id: None,
             handle: None,

@@ -30,7 +30,7 @@ pub fn worker(number: u64) -> (WorkerId, WorkerInstanceId, CapabilitySet) {
         2 => ("cpu", &["cpu.big"]),
         _ => (
             if number == 3 { "all" } else { "all-too" },
-            &["GPU", "cpu.big", "gpu", "zone-a", STEPS_2_CAPABILITY, STEPS_CAPABILITY],
+            &["GPU", "cpu.big", "gpu", "zone-a", "leasehold.actor.cart", STEPS_2_CAPABILITY, STEPS_CAPABILITY],
         ),
     };
     let offered = CapabilitySet::parse_offered(tokens.iter().copied()).expect("well-formed tokens");

@@ -20,10 +20,16 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 macro_rules! command_of {
-    (command) => {
+    (call finish_messages) => {
+        command_of!(command finish_messages)
+    };
+    (call replay_keeping_steps) => {
+        command_of!(command replay_keeping_steps)
+    };
+    (command $name:ident) => {
         |args| Some(Operation::into_command(Clone::clone(args)))
     };
-    ($other:ident) => {
+    ($other:ident $name:ident) => {
         |_| None
     };
 }
@@ -85,7 +91,7 @@ macro_rules! calls {
             /// Returns the command of the core, if the arguments are one as they stand.
             pub fn command(&self) -> Option<Command> {
                 match self {
-                    $(Self::$args(args) => Some(args).and_then(command_of!($kind)),)*
+                    $(Self::$args(args) => Some(args).and_then(command_of!($kind $name)),)*
                     _ => None,
                 }
             }

@@ -251,6 +251,7 @@ fn transition(call: &Call, reply: &Reply) -> Option<(ExecutionId, State)> {
             (held.lease.execution_id, State::Ended)
         }
         (Call::CompleteExecution(args), _) => (args.execution_id, State::Ended),
+        (Call::FinishMessages(args), _) => (args.execution_id, State::Ended),
         (Call::FailExecution(args), _) => (args.execution_id, State::Ended),
         (Call::CancelExecution(args), _) => (args.execution_id, State::Ended),
         (Call::Delay(held, _) | Call::WaitChildren(held), _) => (held.lease.execution_id, State::Interrupted),

@@ -227,13 +227,19 @@ impl History {
     fn compare_reclaims(&self, stored: &Stored, entries: &[StepEntry], assumptions: Assumptions, report: &mut Report) {
         let (all, counted) = (self.reclaims.len(), stored.execution.lease_reclaim_count as usize);
         let count = |is_later: &dyn Fn(TimestampMs) -> bool| self.reclaims.iter().filter(|at| is_later(**at)).count();
-        let told = match entries.iter().rfind(|entry| entry.kind == EntryKind::Result || entry.floor.is_some()) {
+        let is_reset = |entry: &&StepEntry| entry.kind == EntryKind::Result || entry.floor.is_some();
+        let after = |last: Option<&StepEntry>| match last {
             None => all..=all,
             Some(_) if assumptions.clock_stepped_back => 0..=all,
             // A restart may have deleted a result.
             Some(last) if last.floor.is_some() => count(&|at| at > last.at)..=all,
             Some(last) => count(&|at| at > last.at)..=count(&|at| at >= last.at),
         };
+        // A lingering lease stores its results after the end, which leaves the count as it is.
+        let is_cut_off = matches!(self.outcome, Some(TerminalOutcome::Cancelled | TerminalOutcome::Expired));
+        let end = stored.execution.completed_at.filter(|_| is_cut_off);
+        let before_end = entries.iter().filter(is_reset).rfind(|entry| end.is_none_or(|end| entry.at < end));
+        let told = *after(entries.iter().rfind(is_reset)).start()..=*after(before_end).end();
         let id = stored.execution.id;
         report.ensure(told.contains(&counted), id, Rule::ReclaimCount, || format!("{told:?} told, {counted} counted"));
     }

@@ -20,6 +20,7 @@ mod journals;
 mod lanes;
 pub mod limits;
 pub mod log;
+mod mailboxes;
 mod records;
 mod retention;
 mod rule;
@@ -136,6 +137,7 @@ pub async fn check_store_assuming(backend: &dyn Backend, partitions: u16, assump
         let timers = contents::listed(backend, partition, &mut report).await;
         let journals = journals::check(backend, &contents, &timers, &mut report).await;
         schedules::check(backend, partition, &timers, &mut report).await;
+        mailboxes::check(backend, &contents, &timers, &mut report).await;
         history::check(&contents, &journals, assumptions, &mut report);
         streams::check(backend, &contents, &mut report).await;
         flows::check(backend, &contents, &mut report).await;

@@ -73,6 +73,8 @@ rules! {
     Journal: "A journal has the entries, the bytes and the timer that its head counts.",
     Children: "Each spawn has one end or an open child, which its parent counts. Each undo starts once.",
     Schedule: "A schedule has its target, and one timer exactly while a time is to come.",
+    // Mailboxes.
+    Mailbox: "A mailbox lists exactly its unsettled messages, frees only its front, and has its state and its timers.",
     // Flows.
     Flow: "A flow counts its members and its dependencies, and its revision both.",
     FlowMember: "A flow lists each of its members once, and each keeps the rules of its join.",

@@ -11,10 +11,10 @@ use leasehold_core::steps::timer_key;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Returns true for the timer of a schedule. The name of a journal's timer may begin alike.
+/// Returns true for the timer of a schedule. The name of a journal's or a mailbox's timer may begin alike.
 fn is_of_schedule(timer: &Timer) -> bool {
     let is_of_journal = matches!(timer.command.subject(), Subject::Execution(id) if timer.key() == timer_key(id));
-    timer.name.first() == Some(&KeptKind::Schedule.byte()) && !is_of_journal
+    timer.name.first() == Some(&KeptKind::Schedule.byte()) && !is_of_journal && !super::mailboxes::is_of_mailbox(timer)
 }
 
 /// Checks a partition with these timers.

@@ -1,4 +1,4 @@
-//! Formats the stored records of suspensions, streams, journals, schedules and flows as text.
+//! Formats the stored records of suspensions, streams, journals, schedules, mailboxes and flows as text.
 
 use crate::sim::kept;
 use leasehold_backend::Backend;
@@ -22,6 +22,8 @@ pub async fn describe(backend: &dyn Backend, partitions: u16) -> Vec<String> {
             KeptKind::StepBytes,
             KeptKind::MessageKey,
             KeptKind::Schedule,
+            KeptKind::Mailbox,
+            KeptKind::StuckMailbox,
             KeptKind::Timer,
         ] {
             for record in kept::scan(backend, partition, kind).await {

@@ -125,6 +125,7 @@ fn history(execution: &Execution, name: &str) -> Option<String> {
         "failure_reason" => execution.failure_reason.clone(),
         "cancellation_reason" => execution.cancellation_reason.clone(),
         "cancelled_by" => execution.cancelled_by.clone(),
+        "bulk_id" => text(execution.extras.get().and_then(|extras| extras.bulk_id)),
         "last_capability_mismatch_at" => text(execution.last_capability_mismatch_at),
         _ => None,
     }

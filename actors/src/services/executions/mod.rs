@@ -8,14 +8,15 @@ pub(crate) mod replays;
 pub(crate) mod views;
 
 use crate::engine::EngineHandle;
+use crate::services::actors::order::create_in_order;
 use async_trait::async_trait;
 use leasehold_contract::{BULK_MAX, EngineResult, Executions, Handle, ReplayAnswer};
 use leasehold_core::command::{
     CancelExecution, Cancelled, ChangePriority, Changed, CommandSource, CreateExecution, CreateOutcome,
-    ExpireExecution, ExpireOutcome, Minted, Operation, ProgressUpdated, PromoteDelayed, PromoteOutcome,
-    ReplayExecution, Replayed, SetExecutionTag, TagSet, UpdateProgress,
+    ExpireExecution, ExpireOutcome, Minted, ProgressUpdated, PromoteDelayed, PromoteOutcome, ReplayExecution, Replayed,
+    SetExecutionTag, TagSet, UpdateProgress,
 };
-use leasehold_core::error::{BugKind, EngineError};
+use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
 use tracing::instrument;
 
@@ -48,6 +49,7 @@ impl Executions for EngineHandle {
     }
 
     async fn replay_execution(&self, args: ReplayExecution) -> EngineResult<Replayed> {
+        crate::services::steps::check_replay(self, args.execution_id).await?;
         self.submit(args.execution_id, args).await
     }
 
@@ -110,13 +112,6 @@ impl EngineHandle {
         if args.len() > BULK_MAX {
             return Err(EngineError::invalid_input(format!("{} executions at once, at most {BULK_MAX}", args.len())));
         }
-        let commands = args.into_iter().map(|(args, minted)| (args.into_command(), minted)).collect();
-        let replies = self.router.submit_bulk(commands).await;
-        Ok(replies.into_iter().map(|reply| reply.and_then(created)).collect())
+        Ok(create_in_order(self, args.into_iter().map(Ok).collect()).await)
     }
-}
-
-fn created(reply: leasehold_core::command::Reply) -> EngineResult<CreateOutcome> {
-    CreateExecution::outcome(reply)
-        .map_err(|_| EngineError::bug(BugKind::Panic, "create_executions was answered by another operation"))
 }

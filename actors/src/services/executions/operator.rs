@@ -61,7 +61,12 @@ impl Operator for EngineHandle {
         let payload = BlobKey { execution: existing.uuid(), kind: BlobKind::Payload };
         let (execution, mut blobs) = self.load("compare_execution", existing, &[payload]).await?;
         let execution = execution.ok_or_else(EngineError::execution_not_found)?;
-        let policy = request.policy_json.as_deref().map(ExecutionPolicy::from_json).transpose();
+        let policy = if execution.is_message() {
+            // A message is stored with its default retries.
+            request.preview(execution.spec.created_at).map(|same| same.spec.policy.clone())
+        } else {
+            request.policy_json.as_deref().map(ExecutionPolicy::from_json).transpose()
+        };
         let same = [
             ("kind", execution.spec.kind == request.execution_kind),
             ("payload", blobs.pop().flatten().as_ref() == Some(&request.input_payload)),

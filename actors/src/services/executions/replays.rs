@@ -2,14 +2,29 @@
 
 use crate::engine::EngineHandle;
 use crate::services::search::replay_warnings;
-use leasehold_contract::{EngineResult, Executions, ReplayAnswer, ReplayExecution, ReplaySteps, Streams};
+use leasehold_contract::{EngineResult, Executions, ReplayAnswer, ReplayExecution, ReplaySteps, Replayed, Streams};
+use leasehold_core::state::PublicState;
 
 pub(super) async fn replay_with_warnings(engine: &EngineHandle, args: ReplayExecution) -> EngineResult<ReplayAnswer> {
     let warnings = replay_warnings(engine, args.execution_id, None).await?;
-    Ok(ReplayAnswer::new(engine.replay_execution(args).await?, warnings))
+    Ok(answer(engine, engine.replay_execution(args).await?, warnings).await)
 }
 
 pub(crate) async fn replay_steps_with_warnings(engine: &EngineHandle, args: ReplaySteps) -> EngineResult<ReplayAnswer> {
     let warnings = replay_warnings(engine, args.execution_id, Some(args.from)).await?;
-    Ok(ReplayAnswer::new(engine.replay_steps(args).await?, warnings))
+    Ok(answer(engine, engine.replay_steps(args).await?, warnings).await)
+}
+
+/// Adds a warning if a message has lost its place in the order.
+async fn answer(engine: &EngineHandle, replayed: Replayed, mut warnings: Vec<String>) -> ReplayAnswer {
+    if replayed.public_state == PublicState::WaitingChildren {
+        match engine.get("replay_execution", replayed.execution_id).await.and_then(|execution| execution.message()) {
+            Ok(None) => {}
+            Ok(Some(message)) => warnings
+                .push(format!("it has joined the end of the mailbox {}, and waits for its turn", message.address)),
+            // The replay is stored, so the call must not fail.
+            Err(error) => tracing::debug!(%error, "a replay is answered without a look at its mailbox"),
+        }
+    }
+    ReplayAnswer::new(replayed, warnings)
 }

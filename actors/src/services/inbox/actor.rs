@@ -12,7 +12,7 @@
 //!
 //! Each sweep starts at the beginning, because a low entry number may become visible after a higher one. It
 //! skips partitions that this node does not serve. It also skips entries in flight, and those answered while
-//! the page was being read. Entries that replace or debounce keep the order of their key.
+//! the page was being read. Messages, and entries that replace or debounce, keep the order of their key.
 //!
 //! # Bounds
 //!
@@ -256,15 +256,15 @@ impl InboxState {
     fn page(&mut self, entries: Vec<InboxEntry>) {
         let Some(last) = entries.last() else {
             self.settled_meanwhile.clear();
-            if self.again {
+            if self.again || self.turns.awaits_sweep() {
                 self.begin();
             } else {
                 self.rest();
             }
             return;
         };
-        self.after = Some(last.number);
-        self.send(entries);
+        let is_first_page = self.after.replace(last.number).is_none();
+        self.send(entries, is_first_page);
         self.settled_meanwhile.clear();
         if self.in_flight.len() >= IN_FLIGHT_MAX {
             self.stage = Stage::Full;
@@ -274,14 +274,16 @@ impl InboxState {
     }
 
     /// Sends what is not on its way already, by partition.
-    fn send(&mut self, entries: Vec<InboxEntry>) {
+    fn send(&mut self, entries: Vec<InboxEntry>, is_first_page: bool) {
         let mut groups: BTreeMap<Partition, Vec<Item>> = BTreeMap::new();
         for InboxEntry { number, execution, create } in entries {
             if self.in_flight.contains_key(&number) || self.settled_meanwhile.contains(&number) {
                 continue;
             }
             let (partition, item) = (execution.home(), (execution, Admit::new(number, execution, &create)));
-            if self.turns.must_stay(&item) || !self.can_send(number, execution) {
+            let is_early =
+                !is_first_page && self.router.routes().get(partition).is_some() && self.turns.is_early(&item);
+            if is_early || self.turns.must_stay(&item) || !self.can_send(number, execution) {
                 self.turns.leave(&item);
                 continue;
             }

@@ -10,7 +10,7 @@ mod turns;
 use crate::engine::EngineHandle;
 use crate::write::permits;
 use leasehold_contract::EngineResult;
-use leasehold_core::command::{Admit, AdmitOutcome, Command, CreateExecution};
+use leasehold_core::command::{Admit, AdmitOutcome, Command};
 use leasehold_core::error::{EngineError, Entity};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::Execution;
@@ -43,8 +43,8 @@ impl EngineHandle {
         let entry = self.env.backend.inbox_of(id).await.map_err(self.store_failed(op))?;
         let Some(entry) = entry else { return Ok(()) };
         let admit = Admit::new(entry.number, entry.execution, &entry.create);
-        // Out of turn, it would lose against an earlier entry of its key. Decided twice, it would undo a later one.
-        if admit.create().is_ok_and(CreateExecution::changes_holder) {
+        // Out of turn, it would pass an earlier entry of its key. Decided twice, it would undo a later one.
+        if turns::key_of(&admit).is_some() {
             return self.await_sweep(op, id).await;
         }
         if let AdmitOutcome::Refused { error } = self.router.submit(admit).await? {

@@ -1,7 +1,8 @@
-//! Keeps the order of the entries that replace or debounce under one idempotency key, because the last one must win.
+//! Keeps the order of the entries for one mailbox, and of those that replace or debounce under one idempotency key.
 //!
 //! Such entries go to their partition one at a time. If one stays in the inbox, so do all after it.
 
+use crate::services::actors::order::address_of;
 use leasehold_core::command::Admit;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::fnv1a64;
@@ -11,13 +12,23 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 /// A decoded entry with the execution that it names.
 pub(super) type Item = (ExecutionId, Admit);
 
-/// The digest of an idempotency key. Two keys with one digest only wait for each other.
+/// The digest of an address or an idempotency key. Two keys with one digest only wait for each other.
 type Key = u64;
 
+/// The most messages that a sweep notes for the next.
+const MET_MAX: usize = 1 << 16;
+
+/// Returns the key of an entry that is a message. The rule refuses one whose address is invalid.
+fn mailbox_of(admit: &Admit) -> Option<Key> {
+    let address = address_of(admit.create().ok()?).ok()??;
+    Some(fnv1a64(format!("{} {address}", address.namespace).as_bytes()))
+}
+
 /// Returns the key of an entry whose order matters.
-fn key_of((id, admit): &Item) -> Option<Key> {
-    let create = admit.create().ok().filter(|create| create.changes_holder())?;
-    let name = format!("{} {} {}", id.partition(), create.namespace, create.idempotency_key.as_deref()?);
+pub(super) fn key_of(admit: &Admit) -> Option<Key> {
+    let Some(create) = admit.create().ok().filter(|create| create.changes_holder()) else { return mailbox_of(admit) };
+    let name =
+        format!("{} {} {}", create.execution_id.partition(), create.namespace, create.idempotency_key.as_deref()?);
     Some(fnv1a64(name.as_bytes()))
 }
 
@@ -29,27 +40,48 @@ pub(super) struct Turns {
     behind: BTreeMap<Key, VecDeque<Item>>,
     /// The keys of which this sweep has left an entry in the inbox.
     left: BTreeSet<Key>,
+    /// The numbers of the messages that this sweep has met beyond its first page.
+    met: BTreeSet<i64>,
+    /// The same of the sweep before.
+    met_before: BTreeSet<i64>,
 }
 
 impl Turns {
     /// Notes that a sweep begins, which meets every entry again.
     pub fn begin_sweep(&mut self) {
         self.left.clear();
+        self.met_before = std::mem::take(&mut self.met);
+    }
+
+    /// Notes an entry beyond the first page. Returns true for a message that must wait for the next sweep.
+    ///
+    /// An earlier message may have committed after this sweep passed its number. The next sweep meets that one first.
+    pub fn is_early(&mut self, (_, admit): &Item) -> bool {
+        let is_message = mailbox_of(admit).is_some();
+        if is_message && self.met.len() < MET_MAX {
+            self.met.insert(admit.number());
+        }
+        is_message && !self.met_before.contains(&admit.number())
+    }
+
+    /// Returns true if a message waits for the next sweep.
+    pub fn awaits_sweep(&self) -> bool {
+        !self.met.is_subset(&self.met_before)
     }
 
     /// Notes that an entry stays in the inbox.
     pub fn leave(&mut self, item: &Item) {
-        self.left.extend(key_of(item));
+        self.left.extend(key_of(&item.1));
     }
 
     /// Returns true if an earlier entry of its key stays in the inbox.
     pub fn must_stay(&self, item: &Item) -> bool {
-        !self.left.is_empty() && key_of(item).is_some_and(|key| self.left.contains(&key))
+        !self.left.is_empty() && key_of(&item.1).is_some_and(|key| self.left.contains(&key))
     }
 
     /// Returns the entry if it may be sent now, and otherwise keeps it for its turn.
     pub fn enter(&mut self, item: Item) -> Option<Item> {
-        let Some(key) = key_of(&item) else { return Some(item) };
+        let Some(key) = key_of(&item.1) else { return Some(item) };
         match self.behind.entry(key) {
             Entry::Occupied(mut queue) => {
                 queue.get_mut().push_back(item);

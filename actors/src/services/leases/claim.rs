@@ -17,9 +17,10 @@ use std::time::Duration;
 const URGENT_TRIES: usize = 64;
 
 impl EngineHandle {
-    /// Returns the best rank of a lane if its priority is above 0, with its partition if this node has it.
+    /// Returns the best rank of a lane if its priority is above 0 or it is fair, with its partition if this node has it.
     pub(crate) fn urgent_work(&self, lane: &LaneId, offered: &CapabilitySet) -> Option<(i64, Option<Partition>)> {
-        self.node.dispatcher.get().best(lane, offered).filter(|(rank, _)| *rank < rank_below(self.env.time.now(), 1))
+        let (dispatcher, urgent) = (self.node.dispatcher.get(), rank_below(self.env.time.now(), 1));
+        dispatcher.best(lane, offered).filter(|(rank, _)| *rank < urgent || dispatcher.is_fair(lane))
     }
 
     /// Takes the next execution of a lane, waiting for one if asked to.

@@ -3,6 +3,7 @@
 use crate::cluster::demand;
 use crate::cluster::protocol::Claim;
 use crate::engine::EngineHandle;
+use crate::services::actors::task_of;
 use crate::services::executions::reads::in_record;
 use crate::write::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, count_fitting, redeliver};
 use crate::write::dispatcher::WorkerSpec;
@@ -51,12 +52,16 @@ impl Work for EngineHandle {
         let dispatcher = self.node.dispatcher.get();
         let (sink, tasks) = mpsc::channel(credits as usize);
         let guest = self.env.cluster.as_ref().map(|_| spec.clone());
+        let offered = max_wait.is_zero().then(|| spec.capabilities.clone());
         let worker = dispatcher.open(spec, sink, credits);
         // Leaving in any way closes the inbox; what was claimed for it and not
         // taken is given back.
         let mut inbox = PollInbox::new(self.router.clone(), dispatcher.clone(), worker, tasks);
         let given_up = async {
             clock.sleep_until(until).await;
+            if let Some(offered) = &offered {
+                self.finishes.answered(offered, clock).await;
+            }
             reads.ended(clock).await;
             dispatcher.match_now();
         };
@@ -162,6 +167,7 @@ impl EngineHandle {
                 if let Some(claimed) = held_by(&execution, request_id, &worker.worker_instance_id) {
                     let steps = of_task(&self.env, &worker.capabilities, &execution, None);
                     let task = Assignment::new(partition::task(&execution, claimed, payload), steps);
+                    let task = task.with_actor(task_of(self, &execution).await?).with_fair(execution.is_fair());
                     tasks.push(task.with_terms(Some(TaskTerms::of(&execution))));
                 }
             }

@@ -4,8 +4,8 @@ use super::{CONFIG, Cluster, LEASE_MS};
 use crate::fixture::{cancellation, settle, spawn};
 use leasehold_actors::events::Received;
 use leasehold_contract::{
-    AppendFrame, EventFamily, EventItem, Events, Executions, FollowExecution, FollowItem, Frame, ReadLaneDemand,
-    ReadStats, Retention, SetRetention, Stats, Streams, Subscribe, TailStream,
+    AppendFrame, EventFamily, EventItem, Events, Executions, FollowExecution, FollowItem, Frame, JsonText, PutActor,
+    ReadLaneDemand, ReadStats, Retention, SetRetention, Stats, Streams, Subscribe, TailStream, WatchActor,
 };
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
@@ -155,5 +155,33 @@ async fn retention_removes_the_ends_of_every_node_and_follows_the_system_partiti
         assert_eq!(stored(), 2);
         cluster.pass(if leaves { 12_000 } else { 4000 }).await;
         assert_eq!(stored(), 0);
+    }
+}
+
+#[tokio::test]
+async fn the_watchers_of_an_actor_get_each_last_state_over_a_move_and_a_crash() {
+    let cluster = Cluster::of(3).await;
+    let mut actors = Vec::new();
+    for (door, owner) in [(0, 1), (1, 1), (0, 2)] {
+        let mut keys = (0..100).map(|key| WatchActor::new("cart", format!("{door}-{key}")));
+        let home = |args: &WatchActor| args.address().unwrap().subject().partition(&CONFIG);
+        let args = keys.find(|args| cluster.serves(owner, home(args))).unwrap();
+        let put = PutActor::new("cart", &args.key, JsonText::new("{}").unwrap());
+        let mut feed = cluster.engine(door).watch_actor(args).await.unwrap();
+        assert_eq!(feed.next().await.unwrap().unwrap().version, None);
+        actors.push((put, feed));
+    }
+    for event in ["calm", "move", "crash"] {
+        if event == "move" {
+            cluster.leave(1).await;
+        } else if event == "crash" {
+            cluster.kill(2).await;
+            cluster.pass(LEASE_MS + 600).await;
+        }
+        for (put, feed) in &mut actors {
+            let stored = cluster.engine(0).put_actor(put.clone()).await.unwrap();
+            put.if_version = stored.version;
+            assert_eq!(cluster.time(feed.next()).await.0, Some(Ok(stored)), "{event}");
+        }
     }
 }

@@ -6,8 +6,9 @@ use crate::list::PAGE_MAX;
 use crate::server::Server;
 use crate::{output, progress};
 use leasehold_contract::{
-    Budgets, CheckJournals, CountersReconciled, IndexFlawKind, IndexReconciled, ListApiKeys, ListAudit, Quotas,
-    ReconcileBudgetCounters, ReconcileFlowCounters, ReconcileIndex, ReconcileQuotaCounters, ReconcileSchedules, Upkeep,
+    Budgets, CheckJournals, CheckMailboxes, CountersReconciled, IndexFlawKind, IndexReconciled, ListApiKeys, ListAudit,
+    Quotas, ReconcileBudgetCounters, ReconcileFlowCounters, ReconcileIndex, ReconcileQuotaCounters, ReconcileSchedules,
+    Streams, Upkeep,
 };
 
 /// The most flaws of one check that are shown singly.
@@ -24,17 +25,19 @@ enum Subject {
     Quotas,
     Timers,
     Journals,
+    Mailboxes,
     Keys,
     Audit,
 }
 
-const CHECKS: [(&str, Subject); 8] = [
+const CHECKS: [(&str, Subject); 9] = [
     ("indexes", Subject::Indexes),
     ("flows", Subject::Flows),
     ("budgets", Subject::Budgets),
     ("quotas", Subject::Quotas),
     ("timers", Subject::Timers),
     ("journals", Subject::Journals),
+    ("mailbox records", Subject::Mailboxes),
     ("key records", Subject::Keys),
     ("audit", Subject::Audit),
 ];
@@ -45,9 +48,9 @@ pub(super) async fn findings(server: &Server, mend: bool) -> Vec<Finding> {
         let mut walk = Walk { check, mend, ..Walk::default() };
         findings.push(match walk.run(server, subject).await {
             Ok(()) => walk.verdict(),
-            // An older server and a store of format 3 have none of these.
+            // An older server and a store of an older format lack the others.
             Err(error)
-                if matches!(subject, Subject::Timers | Subject::Journals | Subject::Keys | Subject::Audit)
+                if !matches!(subject, Subject::Indexes | Subject::Flows | Subject::Budgets | Subject::Quotas)
                     && super::schedules::are_unknown(&error) =>
             {
                 continue;
@@ -102,6 +105,11 @@ impl Walk {
                 let mut args = CheckJournals::default();
                 args.cursor = cursor;
                 return Ok(self.add_flaws(server.ask(engine.check_journals(args)).await?));
+            }
+            Subject::Mailboxes => {
+                let mut args = CheckMailboxes::default();
+                args.cursor = cursor;
+                return Ok(self.add_flaws(server.ask(engine.check_mailboxes(args)).await?));
             }
             // These two have no derived data. A list decodes each record, and fails at a damaged one.
             Subject::Keys => {

@@ -6,7 +6,7 @@
 use super::HttpEngine;
 use crate::call::Call;
 use hyper::Method;
-use leasehold_contract::{EngineError, EngineResult, WriteSteps};
+use leasehold_contract::{EngineError, EngineResult, FinishMessages, WriteSteps};
 use leasehold_wire::{BATCH_MAX, BATCH_PATH, BatchCall, ItemError, unreadable};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -47,6 +47,7 @@ struct Batch<T> {
 pub(super) enum Item {
     Call(BatchCall),
     Steps { write_steps: Arc<WriteSteps> },
+    Finish { finish_messages: Arc<FinishMessages> },
 }
 
 impl Item {
@@ -160,7 +161,8 @@ fn count_fitting(calls: &[Pending]) -> usize {
 }
 
 impl HttpEngine {
-    /// Merges calls of `complete_execution`, `fail_execution`, `renew_lease`, `write_steps` and polls into few requests.
+    /// Merges calls of `complete_execution`, `fail_execution`, `renew_lease`, `write_steps`, `finish_messages` and
+    /// polls into few requests.
     ///
     /// Only a poll that does not wait is merged. If its future is dropped, the leases that it took lapse.
     pub fn batching(self) -> Self {

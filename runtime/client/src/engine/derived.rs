@@ -12,6 +12,12 @@ macro_rules! send {
     ($kind:ident send_message $engine:ident, $row:expr, $args:ident) => {
         $engine.post_message($args)
     };
+    ($kind:ident send_to_actor $engine:ident, $row:expr, $args:ident) => {
+        $engine.post_to_actor($args)
+    };
+    ($kind:ident finish_messages $engine:ident, $row:expr, $args:ident) => {
+        $engine.post_finish($args)
+    };
     (feed $name:ident $engine:ident, $row:expr, $args:ident) => {
         $engine.feed($row, $args)
     };

@@ -8,6 +8,7 @@ macro_rules! call {
 }
 
 mod access;
+mod actors;
 mod batch;
 mod derived;
 mod executions;

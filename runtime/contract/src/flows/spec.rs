@@ -174,6 +174,7 @@ impl FlowSpec {
         let mut numbers: HashMap<&str, u32> = HashMap::with_capacity(self.nodes.len());
         let mut policies = Vec::with_capacity(self.nodes.len());
         for (index, node) in self.nodes.iter().enumerate() {
+            node.execution.refuse_mailbox("a flow")?;
             if node.name.is_empty() || node.name.len() > KIND_BYTES_MAX || node.name.contains('\0') {
                 return Err(refuse(index, "name: 1 to 256 bytes without NUL"));
             }

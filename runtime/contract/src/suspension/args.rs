@@ -4,6 +4,7 @@ use leasehold_core::command::{FenceTriple, Suspend};
 use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::{AttemptIndex, ExecutionId, SuspensionId, WaitpointId};
 use leasehold_core::record::{Requester, ResumePolicy, SuspensionReason, TimeoutBehavior};
+use leasehold_core::suspension::note::Note;
 use leasehold_core::suspension::{ResumeCondition, WaitpointBinding};
 use leasehold_core::time::TimestampMs;
 use leasehold_core::token::SecretHex;
@@ -30,7 +31,7 @@ pub struct SuspendArgs {
     pub timeout_at: Option<TimestampMs>,
     /// The action taken when the suspension times out.
     pub timeout_behavior: TimeoutBehavior,
-    /// The worker's note on where to go on.
+    /// The worker's note on where to go on. [`Self::with_subject`] keeps the subject after it.
     pub continuation_metadata_pointer: Option<String>,
     /// The caller's clock. Only judges whether the deadline is long past and
     /// how long the key is remembered.
@@ -82,8 +83,21 @@ impl SuspendArgs {
     /// Leaves a note on where to go on.
     #[must_use]
     pub fn with_continuation_metadata_pointer(mut self, pointer: impl Into<String>) -> Self {
-        self.continuation_metadata_pointer = Some(pointer.into());
+        self.continuation_metadata_pointer = Note::join(Some(&pointer.into()), self.subject());
         self
+    }
+
+    /// Tells approvers what they decide, in at most 4,096 bytes. A store before format 5 drops it.
+    #[must_use]
+    pub fn with_subject(mut self, subject: &str) -> Self {
+        let pointer = Note::read(self.continuation_metadata_pointer.as_deref()).pointer;
+        self.continuation_metadata_pointer = Note::join(pointer, Some(subject));
+        self
+    }
+
+    /// Returns the subject.
+    pub fn subject(&self) -> Option<&str> {
+        Note::read(self.continuation_metadata_pointer.as_deref()).subject
     }
 
     /// Makes a repeat answer what the first call answered.

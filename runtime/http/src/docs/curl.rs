@@ -42,7 +42,7 @@ async fn run_page(page: &str, api: Harness) {
         let output = String::from_utf8(ran.stdout).unwrap();
         assert!(fits(&output, shown), "{command}\nprints {output}\nnot    {shown}");
         let answer: serde_json::Value = serde_json::from_str(&output).unwrap();
-        let id = answer["Created"]["id"].as_str();
+        let id = answer["Created"]["id"].as_str().or(answer["tasks"][0]["id"].as_str());
         for (name, value) in [
             ("ID", id),
             ("PARTITION", id.and_then(|id| id.strip_prefix("fp")?.split('-').next())),

@@ -71,12 +71,14 @@ pub(crate) async fn command(
     let lane_id: LaneId = ids::or_default("lane_id", request.lane_id.as_deref())?;
     let payload =
         request.payload.or_base64(request.input_payload, request.payload_encoding, ["payload", "input_payload"])?;
+    let policy_json = request.policy.as_deref().map(policy_json).transpose()?;
     let execution_id = api
         .place(Placement {
             execution_id: request.execution_id.as_deref(),
             partition_id: request.partition_id,
             namespace: &namespace,
             idempotency_key: request.idempotency_key.as_deref(),
+            policy_json: policy_json.as_deref(),
         })
         .await?;
     let command = CreateExecution {
@@ -90,7 +92,7 @@ pub(crate) async fn command(
         creator_identity: request.creator_identity.into(),
         idempotency_key: request.idempotency_key.map(Into::into),
         tags: request.tags,
-        policy_json: request.policy.as_deref().map(policy_json).transpose()?,
+        policy_json,
         delay_until: request.delay_until.map(Into::into),
         execution_deadline_at: request.execution_deadline_at.map(Into::into),
     };

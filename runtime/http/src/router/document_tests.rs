@@ -51,7 +51,8 @@ fn every_id_has_a_pattern_unless_people_choose_it() {
 #[test]
 fn only_a_promotion_offers_now() {
     let offering = schemas().into_iter().filter(|(_, schema)| schema["properties"].get("now").is_some());
-    assert_eq!(offering.map(|(name, _)| name).collect::<Vec<_>>(), ["PromoteDelayedRequest"]);
+    // That of a task is the server's time, in an answer.
+    assert_eq!(offering.map(|(name, _)| name).collect::<Vec<_>>(), ["ActorTask", "PromoteDelayedRequest"]);
 }
 
 #[test]

@@ -16,6 +16,7 @@ use leasehold_contract::{Handle, SuspendArgs};
 use leasehold_core::handle::HandleKind;
 use leasehold_core::record::{Requester, SuspensionReason, TimeoutBehavior};
 use leasehold_core::suspension::WaitpointBinding;
+use leasehold_core::suspension::note::Note;
 use leasehold_wire::{Binding, SuspendAnswer, SuspendRequest};
 use std::fmt::Display;
 
@@ -55,6 +56,7 @@ fn word<T: Copy + Display>(
 async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal> {
     let suspension_id = ids::parse_optional("suspension_id", request.suspension_id.as_deref())?;
     let waitpoints = request.waitpoints.into_iter().map(|given| binding(api, given));
+    let note = Note::join(request.continuation_metadata_pointer.as_deref(), request.subject.as_deref());
     Ok(SuspendArgs {
         suspension_id: suspension_id.unwrap_or_else(|| api.entropy.uuid().into()),
         waitpoints: waitpoints.collect::<Result<_, _>>()?,
@@ -76,7 +78,7 @@ async fn args(api: &Api, request: SuspendRequest) -> Result<SuspendArgs, Refusal
             TimeoutBehavior::ALL,
             TimeoutBehavior::Fail,
         )?,
-        continuation_metadata_pointer: request.continuation_metadata_pointer,
+        continuation_metadata_pointer: note,
         now: api.engine.server_time_ms().await?,
         idempotency_key: request.idempotency_key,
     })

@@ -66,7 +66,7 @@ pub(crate) async fn answer(
 
 /// Shows a task. Its `suspension` is null if none applies, and absent if the worker must read it.
 async fn view(api: &Api, mut assignment: Assignment, with_json: bool) -> AssignmentView {
-    let terms = assignment.terms.take();
+    let (terms, actor, fair) = (assignment.terms.take(), assignment.actor.take(), assignment.fair);
     let (task, steps) = assignment.into_parts();
     let execution_id = task.claimed.execution_id;
     let has_none = task.suspension.is_none()
@@ -78,7 +78,7 @@ async fn view(api: &Api, mut assignment: Assignment, with_json: bool) -> Assignm
         view.deny_suspension();
     }
     let mut view = AssignmentView::new(view, steps);
-    view.terms = terms;
+    (view.terms, view.actor, view.fair) = (terms, actor, fair);
     view
 }
 

@@ -6,7 +6,7 @@ macro_rules! rows_of_streams {
     ($then:ident $($earlier:tt)*) => {
         $crate::rows_of_upkeep! {
             $then $($earlier)*
-            /// The output of attempts, and the journals of steps.
+            /// The output of attempts, the journals of steps, and durable actors.
             streams: Streams {
                 /// Append frames to the stream of a running attempt.
                 ///
@@ -63,13 +63,85 @@ macro_rules! rows_of_streams {
                 /// Earlier steps keep their results.
                 call replay_steps_with_warnings(ReplayStepsWithWarnings) -> ReplayAnswer:
                     POST "/v1/executions/{execution_id}/steps/replay" [
-                        needs(Operate, Execution), topic(steps), extends(replay_steps), touches_flow
+                        needs(Operate, Execution), released_name, topic(steps), extends(replay_steps), touches_flow
                     ];
                 /// Run an ended execution again from one of its steps, and return no warnings.
                 call replay_steps(ReplaySteps) -> Replayed:
                     POST "/v1/executions/{execution_id}/steps/replay" [
                         needs(Operate, Execution), topic(steps), added, touches_flow
                     ];
+                /// Send messages to an actor, in order, and maybe wait for their results.
+                ///
+                /// Each is stored or refused by itself. The results of asks need the scope `payloads`.
+                call send_to_actor(SendToActor) -> SentToActor:
+                    POST "/v1/actors/{name}/messages" [
+                        needs(Submit, New), redacts, unaudited, topic(actors), added, at_address, verbatim,
+                        body_kib(32_768), grows,
+                        cli("actor tell")
+                    ];
+                /// Show the stored state of an actor.
+                ///
+                /// It needs no worker, and waits for no message.
+                call read_actor(ReadActor) -> ActorSnapshot:
+                    GET "/v1/actors/{name}/state" [needs(Payloads, Filter), topic(actors), added, cli("actor state")];
+                /// Follow the state of an actor, from the present one on.
+                ///
+                /// It may skip versions, but never the last.
+                feed watch_actor(WatchActor) -> ActorFeed:
+                    GET "/v1/actors/{name}/watch" [needs(Payloads, Filter), topic(actors), added, cli("actor watch")];
+                /// Replace the state of an actor, if it still has a version.
+                call put_actor(PutActor) -> ActorSnapshot:
+                    PUT "/v1/actors/{name}/state" [
+                        needs(Operate, Filter), topic(actors), added, at_address, verbatim, body_kib(1536),
+                        cli("actor edit")
+                    ];
+                /// Delete the state, the reminders and the pause of an actor that has no messages.
+                call delete_actor(DeleteActor) -> ActorSnapshot:
+                    DELETE "/v1/actors/{name}/state" [
+                        needs(Operate, Filter), topic(actors), added, cli("actor delete")
+                    ];
+                /// Show a mailbox with its first messages, its pause and its reminders.
+                ///
+                /// An unknown mailbox is empty.
+                call describe_mailbox(DescribeMailbox) -> MailboxView:
+                    GET "/v1/actors/{name}/mailbox" [needs(Read, Filter), topic(actors), added, cli("actor show")];
+                /// Start no further message of a mailbox.
+                ///
+                /// It still accepts messages. A front that is already free goes on.
+                call pause_mailbox(PauseMailbox) -> MailboxView:
+                    POST "/v1/actors/{name}/pause" [
+                        needs(Operate, Filter), topic(actors), added, at_address, repeatable, cli("actor pause")
+                    ];
+                /// End the pause of a mailbox.
+                ///
+                /// If a failed message has paused it, `poison` must say whether to retry or to skip that message.
+                call resume_mailbox(ResumeMailbox) -> MailboxView:
+                    POST "/v1/actors/{name}/resume" [
+                        needs(Operate, Filter), topic(actors), added, at_address, cli("actor resume")
+                    ];
+                /// List the mailboxes that have messages, a state, reminders or a pause.
+                ///
+                /// There is no order across pages. A page may be short although more follow.
+                call list_actors(ListActors) -> ActorPage:
+                    GET "/v1/actors" [needs(Read, Filter), topic(actors), added, cli("actor list")];
+                /// End messages of an actor, and store its state, tells and reminders in the same commit.
+                ///
+                /// Tells need the scope `submit`.
+                call finish_messages(FinishMessages) -> MessagesFinished:
+                    POST "/v1/executions/{execution_id}/finish" [
+                        needs(Work, Lease), and(Payloads), topic(actors), added, by_fence, verbatim, body_kib(8192),
+                        holder, repeatable, touches_flow
+                    ];
+                /// Run an ended execution again with its finished steps, although an actor's state has changed.
+                call replay_keeping_steps(ReplayKeepingSteps) -> Replayed:
+                    POST "/v1/executions/{execution_id}/replay-keeping-steps" [
+                        needs(Operate, Execution), topic(actors), added, touches_flow
+                    ];
+                /// Compare a page of mailboxes with their messages, states and timers.
+                ///
+                /// It changes nothing. Repeat with `next` until it is absent.
+                call check_mailboxes(CheckMailboxes) -> IndexReconciled:
+                    POST "/v1/admin/check-mailboxes" [needs(Admin, Server), topic(actors), added, reads];
             }
         }
     };

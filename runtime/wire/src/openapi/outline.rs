@@ -9,12 +9,13 @@ const EVERYDAY: &str = "everyday";
 const MANUAL: &str = "manual_steps";
 
 /// The routes without a row in the table of operations, as name, scope and summary. A probe needs no key.
-const OTHERS: [(&str, Option<Scope>, &str); 11] = [
+const OTHERS: [(&str, Option<Scope>, &str); 12] = [
     ("batch", Some(Scope::Work), "Complete, fail, renew and poll in one request."),
     ("claim_or_poll", Some(Scope::Work), "Poll for tasks with `credits`, or ask for a grant with `grant_ttl_ms`."),
     ("read_waitpoint_token_of_execution", Some(Scope::Operate), "Show the token of an execution's waitpoint."),
     ("whoami", Some(Scope::Any), "Show the caller's name, scopes and namespace."),
     ("issue_read_token", Some(Scope::Payloads), "Issue a token with which a browser follows one execution."),
+    ("issue_actor_token", Some(Scope::Payloads), "Issue a token with which a browser watches one actor."),
     ("backup", Some(Scope::Admin), "Return a copy of a SQLite store."),
     ("openapi", Some(Scope::Any), "Return this document."),
     ("health", None, "Check that the node and its store work."),

@@ -11,7 +11,7 @@ const ALIASES: [(&[&str], &str, &str); 13] = [
     (&["ScheduledExecution", "ScheduledMember"], "lane_id", "lane"),
     (&["ScheduledFlow"], "flow_kind", "kind"),
     (&["CreateExecutionRequest", "MemberRequest"], "execution_kind", "kind"),
-    (&["CreateExecutionRequest", "MemberRequest", "SetRetention"], "lane_id", "lane"),
+    (&["CreateExecutionRequest", "MemberRequest", "SetRetention", "ActorMessage"], "lane_id", "lane"),
     (&["CreateExecutionRequest", "MemberRequest"], "payload", "payload_json"),
     (&["CreateFlowRequest"], "flow_kind", "kind"),
     (&["ChangePriorityRequest"], "new_priority", "priority"),
@@ -43,6 +43,9 @@ pub(super) fn complete_body(schemas: &mut Map<String, Value>, name: &str, endpoi
     }
     for parameter in endpoint.path_parameters() {
         make_optional(schema, parameter);
+    }
+    if endpoint.row().is_some_and(|row| row.at_address) {
+        make_optional(schema, "key");
     }
     if let Some(lease) = endpoint.row().and_then(|row| row.lease_fields) {
         let member = if lease == LeaseFields::Fence { "fence" } else { "lease_epoch" };

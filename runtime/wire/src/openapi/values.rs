@@ -10,7 +10,7 @@ const WRITTEN: &str = include_str!("schemas.json");
 /// Members with a named schema, as types, member and schema.
 const TYPED: [(&[&str], &str, &str); 12] = [
     (
-        &["CreateExecutionRequest", "MemberRequest", "ScheduledExecution", "ScheduledMember"],
+        &["CreateExecutionRequest", "MemberRequest", "ScheduledExecution", "ScheduledMember", "ActorMessage"],
         "policy",
         "ExecutionPolicy",
     ),

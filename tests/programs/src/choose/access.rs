@@ -14,11 +14,16 @@ impl Chooser<'_> {
         if dice.one_in(2) {
             (create.namespace, create.lanes) = (Some(Namespace::new("sim")), vec![self.lane()]);
         }
-        let call = |_| match dice.below(5) {
+        let call = |_| match dice.below(6) {
             0 => c::GetApiKey::new(name).into(),
             1 => c::RotateApiKey::new(name).into(),
             2 => c::RevokeApiKey::new(name).into(),
             3 => c::ListAudit::default().into(),
+            4 => {
+                let mut args = c::UpdateApiKey::new(name);
+                (args.personal, args.max_priority) = (Some(dice.one_in(2)), dice.pick(&[None, Some(5)]));
+                args.into()
+            }
             _ => {
                 let mut args = c::ListApiKeys::default();
                 args.limit = Some(dice.pick(&[1, 9]));

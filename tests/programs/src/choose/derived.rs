@@ -3,7 +3,7 @@
 use super::Chooser;
 use crate::call::Call;
 use crate::model::State;
-use leasehold_core::ids::ExecutionId;
+use leasehold_core::ids::{ExecutionId, LaneId};
 
 /// One entry for each row of `derived_operations!`. An entry builds the arguments of a call about an execution:
 ///
@@ -19,10 +19,12 @@ const DRAWS: &[fn(&Chooser<'_>, ExecutionId) -> Call] = &[
         (3, _) => leasehold_contract::TrimRetention::default().into(),
         _ => leasehold_contract::ReadRemovalHorizon { execution_id: Some(id), flow_id: None }.into(),
     },
-    |draw, _| match draw.dice.below(6) {
+    |draw, _| match draw.dice.below(8) {
         0 => leasehold_contract::ReadThroughput::default().into(),
         1 => leasehold_contract::ListErrors::default().into(),
         2 => leasehold_contract::DescribeCluster::default().into(),
+        3 => leasehold_contract::ListKinds::default().into(),
+        4 => leasehold_contract::ListFindings::default().into(),
         _ => leasehold_contract::ReadStats { wait_ms: Some(1000), ..Default::default() }.into(),
     },
     |draw, id| leasehold_contract::ReadLaneDemand::new(draw.lane_of(id)).into(),
@@ -39,6 +41,12 @@ const DRAWS: &[fn(&Chooser<'_>, ExecutionId) -> Call] = &[
         }
     },
     |draw, _| draw.lane_state(),
+    // The rounds of a lane with work depend on a race between its partitions.
+    |draw, _| {
+        let lane = if draw.profile.batches == super::Batches::Any { draw.lane() } else { LaneId::new("idle") };
+        let args = leasehold_contract::SetLaneShares::new(lane);
+        if draw.dice.one_in(3) { args.off() } else { args.weight("sim", draw.dice.pick(&[1, 2, 101])) }.into()
+    },
     |draw, _| draw.registry(),
     |draw, _| draw.registry(),
     |draw, _| draw.catalogue(),

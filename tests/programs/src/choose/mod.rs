@@ -4,6 +4,7 @@
 //! absent values, bytes that are no text, equal ranks, small pages.
 
 mod access;
+mod actors;
 mod claims;
 mod creates;
 mod derived;
@@ -106,6 +107,7 @@ impl Chooser<'_> {
             8 if self.has_room() => return self.scheduling(),
             9 if self.dice.one_in(2) => return self.keying(),
             9 if self.has_room() => return self.finding(),
+            10 if self.has_room() => return if self.dice.one_in(2) { self.messaging() } else { self.tending() },
             _ => {}
         }
         match self.dice.below(100) {

@@ -1,4 +1,4 @@
-//! Tests the rules of journals and schedules with stores that violate them.
+//! Tests the rules of journals, schedules and mailboxes with stores that violate them.
 
 use super::workbench::{Workbench, alter, completion};
 use super::{broken_by, told};
@@ -6,8 +6,9 @@ use crate::checker::Rule;
 use leasehold_contract::{ChildRequest, EntryKind, NewEntry, STEPS_CAPABILITY, ScheduledExecution, WriteSteps};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::command::schedules::{ChangeSchedule, ScheduleChange, StoreSchedule};
-use leasehold_core::command::{AppendSteps, Claim, ClaimedExecution, MarkLeaseExpired};
+use leasehold_core::command::{AppendSteps, Claim, ClaimedExecution, MarkLeaseExpired, StopMailbox};
 use leasehold_core::decision::ChangeSet;
+use leasehold_core::mailbox::MailboxAddress;
 use leasehold_core::record::{KeptKind, RecordKey};
 use leasehold_core::schedule::{Address, Conduct, Definition, Target, Timing};
 
@@ -49,6 +50,12 @@ broken_by! {
         let result = write(bench, &held, EntryKind::Result);
         bench.run_but(result, without(KeptKind::StepEntry)).await;
     };
+    a_spawn_whose_post_is_lost_is_found: Children, async |bench: &mut Workbench| {
+        let held = bench.running().await;
+        let mut spawn = write(bench, &held, EntryKind::Spawn);
+        spawn.write.entries[0].child.as_mut().unwrap().policy = leasehold_contract::JsonText::new(r#"{"spread":true}"#);
+        bench.run_but(spawn, |set| set.posts.clear()).await;
+    };
     an_end_that_never_reached_its_parent_is_found: Children, async |bench: &mut Workbench| {
         let held = bench.running().await;
         let spawn = write(bench, &held, EntryKind::Spawn);
@@ -58,6 +65,10 @@ broken_by! {
             set.changes.retain(|change| change.key != parent);
             without(KeptKind::StepEntry)(set);
         }).await;
+    };
+    a_paused_mailbox_that_is_not_listed_as_stuck_is_found: Mailbox, async |bench: &mut Workbench| {
+        let address = MailboxAddress::new("default".parse().unwrap(), "cart", "ann").unwrap();
+        bench.run_but(StopMailbox { address, reason: None }, without(KeptKind::StuckMailbox)).await;
     };
     a_schedule_without_its_timer_is_found: Schedule, async |bench: &mut Workbench| {
         let schedule = schedule(bench);

@@ -1,0 +1,132 @@
+//! Compares mailboxes with their messages, states and timers.
+//!
+//! The reads of one mailbox are no snapshot. So a finding counts only if it repeats, and the mailbox has not changed.
+
+use super::list::{Place, page};
+use crate::engine::EngineHandle;
+use leasehold_backend::{Backend, StoreError, StoreResult};
+use leasehold_contract::{CheckMailboxes, EngineResult, IndexFlaw, IndexFlawKind, IndexReconciled, ListActors};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::mailbox::{Mailbox, MailboxPage};
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{KeptKind, Named, Record, RecordKey, Timer};
+use std::collections::BTreeSet;
+
+const OP: &str = "check_mailboxes";
+/// A page ends with the mailbox that reaches so many messages.
+const MESSAGES_MAX: u64 = 10_000;
+
+pub(crate) async fn check_mailboxes(engine: &EngineHandle, args: CheckMailboxes) -> EngineResult<IndexReconciled> {
+    let (mut range, mut outcome, mut messages) = (ListActors::default(), IndexReconciled::default(), 0);
+    (range.cursor, range.limit) = (args.cursor, args.limit);
+    let (found, mut next) = page(engine, OP, &range).await?;
+    for (partition, mailbox) in found {
+        let (home, address) = (Partition::flow(partition), &mailbox.address);
+        outcome.processed += 1;
+        if let Some(flaw) = flaw_of(engine, home, &mailbox).await?
+            && flaw_of(engine, home, &mailbox).await?.as_ref() == Some(&flaw)
+            && engine.load_named::<Mailbox>(OP, home, mailbox.key()).await?.as_ref() == Some(&mailbox)
+        {
+            tracing::warn!(?address, flaw, "a mailbox is damaged");
+            let place = format!("the mailbox {address} of {} ({flaw})", address.namespace);
+            outcome.flaws.push(IndexFlaw::new(IndexFlawKind::Damaged, place, None, false));
+        }
+        messages += mailbox.count;
+        if messages >= MESSAGES_MAX {
+            next = Some(Place::after(partition, address));
+            break;
+        }
+    }
+    outcome.next = next.as_ref().map(Place::cursor);
+    Ok(outcome)
+}
+
+async fn flaw_of(engine: &EngineHandle, home: Partition, mailbox: &Mailbox) -> EngineResult<Option<String>> {
+    match mailbox_flaw(&*engine.env.backend, home, mailbox).await {
+        Err(StoreError::Corrupt(error)) => Ok(Some(error.to_string())),
+        other => other.map_err(engine.store_failed(OP)),
+    }
+}
+
+/// Returns the first contradiction between a mailbox and the records that it names.
+///
+/// # Errors
+///
+/// Those of the store.
+pub async fn mailbox_flaw(store: &dyn Backend, home: Partition, mailbox: &Mailbox) -> StoreResult<Option<String>> {
+    let (keys, expected): (Vec<_>, Vec<_>) = companions(mailbox).into_iter().unzip();
+    for (record, (exists, what)) in store.load(home, &keys, &[]).await?.records.iter().zip(expected) {
+        if record.is_some() != exists {
+            return Ok(Some(format!("{what} is {}", if exists { "missing" } else { "left over" })));
+        }
+    }
+    let (mut ids, mut number, mut seen) = (mailbox.first.clone(), None, BTreeSet::new());
+    let mut next = mailbox.pages.map(|(first, _)| first);
+    while !ids.is_empty() {
+        let keys: Vec<_> = ids.iter().map(|id| RecordKey::Execution(id.uuid())).collect();
+        let records = store.load(home, &keys, &[]).await?.records;
+        for (id, record) in ids.into_iter().zip(records) {
+            let flaw = if seen.insert(id) {
+                message_flaw(mailbox, id, number, record.as_ref())
+            } else {
+                Some("is listed twice")
+            };
+            if let Some(flaw) = flaw {
+                return Ok(Some(format!("{} {flaw}", id.plain())));
+            }
+        }
+        let Some(wanted) = next else { break };
+        let loaded = store.load(home, &[MailboxPage::key_of(&mailbox.address, wanted)], &[]).await?;
+        let page = loaded.records.iter().flatten().find_map(Record::named::<MailboxPage>);
+        let Some(page) = page.filter(|page| number.is_none_or(|before| before == page.previous)) else {
+            return Ok(Some(format!("page {wanted} is missing or out of line")));
+        };
+        (ids, number) = (page.ids.clone(), next);
+        next = mailbox.pages.filter(|(_, last)| *last != wanted).map(|_| page.next);
+    }
+    let flaws = [
+        (seen.len() as u64 != mailbox.count, "its count is wrong"),
+        (mailbox.is_empty(), "it is empty, and needs no record"),
+        (mailbox.pause.is_some() && mailbox.stuck_since.is_none(), "it is paused, and not listed as stuck"),
+        (
+            mailbox.reminders.iter().filter_map(|one| one.message).any(|id| !seen.contains(&id)),
+            "a reminder has lost its message",
+        ),
+    ];
+    Ok(flaws.into_iter().find_map(|(is_flawed, flaw)| is_flawed.then(|| flaw.to_owned())))
+}
+
+/// Returns the keys of the other records of a mailbox, each with whether it must exist, and its name for people.
+fn companions(mailbox: &Mailbox) -> Vec<(RecordKey, (bool, &'static str))> {
+    let mut all = vec![
+        (mailbox.address.record_key(KeptKind::ActorState), (mailbox.has_state, "its state")),
+        (mailbox.address.record_key(KeptKind::StuckMailbox), (mailbox.stuck_since.is_some(), "its mark as stuck")),
+    ];
+    let reminders = mailbox.reminders.iter().filter_map(|one| Some((one.due_at?, one.name.as_str())));
+    let timers = reminders.chain(mailbox.look.map(|(at, _)| (at, "")));
+    all.extend(timers.map(|(at, name)| (Timer::key_of(at, &mailbox.timer_name(name)), (true, "a timer"))));
+    all.extend(mailbox.poison().map(|id| (RecordKey::Execution(id.uuid()), (true, "its failed message"))));
+    all
+}
+
+/// Judges a listed message. `page` is `None` among the first messages.
+fn message_flaw(
+    mailbox: &Mailbox,
+    id: ExecutionId,
+    page: Option<u64>,
+    record: Option<&Record>,
+) -> Option<&'static str> {
+    let Some(execution) = record.and_then(Record::as_execution) else { return Some("is missing") };
+    let is_linked = matches!(execution.message(), Ok(Some(link))
+        if link.address == mailbox.address && link.page.is_some() && (page.is_none() || page == link.page));
+    let may_run = (mailbox.is_free || mailbox.pause.is_none()) && mailbox.front() == Some(id);
+    if !is_linked {
+        Some("has no link to it")
+    } else if execution.vector().is_terminal() {
+        (!matches!(execution.is_settled(), Ok(false))).then_some("has ended, and is still listed")
+    } else if may_run {
+        execution.is_behind_in_mailbox().then_some("is the front, and still waits")
+    } else {
+        (!execution.is_behind_in_mailbox()).then_some("can run before its turn")
+    }
+}

@@ -1,0 +1,69 @@
+//! Ends messages, and lets a poll of the same batch claim the next front in that commit.
+//!
+//! A poll in a batch does not wait for work, so it would close before the finish is decided. A busy actor would then
+//! cost one more request and one more commit for each message.
+
+use crate::engine::EngineHandle;
+use crate::shared::watched::Watched;
+use leasehold_backend::Clock;
+use leasehold_contract::{EngineResult, FinishMessages, MailboxAddress, MessagesFinished};
+use leasehold_core::capability::CapabilitySet;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The longest that a stalled finish keeps a poll open.
+const WAIT_MAX: Duration = Duration::from_millis(100);
+
+/// The finishes that are under way on a node. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Finishes(Watched<Numbers>);
+
+#[derive(Default)]
+struct Numbers {
+    last: u64,
+    open: BTreeSet<u64>,
+}
+
+/// Counts a finish as under way while it lives.
+struct UnderWay<'a>(&'a Finishes, u64);
+
+impl Drop for UnderWay<'_> {
+    fn drop(&mut self) {
+        self.0.0.change(|numbers| {
+            numbers.open.remove(&self.1);
+        });
+    }
+}
+
+impl Finishes {
+    fn begin(&self) -> UnderWay<'_> {
+        let mut number = 0;
+        self.0.change(|numbers| {
+            numbers.last += 1;
+            number = numbers.last;
+            numbers.open.insert(number);
+        });
+        UnderWay(self, number)
+    }
+
+    /// Waits for the finishes that have begun by now, if a worker with these capabilities runs actors.
+    pub async fn answered(&self, offered: &CapabilitySet, clock: &dyn Clock) {
+        let of_actors = MailboxAddress::capability_of("");
+        if !offered.iter().any(|capability| capability.starts_with(&of_actors)) {
+            return;
+        }
+        // The other calls of the poll's batch begin in this turn.
+        tokio::task::yield_now().await;
+        let last = self.0.until(|numbers| Some(numbers.last)).await;
+        tokio::select! {
+            biased;
+            () = self.0.until(|numbers| numbers.open.first().is_none_or(|first| *first > last).then_some(())) => {}
+            () = async { clock.sleep(WAIT_MAX).await } => {}
+        }
+    }
+}
+
+pub(crate) async fn finish_messages(engine: &EngineHandle, args: FinishMessages) -> EngineResult<MessagesFinished> {
+    let _under_way = engine.finishes.begin();
+    engine.submit(args.execution_id, args).await
+}

@@ -1,0 +1,65 @@
+//! Sends messages to durable actors, and reads and controls their states and mailboxes.
+
+pub(crate) mod check;
+pub(crate) mod finishes;
+mod list;
+pub(crate) mod order;
+mod records;
+mod send;
+pub(crate) mod watch;
+
+pub(crate) use check::check_mailboxes;
+pub(crate) use finishes::finish_messages;
+pub(crate) use list::list_actors;
+pub(crate) use records::task_of;
+pub(crate) use send::send_to_actor;
+pub(crate) use watch::watch_actor;
+
+use crate::engine::EngineHandle;
+use leasehold_contract::{
+    ActorSnapshot, DeleteActor, DescribeMailbox, EngineResult, MailboxView, PauseMailbox, PoisonChoice, PutActor,
+    ReadActor, ReplayKeepingSteps, Replayed, ResumeMailbox,
+};
+use leasehold_core::command::{EditActor, ReadMailbox, RemoveActor, StartMailbox, StopMailbox};
+
+pub(crate) async fn read_actor(engine: &EngineHandle, args: ReadActor) -> EngineResult<ActorSnapshot> {
+    records::state_of(engine, args.address()?).await
+}
+
+pub(crate) async fn put_actor(engine: &EngineHandle, args: PutActor) -> EngineResult<ActorSnapshot> {
+    let (address, version) = (args.address()?, engine.env.entropy.uuid());
+    let PutActor { state, schema, if_version, force, .. } = args;
+    engine.router.submit(EditActor { address, state, schema, if_version, version, force }).await
+}
+
+pub(crate) async fn delete_actor(engine: &EngineHandle, args: DeleteActor) -> EngineResult<ActorSnapshot> {
+    engine.router.submit(RemoveActor { address: args.address()?, if_version: args.if_version }).await?;
+    Ok(ActorSnapshot::default())
+}
+
+pub(crate) async fn describe_mailbox(engine: &EngineHandle, args: DescribeMailbox) -> EngineResult<MailboxView> {
+    let records = engine.router.submit(ReadMailbox { address: args.address()?, with_state: false }).await?;
+    Ok(MailboxView::of(&records.mailbox))
+}
+
+pub(crate) async fn pause_mailbox(engine: &EngineHandle, args: PauseMailbox) -> EngineResult<MailboxView> {
+    let mailbox = engine.router.submit(StopMailbox { address: args.address()?, reason: args.reason }).await?;
+    Ok(MailboxView::of(&mailbox))
+}
+
+pub(crate) async fn resume_mailbox(engine: &EngineHandle, args: ResumeMailbox) -> EngineResult<MailboxView> {
+    let address = args.address()?;
+    if args.poison == Some(PoisonChoice::Retry) {
+        let records = engine.router.submit(ReadMailbox { address: address.clone(), with_state: false }).await?;
+        if let Some(poison) = records.mailbox.poison() {
+            super::steps::check_replay(engine, poison).await?;
+        }
+    }
+    let mailbox = engine.router.submit(StartMailbox { address, poison: args.poison }).await?;
+    Ok(MailboxView::of(&mailbox))
+}
+
+pub(crate) async fn replay_keeping_steps(engine: &EngineHandle, args: ReplayKeepingSteps) -> EngineResult<Replayed> {
+    super::steps::check_replay(engine, args.execution_id).await?;
+    engine.submit(args.execution_id, args).await
+}

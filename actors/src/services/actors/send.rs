@@ -1,0 +1,130 @@
+//! Sends messages to an actor, and waits for the outcomes of the asks.
+
+use super::order::create_in_order;
+use crate::engine::EngineHandle;
+use crate::services::executions::reads::in_record;
+use futures::future::join_all;
+use leasehold_contract::{
+    ActorMessage, Binary, ChildRequest, CreateExecution, CreateOutcome, EngineError, EngineResult, JsonText,
+    MailboxAddress, MailboxPolicy, OnFailure, Reads, SEND_ITEMS_MAX, SEND_WAIT_MS_MAX, SendToActor, SentMessage,
+    SentToActor,
+};
+use leasehold_core::command::Sender;
+use leasehold_core::error::ValidationKind;
+use leasehold_core::format::Format;
+use leasehold_core::record::Execution;
+use leasehold_core::state::PublicState;
+use serde_json::{Map, Value, json};
+use std::time::Duration;
+
+const OP: &str = "send_to_actor";
+
+pub(crate) async fn send_to_actor(engine: &EngineHandle, args: SendToActor) -> EngineResult<SentToActor> {
+    engine.env.format.in_force().require(Format::FIVE, OP)?;
+    let address = MailboxPolicy::actor(&args.name, &args.key).address(&args.address()?.namespace)?;
+    if args.items.len() > SEND_ITEMS_MAX {
+        let detail = format!("items: {}, at most {SEND_ITEMS_MAX}; send the others after the answer", args.items.len());
+        return Err(EngineError::invalid_input(detail));
+    }
+    let asks: Vec<_> = args.items.iter().map(|item| item.ask).collect();
+    let creates = args.items.into_iter().map(|item| Ok((create(engine, &address, item)?, true))).collect();
+    let outcomes = create_in_order(engine, creates).await;
+    // As the error of the call, trouble such as a move gets the retries that clients have for it.
+    if let Some(first @ Err(error)) = outcomes.first()
+        && error.is_retryable()
+        && outcomes.iter().all(|outcome| outcome == first)
+    {
+        return Err(error.clone());
+    }
+    let wait = Duration::from_millis(args.wait_ms.unwrap_or(0).min(SEND_WAIT_MS_MAX));
+    let answers =
+        outcomes.into_iter().zip(asks).map(|(outcome, is_ask)| answer(engine, outcome, is_ask.then_some(wait)));
+    Ok(join_all(answers).await.into_iter().collect())
+}
+
+fn create(engine: &EngineHandle, address: &MailboxAddress, item: ActorMessage) -> EngineResult<CreateExecution> {
+    if item.method.is_empty() {
+        return Err(EngineError::invalid_input("method: empty; name a method of the actor"));
+    }
+    let invalid = |detail: String| EngineError::validation(ValidationKind::InvalidPolicyJson, detail);
+    let policy = item.policy.map(|policy| serde_json::from_slice::<Map<_, _>>(policy.bytes())).transpose();
+    let mut policy = policy.map_err(|error| invalid(format!("policy: {error}")))?.unwrap_or_default();
+    let mut mailbox = MailboxPolicy::actor(&address.name, &address.key);
+    mailbox.on_failure = item.on_failure;
+    if policy.insert("mailbox".to_owned(), json!(mailbox)).is_some_and(|given| !given.is_null()) {
+        return Err(invalid(
+            "mailbox: the call names it; leave it out, and give `on_failure` beside the policy".to_owned(),
+        ));
+    }
+    let mut request = ChildRequest::new(format!("{}.{}", address.name, item.method));
+    request.policy = JsonText::new(Value::Object(policy).to_string());
+    (request.payload, request.lane_id, request.priority) = (item.payload, item.lane_id, item.priority);
+    (request.tags, request.execution_deadline_at) = (item.tags, item.execution_deadline_at);
+    let (env, on_failure) = (&engine.env, if item.ask { OnFailure::Skip } else { OnFailure::Pause });
+    let (sender, uuid) = (Sender::Client(&address.namespace), env.entropy.ordered_uuid(env.time.now().0));
+    let create = CreateExecution::requested(&request, sender, on_failure, uuid, &env.options.partitions)?;
+    Ok(CreateExecution { idempotency_key: item.idempotency_key.map(Into::into), ..create })
+}
+
+/// Describes a stored message. `wait` is set for an ask.
+async fn answer(
+    engine: &EngineHandle,
+    outcome: EngineResult<CreateOutcome>,
+    wait: Option<Duration>,
+) -> EngineResult<SentMessage> {
+    let mut sent = match outcome? {
+        CreateOutcome::Created { execution_id, public_state } => SentMessage::new(execution_id, Some(public_state)),
+        CreateOutcome::Duplicate { execution_id } => SentMessage::new(execution_id, None),
+    };
+    sent.duplicate = sent.public_state.is_none();
+    // An error here would make the sender believe that the message is lost.
+    if let Err(error) = add_state(engine, &mut sent, wait).await {
+        tracing::debug!(execution = %sent.execution_id, %error, "a sent message is answered without its outcome");
+    }
+    Ok(sent)
+}
+
+async fn add_state(engine: &EngineHandle, sent: &mut SentMessage, wait: Option<Duration>) -> EngineResult<()> {
+    let mut found = None;
+    if let Some(wait) = wait.filter(|wait| !wait.is_zero()) {
+        tokio::select! {
+            biased;
+            ended = engine.router.watch(sent.execution_id) => found = Some(ended?),
+            () = engine.env.clock.sleep(wait) => {}
+        }
+    }
+    if found.is_none() && sent.duplicate {
+        found = engine.find(OP, sent.execution_id).await?;
+    }
+    let Some(execution) = found else { return Ok(()) };
+    if wait.is_some() {
+        add_outcome(engine, sent, &execution).await?;
+    }
+    sent.public_state = Some(execution.vector().public_state());
+    Ok(())
+}
+
+async fn add_outcome(engine: &EngineHandle, sent: &mut SentMessage, execution: &Execution) -> EngineResult<()> {
+    match execution.vector().public_state() {
+        PublicState::Completed => {
+            let bytes = match execution.result.as_ref().map(in_record) {
+                None => return Ok(()),
+                Some(Some(bytes)) => bytes,
+                Some(None) => {
+                    engine.get_execution_result(execution.id).await?.ok_or_else(EngineError::execution_not_found)?
+                }
+            };
+            sent.result = JsonText::new(bytes.clone());
+            sent.result_base64 = sent.result.is_none().then(|| Binary::new(bytes));
+        }
+        PublicState::Cancelled => sent.reason.clone_from(&execution.cancellation_reason),
+        PublicState::Expired => sent.reason.clone_from(&execution.failure_reason),
+        PublicState::Failed => {
+            sent.reason.clone_from(&execution.failure_reason);
+            sent.category =
+                execution.attempt.as_ref().and_then(|attempt| attempt.failure_category.as_deref()).map(str::to_owned);
+        }
+        _ => {}
+    }
+    Ok(())
+}

@@ -1,0 +1,186 @@
+//! Follows the states of actors.
+//!
+//! A node runs one *relay* for an actor, however many watch it there. The owner only reports that the state may have
+//! changed, and the relay then reads it. Reads follow each other, so versions keep their order through any move.
+
+use super::records::state_of;
+use crate::cluster::Peer;
+use crate::engine::{EngineHandle, remote_calls};
+use crate::shared::tails::Seat;
+use crate::shared::watched::{Changes, Watched};
+use futures::{StreamExt, stream};
+use leasehold_contract::{ActorFeed, ActorSnapshot, EngineError, EngineResult, Feed, MailboxAddress, WatchActor};
+use leasehold_core::format::Format;
+use leasehold_core::ids::ExecutionId;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+use tokio_util::task::AbortOnDropHandle;
+use uuid::Uuid;
+
+/// The pause between two failures. After the first, a relay tries again at once.
+const OUTAGE_PAUSE: Duration = Duration::from_secs(1);
+/// The failures in a row after which a relay gives up.
+const FAILURES_MAX: u32 = 30;
+/// The most reports of changes that one read answers.
+const CHANGES_AT_ONCE: usize = 1024;
+
+/// The relays of a node. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Watches(Arc<Mutex<BTreeMap<MailboxAddress, Weak<Relay>>>>);
+
+/// Runs a reader until the last watcher has gone.
+struct Relay {
+    reader: Reader,
+    task: AbortOnDropHandle<()>,
+}
+
+#[derive(Clone)]
+struct Reader {
+    engine: EngineHandle,
+    address: MailboxAddress,
+    /// Counts the watchers that have joined. Each begins with a read that started after it came.
+    joins: Changes,
+    /// The last read with the joins before it, or the error that has ended the relay.
+    latest: Watched<Option<(u64, EngineResult<ActorSnapshot>)>>,
+}
+
+impl Watches {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<MailboxAddress, Weak<Relay>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn relay(&self, engine: &EngineHandle, address: MailboxAddress) -> Arc<Relay> {
+        let mut relays = self.lock();
+        let known = relays.get(&address).and_then(Weak::upgrade);
+        if let Some(relay) = known.as_ref().filter(|relay| !relay.task.is_finished()) {
+            return Arc::clone(relay);
+        }
+        let reader = Reader {
+            engine: engine.clone(),
+            address: address.clone(),
+            joins: Changes::default(),
+            latest: Watched::default(),
+        };
+        let relay = Arc::new(Relay { task: AbortOnDropHandle::new(tokio::spawn(reader.clone().run())), reader });
+        relays.insert(address, Arc::downgrade(&relay));
+        // Dropping the relay that has ended takes this lock.
+        drop(relays);
+        relay
+    }
+}
+
+impl Drop for Relay {
+    fn drop(&mut self) {
+        let mut relays = self.reader.engine.watches.lock();
+        if relays.get(&self.reader.address).is_some_and(|relay| relay.strong_count() == 0) {
+            relays.remove(&self.reader.address);
+        }
+    }
+}
+
+impl Reader {
+    async fn run(self) {
+        let error = tokio::select! {
+            biased;
+            () = self.engine.node.stopped.cancelled() => EngineError::StreamDisconnected { cursor: Vec::new() },
+            error = self.follow_owners() => error,
+        };
+        self.latest.change(|latest| *latest = Some((u64::MAX, Err(error))));
+    }
+
+    async fn follow_owners(&self) -> EngineError {
+        let mut failures = 0;
+        loop {
+            let Err(error) = self.follow(&mut failures).await;
+            failures += 1;
+            if !(error.is_retryable() || Peer::has_missed(&error)) || failures == FAILURES_MAX {
+                return error;
+            }
+            tracing::debug!(%error, "the watch of an actor waits for its store or its partition");
+            if failures > 1 {
+                self.engine.env.clock.sleep(OUTAGE_PAUSE).await;
+            }
+        }
+    }
+
+    /// Listens to the present owner before it reads, so that it misses no change.
+    async fn follow(&self, failures: &mut u32) -> EngineResult<Infallible> {
+        let Self { engine, address, joins, latest } = self;
+        let open = |peer: Option<Arc<Peer>>| async move {
+            match peer {
+                Some(peer) => remote_calls::open(&peer, remote_calls::ACTOR_CHANGES, address).await,
+                None => changes_here(engine, address.clone()).await,
+            }
+        };
+        let mut changes =
+            engine.router.at_owner(beside(engine, address).home(), open).await?.ready_chunks(CHANGES_AT_ONCE);
+        loop {
+            let joined = joins.count();
+            let stored = state_of(engine, address.clone()).await?;
+            latest.change(|latest| *latest = Some((joined, Ok(stored))));
+            *failures = 0;
+            tokio::select! {
+                biased;
+                Some(reports) = changes.next() => reports.into_iter().collect::<EngineResult<()>>()?,
+                () = joins.after(joined) => {}
+            }
+        }
+    }
+}
+
+/// Returns an unused id in the partition of an actor.
+fn beside(engine: &EngineHandle, address: &MailboxAddress) -> ExecutionId {
+    address.place(Uuid::nil(), &engine.env.options.partitions)
+}
+
+/// Yields an item whenever the state of an actor of this node may have changed. Fails once its partition has gone.
+pub(crate) async fn changes_here(engine: &EngineHandle, address: MailboxAddress) -> EngineResult<Feed<()>> {
+    let (id, router) = (beside(engine, &address), engine.router.clone());
+    let seat = engine.env.tails.open_actor(id.home(), address)?;
+    let version = seat.version();
+    // An answer proves that the partition's actor lives, and its end changes the version.
+    router.lease_expires_here(id).await?;
+    Ok(Feed::new(stream::try_unfold((router, seat, version), move |(router, seat, seen)| async move {
+        let version = seat.changed(seen).await;
+        router.lease_expires_here(id).await?;
+        Ok(Some(((), (router, seat, version))))
+    })))
+}
+
+/// One caller's share of a relay.
+struct Watcher {
+    relay: Arc<Relay>,
+    /// Counts it against the node's bound of tails.
+    _seat: Seat,
+}
+
+impl Watcher {
+    /// Waits for a read that is wanted, given the joins before it.
+    async fn read(&self, is_wanted: impl Fn(u64, &ActorSnapshot) -> bool) -> EngineResult<ActorSnapshot> {
+        let read = self.relay.reader.latest.until(|latest| match latest.as_ref()? {
+            (joins, Ok(stored)) if !is_wanted(*joins, stored) => None,
+            (_, read) => Some(read.clone()),
+        });
+        read.await
+    }
+}
+
+pub(crate) async fn watch_actor(engine: &EngineHandle, args: WatchActor) -> EngineResult<ActorFeed> {
+    engine.env.format.in_force().require(Format::FIVE, "watch_actor")?;
+    let address = args.address()?;
+    let watcher = Watcher {
+        _seat: engine.env.tails.open(beside(engine, &address))?,
+        relay: engine.watches.relay(engine, address),
+    };
+    watcher.relay.reader.joins.note();
+    let joined = watcher.relay.reader.joins.count();
+    let first = watcher.read(|joins, _| joins >= joined).await?;
+    let later = stream::try_unfold((watcher, first.version), |(watcher, seen)| async move {
+        let stored = watcher.read(|_, stored| stored.version != seen).await?;
+        let version = stored.version;
+        Ok(Some((stored, (watcher, version))))
+    });
+    Ok(Feed::new(stream::iter([Ok(first)]).chain(later)))
+}

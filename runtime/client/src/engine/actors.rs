@@ -1,0 +1,61 @@
+//! Sends messages to actors, ends them, and asks for tokens.
+
+use super::batch::Item;
+use super::{HttpEngine, is_key};
+use crate::call::Call;
+use hyper::Method;
+use leasehold_contract::{
+    EngineResult, FinishMessages, FinishedMessage, MessagesFinished, ReadActor, SEND_WAIT_MS_MAX, SendToActor,
+    SentToActor,
+};
+use leasehold_wire::{
+    ACTOR_TOKEN_PATH, ActorTokenAnswer, ActorTokenRequest, SendToActorAnswer, SentItem, millis, unreadable,
+};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// About the bytes of the JSON of an outcome, a tell or a reminder, without its texts.
+const FRAME_BYTES: usize = 128;
+
+impl HttpEngine {
+    /// Returns a token with which a browser reads and watches some top-level `fields` of a state, or all with `*`.
+    ///
+    /// It lasts 15 minutes by default, and a day at most. The call needs the scope `payloads`.
+    pub async fn actor_token(
+        &self,
+        actor: &ReadActor,
+        fields: Vec<String>,
+        ttl: Option<Duration>,
+    ) -> EngineResult<ActorTokenAnswer> {
+        let mut request = ActorTokenRequest::default();
+        (request.key, request.namespace) = (Some(actor.key.clone()), super::text(actor.namespace.as_ref()));
+        (request.fields, request.ttl_ms) = (fields, ttl.map(millis));
+        let call = Call::route("issue_actor_token", Method::POST, ACTOR_TOKEN_PATH, &[&actor.name]).reading();
+        self.call(call.json(&request)).await
+    }
+
+    pub(super) async fn post_to_actor(&self, args: SendToActor) -> EngineResult<SentToActor> {
+        let has_keys = args.items.iter().all(|item| is_key(item.idempotency_key.as_deref()));
+        let wait = Duration::from_millis(args.wait_ms.unwrap_or(0).min(SEND_WAIT_MS_MAX));
+        let call = call!(send_to_actor, args.name).repeatable(has_keys).waiting(wait);
+        let answer: SendToActorAnswer = self.call(call.json(&args)).await?;
+        if answer.items.len() != args.items.len() {
+            return Err(unreadable("not one answer for each message"));
+        }
+        Ok(answer.items.into_iter().map(SentItem::into_result).collect())
+    }
+
+    pub(super) async fn post_finish(&self, args: FinishMessages) -> EngineResult<MessagesFinished> {
+        let bytes = args.state.iter().map(|state| state.bytes().len()).chain(args.messages.iter().map(size)).sum();
+        let args = Arc::new(args);
+        let alone = async { self.call(call!(finish_messages, args.execution_id).json(&*args)).await };
+        self.batched("finish_messages", Some(bytes), || Item::Finish { finish_messages: args.clone() }, alone).await
+    }
+}
+
+/// Returns about the bytes of an outcome in a request.
+fn size(message: &FinishedMessage) -> usize {
+    let result = message.result.as_ref().map_or(0, |result| result.bytes().len());
+    let reason = message.rejected.as_ref().map_or(0, |rejection| rejection.reason.len() + rejection.category.len());
+    FRAME_BYTES + result + reason + message.requests().map(|request| FRAME_BYTES + request.size()).sum::<usize>()
+}

@@ -1,0 +1,156 @@
+//! The arguments of the operations on durable actors and their mailboxes.
+
+mod sends;
+mod views;
+
+pub use leasehold_core::mailbox::{
+    ActorSnapshot, ActorTask, FinishMessages, FinishOutcome, FinishedMessage, Follower, MailboxAddress, MailboxPolicy,
+    MessageRejection, MessagesFinished, OnFailure, PoisonChoice, ReminderChange, ReplayKeepingSteps,
+};
+pub use sends::{ActorMessage, SEND_ITEMS_MAX, SEND_WAIT_MS_MAX, SentMessage, SentToActor};
+pub use views::{ActorPage, MailboxPauseView, MailboxView, ReminderView};
+
+use crate::{EngineResult, Feed, JsonText, Resumable};
+use leasehold_core::ids::Namespace;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+use uuid::Uuid;
+
+/// Declares arguments that begin with the address of a mailbox. `flatten` would lose the text of a user's JSON.
+macro_rules! addressed {
+    ($($(#[$attribute:meta])* $name:ident { $($fields:tt)* })*) => {$(
+        $(#[$attribute])*
+        #[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+        #[non_exhaustive]
+        pub struct $name {
+            /// The name of the actor, or `ordered` for tasks that are ordered by a key.
+            pub name: String,
+            /// The key, 1 to 256 bytes.
+            pub key: String,
+            /// The namespace; `default` if absent.
+            pub namespace: Option<Namespace>,
+            $($fields)*
+        }
+
+        impl $name {
+            /// Sets the namespace.
+            #[must_use]
+            pub fn in_namespace(self, namespace: impl Into<Option<Namespace>>) -> Self {
+                Self { namespace: namespace.into(), ..self }
+            }
+
+            /// Returns the address, or `invalid_input`.
+            pub fn address(&self) -> EngineResult<MailboxAddress> {
+                let namespace = self.namespace.clone().unwrap_or_else(|| Namespace::new("default"));
+                MailboxAddress::new(namespace, &self.name, &self.key)
+            }
+        }
+    )*};
+}
+
+addressed! {
+    /// Arguments of `send_to_actor`.
+    #[derive(Default)]
+    SendToActor {
+        /// At most 128 messages.
+        pub items: Vec<ActorMessage>,
+        /// The longest wait for the results of the asks. It is cut to 25,000. The default is no wait.
+        pub wait_ms: Option<u64>,
+    }
+    /// Arguments of `read_actor`.
+    #[derive(Default)]
+    ReadActor {}
+    /// Arguments of `watch_actor`. Refused with `resource_exhausted` of `stream_tails`.
+    #[derive(Default)]
+    WatchActor {}
+    /// Arguments of `put_actor`. Refused with `invalid_input` for another version, and with `payload_too_large`.
+    PutActor {
+        /// The state: a JSON object of at most 1,000,000 bytes.
+        #[schema(value_type = Value)]
+        pub state: JsonText,
+        /// The number of its layout. By default it stays, or is 1.
+        pub schema: Option<u32>,
+        /// The version to replace. Without one, the actor must have no state.
+        pub if_version: Option<Uuid>,
+        /// True to edit although the first message has a lease or finished steps.
+        #[serde(default)]
+        pub force: bool,
+    }
+    /// Arguments of `delete_actor`. Refused with `invalid_input` for another version, and while messages are open.
+    #[derive(Default)]
+    DeleteActor {
+        /// The version to delete. Without one, the actor must have no state.
+        pub if_version: Option<Uuid>,
+    }
+    /// Arguments of `describe_mailbox`.
+    #[derive(Default)]
+    DescribeMailbox {}
+    /// Arguments of `pause_mailbox`.
+    #[derive(Default)]
+    PauseMailbox {
+        /// The reason, for people.
+        pub reason: Option<String>,
+    }
+    /// Arguments of `resume_mailbox`.
+    #[derive(Default)]
+    ResumeMailbox {
+        /// The choice about the failed message that has paused it. It is required if there is one.
+        pub poison: Option<PoisonChoice>,
+    }
+}
+
+macro_rules! constructors {
+    ($($name:ident)*) => {$(
+        impl $name {
+            /// Returns the default arguments for a mailbox.
+            pub fn new(name: impl Into<String>, key: impl Into<String>) -> Self {
+                Self { name: name.into(), key: key.into(), ..Self::default() }
+            }
+        }
+    )*};
+}
+
+constructors!(SendToActor ReadActor WatchActor DeleteActor DescribeMailbox PauseMailbox ResumeMailbox);
+
+impl PutActor {
+    /// Returns the arguments that give an actor its first state.
+    pub fn new(name: impl Into<String>, key: impl Into<String>, state: JsonText) -> Self {
+        let (name, key) = (name.into(), key.into());
+        Self { name, key, namespace: None, state, schema: None, if_version: None, force: false }
+    }
+}
+
+/// A new connection begins with the present state, so it needs no cursor. It may repeat the last version.
+impl Resumable<ActorSnapshot> for WatchActor {}
+
+/// Outcome of `watch_actor`.
+pub type ActorFeed = Feed<ActorSnapshot>;
+
+/// Arguments of `list_actors`. Refused with `invalid_input` for a malformed cursor or a limit out of range.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ListActors {
+    /// Lists only this namespace.
+    pub namespace: Option<Namespace>,
+    /// Lists only this name.
+    pub name: Option<String>,
+    /// Lists only the keys that begin with this text.
+    pub prefix: Option<String>,
+    /// Lists only mailboxes that are paused, or whose first message does not end.
+    #[serde(default)]
+    pub stuck: bool,
+    /// The `next` of the previous page.
+    pub cursor: Option<String>,
+    /// The most mailboxes in the page, from 1 to 1,000; by default 100.
+    pub limit: Option<u32>,
+}
+
+/// Arguments of `check_mailboxes`. Refused with `invalid_input` for a malformed cursor or limit.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct CheckMailboxes {
+    /// The `next` of the previous call.
+    pub cursor: Option<String>,
+    /// The most mailboxes to read, from 1 to 1,000; by default 100. A page also ends after 10,000 messages.
+    pub limit: Option<u32>,
+}

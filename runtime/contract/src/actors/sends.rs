@@ -1,0 +1,120 @@
+//! The messages of `send_to_actor`, and their outcomes.
+
+use crate::{Binary, EngineResult, JsonText};
+use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::mailbox::OnFailure;
+use leasehold_core::state::PublicState;
+use leasehold_core::time::TimestampMs;
+use serde::{Deserialize, Deserializer, Serialize};
+use std::collections::BTreeMap;
+use utoipa::ToSchema;
+
+/// The most messages of one send.
+pub const SEND_ITEMS_MAX: usize = 128;
+/// The longest that a send waits for results. Proxies give up on a longer silence.
+pub const SEND_WAIT_MS_MAX: u64 = 25_000;
+
+/// Reads a field for which `null` is a value.
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<JsonText>, D::Error> {
+    JsonText::deserialize(deserializer).map(Some)
+}
+
+/// The call of one method. It becomes an execution of the kind `NAME.METHOD`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ActorMessage {
+    /// The method.
+    pub method: String,
+    /// Its argument, at most 192 KiB.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    #[schema(value_type = Option<Value>)]
+    pub payload: Option<JsonText>,
+    /// True if the sender wants the outcome. By default an ask has no retries, and its failure pauses nothing.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ask: bool,
+    /// Makes a repeat safe. It counts only for this actor and this method.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idempotency_key: Option<String>,
+    /// The lane; by default `leasehold.actors`, after the name's `NAMESPACE:` if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none", alias = "lane")]
+    pub lane_id: Option<LaneId>,
+    /// 0 to 9000. It counts in the lane, and never reorders the mailbox.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub priority: Option<i32>,
+    /// Labels with keys of the form `namespace.name`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub tags: BTreeMap<String, String>,
+    /// The policy, without `mailbox`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    pub policy: Option<JsonText>,
+    /// The time at which it expires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub execution_deadline_at: Option<TimestampMs>,
+    /// The effect of its failure; by default `skip` for an ask and `pause` for a tell.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_failure: Option<OnFailure>,
+}
+
+impl ActorMessage {
+    /// Returns a tell without an argument.
+    pub fn new(method: impl Into<String>) -> Self {
+        Self { method: method.into(), ..Self::default() }
+    }
+}
+
+/// A stored message. An ask that has ended also has its outcome.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct SentMessage {
+    /// Its execution.
+    pub execution_id: ExecutionId,
+    /// True if an earlier message has its idempotency key. The contents were not compared.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub duplicate: bool,
+    /// Its state when it was stored, or its end. It is null for a duplicate that cannot be read, as after retention.
+    pub public_state: Option<PublicState>,
+    /// The result.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    #[schema(value_type = Option<Value>)]
+    pub result: Option<JsonText>,
+    /// The result, if it is not JSON.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<String>)]
+    pub result_base64: Option<Binary>,
+    /// The reason why it did not complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    /// The category of its failure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub category: Option<String>,
+}
+
+impl SentMessage {
+    /// Returns a new message without an outcome.
+    pub const fn new(execution_id: ExecutionId, public_state: Option<PublicState>) -> Self {
+        Self {
+            execution_id,
+            duplicate: false,
+            public_state,
+            result: None,
+            result_base64: None,
+            reason: None,
+            category: None,
+        }
+    }
+}
+
+/// Outcome of `send_to_actor`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SentToActor {
+    /// One for each message, in order.
+    pub items: Vec<EngineResult<SentMessage>>,
+}
+
+impl FromIterator<EngineResult<SentMessage>> for SentToActor {
+    fn from_iter<I: IntoIterator<Item = EngineResult<SentMessage>>>(items: I) -> Self {
+        Self { items: items.into_iter().collect() }
+    }
+}
