@@ -2,7 +2,7 @@
 
 use crate::Host;
 use crate::pausing::Pausing;
-use leasehold_contract::{Assignment, TaskSteps, TaskTerms};
+use leasehold_contract::{ActorTask, Assignment, TaskSteps, TaskTerms};
 use leasehold_core::command::ClaimedExecution;
 use leasehold_core::error::{ContentionKind, EngineError, Entity, StateKind};
 use leasehold_core::state::TerminalOutcome;
@@ -44,6 +44,10 @@ pub(crate) struct Lease {
     pub(crate) writes: tokio::sync::Mutex<u64>,
     /// The limits of the execution, unless the server is too old to name them.
     pub(crate) terms: Option<TaskTerms>,
+    /// The mailbox and the actor's state, if the task is a message.
+    pub(crate) actor: Option<Box<ActorTask>>,
+    /// Its lane takes fair turns.
+    pub(crate) is_fair: bool,
     /// The steady time at which the task reached the fleet.
     pub(crate) arrived_at: TimestampMs,
     /// It has used half its reclaims.
@@ -77,6 +81,8 @@ impl Lease {
             arrived_at: host.steady_now(),
             is_suspect: is_suspect(assignment),
             terms: assignment.terms.take(),
+            actor: assignment.actor.take(),
+            is_fair: assignment.fair,
             calls: AtomicU32::new(0),
             ended: AtomicBool::new(false),
             writes: tokio::sync::Mutex::default(),

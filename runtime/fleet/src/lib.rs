@@ -47,6 +47,7 @@ mod handle;
 mod intake;
 mod intensity;
 mod lease;
+mod messages;
 mod options;
 mod outcome;
 mod pausing;

@@ -44,6 +44,8 @@ pub(crate) struct State {
     pub prefetch: u32,
     /// The steady time until which it is 0.
     pub prefetch_from: TimestampMs,
+    /// The steady time until which it is at most the slots, because a longer one would undo a lane's fair turns.
+    pub fair_until: Option<TimestampMs>,
     /// A task that must not wait has arrived since the last turns.
     pub has_limited: bool,
     /// A suspect has gone back, and would be claimed again at once.
@@ -77,7 +79,38 @@ impl State {
         if tasks.iter().any(|held| !held.lease.may_wait()) {
             (self.has_limited, self.prefetch_from) = (true, now.plus(PREFETCH_PAUSE_MS));
         }
+        if most > self.slots
+            && let Some(held) = tasks.iter().find(|held| held.lease.is_fair)
+            && self.fair_until.replace(now.plus(PREFETCH_PAUSE_MS)).is_none()
+        {
+            let (lane, slots) = (&held.lease.claimed.lane_id, self.slots);
+            tracing::warn!(%lane, prefetch = most, slots, "the lane is fair, so the prefetch is cut to the slots");
+        }
+        let most = if Some(now) < self.fair_until { most.min(self.slots) } else { most };
         self.prefetch = if now < self.prefetch_from { 0 } else { most };
+    }
+
+    /// Removes the waiting tasks that have a limit, and the surplus of fair lanes.
+    pub fn take_unfit(&mut self) -> Vec<Arc<Lease>> {
+        let has_limited = std::mem::take(&mut self.has_limited);
+        let has_surplus = self.fair_until.is_some() && count(self.waiting.len()) > self.prefetch;
+        if !has_limited && !has_surplus {
+            return Vec::new();
+        }
+        let mut fair = 0;
+        self.waiting.remove(|lease| {
+            fair += u32::from(lease.is_fair);
+            !lease.may_wait() || lease.is_fair && fair > self.slots
+        })
+    }
+
+    /// Gives a slot back to a handler that had ended, if one is free.
+    pub fn retake(&mut self, lease: &Lease) -> bool {
+        if self.handlers < self.slots && lease.settling.swap(false, Ordering::Relaxed) {
+            lease.has_slot.store(true, Ordering::Relaxed);
+            (self.handlers, self.settling) = (self.handlers + 1, self.settling - 1);
+        }
+        lease.has_slot.load(Ordering::Relaxed)
     }
 
     /// Counts the places without a task.

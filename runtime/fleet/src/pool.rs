@@ -83,6 +83,7 @@ impl Pool {
             slots: options.slots,
             prefetch: profile.prefetch,
             prefetch_from: TimestampMs(0),
+            fair_until: None,
             has_limited: false,
             isolates: false,
             handlers: 0,
@@ -117,7 +118,7 @@ impl Pool {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -220,9 +221,7 @@ impl Pool {
                 started.push(held);
             }
         }
-        if std::mem::take(&mut state.has_limited) {
-            unwanted.extend(state.waiting.remove(|lease| !lease.may_wait()));
-        }
+        unwanted.extend(state.take_unfit());
         (started, unwanted)
     }
 
@@ -243,9 +242,8 @@ impl Pool {
     /// A handler has ended for good, and its slot is free. What it gets next can
     /// be claimed by the commit that carries the handler's word.
     pub(crate) fn ended(&self, lease: &Lease) {
-        lease.settling.store(true, Ordering::Relaxed);
         let mut state = self.lock();
-        state.settling += 1;
+        state.settling += u32::from(!lease.settling.swap(true, Ordering::Relaxed));
         state.vacate(lease);
     }
 

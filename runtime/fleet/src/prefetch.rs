@@ -29,8 +29,8 @@ impl Prefetched {
         self.tasks.pop_first().map(|(_, held)| *held)
     }
 
-    /// Removes the tasks whose lease meets a condition.
-    pub fn remove(&mut self, meets: impl Fn(&Lease) -> bool) -> Vec<Arc<Lease>> {
+    /// Removes the tasks whose lease meets a condition. It sees them in their order.
+    pub fn remove(&mut self, mut meets: impl FnMut(&Lease) -> bool) -> Vec<Arc<Lease>> {
         self.tasks.extract_if(.., |_, held| meets(&held.lease)).map(|(_, held)| held.lease).collect()
     }
 

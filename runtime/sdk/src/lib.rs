@@ -6,7 +6,7 @@
 //! A [`WorkerRuntime`] runs async functions whose arguments are extracted from
 //! the task; an application's own actor can be a handler too
 //! ([`ActorHandler`]). A handler that takes [`Steps`] keeps its progress. A [`Client`] submits executions, waits for their
-//! results and listens to events.
+//! results and listens to events. A [`DurableActor`] has a stored state and a mailbox.
 //!
 //! ```no_run
 //! # use leasehold_actors::EngineHandle;
@@ -29,9 +29,11 @@
 
 #[cfg(any(feature = "engine", feature = "remote"))]
 pub mod client;
+pub mod durable;
 #[cfg(any(feature = "engine", feature = "remote"))]
 mod fair;
 mod json;
+mod queueing;
 #[cfg(feature = "remote")]
 pub mod remote;
 pub mod steps;
@@ -48,6 +50,11 @@ pub use worker::{
     Call, Cancel, Data, FenceOf, Frames, FromCall, HandlerError, IntoHandler, IntoOutcome, Json, Payload, PayloadBytes,
     Rejection, Reserved, Spend, SpendError, TaskInfo, TaskOptions, Trace, Upstreams, category,
 };
+
+#[cfg(any(feature = "engine", feature = "remote"))]
+pub use client::{ActorHandle, AskError, Asked};
+pub use durable::{Address, DurableActor, Me, Method, Remind};
+pub use leasehold_core::mailbox::OnFailure;
 
 #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
 pub use steps::transact;

@@ -18,6 +18,7 @@
 //!
 //! Like assertions, these functions panic when a test cannot go on. The message says what the execution waits for.
 
+mod actors;
 mod clock;
 mod look;
 #[doc(hidden)]
@@ -62,6 +63,7 @@ pub struct TestNode {
     node: Node,
     skipper: Skipper,
     patience: Duration,
+    allows_poison: bool,
 }
 
 impl Deref for TestNode {
@@ -102,7 +104,7 @@ impl TestNode {
         let clock = Arc::new(SkippingClock::new(time, runs));
         builder.keeps_all = true;
         let node = builder.options(options).clock(clock.clone()).open().await?;
-        Ok(Self { skipper: Skipper::new(node.engine().clone(), clock), node, patience: PATIENCE })
+        Ok(Self { skipper: Skipper::new(node.engine().clone(), clock), node, patience: PATIENCE, allows_poison: false })
     }
 
     /// Sets the real time after which a call gives up. The default is 30 seconds.
@@ -173,6 +175,7 @@ impl TestNode {
         skip.lanes = Some(fleets.iter().flat_map(|fleet| fleet.options().lanes.clone()).collect());
         skip.wait = self.patience;
         let skipped = self.skip(&skip).await.unwrap_or_else(|error| panic!("time is not skipped: {error}"));
+        self.refuse_poison().await;
         if !matches!(skipped.stop, Stop::Reached | Stop::Ended) {
             let mut lines = vec![skipped.message];
             if let Some(id) = skip.until.or(skipped.leases.first().map(|held| held.execution_id)) {

@@ -1,6 +1,7 @@
-//! Adds keys to a submission: for its quota, against other executions of its kind, and for the choice of its lane.
+//! Adds keys to a submission: for its quota, against other executions of its kind, and for its turn.
 
 use super::Submission;
+use crate::queueing::{Queueing, queueing_options};
 use leasehold_contract::EngineError;
 use leasehold_input::KeyMode;
 use std::num::NonZeroU8;
@@ -59,9 +60,16 @@ impl Submission {
         self
     }
 
+    queueing_options!();
+
+    fn queueing(&mut self) -> &mut Queueing {
+        self.draft.keys.queueing.get_or_insert_default()
+    }
+
     /// Puts it into one of 1 to 64 lanes by a hash of the key: for 16 and the lane `mail`, `mail.0` to `mail.15`.
     ///
     /// Workers poll them all with `fair_lanes`. A flood of one key then holds up only the keys of its lane.
+    /// [`Self::fair_key`] needs no further lanes, and holds up no other key.
     pub fn fair_by(mut self, key: impl Into<String>, lanes: u8) -> Self {
         let Some(count) = NonZeroU8::new(lanes).filter(|_| lanes <= LANES_MAX) else {
             return self

@@ -1,6 +1,7 @@
 //! Holds what the builders have collected, and turns it into arguments once the time and the ids are known.
 
 use super::keys::Keys;
+use super::outbox::Destination;
 use super::{CREATOR, DEFAULT_LANE, DEFAULT_NAMESPACE};
 use bytes::Bytes;
 use leasehold_contract::{CreateExecution, EngineError, EngineResult, FlowEdgeSpec, FlowNodeSpec, FlowSpec};
@@ -77,6 +78,13 @@ impl Draft {
     /// Returns true if the caller chose the id.
     pub fn has_id(&self) -> bool {
         self.given_id.is_some()
+    }
+
+    /// Returns its mailbox, if it is ordered by a key.
+    pub fn destination(&self) -> Option<Destination> {
+        let mailbox = self.keys.queueing.as_ref()?.mailbox.as_ref()?;
+        let namespace = self.names_namespace.then(|| self.args.namespace.clone());
+        Some(Destination { namespace, name: mailbox.name.clone(), key: mailbox.key.clone() })
     }
 
     /// Makes it a node of a flow: under this id, and in this

@@ -1,5 +1,6 @@
 //! Holds the keys of a submission, and turns them into its policy, its idempotency key and its lane.
 
+use crate::queueing::Queueing;
 use leasehold_contract::{CreateExecution, EngineError, EngineResult};
 use leasehold_core::ids::LaneId;
 use leasehold_input::KeyMode;
@@ -19,6 +20,7 @@ pub(super) struct Keys {
     /// Identifies one call, so that the server recognises its repeat.
     pub token: Option<uuid::Uuid>,
     pub fair: Option<(String, NonZeroU8)>,
+    pub queueing: Option<Box<Queueing>>,
 }
 
 impl Keys {
@@ -29,10 +31,14 @@ impl Keys {
             || self.debounce_max.is_some()
             || self.debounce_waits
             || self.keep_key
+            || self.queueing.is_some()
     }
 
     /// Adds them to the policy, and sets the idempotency key that they need.
     pub fn attach(&self, policy: &mut Value, args: &mut CreateExecution) -> EngineResult<()> {
+        if let Some(queueing) = &self.queueing {
+            queueing.attach(policy).map_err(EngineError::invalid_input)?;
+        }
         if let Some(key) = &self.quota {
             policy["quota_key"] = key.as_str().into();
         }

@@ -3,7 +3,7 @@
 use super::draft::{Draft, FlowDraft};
 use super::outcome::{Created, Outcome, SubmittedFlow, created};
 use super::seen_limits::SeenLimits;
-use super::target::{Target, in_order, sendable};
+use super::target::{Outboxes, Target, in_order, sendable};
 use super::{Flow, Submission};
 use async_trait::async_trait;
 use leasehold_actors::EngineHandle;
@@ -25,12 +25,12 @@ pub struct Client {
     pub(super) target: Arc<Local>,
 }
 
-pub(super) struct Local(EngineHandle, SeenLimits);
+pub(super) struct Local(EngineHandle, SeenLimits, Outboxes);
 
 impl Client {
     /// A client of an engine.
     pub fn new(engine: EngineHandle) -> Self {
-        Self { target: Arc::new(Local(engine, SeenLimits::default())) }
+        Self { target: Arc::new(Local(engine, SeenLimits::default(), Outboxes::default())) }
     }
 
     /// The engine.
@@ -90,6 +90,9 @@ impl Submission {
             // The inbox would refuse it only after the application's commit.
             engine.env().format.in_force().require(Format::FIVE, "keep_key and after_end")?;
         }
+        if self.draft.keys.queueing.is_some() {
+            engine.env().format.in_force().require(Format::FIVE, "ordered_by and fair_key")?;
+        }
         let (args, _) = place(engine, self.draft)?;
         args.check()?;
         Ok(args)
@@ -123,7 +126,10 @@ fn place(engine: &EngineHandle, submission: Draft) -> EngineResult<(CreateExecut
     let mut args = submission.finish(now)?;
     if minted {
         let uuid = env.entropy.ordered_uuid(now.0);
-        args.execution_id = env.new_executions.execution_id(&args.namespace, args.idempotency_key.as_deref(), uuid);
+        args.execution_id = match args.mailbox()? {
+            Some(mailbox) => mailbox.address(&args.namespace)?.place(uuid, &env.options.partitions),
+            None => env.new_executions.execution_id(&args.namespace, args.idempotency_key.as_deref(), uuid),
+        };
     }
     Ok((args, minted))
 }
@@ -148,6 +154,10 @@ impl Target for Local {
 
     fn seen_limits(&self) -> &SeenLimits {
         &self.1
+    }
+
+    fn outboxes(&self) -> &Outboxes {
+        &self.2
     }
 
     async fn create(&self, submission: Draft) -> EngineResult<Created> {

@@ -13,8 +13,10 @@ macro_rules! both_clients {
 
 #[cfg(feature = "engine")]
 mod actors;
+mod asked;
 mod by_key;
 mod draft;
+mod durable;
 #[cfg(feature = "engine")]
 mod events;
 mod flow;
@@ -26,6 +28,7 @@ mod lanes;
 #[cfg(feature = "engine")]
 mod local;
 mod operator;
+mod outbox;
 mod outcome;
 #[cfg(feature = "remote")]
 mod remote;
@@ -33,6 +36,7 @@ mod schedule;
 mod schedules;
 mod search;
 mod seen_limits;
+mod sending;
 mod signal;
 mod steps;
 mod submission;
@@ -40,12 +44,15 @@ mod target;
 mod warnings;
 
 pub use crate::DEFAULT_LANE;
+pub use asked::{AskError, Asked};
+pub use durable::{ActorHandle, Snapshot};
 pub use flow::Flow;
 pub use outcome::{Outcome, Submitted, SubmittedFlow};
 #[cfg(feature = "remote")]
 pub use remote::RemoteClient;
 pub use schedule::Schedule;
 pub use schedules::ScheduleHandle;
+pub use sending::Sending;
 pub use signal::Signal;
 pub use steps::Message;
 pub use submission::Submission;

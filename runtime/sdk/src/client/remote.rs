@@ -4,9 +4,10 @@
 
 use super::draft::{Draft, FlowDraft};
 use super::key_order::KeyOrder;
+use super::outbox::held_back;
 use super::outcome::{Created, Outcome, SubmittedFlow, created};
 use super::seen_limits::SeenLimits;
-use super::target::{Target, in_order, sendable};
+use super::target::{Outboxes, Target, in_order, sendable};
 use crate::remote::{Addresses, RemoteError};
 use async_trait::async_trait;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
@@ -50,6 +51,7 @@ pub(super) struct Remote {
     entropy: SystemEntropy,
     seen_limits: SeenLimits,
     order: KeyOrder,
+    outboxes: Outboxes,
     /// The monotonic second from which submissions carry a token again.
     tokens_from_s: AtomicU64,
 }
@@ -98,8 +100,10 @@ impl RemoteClient {
 
     fn of(addresses: Addresses) -> Self {
         let (engine, clock, entropy) = (addresses.engine(), SystemClock::default(), SystemEntropy::default());
-        let (seen_limits, order, tokens_from_s) = Default::default();
-        Self { target: Arc::new(Remote { addresses, engine, clock, entropy, seen_limits, order, tokens_from_s }) }
+        let (seen_limits, order, outboxes, tokens_from_s) = Default::default();
+        Self {
+            target: Arc::new(Remote { addresses, engine, clock, entropy, seen_limits, order, outboxes, tokens_from_s }),
+        }
     }
 }
 
@@ -147,6 +151,7 @@ impl Remote {
             Ok(now) => now,
             Err(error) => return vec![Err(error); submissions.len()],
         };
+        let is_ordered = submissions.iter().any(|submission| submission.destination().is_some());
         let (mut requests, places) = sendable(submissions.into_iter().map(|submission| request(submission, now)));
         let mut replies = Vec::with_capacity(requests.len());
         while !requests.is_empty() {
@@ -158,6 +163,9 @@ impl Remote {
             let count = fitting.count().max(1);
             let batch = requests.drain(..count).map(|(request, _)| request).collect();
             replies.extend(self.send_batch(batch).await);
+            if is_ordered && let Some(error) = held_back(&replies) {
+                replies.extend(requests.drain(..).map(|_| Err(error.clone())));
+            }
         }
         in_order(places, replies.into_iter())
     }
@@ -214,6 +222,10 @@ impl Target for Remote {
 
     fn seen_limits(&self) -> &SeenLimits {
         &self.seen_limits
+    }
+
+    fn outboxes(&self) -> &Outboxes {
+        &self.outboxes
     }
 
     async fn create(&self, mut submission: Draft) -> EngineResult<Created> {

@@ -25,6 +25,7 @@ pub struct Schedule {
     args: PutSchedule,
     budgets: Vec<BudgetId>,
     quota: Option<QuotaPolicyId>,
+    fair_key: Option<String>,
     /// The cause of the first refused argument.
     refused: Option<String>,
 }
@@ -35,7 +36,7 @@ fn ms(time: Duration) -> u64 {
 
 impl Schedule {
     fn new(name: String) -> Self {
-        Self { args: PutSchedule::new(name), budgets: Vec::new(), quota: None, refused: None }
+        Self { args: PutSchedule::new(name), budgets: Vec::new(), quota: None, fair_key: None, refused: None }
     }
 
     /// Runs at the times of a cron text: five fields, or six with seconds first.
@@ -166,10 +167,19 @@ impl Schedule {
         self
     }
 
+    /// Sets the key under which each execution takes [fair turns](super::Submission::fair_key).
+    pub fn fair_key(mut self, key: impl Into<String>) -> Self {
+        self.fair_key = Some(key.into());
+        self
+    }
+
     pub(super) fn finish(mut self) -> EngineResult<PutSchedule> {
-        if !self.budgets.is_empty() || self.quota.is_some() {
+        if !self.budgets.is_empty() || self.quota.is_some() || self.fair_key.is_some() {
             let policy = serde_json::to_value(&self.work().policy).and_then(|mut policy| {
                 leasehold_input::attach_limits(&mut policy, &self.budgets, self.quota);
+                if let Some(key) = self.fair_key.take() {
+                    policy["fair_key"] = key.into();
+                }
                 to_raw_value(&policy)
             });
             self.work().policy = self.checked("policy", policy);

@@ -1,6 +1,7 @@
 //! Builds the submission of a new execution.
 
 use super::draft::Draft;
+use super::outbox::held_back;
 use super::outcome::Submitted;
 use super::target::Target;
 use super::warnings::{Review, compare};
@@ -13,6 +14,7 @@ use leasehold_core::policy::ExecutionPolicy;
 use leasehold_core::time::TimestampMs;
 use leasehold_core::trace::TraceContext;
 use leasehold_input::{InputError, instant_ms};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -193,7 +195,19 @@ impl Submission {
     /// `invalid_input` and its kin for what it was filled with, and the
     /// retryable errors of the machinery.
     pub async fn send(self) -> EngineResult<Submitted> {
-        Review::of(&self.draft).judge(&*self.target, self.target.create(self.draft).await).await
+        let (review, Self { target, draft }) = (Review::of(&self.draft), self);
+        let created = match draft.destination() {
+            None => target.create(draft).await,
+            Some(to) => {
+                let (sender, bytes) = (target.clone(), draft.args.input_payload.len());
+                let send = move |drafts| {
+                    let sender = sender.clone();
+                    async move { sender.create_batch(drafts).await }.boxed()
+                };
+                target.outboxes().tasks.push(to, (draft, bytes), send).await
+            }
+        };
+        review.judge(&*target, created).await
     }
 
     /// Sends it, and names the parts in which a duplicate differs from the existing execution:
@@ -230,10 +244,17 @@ pub(super) async fn submit_many(
 ) -> Vec<EngineResult<Submitted>> {
     let mut submissions = submissions.peekable();
     let mut answers = Vec::with_capacity(submissions.size_hint().0);
+    let mut held = HashMap::new();
     while submissions.peek().is_some() {
-        let batch: Vec<_> = submissions.by_ref().take(BATCH_MAX).collect();
-        let reviews: Vec<_> = batch.iter().map(Review::of).collect();
-        for (review, created) in reviews.into_iter().zip(target.create_batch(batch).await) {
+        let mut batch: Vec<_> = submissions.by_ref().take(BATCH_MAX).collect();
+        for draft in batch.iter_mut().filter(|draft| draft.refused.is_none()) {
+            draft.refused = draft.destination().and_then(|to| held.get(&to).cloned());
+        }
+        let reviews: Vec<_> = batch.iter().map(|draft| (Review::of(draft), draft.destination())).collect();
+        for ((review, to), created) in reviews.into_iter().zip(target.create_batch(batch).await) {
+            if let Some((to, error)) = to.zip(held_back(std::slice::from_ref(&created))) {
+                held.entry(to).or_insert(error);
+            }
             answers.push(review.judge(target, created).await);
         }
     }

@@ -1,11 +1,12 @@
 //! Defines what differs between an engine in this process and a server, and the loops that both share.
 
 use super::draft::{Draft, FlowDraft};
+use super::outbox::Outbox;
 use super::outcome::{Created, Outcome, SubmittedFlow};
 use super::seen_limits::SeenLimits;
 use async_trait::async_trait;
 use leasehold_backend::{Clock, Entropy};
-use leasehold_contract::{DeliverSignal, Engine, EngineError, EngineResult, SignalOutcome};
+use leasehold_contract::{ActorMessage, DeliverSignal, Engine, EngineError, EngineResult, SentMessage, SignalOutcome};
 use leasehold_core::ids::ExecutionId;
 use std::time::Duration;
 
@@ -14,6 +15,16 @@ const WAIT_PAUSE: Duration = Duration::from_millis(50);
 
 /// Keeps `Duration::MAX` within the range of a clock.
 const WAIT_MAX: Duration = Duration::from_secs(u32::MAX as u64);
+
+/// A message, with true if its sender waits for the result.
+pub(super) type Letter = (ActorMessage, bool);
+
+/// The sends of one client that keep their order.
+#[derive(Default)]
+pub(super) struct Outboxes {
+    pub messages: Outbox<Letter, SentMessage>,
+    pub tasks: Outbox<Draft, Created>,
+}
 
 /// The engine to which a builder sends. It chooses the ids and supplies the time.
 #[async_trait]
@@ -25,6 +36,8 @@ pub(super) trait Target: std::fmt::Debug + Send + Sync {
     fn entropy(&self) -> &dyn Entropy;
 
     fn seen_limits(&self) -> &SeenLimits;
+
+    fn outboxes(&self) -> &Outboxes;
 
     /// Returns the engine if it is in this process.
     #[cfg(feature = "engine")]

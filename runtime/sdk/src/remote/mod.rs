@@ -33,6 +33,7 @@ pub use error::RemoteError;
 use crate::worker::declarations::{Declarations, Declaring};
 use crate::worker::{Handlers, IntoHandler, Origin};
 use crate::{OnBug, StepDefaults, TaskOptions};
+use futures::future::join_all;
 use leasehold_contract::EngineResult;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, WorkerId, WorkerInstanceId};
@@ -218,6 +219,8 @@ impl RemoteWorker {
         self
     }
 
+    crate::durable::method_registration!();
+
     /// Sets the options of steps for which neither they nor their task set any.
     #[must_use]
     pub fn step_defaults(mut self, defaults: StepDefaults) -> Self {
@@ -254,7 +257,7 @@ impl RemoteWorker {
         let server = Server::new(self.addresses.engine(), self.lease_ttl);
         let shared = server.shared.clone();
         let _dropped = shared.dropped.drop_guard_ref();
-        let (fleet, mut declaring) =
+        let (fleets, mut declaring) =
             self.start(server.clone()).await.map_err(RemoteError::invalid).inspect_err(|_| stop.cancel())?;
         let refused = tokio::select! {
             biased;
@@ -263,13 +266,13 @@ impl RemoteWorker {
             refusal = declaring.repeat(&server) => Some(RemoteError::invalid(refusal)),
         };
         stop.cancel();
-        fleet.stop().await;
+        join_all(fleets.iter().map(FleetHandle::stop)).await;
         refused.map_or(Ok(()), Err)
     }
 
-    async fn start(self, server: Server) -> EngineResult<(FleetHandle, Declaring)> {
+    async fn start(self, server: Server) -> EngineResult<(Vec<FleetHandle>, Declaring)> {
         let instance = self.instance_id.unwrap_or_else(|| format!("{}-{}", self.worker_id, server.entropy().uuid()));
-        let mut options = FleetOptions {
+        let options = FleetOptions {
             worker_id: WorkerId::try_new(self.worker_id)?,
             worker_instance_id: WorkerInstanceId::try_new(instance)?,
             lanes: self.lanes.iter().map(LaneId::try_new).collect::<Result<_, _>>()?,
@@ -281,14 +284,16 @@ impl RemoteWorker {
             panics_window: Duration::ZERO,
             cancel_grace: self.cancel_grace,
         };
-        self.handlers.offer_steps(&mut options)?;
-        let declaring = self.schedules.begin(&server, &options, !self.handlers.by_kind.is_empty()).await?;
-        let mut profile = self.handlers.profile(&options, self.version.as_deref());
-        profile.has_no_handler = declaring.is_only_work;
-        profile.prefetch = self.prefetch;
+        let plans = self.handlers.fleets(&options, self.version.as_deref(), self.prefetch)?;
+        let declaring = self.schedules.begin(&server, &options, !self.handlers.is_empty()).await?;
+        let (handlers, mut fleets) = (Arc::new(self.handlers), Vec::new());
         let handler =
-            move |task, context: HandlerContext<Server>| self.handlers.run(task, Origin::Remote(context.erased()));
-        Ok((FleetHandle::start_as(server, options, profile, Arc::new(handler)).await?, declaring))
+            Arc::new(move |task, context: HandlerContext<Server>| handlers.run(task, Origin::Remote(context.erased())));
+        for (options, mut profile) in plans {
+            profile.has_no_handler = declaring.is_only_work;
+            fleets.push(FleetHandle::start_as(server.clone(), options, profile, handler.clone()).await?);
+        }
+        Ok((fleets, declaring))
     }
 }
 

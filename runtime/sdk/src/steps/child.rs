@@ -1,12 +1,15 @@
 //! Builds the request for a child or an undo.
 
 use super::handle::check_size;
+use crate::queueing::{Queueing, queueing_options};
 use bytes::Bytes;
 use leasehold_core::ids::{BudgetId, LaneId, QuotaPolicyId};
 use leasehold_core::policy::ExecutionPolicy;
 use leasehold_core::steps::{ChildRequest, JsonText};
+use leasehold_core::time::TimestampMs;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
+use std::time::Duration;
 
 /// An execution that a step creates. It has its parent's lane, priority, budgets and quota unless it names its own.
 ///
@@ -18,7 +21,9 @@ pub struct Child {
     policy: Option<Value>,
     budgets: Vec<BudgetId>,
     quota: Option<QuotaPolicyId>,
-    quota_key: Option<String>,
+    pub(crate) queueing: Queueing,
+    /// Further members of the policy.
+    members: Map<String, Value>,
     /// The first refused argument.
     refused: Option<String>,
 }
@@ -27,7 +32,8 @@ impl Child {
     /// Returns a child of a kind, with a payload that is passed unchanged.
     pub fn new(kind: impl Into<String>, payload: impl Into<Bytes>) -> Self {
         let request = ChildRequest::new(kind).with_payload(payload);
-        Self { request, policy: None, budgets: Vec::new(), quota: None, quota_key: None, refused: None }
+        let (queueing, members) = Default::default();
+        Self { request, policy: None, budgets: Vec::new(), quota: None, queueing, members, refused: None }
     }
 
     /// Returns a child of a kind, with a payload that is written as JSON.
@@ -93,8 +99,30 @@ impl Child {
     /// Applies the limits of its quota policy to this key alone, in place of the parent's key.
     ///
     /// The policy is that of [`Self::quota`], or else the parent's. A key has 1 to 256 bytes.
-    pub fn quota_key(mut self, key: impl Into<String>) -> Self {
-        self.quota_key = Some(key.into());
+    pub fn quota_key(self, key: impl Into<String>) -> Self {
+        self.with_member("quota_key", Value::String(key.into()))
+    }
+
+    queueing_options!();
+
+    /// Places it in any partition instead of its parent's, so that many children use the whole cluster.
+    ///
+    /// Its payload and its result then have at most 192 KiB each.
+    pub fn spread(self) -> Self {
+        self.with_member("spread", true)
+    }
+
+    /// Keeps it for this time after its end, in place of the rule of its lane.
+    pub fn keep_for(self, time: Duration) -> Self {
+        self.with_member("retention_ms", u64::try_from(time.as_millis()).unwrap_or(u64::MAX))
+    }
+
+    /// Lets it expire at this time. A number that can only be seconds is refused.
+    pub fn deadline_at(mut self, at: TimestampMs) -> Self {
+        match leasehold_input::instant_ms(at.0) {
+            Ok(at) => self.request.execution_deadline_at = Some(at),
+            Err(error) => return self.refuse(format!("deadline_at: {error}")),
+        }
         self
     }
 
@@ -102,6 +130,20 @@ impl Child {
     pub const fn detached(mut self) -> Self {
         self.request.detached = true;
         self
+    }
+
+    const fn queueing(&mut self) -> &mut Queueing {
+        &mut self.queueing
+    }
+
+    pub(crate) fn with_member(mut self, name: &str, value: impl Into<Value>) -> Self {
+        self.members.insert(name.to_owned(), value.into());
+        self
+    }
+
+    /// Returns true for a message to an actor that would outlive the failure of its parent.
+    pub(super) fn is_tell(&self) -> bool {
+        self.request.detached && self.queueing.mailbox.as_ref().is_some_and(|mailbox| mailbox.actor)
     }
 
     fn with_policy(mut self, policy: serde_json::Result<Value>) -> Self {
@@ -118,18 +160,18 @@ impl Child {
     }
 
     /// Returns the request, or the reason why it is refused.
-    pub(super) fn into_request(self) -> Result<Box<ChildRequest>, String> {
-        let Self { mut request, mut policy, budgets, quota, quota_key, refused } = self;
+    pub(crate) fn into_request(self) -> Result<Box<ChildRequest>, String> {
+        let Self { mut request, policy, budgets, quota, queueing, members, refused } = self;
         if let Some(reason) = refused {
             return Err(reason);
         }
-        if !budgets.is_empty() || quota.is_some() {
-            leasehold_input::attach_limits(policy.get_or_insert_with(|| serde_json::json!({})), &budgets, quota);
+        let mut policy = policy.unwrap_or_default();
+        leasehold_input::attach_limits(&mut policy, &budgets, quota);
+        queueing.attach(&mut policy)?;
+        for (name, value) in members {
+            policy[name] = value;
         }
-        if let Some(key) = quota_key {
-            policy.get_or_insert_with(|| serde_json::json!({}))["quota_key"] = key.into();
-        }
-        request.policy = policy.and_then(|policy| JsonText::new(policy.to_string()));
+        request.policy = if policy.is_null() { None } else { JsonText::new(policy.to_string()) };
         check_size("the child", request.size()).map(|()| Box::new(request))
     }
 }

@@ -31,7 +31,7 @@ impl Steps {
     /// If this execution ends without success, it cancels its open children. Success leaves them running.
     #[track_caller]
     pub fn spawn(&self, name: impl Into<StepName>, child: Child) -> Spawned {
-        Spawned::new(self.site(name.into()), child)
+        Spawned::new(self.site(name.into()), child, None)
     }
 
     /// Creates a child and returns its result, read as JSON. The run holds no slot while it waits.
@@ -64,14 +64,19 @@ impl Steps {
 }
 
 impl Spawned {
-    fn new(site: Site, child: Child) -> Self {
+    pub(super) fn new(site: Site, child: Child, undo: Option<Child>) -> Self {
+        if child.is_tell() {
+            site.forbid_in_method("Steps::tell would outlive a failure of the method; use Me::tell");
+        }
         let mut state = site.run.state();
+        state.meets_mailboxes |= child.queueing.mailbox.is_some();
+        let requests = || Ok::<_, String>((child.into_request()?, undo.map(Child::into_request).transpose()?));
         let orphan = state.journal.orphans.get(&site.name).copied().filter(|_| state.has_version_2);
         match state.journal.stored(&site.name) {
-            None if state.stop.is_none() => state.queue.push_back(match child.into_request() {
-                Ok(request) => {
+            None if state.stop.is_none() => state.queue.push_back(match requests() {
+                Ok((request, undo)) => {
                     let mut entry = NewEntry::named(EntryKind::Spawn, &*site.name);
-                    (entry.child, entry.of) = (Some(request), orphan);
+                    (entry.child, entry.undo, entry.of) = (Some(request), undo, orphan);
                     entry
                 }
                 Err(reason) => refusal_entry(&site.name, &reason),

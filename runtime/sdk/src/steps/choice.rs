@@ -233,7 +233,10 @@ impl Choice {
         let (mut labels, mut sources, mut timers) = (Vec::new(), Vec::new(), Vec::new());
         for (label, Branch(cause)) in branches {
             sources.push(match cause {
-                Cause::Message(topic) => (EntryKind::Message, topic),
+                Cause::Message(topic) => {
+                    site.check_holds_key();
+                    (EntryKind::Message, topic)
+                }
                 Cause::Child(name) => (EntryKind::Spawn, name),
                 Cause::Timer(when) => {
                     let name = Name::from(format!("{}/{label}", site.name));

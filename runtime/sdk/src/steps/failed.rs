@@ -1,6 +1,7 @@
 //! Defines the final error of a step.
 
 use crate::worker::HandlerError;
+use leasehold_core::mailbox::{REJECTED, is_rejection};
 use std::fmt::{self, Display};
 
 /// The final error of a step or a child. A handler may catch it and go on.
@@ -21,12 +22,27 @@ pub struct StepFailed {
     pub(super) choice: Box<[String]>,
     /// The number of tries of a body, or 0.
     pub(super) tries: u32,
+    pub(super) is_rejection: bool,
 }
 
 impl StepFailed {
     pub(super) fn new(name: &str, reason: &str, category: &str) -> Self {
         let (name, reason, category) = (name.to_owned(), reason.to_owned(), category.to_owned());
-        Self { name, reason, category, others: Vec::new(), choice: Box::default(), tries: 0 }
+        Self { name, reason, category, others: Vec::new(), choice: Box::default(), tries: 0, is_rejection: false }
+    }
+
+    /// Returns true if an actor has rejected the ask, or a body of a message has returned a permanent error.
+    ///
+    /// In a message, `?` passes the rejection on, and the next message runs.
+    pub fn is_rejection(&self) -> bool {
+        self.is_rejection && self.others.iter().all(Self::is_rejection)
+    }
+
+    /// Takes the mark of a rejection out of the stored category.
+    pub(super) fn read_rejection(&mut self) {
+        self.is_rejection |= is_rejection(&self.category);
+        self.category = self.category.trim_start_matches(REJECTED).to_owned();
+        self.others.iter_mut().for_each(Self::read_rejection);
     }
 
     /// Returns the names that a replay must run again.
@@ -51,6 +67,6 @@ impl From<StepFailed> for HandlerError {
             0 | 1 => failed.to_string(),
             tries => format!("{failed} (after {tries} tries; the task's retries do not apply to steps)"),
         };
-        Self::permanent(message).raising(failed.names()).with_category(failed.category)
+        Self::permanent(message).raising(failed.names(), failed.is_rejection()).with_category(failed.category)
     }
 }

@@ -60,6 +60,7 @@ impl Steps {
     #[track_caller]
     pub fn restart<T: 'static>(&self, carried: &impl Serialize) -> BoxFuture<'static, T> {
         let site = self.unnamed("restart");
+        site.forbid_in_method("a method cannot restart; keep the value in the state, and tell the actor itself");
         let stop = match encode(carried) {
             Ok(value) => Stop::Restart(value),
             Err(reason) => {

@@ -47,6 +47,7 @@
 //! journal  folds entries into the outcome of each name                 journal
 //! ```
 
+mod asks;
 mod bodies;
 mod cache;
 mod child;
@@ -62,10 +63,12 @@ mod holds;
 mod journal;
 mod linger;
 mod link;
+mod method;
 mod name;
 mod options;
 mod order;
 mod plan;
+mod retry_mark;
 mod run;
 mod running;
 mod site;
@@ -75,6 +78,7 @@ mod suspend;
 pub mod transact;
 mod turns;
 
+pub use asks::Ask;
 pub use child::Child;
 pub use children::Spawned;
 pub use choice::{Branch, When, Won};
@@ -87,6 +91,8 @@ pub(crate) use {
     cache::Cache,
     driver::{decline, drive, give_back, give_back_if_begun},
     link::engine_time,
+    method::{is_in_body, misused},
+    retry_mark::before_frames,
     site::Shared,
 };
 

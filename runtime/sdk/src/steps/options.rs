@@ -43,6 +43,13 @@ impl StepDefaults {
         self
     }
 
+    /// Returns the defaults in a message whose failure pauses its mailbox. They last about a day, as its own retries.
+    pub(crate) fn patient() -> Self {
+        let backoff =
+            Backoff::Exponential { initial_delay_ms: 1000, max_delay_ms: 600_000, multiplier: 2.0, jitter: false };
+        Self::new().retries(150).backoff(backoff)
+    }
+
     /// Fills the options that are not set.
     pub(crate) fn or(&self, wider: &Self) -> Self {
         Self {

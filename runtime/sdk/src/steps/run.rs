@@ -7,6 +7,7 @@ use super::journal::{Journal, Record, Stored};
 use super::name::{Step, StepName};
 use super::options::StepDefaults;
 use super::order::Place;
+use super::retry_mark::Try;
 use super::site::{Blocked, Site};
 use super::state::{Need, Stop, error_entry};
 use crate::worker::{HandlerError, IntoOutcome, category};
@@ -286,6 +287,7 @@ impl Site {
             return self.end(Stop::Leave).await;
         }
         let (begun, span) = (self.run.now(), tracing::info_span!("step", name = step.name()));
+        let (observed, body) = Try::observe(self, body);
         let tried = tokio::select! {
             biased;
             tried = self.as_body(is_shielded, AssertUnwindSafe(body).catch_unwind().instrument(span)) => tried,
@@ -318,6 +320,9 @@ impl Site {
         };
         let (took, backoff) = (self.run.now().saturating_sub(begun), entry.sleep_ms.map(Duration::from_millis));
         entry.took_ms = u64::try_from(took.as_millis()).ok();
+        if let Some(observed) = observed.filter(|_| backoff.is_some()) {
+            Box::pin(observed.retract(self)).await;
+        }
         let mut state = self.run.state();
         if entry.kind == EntryKind::Error && backoff.is_none() {
             state.final_errors.push(entry);

@@ -40,6 +40,7 @@ impl Shared {
         let (half_time, has_given_up) = (super::link::half_time(&context, &task), !journal.given_up.is_empty());
         let mut state = State::new(journal);
         state.has_version_2 = context.steps().is_some_and(|steps| steps.version >= Some(2));
+        state.meets_mailboxes = context.actor().is_some();
         if task.claimed.attempt_index.0 > 0 {
             state.order.inherited = context.steps().map_or(0, |steps| steps.length);
         }
@@ -159,7 +160,14 @@ impl Site {
     /// Returns an outcome in its turn.
     pub async fn deliver<T>(&self, place: Place, outcome: Result<T, StepFailed>) -> Result<T, StepFailed> {
         self.turn(place, outcome.is_err()).await?;
-        outcome.inspect_err(|failed| self.run.state().failed.extend(failed.names()))
+        outcome.map_err(|mut failed| {
+            let mut state = self.run.state();
+            state.failed.extend(failed.names());
+            if state.meets_mailboxes {
+                failed.read_rejection();
+            }
+            failed
+        })
     }
 
     /// Waits until the handler is quiet, and has all awaited outcomes before `place`.

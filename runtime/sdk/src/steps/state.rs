@@ -103,6 +103,10 @@ pub(super) struct State {
     pub has_version_2: bool,
     /// True once a worker has written to the journal, even without entries.
     pub has_journal: bool,
+    /// True if the task or one of its children is a message. Only then can a category mark a rejection.
+    pub meets_mailboxes: bool,
+    /// True in a method that may wait for the outside while it blocks its mailbox.
+    pub holds_key: bool,
     /// True if no body may start before the next write is answered.
     pub must_write: bool,
     pub order: Order,

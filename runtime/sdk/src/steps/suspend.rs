@@ -28,6 +28,7 @@ impl Steps {
         wait: Wait<T>,
     ) -> BoxFuture<'a, Result<Resumed, StepFailed>> {
         let site = self.site(name.into());
+        site.check_holds_key();
         let name = site.name.clone();
         let begin: Begin<'a> = Box::new(move |door, pointer| {
             async move { crate::waits::suspend(&door, &name, pointer, wait).await }.boxed()

@@ -60,8 +60,18 @@ impl Door {
         self.call(|| self.engine().close_waitpoint(close())).await.map(drop)
     }
 
-    pub async fn suspend(&self, args: SuspendArgs) -> Result<SuspendOutcome, Halt> {
-        self.0.suspend_anew(args).await.map_err(|error| match error {
+    pub async fn suspend(&self, args: SuspendArgs, subject: Option<&str>) -> Result<SuspendOutcome, Halt> {
+        let answer = match subject {
+            None => self.0.suspend_anew(args).await,
+            Some(subject) => match self.0.suspend_anew(args.clone().with_subject(subject)).await {
+                Err(SuspendError::Refused(error)) if self.0.engine().fault(&error) == Fault::Content => {
+                    let warn = || tracing::warn!(%error, "a wait has lost its subject; upgrade the server");
+                    self.0.suspend(args).await.inspect(|_| warn())
+                }
+                answer => answer,
+            },
+        };
+        answer.map_err(|error| match error {
             SuspendError::Refused(error) => self.halt(&error),
             misused => Halt::Misused(misused.to_string()),
         })

@@ -289,7 +289,7 @@ pub(crate) async fn suspend<T: Tell>(
         // it: without, a repeat learns that the lease is gone.
         idempotency_key: T::TELLS.then(|| suspension_id.to_string()),
     };
-    let SuspendOutcome::Suspended { details, .. } = door.suspend(args).await? else {
+    let SuspendOutcome::Suspended { details, .. } = door.suspend(args, wait.subject.as_deref()).await? else {
         // Signals came first, which only a waitpoint that was there first
         // can have.
         return door.read_suspension().await;

@@ -1,6 +1,8 @@
 //! Builds the description of a handler's wait.
 
 use crate::worker::HandlerError;
+use leasehold_core::approval::SUBJECT_BYTES_MAX;
+use leasehold_core::command::fitted;
 use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::record::{ResumePolicy, SuspendDetails, SuspensionReason, TimeoutBehavior};
 use leasehold_core::suspension::{CompositeBody, CountKind, ResumeCondition, SignalMatcher};
@@ -116,6 +118,7 @@ pub struct Wait<T = Silent> {
     reason: SuspensionReason,
     timeout: Option<(Timeout, TimeoutBehavior)>,
     resume_delay_ms: Option<u64>,
+    pub(super) subject: Option<String>,
     pub(super) tell: T,
 }
 
@@ -131,7 +134,7 @@ pub(super) struct Shape {
 
 impl Wait {
     fn new(condition: Condition, reason: SuspensionReason) -> Self {
-        Self { condition, name: None, reason, timeout: None, resume_delay_ms: None, tell: Silent }
+        Self { condition, name: None, reason, timeout: None, resume_delay_ms: None, subject: None, tell: Silent }
     }
 
     /// For one signal at a waitpoint named like the step.
@@ -220,8 +223,8 @@ impl Wait {
         Fut: Future<Output = Result<(), E>> + Send,
         E: Into<HandlerError>,
     {
-        let Self { condition, name, reason, timeout, resume_delay_ms, tell: Silent } = self;
-        Wait { condition, name, reason, timeout, resume_delay_ms, tell: Telling(tell) }
+        let Self { condition, name, reason, timeout, resume_delay_ms, subject, tell: Silent } = self;
+        Wait { condition, name, reason, timeout, resume_delay_ms, subject, tell: Telling(tell) }
     }
 }
 
@@ -249,6 +252,12 @@ impl<T> Wait<T> {
     /// Says why, for people who look at what is suspended.
     pub fn because(mut self, reason: SuspensionReason) -> Self {
         self.reason = reason;
+        self
+    }
+
+    /// Shows approvers what they decide, as text or JSON. More than 4,096 bytes are shortened.
+    pub fn subject(mut self, subject: impl AsRef<str>) -> Self {
+        self.subject = Some(fitted(subject.as_ref(), SUBJECT_BYTES_MAX)).filter(|subject| !subject.is_empty());
         self
     }
 

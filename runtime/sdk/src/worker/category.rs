@@ -25,6 +25,9 @@ pub const RUNTIME_NO_HANDLER: &str = "runtime_no_handler";
 /// The actor that ran the execution has ended, or let go of it.
 pub const ACTOR_DIED: &str = "actor_died";
 
+/// An actor's method does what a method must not. Its message fails for good.
+pub const ACTOR_MISUSED: &str = "actor_misused";
+
 /// The handler waits in a way that cannot work.
 pub const WAIT_MISUSED: &str = "wait_misused";
 
@@ -51,3 +54,16 @@ pub const MESSAGE_DECODE: &str = "message_decode";
 
 /// A hard limit of a budget was breached.
 pub const BUDGET_EXCEEDED: &str = "budget_exceeded";
+
+/// The SDK's own permanent failures. The handler has not chosen them, so they reject no message.
+pub(super) const UNCHOSEN: [&str; 9] = [
+    ACTOR_MISUSED,
+    BUDGET_EXCEEDED,
+    EXTRACTOR_NOT_REMOTE,
+    EXTRACTOR_PAYLOAD_DECODE,
+    HANDLER_RESULT,
+    STEP_MISUSED,
+    STEP_REFUSED,
+    WAIT_MISUSED,
+    WAIT_REFUSED,
+];

@@ -5,7 +5,7 @@ use crate::steps::Shared;
 use bytes::Bytes;
 #[cfg(feature = "engine")]
 use leasehold_actors::fleet::HandlerContext;
-use leasehold_contract::Task;
+use leasehold_contract::{ActorTask, Task};
 use leasehold_core::backoff::FailureClass;
 use leasehold_core::ids::LeaseFence;
 use leasehold_fleet::HandlerOutcome;
@@ -58,6 +58,11 @@ impl Call {
         Self { task, origin, data, waits_taken: AtomicBool::new(false), steps: None }
     }
 
+    /// Returns the same call in a run with steps.
+    pub(crate) fn with_steps(&self, run: Arc<Shared>) -> Self {
+        Self { steps: Some(run), ..Self::new(self.task.clone(), self.origin.clone(), self.data.clone()) }
+    }
+
     /// The lease and the way to the engine.
     ///
     /// # Errors
@@ -91,6 +96,15 @@ impl Call {
             #[cfg(feature = "engine")]
             Origin::Local(context) => context.erased(),
             Origin::Remote(context) => context.clone(),
+        }
+    }
+
+    /// Returns the mailbox of the task, if it is a message.
+    pub(crate) fn actor(&self) -> Option<&ActorTask> {
+        match &self.origin {
+            #[cfg(feature = "engine")]
+            Origin::Local(context) => context.actor(),
+            Origin::Remote(context) => context.actor(),
         }
     }
 
@@ -157,8 +171,8 @@ impl<P: DeserializeOwned + Send> FromCall for Payload<P> {
         serde_json::from_slice(&call.task.payload).map(Self).map_err(|error| Rejection {
             reason: format!("the payload is not a {}: {error}", type_name::<P>()),
             category: category::EXTRACTOR_PAYLOAD_DECODE,
-            // The same bytes will not decode next time either.
-            class: FailureClass::Permanent,
+            // The same bytes will not decode next time either. A message waits for new code, since others wait for it.
+            class: if call.actor().is_some() { FailureClass::Transient } else { FailureClass::Permanent },
         })
     }
 }

@@ -17,7 +17,8 @@ impl Frames {
     }
 
     /// Appends from 1 to 256 frames in one commit, at most 131,072 bytes together.
-    pub async fn send_all(&self, frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
+    pub async fn send_all(&self, mut frames: Vec<Frame>) -> EngineResult<AppendFrameOutcome> {
+        crate::steps::before_frames(&self.0, &mut frames).await?;
         self.0.append_frames(frames).await
     }
 }

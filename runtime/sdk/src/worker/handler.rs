@@ -3,17 +3,21 @@
 use super::category;
 use super::extract::{Call, DataMap, FromCall, Origin};
 use super::options::TaskOptions;
-use super::outcome::IntoOutcome;
+use super::outcome::{IntoOutcome, in_mailbox};
+use crate::durable::{Registered, Serving};
 use crate::steps::{self, Cache, OnBug, StepDefaults};
 use futures::future::{BoxFuture, FutureExt};
-use leasehold_contract::{EngineResult, Task, TaskDeclaration};
+use leasehold_contract::{OnFailure, Task};
 use leasehold_core::backoff::FailureClass;
-use leasehold_core::steps::{JsonText, UNDO_TAG};
-use leasehold_fleet::{FleetOptions, FleetProfile, HandlerOutcome};
-use std::collections::HashMap;
+use leasehold_core::steps::UNDO_TAG;
+use leasehold_fleet::HandlerOutcome;
+use std::collections::{BTreeMap, HashMap};
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
+
+/// The least patience in the lane of a method. Its plain tasks may be meant for other workers.
+const GUEST_PATIENCE: Duration = Duration::from_mins(10);
 
 /// A handler of one kind of execution.
 pub trait KindHandler: Send + Sync + 'static {
@@ -43,6 +47,8 @@ impl IntoHandler<()> for Arc<dyn KindHandler> {
 #[derive(Default)]
 pub(crate) struct Handlers {
     pub by_kind: HashMap<Arc<str>, (Arc<dyn KindHandler>, TaskOptions)>,
+    /// The methods of durable actors, by kind.
+    pub methods: BTreeMap<Arc<str>, Registered>,
     pub step_defaults: StepDefaults,
     pub on_bug: OnBug,
     pub journals: Arc<Cache>,
@@ -56,26 +62,57 @@ impl Handlers {
         Arc::make_mut(&mut self.data).insert(value);
     }
 
-    /// Offers the capability of steps if any handler takes them.
-    pub fn offer_steps(&self, options: &mut FleetOptions) -> EngineResult<()> {
-        if self.by_kind.values().any(|(handler, _)| handler.takes_steps()) { options.offer_steps() } else { Ok(()) }
+    pub fn add_method(&mut self, method: Registered) {
+        self.methods.insert(method.kind.clone(), method);
     }
 
-    /// Calls the handler of a task's kind.
-    pub fn run(&self, task: Task, origin: Origin) -> BoxFuture<'static, HandlerOutcome> {
-        let known = self.by_kind.get(&task.execution_kind);
-        let mut call = Call::new(task, origin, self.data.clone());
+    pub fn is_empty(&self) -> bool {
+        self.by_kind.is_empty() && self.methods.is_empty()
+    }
+
+    /// Calls the handler or the method of a task's kind.
+    pub fn run(self: &Arc<Self>, task: Task, origin: Origin) -> BoxFuture<'static, HandlerOutcome> {
+        let call = Call::new(task, origin, self.data.clone());
+        match call.actor().map(|actor| actor.ordered) {
+            None => self.run_task(call),
+            Some(true) => in_mailbox(self.run_task(call)).boxed(),
+            Some(false) => in_mailbox(self.clone().run_method(call)).boxed(),
+        }
+    }
+
+    fn step_options(&self, options: &TaskOptions, call: &Call) -> (StepDefaults, OnBug) {
+        let mut defaults = options.step_defaults.or(&self.step_defaults);
+        if call.actor().is_some_and(|actor| actor.on_failure == OnFailure::Pause) {
+            defaults = defaults.or(&StepDefaults::patient());
+        }
+        (defaults, options.on_bug.unwrap_or(self.on_bug))
+    }
+
+    async fn run_method(self: Arc<Self>, call: Call) -> HandlerOutcome {
+        let (context, Self { methods, journals, .. }) = (&call.erased(), &*self);
+        let Some((actor, method)) = context.actor().zip(methods.get(&call.task.execution_kind)) else {
+            return without_handler(call, self.patience).await;
+        };
+        let step_options = self.step_options(&method.options, &call);
+        Serving { context, actor, call: Arc::new(call), method, methods, journals, step_options }.run().await
+    }
+
+    fn run_task(&self, mut call: Call) -> BoxFuture<'static, HandlerOutcome> {
+        let known = self.by_kind.get(&call.task.execution_kind);
         if let Some((handler, options)) = known.filter(|(handler, _)| handler.takes_steps()) {
             let (context, task, handler) = (call.erased(), call.task.clone(), handler.clone());
-            let defaults = options.step_defaults.or(&self.step_defaults);
-            let on_bug = options.on_bug.unwrap_or(self.on_bug);
+            let (defaults, on_bug) = self.step_options(options, &call);
             let start = move |run| {
                 call.steps = Some(run);
                 handler.call(call)
             };
             return steps::drive(context, task, self.journals.clone(), defaults, on_bug, Box::new(start)).boxed();
         }
-        let Some((handler, _)) = known else { return without_handler(call, self.patience).boxed() };
+        let Some((handler, _)) = known else {
+            let is_guest = self.methods.values().any(|method| method.lane.as_ref() == Ok(&call.task.claimed.lane_id));
+            return without_handler(call, if is_guest { self.patience.max(GUEST_PATIENCE) } else { self.patience })
+                .boxed();
+        };
         if !call.has_entries() {
             return handler.call(call);
         }
@@ -88,27 +125,15 @@ impl Handlers {
         }
         .boxed()
     }
-
-    /// Describes the handlers for the registry of workers and the catalogue of tasks.
-    pub fn profile(&self, options: &FleetOptions, version: Option<&str>) -> FleetProfile {
-        let mut profile = FleetProfile::new(self.by_kind.keys(), version);
-        for kind in &profile.kinds {
-            let (_, task) = &self.by_kind[kind.as_str()];
-            let schema = task.payload_schema.as_ref().and_then(|schema| JsonText::new(schema.to_string()));
-            profile.tasks.extend(options.lanes.iter().map(|lane| {
-                let mut declared = TaskDeclaration::new(kind, lane.clone());
-                (declared.description, declared.payload_schema) = (task.description.clone(), schema.clone());
-                declared
-            }));
-        }
-        profile
-    }
 }
 
-/// Leaves a task of an unknown kind to other workers, or fails it. An undo or a task with a journal never fails.
+/// Leaves a task of an unknown kind to other workers, or fails it. An undo, an actor's message or a task with a
+/// journal never fails.
 async fn without_handler(call: Call, patience: Duration) -> HandlerOutcome {
     let (context, task) = (call.erased(), &call.task);
-    let must_wait = call.has_entries() || task.tags.get(UNDO_TAG.0).is_some_and(|role| role == UNDO_TAG.1);
+    let must_wait = call.has_entries()
+        || call.actor().is_some_and(|actor| !actor.ordered)
+        || task.tags.get(UNDO_TAG.0).is_some_and(|role| role == UNDO_TAG.1);
     if must_wait || !patience.is_zero() {
         steps::decline(&context, (!must_wait).then_some(patience)).await;
     }

@@ -8,6 +8,7 @@ pub mod category;
 #[cfg(any(feature = "engine", feature = "remote"))]
 pub(crate) mod declarations;
 mod extract;
+mod fleets;
 mod frames;
 mod handler;
 mod options;

@@ -3,6 +3,7 @@
 use super::category;
 use bytes::Bytes;
 use leasehold_core::backoff::FailureClass;
+use leasehold_core::mailbox::{REJECTED, is_rejection};
 use leasehold_core::time::TimestampMs;
 use leasehold_fleet::HandlerOutcome;
 use serde::Serialize;
@@ -13,6 +14,8 @@ use std::fmt::Write;
 
 tokio::task_local! {
     static RAISED: Cell<Raised>;
+    /// Set while the handler of a message is polled.
+    static IN_MAILBOX: ();
 }
 
 /// The origin of a handler's error. [`HandlerOutcome`] has no room for it.
@@ -22,6 +25,8 @@ pub(crate) struct Raised {
     pub steps: Vec<String>,
     /// True if `?` has converted it, and the handler has chosen no class.
     pub is_bug: bool,
+    /// True if it is permanent only because a step has failed for good.
+    is_spent: bool,
     /// True if the database asks for a repeat of the transaction.
     #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
     is_conflict: bool,
@@ -37,6 +42,11 @@ impl PartialEq for Raised {
 /// Awaits a handler, and also returns the origin of its error.
 pub(crate) async fn with_raised<T>(handler: impl Future<Output = T>) -> (T, Raised) {
     RAISED.scope(Cell::default(), async { (handler.await, RAISED.with(Cell::take)) }).await
+}
+
+/// Awaits the handler of a message. Its permanent errors, also in the bodies of steps, become rejections.
+pub(super) fn in_mailbox<F: Future>(handler: F) -> impl Future<Output = F::Output> {
+    IN_MAILBOX.scope((), handler)
 }
 
 /// A handler's return value.
@@ -136,7 +146,7 @@ impl HandlerError {
         Self::new(message, FailureClass::Transient)
     }
 
-    /// A failure that will happen again: never retried.
+    /// A failure that will happen again: never retried. In a mailbox it rejects the message, and the next one runs.
     pub fn permanent(message: impl Into<String>) -> Self {
         Self::new(message, FailureClass::Permanent)
     }
@@ -151,14 +161,27 @@ impl HandlerError {
     /// Changes the class.
     #[must_use]
     pub fn with_class(mut self, class: FailureClass) -> Self {
-        (self.class, self.retry_at, self.raises.is_bug) = (class, None, false);
+        (self.class, self.retry_at, self.raises.is_bug, self.raises.is_spent) = (class, None, false, false);
         self
     }
 
     /// Names the failed steps that it stands for.
-    pub(crate) fn raising(mut self, names: Vec<String>) -> Self {
-        self.raises.steps = names;
+    pub(crate) fn raising(mut self, names: Vec<String>, is_rejection: bool) -> Self {
+        (self.raises.steps, self.raises.is_spent) = (names, !is_rejection);
         self
+    }
+
+    pub(crate) fn message(&self) -> &str {
+        &self.message
+    }
+
+    /// Returns the category that is stored.
+    fn marked_category(&self) -> String {
+        let rejects = self.class == FailureClass::Permanent
+            && !self.raises.is_spent
+            && !category::UNCHOSEN.contains(&&*self.category)
+            && IN_MAILBOX.try_with(|()| ()).is_ok();
+        [if rejects && !is_rejection(&self.category) { REJECTED } else { "" }, &self.category].concat()
     }
 
     /// Turns it into a delay, which costs no attempt.
@@ -184,9 +207,10 @@ impl IntoOutcome for HandlerError {
         if let Some(until) = self.retry_at {
             return HandlerOutcome::Delay(until);
         }
+        let category = self.marked_category();
         // A handler without steps has no such variable, and raises none.
         RAISED.try_with(|raised| raised.set(self.raises)).unwrap_or_default();
-        HandlerOutcome::Fail { reason: self.message, category: self.category.into_owned(), class: self.class }
+        HandlerOutcome::Fail { reason: self.message, category, class: self.class }
     }
 }
 
@@ -202,6 +226,7 @@ impl<E: Error> From<E> for HandlerError {
         let raises = Raised {
             steps: Vec::new(),
             is_bug: true,
+            is_spent: false,
             #[cfg(any(feature = "transact-postgres", feature = "transact-sqlite"))]
             is_conflict: std::iter::successors(error.source(), |error| (*error).source())
                 .any(crate::transact::is_conflict),

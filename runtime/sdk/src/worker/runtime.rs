@@ -4,8 +4,9 @@ use super::declarations::Declarations;
 use super::extract::{Call, FromCall, Origin, Rejection};
 use super::handler::{Handlers, IntoHandler};
 use crate::{OnBug, StepDefaults, TaskOptions};
+use futures::future::join_all;
 use leasehold_actors::EngineHandle;
-use leasehold_actors::fleet::{DrainReport, FleetHandle, FleetOptions, FleetStatus, HandlerContext};
+use leasehold_actors::fleet::{DrainReport, FleetHandle, FleetHealth, FleetOptions, FleetStatus, HandlerContext};
 use leasehold_contract::EngineResult;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::error::EngineError;
@@ -196,6 +197,8 @@ impl WorkerBuilder {
         self
     }
 
+    crate::durable::method_registration!();
+
     /// Sets the options of steps for which neither they nor their task set any.
     #[must_use]
     pub fn step_defaults(mut self, defaults: StepDefaults) -> Self {
@@ -225,23 +228,20 @@ impl WorkerBuilder {
     ///
     /// `invalid_input` or `invalid_capabilities` for what it was built with;
     /// `unavailable` on an engine without a running node, and for schedules under store format 3.
-    pub async fn start(mut self) -> EngineResult<Worker> {
+    pub async fn start(self) -> EngineResult<Worker> {
         if let Some(error) = self.refused {
             return Err(error);
         }
-        self.handlers.offer_steps(&mut self.options)?;
-        let (engine, declaring) = (
-            self.engine.clone(),
-            self.schedules.begin(&self.engine, &self.options, !self.handlers.by_kind.is_empty()).await?,
-        );
-        let mut profile = self.handlers.profile(&self.options, self.version.as_deref());
-        profile.is_single = self.is_single;
-        profile.has_no_handler = declaring.is_only_work;
-        profile.prefetch = self.prefetch;
-        let handler = move |task, context| self.handlers.run(task, Origin::Local(context));
-        let fleet = FleetHandle::start_as(self.engine, self.options, profile, Arc::new(handler)).await?;
-        declaring.spawn(engine, fleet.clone());
-        Ok(Worker { fleet })
+        let plans = self.handlers.fleets(&self.options, self.version.as_deref(), self.prefetch)?;
+        let declaring = self.schedules.begin(&self.engine, &self.options, !self.handlers.is_empty()).await?;
+        let (handlers, mut fleets) = (Arc::new(self.handlers), Vec::new());
+        let handler = Arc::new(move |task, context| handlers.run(task, Origin::Local(context)));
+        for (options, mut profile) in plans {
+            (profile.is_single, profile.has_no_handler) = (self.is_single, declaring.is_only_work);
+            fleets.push(FleetHandle::start_as(self.engine.clone(), options, profile, handler.clone()).await?);
+        }
+        declaring.spawn(self.engine, fleets[0].clone());
+        Ok(Worker { fleets })
     }
 }
 
@@ -257,7 +257,7 @@ impl std::fmt::Debug for WorkerBuilder {
 /// A running worker. Clones mean the same one; dropping them does not end it.
 #[derive(Clone, Debug)]
 pub struct Worker {
-    fleet: FleetHandle,
+    fleets: Vec<FleetHandle>,
 }
 
 impl Worker {
@@ -268,33 +268,40 @@ impl Worker {
     /// `invalid_input` for a number outside 1 to
     /// [`SLOTS_MAX`](crate::SLOTS_MAX).
     pub fn resize(&self, slots: u32) -> EngineResult<()> {
-        self.fleet.resize(slots)
+        self.fleets.iter().try_for_each(|fleet| fleet.resize(slots))
     }
 
     /// Claims nothing until [`Self::resume`]. Running handlers go on, and prefetched tasks go back.
     pub fn pause(&self) {
-        self.fleet.pause();
+        self.fleets.iter().for_each(FleetHandle::pause);
     }
 
     /// Claims again after the worker was paused or has become unhealthy.
     pub fn resume(&self) {
-        self.fleet.resume();
+        self.fleets.iter().for_each(FleetHandle::resume);
     }
 
     /// Ends the worker: claims nothing more, waits `grace` for the handlers,
     /// then cancels their tokens and gives back what still does not end.
     pub async fn drain(&self, grace: Duration) -> DrainReport {
-        self.fleet.drain(grace).await
+        let reports = join_all(self.fleets.iter().map(|fleet| fleet.drain(grace))).await;
+        let given_back = reports.iter().map(|report| report.given_back).sum();
+        DrainReport { given_back, stuck: reports.iter().map(|report| report.stuck).sum() }
     }
 
-    /// Returns the status of the fleet.
+    /// Returns the status. The counts include the methods of actors, but not their slots.
     pub fn status(&self) -> FleetStatus {
-        self.fleet.status()
+        self.fleets[1..].iter().map(FleetHandle::status).fold(self.fleet().status(), |tasks, methods| FleetStatus {
+            health: if methods.health == FleetHealth::Unhealthy { methods.health } else { tasks.health },
+            running: tasks.running + methods.running,
+            panics: tasks.panics + methods.panics,
+            ..tasks
+        })
     }
 
-    /// The fleet behind it.
+    /// Returns the fleet of its tasks, or that of its methods if it has only those.
     pub fn fleet(&self) -> &FleetHandle {
-        &self.fleet
+        &self.fleets[0]
     }
 }
 

@@ -3,6 +3,7 @@
 mod branches;
 mod catalogue;
 mod client;
+pub mod durable;
 mod flows;
 mod handlers;
 mod inputs;
@@ -11,6 +12,7 @@ mod leases;
 mod limits;
 pub mod log;
 mod mistakes;
+mod ordered;
 mod prefetch;
 mod races;
 mod rig;

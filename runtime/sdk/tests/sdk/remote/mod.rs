@@ -2,10 +2,12 @@
 
 mod addresses;
 mod client;
+mod durable;
 #[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
 mod isolation;
 mod proxy;
 mod schedules;
+mod subject;
 mod traces;
 #[cfg(all(feature = "transact-postgres", feature = "transact-sqlite"))]
 mod transact;

@@ -1,0 +1,36 @@
+//! Lets a handler read the state of its actor, and end messages together with their changes.
+
+use crate::context::HandlerContext;
+use crate::{Host, run};
+use leasehold_contract::{ActorTask, EngineResult, FinishMessages, FinishOutcome, MessagesFinished};
+
+impl<H: Host + ?Sized> HandlerContext<H> {
+    /// Returns the mailbox and the actor's state at the claim, if the task is a message.
+    pub fn actor(&self) -> Option<&ActorTask> {
+        self.lease.actor.as_deref()
+    }
+
+    /// Ends the message and its followers. Repeats the call during an outage.
+    ///
+    /// It frees the handler's slot first, so that the same commit can claim the next task.
+    /// [`FinishOutcome::Finished`] ends the run without a report, as a park does.
+    ///
+    /// # Errors
+    ///
+    /// The refusals of [`FinishMessages`].
+    pub async fn finish_messages(&self, args: &FinishMessages) -> EngineResult<MessagesFinished> {
+        self.pool.ended(&self.lease);
+        run::advance(&self.pool);
+        let answer = self.repeat(|| self.host.engine().finish_messages(args.clone())).await?;
+        if answer.outcome == FinishOutcome::Finished {
+            self.lease.pausing.parked();
+            self.lease.lose();
+        }
+        Ok(answer)
+    }
+
+    /// Takes a slot again after a stale finish. Returns false if all run other handlers.
+    pub fn retake_slot(&self) -> bool {
+        self.pool.lock().retake(&self.lease)
+    }
+}

@@ -1,0 +1,50 @@
+//! Sets the states of durable actors, and fails a test whose message has paused a mailbox.
+
+use super::TestNode;
+use crate::{Address, DurableActor};
+use leasehold_contract::{JsonText, ListActors, PutActor, ReadActor, Streams};
+use serde::Serialize;
+
+impl TestNode {
+    /// Replaces the state of an actor.
+    pub async fn set_state<A: DurableActor>(&self, address: Address<A>, state: &A) {
+        self.set_stored(address, state, A::SCHEMA).await;
+    }
+
+    /// Stores a state as other code would have written it, for the test of a migration.
+    pub async fn set_stored<A>(&self, address: Address<A>, state: &impl Serialize, schema: u32) {
+        let json = serde_json::to_vec(state).unwrap_or_else(|error| panic!("the state is no JSON: {error}"));
+        let mut put = PutActor::new(address.name(), address.key(), JsonText::new(json).expect("serde writes JSON"));
+        let stored = async {
+            let old = self.engine().read_actor(ReadActor::new(address.name(), address.key())).await?;
+            (put.if_version, put.schema, put.force) = (old.version, Some(schema), true);
+            self.engine().put_actor(put).await
+        };
+        stored.await.unwrap_or_else(|error| panic!("the state of {address} is refused: {error}"));
+    }
+
+    /// Lets the test go on when a message has failed for good and has paused its mailbox.
+    #[must_use]
+    pub fn allow_poison(self) -> Self {
+        Self { allows_poison: true, ..self }
+    }
+
+    /// Nobody awaits a tell, so its failure would otherwise pass unseen.
+    pub(super) async fn refuse_poison(&self) {
+        let mut args = ListActors::default();
+        args.stuck = true;
+        let mut next = (!self.allows_poison).then_some(None);
+        while let Some(cursor) = next {
+            args.cursor = cursor;
+            let page = self.engine().list_actors(args.clone()).await;
+            let page = page.unwrap_or_else(|error| panic!("the mailboxes cannot be listed: {error}"));
+            for mailbox in page.items {
+                if let Some(poison) = mailbox.paused.and_then(|pause| pause.poison) {
+                    let (name, key, cause) = (mailbox.name, mailbox.key, self.explanation(poison).await);
+                    panic!("a failed message has paused {name}/{key}; `allow_poison` expects that\n{cause}");
+                }
+            }
+            next = page.next.map(Some);
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Waits for the result of a message to a durable actor.
+
+use super::target::{self, Target};
+use futures::TryStreamExt;
+use leasehold_contract::{EngineError, EngineResult, ExplainExecution, Feed, FollowExecution, FollowItem, SentMessage};
+use leasehold_core::ids::{AttemptIndex, ExecutionId};
+use leasehold_core::mailbox::{REJECTED, is_rejection};
+use leasehold_core::state::PublicState;
+use serde::de::DeserializeOwned;
+use std::fmt::{self, Formatter};
+use std::marker::PhantomData;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The longest that a timeout waits for its explanation.
+const EXPLAIN_TIME: Duration = Duration::from_secs(2);
+
+/// The reason why an ask has no result.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AskError {
+    /// The method has returned a permanent error, or met a `deadlock`. The state is unchanged.
+    #[non_exhaustive]
+    Rejected {
+        /// The message.
+        execution_id: ExecutionId,
+        /// The text of the error.
+        reason: String,
+        /// The category of the error.
+        category: String,
+    },
+    /// The message has failed otherwise, has expired or was cancelled. The state is unchanged.
+    #[non_exhaustive]
+    Failed {
+        /// The message.
+        execution_id: ExecutionId,
+        /// The state in which it has ended.
+        state: PublicState,
+        /// The cause.
+        reason: String,
+        /// The category of a failure, or else the name of the state.
+        category: String,
+    },
+    /// The message is stored and may still run. A client's `wait` and `cancel` take its id.
+    #[non_exhaustive]
+    Timeout {
+        /// The message.
+        execution_id: ExecutionId,
+        /// The reason why it waits, or why its end could not be read.
+        cause: String,
+    },
+    /// The engine has refused the message, or the result has another type.
+    Engine(EngineError),
+}
+
+impl From<EngineError> for AskError {
+    fn from(error: EngineError) -> Self {
+        Self::Engine(error)
+    }
+}
+
+impl fmt::Display for AskError {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Rejected { reason, .. } => write!(f, "the actor has rejected the message: {reason}"),
+            Self::Failed { execution_id, state, reason, .. } => write!(f, "{execution_id} ended as {state}: {reason}"),
+            Self::Timeout { execution_id, cause } => write!(f, "{execution_id} has no result yet, and stays: {cause}"),
+            Self::Engine(error) => error.fmt(f),
+        }
+    }
+}
+
+impl std::error::Error for AskError {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        if let Self::Engine(error) = self { error.source() } else { None }
+    }
+}
+
+/// A stored message whose method returns `O`.
+pub struct Asked<O> {
+    target: Arc<dyn Target>,
+    sent: SentMessage,
+    result: PhantomData<fn() -> O>,
+}
+
+impl<O> Asked<O> {
+    pub(super) fn new(target: Arc<dyn Target>, sent: SentMessage) -> Self {
+        Self { target, sent, result: PhantomData }
+    }
+
+    /// Returns its execution.
+    pub const fn id(&self) -> ExecutionId {
+        self.sent.execution_id
+    }
+
+    /// Returns true if an earlier message has its idempotency key.
+    pub const fn is_duplicate(&self) -> bool {
+        self.sent.duplicate
+    }
+
+    /// Yields its frames, and then its end. A frame of the type `step_retry` retracts those of one step.
+    pub async fn follow(&self) -> EngineResult<Feed<FollowItem>> {
+        let feed = self.target.engine().follow_execution(FollowExecution::new(self.id())).await?;
+        Ok(Feed::new(feed.map_ok(|followed| followed.item)))
+    }
+
+    /// Waits for its result, at most `max`.
+    pub async fn result(&self, max: Duration) -> Result<O, AskError>
+    where
+        O: DeserializeOwned,
+    {
+        let json = result(&*self.target, &self.sent, max).await?;
+        serde_json::from_slice(json.as_deref().unwrap_or(b"null")).map_err(|error| {
+            let (id, expected) = (self.id(), std::any::type_name::<O>());
+            EngineError::invalid_input(format!("{id} has completed, but its result is not a {expected}: {error}"))
+                .into()
+        })
+    }
+}
+
+impl<O> fmt::Debug for Asked<O> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Asked").field(&self.id()).finish()
+    }
+}
+
+async fn result(target: &dyn Target, sent: &SentMessage, max: Duration) -> Result<Option<bytes::Bytes>, AskError> {
+    let execution_id = sent.execution_id;
+    let (state, (reason, category)) = match sent.public_state {
+        Some(PublicState::Completed) => return Ok(sent.result.as_ref().map(|json| json.bytes().clone())),
+        Some(state @ (PublicState::Failed | PublicState::Expired | PublicState::Cancelled)) => {
+            (state, (sent.reason.clone(), sent.category.clone()))
+        }
+        _ => match target::wait(target, execution_id, max).await {
+            Ok(outcome) if outcome.is_success() => return Ok(outcome.result),
+            Ok(outcome) => {
+                let unread = |error| (Some(format!("its reason cannot be read: {error}")), None);
+                (outcome.public_state, failure(target, execution_id).await.unwrap_or_else(unread))
+            }
+            Err(EngineError::Timeout { .. }) => {
+                return Err(AskError::Timeout { execution_id, cause: cause(target, execution_id).await });
+            }
+            Err(error @ EngineError::NotFound { .. }) => return Err(error.into()),
+            // The caller must not take this for a refusal, and send the message again.
+            Err(error) => return Err(AskError::Timeout { execution_id, cause: error.to_string() }),
+        },
+    };
+    let category = category.filter(|_| state == PublicState::Failed).unwrap_or_else(|| state.to_string());
+    let reason = reason.unwrap_or_default();
+    Err(if is_rejection(&category) {
+        AskError::Rejected { execution_id, reason, category: category.trim_start_matches(REJECTED).to_owned() }
+    } else {
+        AskError::Failed { execution_id, state, reason, category }
+    })
+}
+
+/// Reads the reason and the category of an end without success.
+async fn failure(target: &dyn Target, id: ExecutionId) -> EngineResult<(Option<String>, Option<String>)> {
+    let Some(status) = target.engine().read_execution_status(id).await? else { return Ok((None, None)) };
+    let before = status.info.current_attempt_index.0.checked_sub(1).map(AttemptIndex);
+    let last = target.engine().list_attempts(id, before, 1).await?.attempts.pop();
+    let reason = status.cancellation_reason.or(status.failure_reason).or(status.reason);
+    Ok((reason, last.and_then(|attempt| attempt.failure_category)))
+}
+
+async fn cause(target: &dyn Target, id: ExecutionId) -> String {
+    let explained = tokio::select! {
+        biased;
+        explained = target.engine().explain_execution(ExplainExecution::new(id)) => explained,
+        () = target.clock().sleep(EXPLAIN_TIME) => return "the server does not answer".to_owned(),
+    };
+    match explained {
+        Ok(found) => found.blockers.first().map_or(found.summary, |first| format!("{}: {}", first.cause, first.detail)),
+        Err(error) => format!("its cause cannot be read: {error}"),
+    }
+}

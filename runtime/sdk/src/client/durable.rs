@@ -1,0 +1,170 @@
+//! Sends messages to one durable actor, and reads its state.
+
+use super::asked::{AskError, Asked};
+use super::outbox::{Destination, is_passing};
+use super::sending::{Sending, Unsent, Verb};
+use super::target::Target;
+use crate::durable::{Address, DurableActor, Method, read};
+use futures::{FutureExt, TryFutureExt, stream};
+use leasehold_contract::{
+    ActorFeed, ActorMessage, ActorSnapshot, EngineError, EngineResult, Feed, ReadActor, WatchActor,
+};
+use leasehold_core::ids::{ExecutionId, Namespace};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::panic::Location;
+use std::sync::Arc;
+use std::time::Duration;
+
+const ASK_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The pause before a watch connects again.
+const WATCH_PAUSE: Duration = Duration::from_millis(500);
+
+/// One durable actor, as a client sees it.
+pub struct ActorHandle<A> {
+    target: Arc<dyn Target>,
+    address: Address<A>,
+    namespace: Option<Namespace>,
+}
+
+/// A state that a watch has seen.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Snapshot<A> {
+    /// The state, or the default while none is stored.
+    pub state: A,
+    /// An id that is new with each change. It is `None` while no state is stored.
+    pub version: Option<uuid::Uuid>,
+}
+
+both_clients!(
+    impl Clients {
+        /// Returns the handle of a [durable actor](crate::durable), without sending anything.
+        pub fn durable<A: DurableActor>(&self, address: Address<A>) -> ActorHandle<A> {
+            ActorHandle { target: self.target.clone(), address, namespace: None }
+        }
+    }
+);
+
+#[cfg(feature = "remote")]
+impl crate::RemoteClient {
+    /// Returns a token with which a browser reads and watches these top-level fields of a state, or all with `*`.
+    pub async fn actor_token<A: DurableActor>(
+        &self,
+        actor: &ActorHandle<A>,
+        fields: &[&str],
+        ttl: Option<Duration>,
+    ) -> EngineResult<leasehold_client::wire::ActorTokenAnswer> {
+        self.engine().actor_token(&actor.reading(), fields.iter().map(ToString::to_string).collect(), ttl).await
+    }
+}
+
+impl<A: DurableActor> ActorHandle<A> {
+    /// Sets the namespace. The default is that of a confined key, or else `default`.
+    #[must_use]
+    pub fn namespace(self, namespace: Namespace) -> Self {
+        Self { namespace: Some(namespace), ..self }
+    }
+
+    /// Sends a message and waits for its result. By default a failure is not retried, and the next message runs.
+    #[track_caller]
+    pub fn ask<I: Serialize, O: DeserializeOwned + Send + 'static>(
+        &self,
+        method: Method<A, I, O>,
+        argument: I,
+    ) -> Sending<Result<O, AskError>> {
+        Sending::new(self.unsent(Verb::Ask, method, argument), |unsent| unsent.ask().boxed())
+    }
+
+    /// Acts as [`Self::ask`], but returns once the message is stored.
+    #[track_caller]
+    pub fn submit<I: Serialize, O: 'static>(
+        &self,
+        method: Method<A, I, O>,
+        argument: I,
+    ) -> Sending<EngineResult<Asked<O>>> {
+        Sending::new(self.unsent(Verb::Submit, method, argument), |unsent| unsent.submit().boxed())
+    }
+
+    /// Stores a message whose result nobody awaits. By default a failure is retried for a day, and then pauses the actor.
+    #[track_caller]
+    pub fn tell<I: Serialize, O>(&self, method: Method<A, I, O>, argument: I) -> Sending<EngineResult<ExecutionId>> {
+        let unsent = self.unsent(Verb::Tell, method, argument);
+        Sending::new(unsent, |unsent| unsent.send().map_ok(|sent| sent.execution_id).boxed())
+    }
+
+    /// Returns the stored state, or the default. It needs no worker, and waits for no message.
+    pub async fn state(&self) -> EngineResult<A> {
+        self.decode(&self.target.engine().read_actor(self.reading()).await?)
+    }
+
+    /// Yields the present state, and then later ones. It may skip some but never the last, and outlasts outages.
+    pub async fn watch(&self) -> EngineResult<Feed<Snapshot<A>>> {
+        let start = (self.clone(), self.open().await?, None);
+        Ok(Feed::new(stream::try_unfold(start, |(this, mut feed, last)| async move {
+            loop {
+                let stored = this.next(&mut feed).await?;
+                if last != Some(stored.version) {
+                    let snapshot = Snapshot { state: this.decode(&stored)?, version: stored.version };
+                    return Ok(Some((snapshot, (this, feed, Some(stored.version)))));
+                }
+            }
+        })))
+    }
+
+    async fn open(&self) -> EngineResult<ActorFeed> {
+        let args = WatchActor::new(self.address.name(), self.address.key()).in_namespace(self.namespace.clone());
+        self.target.engine().watch_actor(args).await
+    }
+
+    /// Returns the next item, from a new feed if this one is cut.
+    async fn next(&self, feed: &mut ActorFeed) -> EngineResult<ActorSnapshot> {
+        loop {
+            match feed.next().await {
+                Some(Err(error)) if is_passing(&error) || error.code() == "stream_disconnected" => {
+                    tracing::debug!(actor = %self.address, %error, "a watch connects again");
+                }
+                Some(item) => return item,
+                None => {}
+            }
+            self.target.clock().sleep(WATCH_PAUSE).await;
+            *feed = self.open().await.unwrap_or_else(|error| Feed::new(stream::iter([Err(error)])));
+        }
+    }
+
+    fn reading(&self) -> ReadActor {
+        ReadActor::new(self.address.name(), self.address.key()).in_namespace(self.namespace.clone())
+    }
+
+    fn decode(&self, stored: &ActorSnapshot) -> EngineResult<A> {
+        let unreadable = |cause| format!("the state of {} cannot be read: {cause}", self.address);
+        read(stored).map(|(state, _)| state).map_err(|cause| EngineError::invalid_input(unreadable(cause)))
+    }
+
+    #[track_caller]
+    fn unsent<I: Serialize, O>(&self, verb: Verb, method: Method<A, I, O>, argument: I) -> Unsent {
+        let (name, key) = (self.address.name().to_owned(), self.address.key().to_owned());
+        Unsent {
+            target: self.target.clone(),
+            to: Destination { namespace: self.namespace.clone(), name, key },
+            verb,
+            message: ActorMessage::new(method.name()),
+            child: self.address.message(method, argument),
+            timeout: ASK_TIMEOUT,
+            line: Location::caller(),
+        }
+    }
+}
+
+impl<A> Clone for ActorHandle<A> {
+    fn clone(&self) -> Self {
+        Self { target: self.target.clone(), address: self.address.clone(), namespace: self.namespace.clone() }
+    }
+}
+
+impl<A> std::fmt::Debug for ActorHandle<A> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_tuple("ActorHandle").field(&self.address).finish()
+    }
+}

@@ -1,0 +1,167 @@
+//! Builds a client's message to a durable actor, and sends it until the outcome is known.
+
+use super::asked::{AskError, Asked};
+use super::outbox::{Destination, is_passing};
+use super::target::{Letter, Target};
+use crate::durable::check_send;
+use crate::steps::Child;
+use futures::future::{BoxFuture, FutureExt};
+use leasehold_contract::{ActorMessage, EngineError, EngineResult, SendToActor, SentMessage};
+use leasehold_core::trace::TraceContext;
+use serde::de::DeserializeOwned;
+use std::panic::Location;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+/// The time for which a request waits for results. A longer one would hold later sends back.
+const WAIT_MS: u64 = 100;
+
+/// The time for which a generated idempotency key counts.
+const KEY_MS: u64 = 3_600_000;
+
+/// The time for which a request is repeated during an outage.
+const PATIENCE: Duration = Duration::from_secs(30);
+
+const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verb {
+    Tell,
+    Submit,
+    Ask,
+}
+
+/// The content of a message.
+pub(super) struct Unsent {
+    pub target: Arc<dyn Target>,
+    pub to: Destination,
+    pub verb: Verb,
+    pub message: ActorMessage,
+    pub child: Child,
+    pub timeout: Duration,
+    pub line: &'static Location<'static>,
+}
+
+/// A message to a durable actor. Set its options, and then await it.
+///
+/// One client's messages to an actor keep the order of their first polls, also in `join_all`.
+/// From its first poll on, dropping the future does not stop the message.
+#[must_use = "a message does nothing until it is awaited"]
+pub struct Sending<T> {
+    unsent: Option<Unsent>,
+    start: fn(Unsent) -> BoxFuture<'static, T>,
+    running: BoxFuture<'static, T>,
+}
+
+impl<T: Send + 'static> Sending<T> {
+    pub(super) fn new(unsent: Unsent, start: fn(Unsent) -> BoxFuture<'static, T>) -> Self {
+        Self { unsent: Some(unsent), start, running: std::future::pending().boxed() }
+    }
+
+    /// Makes a repeat a duplicate, which gets the first one's outcome. The key counts for this actor and this method.
+    pub fn idempotency_key(mut self, key: impl Into<String>) -> Self {
+        if let Some(unsent) = &mut self.unsent {
+            unsent.message.idempotency_key = Some(key.into());
+        }
+        self
+    }
+
+    /// Sets options of this message, after those of its actor and its method.
+    pub fn options(mut self, options: impl FnOnce(Child) -> Child) -> Self {
+        self.unsent = self.unsent.map(|unsent| Unsent { child: options(unsent.child), ..unsent });
+        self
+    }
+
+    /// Names the span that sends. The method extracts it as [`Trace`](crate::Trace).
+    pub fn trace(self, trace: &TraceContext) -> Self {
+        self.options(|child| child.with_member("trace_context", serde_json::json!(trace)))
+    }
+}
+
+impl<O> Sending<Result<O, AskError>> {
+    /// Sets the longest wait for the result; the default is 60 s. A timeout cancels nothing.
+    pub fn timeout(mut self, timeout: Duration) -> Self {
+        self.unsent = self.unsent.map(|unsent| Unsent { timeout, ..unsent });
+        self
+    }
+}
+
+impl<T> Future for Sending<T> {
+    type Output = T;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
+        if let Some(unsent) = self.unsent.take() {
+            self.running = (self.start)(unsent);
+        }
+        self.running.as_mut().poll(cx)
+    }
+}
+
+impl<T> std::fmt::Debug for Sending<T> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Sending").finish_non_exhaustive()
+    }
+}
+
+impl Unsent {
+    pub async fn ask<O: DeserializeOwned>(self) -> Result<O, AskError> {
+        let (target, timeout) = (self.target.clone(), self.timeout);
+        let began = target.clock().monotonic();
+        let asked = self.submit().await?;
+        asked.result(timeout.saturating_sub(target.clock().monotonic().saturating_sub(began))).await
+    }
+
+    pub async fn submit<O>(self) -> EngineResult<Asked<O>> {
+        Ok(Asked::new(self.target.clone(), self.send().await?))
+    }
+
+    pub async fn send(self) -> EngineResult<SentMessage> {
+        let Self { target, to, verb, mut message, mut child, line, .. } = self;
+        check_send(line, (verb == Verb::Ask).then_some((to.namespace.as_ref(), &*to.name, &*to.key)))?;
+        if message.idempotency_key.is_none() {
+            message.idempotency_key = Some(target.entropy().uuid().simple().to_string());
+            child = child.with_member("dedup_window_ms", KEY_MS);
+        }
+        message.on_failure = child.queueing.mailbox.take().and_then(|mailbox| mailbox.on_failure);
+        let request = *child.into_request().map_err(EngineError::invalid_input)?;
+        let bytes = request.size();
+        (message.ask, message.payload, message.policy) = (verb != Verb::Tell, request.payload, request.policy);
+        (message.lane_id, message.priority, message.tags) = (request.lane_id, request.priority, request.tags);
+        message.execution_deadline_at = request.execution_deadline_at;
+        let (sender, args) = (target.clone(), SendToActor::new(&to.name, &to.key).in_namespace(to.namespace.clone()));
+        let send = move |letters| deliver(sender.clone(), args.clone(), letters).boxed();
+        target.outboxes().messages.push(to, ((message, verb == Verb::Ask), bytes), send).await
+    }
+}
+
+/// Repeats a request during an outage. Each message has an idempotency key.
+async fn deliver(
+    target: Arc<dyn Target>,
+    mut args: SendToActor,
+    letters: Vec<Letter>,
+) -> Vec<EngineResult<SentMessage>> {
+    args.wait_ms = letters.iter().any(|(_, waits)| *waits).then_some(WAIT_MS);
+    args.items = letters.into_iter().map(|(message, _)| message).collect();
+    let (clock, began, mut is_repeat) = (target.clock(), target.clock().monotonic(), false);
+    loop {
+        let answer = target.engine().send_to_actor(args.clone()).await;
+        let mut items = answer.map_or_else(|error| vec![Err(error); args.items.len()], |sent| sent.items);
+        // A lack of room goes to the caller at once, unless an earlier try may have stored the message.
+        let is_open = |error: &EngineError| is_passing(error) && (is_repeat || error.code() != "resource_exhausted");
+        if !items.iter().any(|item| item.as_ref().is_err_and(is_open)) {
+            return items;
+        }
+        let elapsed = clock.monotonic().saturating_sub(began);
+        if elapsed >= PATIENCE {
+            for error in items.iter_mut().filter_map(|item| item.as_mut().err()).filter(|error| is_open(error)) {
+                tracing::warn!(actor = args.name, key = args.key, %error, "a send is given up; it may have been stored");
+                *error = EngineError::OutcomeUnknown { op: "send_to_actor" };
+            }
+            return items;
+        }
+        is_repeat = true;
+        clock.sleep(elapsed.clamp(PAUSES.0, PAUSES.1)).await;
+    }
+}

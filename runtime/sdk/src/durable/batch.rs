@@ -1,0 +1,50 @@
+//! Gathers the changes of a front and its followers into one finish.
+
+use super::me::Changes;
+use leasehold_core::mailbox::{ActorSnapshot, FINISH_BYTES_MAX, FINISH_ITEMS_MAX, FinishMessages};
+use leasehold_core::steps::{ChildRequest, JsonText};
+
+#[derive(Clone)]
+pub(super) struct Batch {
+    pub finish: FinishMessages,
+    /// The state after its messages.
+    pub stored: ActorSnapshot,
+    /// True after a tell to the actor itself, which must run before the other messages.
+    pub is_closed: bool,
+    items: usize,
+    /// The bytes without the state.
+    bytes: usize,
+}
+
+pub(super) fn size(json: Option<&JsonText>) -> usize {
+    json.map_or(0, |json| json.bytes().len())
+}
+
+impl Batch {
+    pub const fn new(finish: FinishMessages, stored: ActorSnapshot) -> Self {
+        Self { finish, stored, is_closed: false, items: 0, bytes: 0 }
+    }
+
+    /// Adds a message, or returns the limit that it would pass.
+    pub fn add(&mut self, changes: Changes) -> Result<(), String> {
+        let Changes { message, stored, tells_itself } = changes;
+        let items = self.items + message.tells.len() + message.reminders.len();
+        let bytes =
+            self.bytes + size(message.result.as_ref()) + message.requests().map(ChildRequest::size).sum::<usize>();
+        let total = bytes + size(stored.as_ref().map_or(&self.finish.state, |stored| &stored.state).as_ref());
+        if items > FINISH_ITEMS_MAX || total > FINISH_BYTES_MAX {
+            return Err(format!(
+                "{items} tells and reminders in {total} bytes, at most {FINISH_ITEMS_MAX} in {FINISH_BYTES_MAX}; \
+                 let a further message send the rest"
+            ));
+        }
+        (self.items, self.bytes, self.is_closed) = (items, bytes, tells_itself);
+        self.finish.messages.push(message);
+        if let Some(stored) = stored {
+            (self.finish.schema, self.finish.delete) = (stored.schema, stored.state.is_none());
+            self.finish.state.clone_from(&stored.state);
+            self.stored = stored;
+        }
+        Ok(())
+    }
+}

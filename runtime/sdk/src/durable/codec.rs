@@ -1,0 +1,138 @@
+//! Reads and writes the state of an actor, and keeps the members that only newer code knows.
+
+use super::definition::DurableActor;
+use bytes::Bytes;
+use leasehold_core::mailbox::{ActorSnapshot, STATE_BYTES_MAX};
+use leasehold_core::steps::JsonText;
+use leasehold_fleet::panic_message;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+type Members = BTreeMap<String, Box<RawValue>>;
+
+/// Decodes JSON. The error names the field.
+pub(super) fn decode<T: DeserializeOwned>(json: &[u8]) -> Result<T, String> {
+    serde_json::from_slice(json).map_err(|plain| {
+        let traced = serde_path_to_error::deserialize::<_, T>(&mut serde_json::Deserializer::from_slice(json));
+        traced.err().map_or_else(|| plain.to_string(), |traced| traced.to_string())
+    })
+}
+
+pub(super) fn encode(subject: &str, value: &impl Serialize) -> Result<Vec<u8>, String> {
+    crate::json::to_vec(value).map_err(|error| format!("the {subject} is no JSON: {error}"))
+}
+
+/// Applies the engine's limit before sending. A server may hang up on a large body instead of refusing it.
+pub(super) fn fit(subject: &str, json: Vec<u8>, most: usize, remedy: &str) -> Result<JsonText, String> {
+    if json.len() > most {
+        return Err(format!("payload_too_large: the {subject} has {} bytes, at most {most}; {remedy}", json.len()));
+    }
+    JsonText::new(json).ok_or_else(|| format!("the {subject} is no JSON"))
+}
+
+/// Returns a stored state in the present schema, and its JSON unless it is the default.
+pub(crate) fn read<A: DurableActor>(stored: &ActorSnapshot) -> Result<(A, Option<Bytes>), String> {
+    let Some(json) = stored.state.as_ref().map(JsonText::bytes) else { return Ok((A::default(), None)) };
+    let (from, to) = (stored.schema.unwrap_or(1), A::SCHEMA);
+    if from > to {
+        return Err(format!("it has the schema {from}, and this code has {to}; deploy the newer code"));
+    }
+    let json = if from == to {
+        json.clone()
+    } else {
+        let (old, failed) = (decode(json)?, |cause: &str| format!("migrate fails for the schema {from}: {cause}"));
+        let new =
+            std::panic::catch_unwind(|| A::migrate(from, old)).map_err(|panic| failed(&panic_message(&*panic)))?;
+        new.map_err(|error| failed(error.message()))?.to_string().into()
+    };
+    let remedy = "give a new field #[serde(default)], or raise SCHEMA and convert the state in migrate";
+    Ok((decode(&json).map_err(|error| format!("{error}; {remedy}"))?, Some(json)))
+}
+
+/// The facts about a state before its method.
+pub(super) struct Baseline {
+    /// The state as this code writes it. Only the same value gives the same bytes, because a hash map has its own order.
+    written: Vec<u8>,
+    must_write: bool,
+    is_deleted: bool,
+    /// The top-level members that this code lacks.
+    pub unknown: Members,
+}
+
+impl Baseline {
+    /// Reads a state for a method. Refuses it if a write would lose a part of it.
+    pub fn open<A: DurableActor>(stored: &ActorSnapshot) -> Result<(A, Self), String> {
+        let (state, json) = read::<A>(stored)?;
+        let (written, must_write) = (encode("state", &state)?, stored.schema.is_some_and(|from| from < A::SCHEMA));
+        let unknown = match json.filter(|json| !must_write && *json != written) {
+            Some(json) => unknown(&json, &written, |json| serde_json::to_vec(&decode::<A>(json).ok()?).ok())?,
+            None => Members::new(),
+        };
+        Ok((state, Self { written, must_write, is_deleted: false, unknown }))
+    }
+
+    /// Begins anew from the default state.
+    pub fn deleted(default: &impl Serialize) -> Result<Self, String> {
+        Ok(Self { written: encode("state", default)?, must_write: false, is_deleted: true, unknown: Members::new() })
+    }
+
+    /// Returns the state to store, or none if it is unchanged. An empty snapshot stands for a deletion.
+    pub fn close<A: DurableActor>(mut self, state: &A) -> Result<Option<ActorSnapshot>, String> {
+        let (mut json, mut stored) = (encode("state", state)?, ActorSnapshot::default());
+        if json == self.written && !self.must_write {
+            return Ok(self.is_deleted.then_some(stored));
+        }
+        if !self.unknown.is_empty() {
+            self.unknown.append(&mut decode(&json)?);
+            json = encode("state", &self.unknown)?;
+        }
+        let remedy = "the old state stays; drop old entries, or spread it over more keys";
+        let json = fit("state", json, STATE_BYTES_MAX, remedy)?;
+        decode::<A>(json.bytes()).map_err(|error| format!("the state cannot be read back from its JSON: {error}"))?;
+        (stored.state, stored.schema) = (Some(json), Some(A::SCHEMA));
+        Ok(Some(stored))
+    }
+}
+
+/// Returns the top-level members that the type ignores, or an error for a deeper one.
+///
+/// A member may also be missing because it is empty or has an alias. The type then notices another value in its place.
+fn unknown(json: &[u8], written: &[u8], rewrite: fn(&[u8]) -> Option<Vec<u8>>) -> Result<Members, String> {
+    let (stored, mut missing, mut unknown) = (decode::<Value>(json)?, BTreeMap::new(), Members::new());
+    find_missing(&stored, &decode(written)?, (0, ""), &mut missing);
+    for ((depth, name), pointer) in missing {
+        let mut probe = stored.clone();
+        *probe.pointer_mut(&pointer).expect("it was found there") = json!([{ "": [] }]);
+        if rewrite(probe.to_string().as_bytes()).is_none_or(|again| again.len() != written.len()) {
+            continue;
+        }
+        if depth > 0 {
+            let remedy = "deploy code that has it, or raise SCHEMA and remove it in migrate";
+            return Err(format!("this code would lose its member {pointer}; {remedy}"));
+        }
+        unknown.extend(decode::<Members>(json)?.remove_entry(name));
+    }
+    Ok(unknown)
+}
+
+/// Collects a JSON pointer for each depth and name of the members that only `stored` has.
+fn find_missing<'a>(
+    stored: &'a Value,
+    written: &Value,
+    (depth, path): (usize, &str),
+    missing: &mut BTreeMap<(usize, &'a str), String>,
+) {
+    for (at, item) in stored.as_array().into_iter().flatten().enumerate() {
+        find_missing(item, &written[at], (depth + 1, &format!("{path}/{at}")), missing);
+    }
+    for (name, member) in stored.as_object().into_iter().flatten() {
+        let path = format!("{path}/{}", name.replace('~', "~0").replace('/', "~1"));
+        match written.get(name) {
+            Some(written) => find_missing(member, written, (depth + 1, &path), missing),
+            None => drop(missing.insert((depth, name), path)),
+        }
+    }
+}

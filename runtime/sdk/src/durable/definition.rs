@@ -1,0 +1,162 @@
+//! Defines actors, their methods and their addresses. Callers and workers share these definitions.
+
+use crate::steps::Child;
+use crate::worker::{HandlerError, TaskOptions};
+use leasehold_core::mailbox::MailboxPolicy;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use std::borrow::Cow;
+use std::fmt::{self, Debug, Display, Formatter};
+use std::marker::PhantomData;
+
+/// The state of a [durable actor](super): a struct of at most 1,000,000 bytes as JSON. A new key has the default.
+pub trait DurableActor: Default + Serialize + DeserializeOwned + Send + 'static {
+    /// The name: 1 to 128 bytes without a slash, comma or space.
+    const NAME: &'static str;
+
+    /// The number of the state's layout, from 1. Code with a lower number leaves a state to newer workers.
+    const SCHEMA: u32 = 1;
+
+    /// Converts a state from a lower schema to [`Self::SCHEMA`], before a method or a read. The default keeps it.
+    fn migrate(from: u32, state: Value) -> Result<Value, HandlerError> {
+        let _ = from;
+        Ok(state)
+    }
+
+    /// Sets the options of all its messages, such as their lane.
+    fn options(message: Child) -> Child {
+        message
+    }
+
+    /// Returns the address of the actor with this key, of 1 to 256 bytes.
+    fn at(key: impl Into<String>) -> Address<Self> {
+        Address::named(Self::NAME, key)
+    }
+}
+
+/// The state of an actor whose type this program lacks, in any schema. [`Address::named`] reaches it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+#[non_exhaustive]
+pub struct AnyActor {
+    /// The members of the state.
+    pub members: Map<String, Value>,
+}
+
+impl DurableActor for AnyActor {
+    const NAME: &'static str = "";
+    const SCHEMA: u32 = u32::MAX;
+}
+
+/// A method of the actor `A`, with the argument `I` and the result `O`. Each has at most 192 KiB as JSON.
+pub struct Method<A, I = (), O = ()> {
+    name: Cow<'static, str>,
+    options: fn(Child) -> Child,
+    pub(super) task_options: fn() -> TaskOptions,
+    pub(super) holds_key: bool,
+    types: PhantomData<fn(A, I) -> O>,
+}
+
+impl<A, I, O> Method<A, I, O> {
+    /// Defines a method. Its messages have the kind `NAME.METHOD`.
+    pub const fn new(name: &'static str) -> Self {
+        let name = Cow::Borrowed(name);
+        Self { name, options: |message| message, task_options: TaskOptions::new, holds_key: false, types: PhantomData }
+    }
+
+    /// Defines a method whose name is known only at run time.
+    pub fn named(name: impl Into<String>) -> Self {
+        Self { name: Cow::Owned(name.into()), ..Self::new("") }
+    }
+
+    /// Sets the options of its messages, after [those of the actor](DurableActor::options).
+    pub const fn options(mut self, options: fn(Child) -> Child) -> Self {
+        self.options = options;
+        self
+    }
+
+    /// Sets the options of its handler, such as the defaults of its steps.
+    pub const fn task_options(mut self, options: fn() -> TaskOptions) -> Self {
+        self.task_options = options;
+        self
+    }
+
+    /// Allows it to wait for a signal or a topic. All later messages of the key wait too.
+    pub const fn holds_key(mut self) -> Self {
+        self.holds_key = true;
+        self
+    }
+
+    /// Returns its name.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+}
+
+impl<A, I, O> Clone for Method<A, I, O> {
+    fn clone(&self) -> Self {
+        Self { name: self.name.clone(), ..*self }
+    }
+}
+
+impl<A, I, O> Debug for Method<A, I, O> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Method").field(&self.name).finish()
+    }
+}
+
+/// One durable actor in the sender's namespace. It is shown as `NAME/KEY`.
+pub struct Address<A> {
+    name: String,
+    key: String,
+    actor: PhantomData<fn() -> A>,
+}
+
+impl<A> Address<A> {
+    /// Returns an address with a name that is known only at run time. Otherwise use [`DurableActor::at`].
+    pub fn named(name: impl Into<String>, key: impl Into<String>) -> Self {
+        Self { name: name.into(), key: key.into(), actor: PhantomData }
+    }
+
+    /// Returns the name of the actor.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Returns the key.
+    pub fn key(&self) -> &str {
+        &self.key
+    }
+}
+
+impl<A: DurableActor> Address<A> {
+    /// Returns a message that can take further options, for [`Me::start`](super::Me::start) or as the undo of a step.
+    pub fn message<I: Serialize, O>(&self, method: Method<A, I, O>, argument: I) -> Child {
+        self.child(&method, &argument)
+    }
+
+    pub(crate) fn child<I, O>(&self, method: &Method<A, I, O>, argument: &impl Serialize) -> Child {
+        let mut child = Child::json(format!("{}.{}", self.name, method.name), argument);
+        child.queueing.mailbox = Some(MailboxPolicy::actor(&self.name, &self.key));
+        (method.options)(A::options(child))
+    }
+}
+
+impl<A> Clone for Address<A> {
+    fn clone(&self) -> Self {
+        Self::named(&self.name, &self.key)
+    }
+}
+
+impl<A> Display for Address<A> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.name, self.key)
+    }
+}
+
+impl<A> Debug for Address<A> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        Display::fmt(self, f)
+    }
+}

@@ -1,0 +1,189 @@
+//! Turns the functions of methods into one type that a worker can call.
+
+use super::codec::{Baseline, decode};
+use super::definition::{DurableActor, Method};
+use super::me::{Changes, Me, Turn, unstorable};
+use crate::steps::Steps;
+use crate::worker::{HandlerError, IntoOutcome, TaskOptions, category};
+use bytes::Bytes;
+use futures::future::{BoxFuture, FutureExt};
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::ids::{LaneId, Namespace};
+use leasehold_core::mailbox::{ActorSnapshot, MailboxAddress, MailboxPolicy};
+use leasehold_fleet::HandlerOutcome;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::sync::{Arc, Once};
+
+/// An `async fn(&mut Me<A>, I) -> Result<O, HandlerError>`.
+pub trait MethodFn<'a, A: 'a, I, O>: Send + Sync + 'static {
+    /// Calls the function.
+    fn begin(&self, me: &'a mut Me<A>, argument: I) -> Running<'a, O>;
+}
+
+/// An `async fn(&mut Me<A>, I, Steps) -> Result<O, HandlerError>`.
+pub trait StepsMethodFn<'a, A: 'a, I, O>: Send + Sync + 'static {
+    /// Calls the function.
+    fn begin(&self, me: &'a mut Me<A>, argument: I, steps: Steps) -> Running<'a, O>;
+}
+
+type Running<'a, O> = BoxFuture<'a, Result<O, HandlerError>>;
+
+impl<'a, A: 'a, I, O, F, Fut> MethodFn<'a, A, I, O> for F
+where
+    F: Fn(&'a mut Me<A>, I) -> Fut + Send + Sync + 'static,
+    Fut: Future<Output = Result<O, HandlerError>> + Send + 'a,
+{
+    fn begin(&self, me: &'a mut Me<A>, argument: I) -> Running<'a, O> {
+        self(me, argument).boxed()
+    }
+}
+
+impl<'a, A: 'a, I, O, F, Fut> StepsMethodFn<'a, A, I, O> for F
+where
+    F: Fn(&'a mut Me<A>, I, Steps) -> Fut + Send + Sync + 'static,
+    Fut: Future<Output = Result<O, HandlerError>> + Send + 'a,
+{
+    fn begin(&self, me: &'a mut Me<A>, argument: I, steps: Steps) -> Running<'a, O> {
+        self(me, argument, steps).boxed()
+    }
+}
+
+/// A method that has read its state. It takes the payload.
+pub(super) type Opened = Box<dyn FnOnce(Turn, Bytes) -> BoxFuture<'static, Result<Changes, HandlerOutcome>> + Send>;
+
+/// Reads a state, or returns the reason why this code must not touch it.
+type Open = dyn Fn(&ActorSnapshot) -> Result<Opened, String> + Send + Sync;
+
+/// A method of a worker.
+pub(crate) struct Registered {
+    pub actor: &'static str,
+    pub kind: Arc<str>,
+    /// Its lane, or the refusal of its definition.
+    pub lane: EngineResult<LaneId>,
+    pub options: TaskOptions,
+    pub is_pure: bool,
+    pub takes_steps: bool,
+    pub(super) holds_key: bool,
+    pub(super) open: Box<Open>,
+}
+
+impl Registered {
+    pub fn new<A: DurableActor, I: DeserializeOwned + Send + 'static, O: Serialize + Send + 'static>(
+        method: &Method<A, I, O>,
+        function: impl for<'a> Fn(&'a mut Me<A>, I) -> Running<'a, O> + Send + Sync + 'static,
+    ) -> Self {
+        let (function, warning) = (Arc::new(function), Once::new());
+        let open = move |stored: &ActorSnapshot| -> Result<Opened, String> {
+            let ((state, baseline), function) = (Baseline::open::<A>(stored)?, function.clone());
+            if !baseline.unknown.is_empty() {
+                let (actor, members) = (A::NAME, baseline.unknown.keys());
+                warning.call_once(|| tracing::warn!(actor, ?members, "a state has unknown members; they are kept"));
+            }
+            Ok(Box::new(move |turn, payload| {
+                Box::pin(async move {
+                    let (mut me, argument) = (Me::new(state, baseline, turn), argument(&payload)?);
+                    let result = function(&mut me, argument).await.map_err(IntoOutcome::into_outcome)?;
+                    me.finish(&result).map_err(unstorable)
+                })
+            }))
+        };
+        Self {
+            actor: A::NAME,
+            kind: format!("{}.{}", A::NAME, method.name()).into(),
+            lane: lane(method),
+            options: (method.task_options)(),
+            is_pure: false,
+            takes_steps: false,
+            holds_key: method.holds_key,
+            open: Box::new(open),
+        }
+    }
+}
+
+/// Reads an argument. The failure is no rejection, because a deployment can heal it.
+fn argument<I: DeserializeOwned>(payload: &[u8]) -> Result<I, HandlerOutcome> {
+    decode(if payload.is_empty() { b"null" } else { payload }).map_err(|error| {
+        let reason = format!("the argument is not a {}: {error}", std::any::type_name::<I>());
+        HandlerError::transient(reason).with_category(category::EXTRACTOR_PAYLOAD_DECODE).into_outcome()
+    })
+}
+
+/// Checks a definition on a sample message, and returns the lane of that.
+fn lane<A: DurableActor, I, O>(method: &Method<A, I, O>) -> EngineResult<LaneId> {
+    let invalid =
+        |cause: &str| EngineError::invalid_input(format!("the method {}.{}: {cause}", A::NAME, method.name()));
+    MailboxPolicy::actor(A::NAME, "key").address(&Namespace::new("default"))?;
+    if method.name().is_empty() || A::SCHEMA == 0 {
+        return Err(invalid("give it a name, and its actor a SCHEMA from 1"));
+    }
+    let sample = A::at("key").child(method, &()).into_request().map_err(|cause| invalid(&cause))?;
+    sample.lane_id.map_or_else(|| MailboxAddress::lane_of(A::NAME), Ok)
+}
+
+/// Defines the registration of methods on a builder that has the field `handlers`.
+macro_rules! method_registration {
+    () => {
+        /// Registers a method of a [durable actor](crate::durable); a later one takes the place of an earlier.
+        ///
+        /// The worker serves the lanes of its methods with a second set of slots, so tasks that ask cannot starve them.
+        #[must_use]
+        pub fn method<A, I, O>(
+            mut self,
+            method: $crate::Method<A, I, O>,
+            function: impl for<'a> $crate::durable::MethodFn<'a, A, I, O>,
+        ) -> Self
+        where
+            A: $crate::DurableActor,
+            I: serde::de::DeserializeOwned + Send + 'static,
+            O: serde::Serialize + Send + 'static,
+        {
+            let method = $crate::durable::Registered::new(&method, move |me, argument| function.begin(me, argument));
+            self.handlers.add_method(method);
+            self
+        }
+
+        /// Registers a method that takes [`Steps`](crate::Steps). Each of its runs starts from the stored state.
+        #[must_use]
+        pub fn method_with_steps<A, I, O>(
+            mut self,
+            method: $crate::Method<A, I, O>,
+            function: impl for<'a> $crate::durable::StepsMethodFn<'a, A, I, O>,
+        ) -> Self
+        where
+            A: $crate::DurableActor,
+            I: serde::de::DeserializeOwned + Send + 'static,
+            O: serde::Serialize + Send + 'static,
+        {
+            let mut method = $crate::durable::Registered::new(&method, move |me, argument| match me.ctx() {
+                Ok(steps) => function.begin(me, argument, steps),
+                Err(error) => Box::pin(std::future::ready(Err(error))),
+            });
+            method.takes_steps = true;
+            self.handlers.add_method(method);
+            self
+        }
+
+        /// Registers a method that touches nothing but `me`. Up to 64 such messages of a key share one commit.
+        #[must_use]
+        pub fn pure_method<A, I, O>(
+            mut self,
+            method: $crate::Method<A, I, O>,
+            function: impl Fn(&mut $crate::Me<A>, I) -> Result<O, $crate::HandlerError> + Send + Sync + 'static,
+        ) -> Self
+        where
+            A: $crate::DurableActor,
+            I: serde::de::DeserializeOwned + Send + 'static,
+            O: serde::Serialize + Send + 'static,
+        {
+            let mut method = $crate::durable::Registered::new(&method, move |me, argument| {
+                Box::pin(std::future::ready(function(me, argument)))
+            });
+            method.is_pure = true;
+            self.handlers.add_method(method);
+            self
+        }
+    };
+}
+
+pub(crate) use method_registration;

@@ -1,0 +1,58 @@
+//! Notices the calls in a method whose effect would not commit with its state.
+
+use crate::steps::{Shared, is_in_body, misused};
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::ids::Namespace;
+use leasehold_fleet::HandlerOutcome;
+use std::panic::Location;
+use std::sync::{Arc, OnceLock};
+
+tokio::task_local! {
+    /// Set while a method is polled.
+    pub(super) static METHOD: Arc<Guard>;
+}
+
+/// The first mistake of one run of a method. The method cannot catch it.
+pub(super) struct Guard {
+    pub namespace: Namespace,
+    pub name: String,
+    pub key: String,
+    pub run: Option<Arc<Shared>>,
+    pub failure: OnceLock<HandlerOutcome>,
+}
+
+impl Guard {
+    pub fn fail(&self, outcome: HandlerOutcome) {
+        let first = self.failure.get_or_init(|| outcome);
+        if let Some(run) = &self.run {
+            run.fail(first.clone());
+        }
+    }
+
+    /// Checks a change of the actor.
+    #[track_caller]
+    pub fn check_change(&self) {
+        if is_in_body() {
+            let mistake = "the body of a step changes the actor, but a later run skips it; \
+                           return the value, and assign it outside";
+            self.fail(misused(Location::caller(), mistake));
+        }
+    }
+}
+
+/// Refuses a client's send that a method must not make. `asked` is the address whose answer it awaits.
+pub(crate) fn check_send(line: &Location<'_>, asked: Option<(Option<&Namespace>, &str, &str)>) -> EngineResult<()> {
+    let Ok(guard) = METHOD.try_with(Arc::clone) else { return Ok(()) };
+    let is_own = asked.is_some_and(|(namespace, name, key)| {
+        namespace.is_none_or(|namespace| *namespace == guard.namespace) && name == guard.name && key == guard.key
+    });
+    let mistake = if is_own {
+        "a method asks its own actor, and would wait for itself; call the function directly"
+    } else if is_in_body() {
+        return Ok(());
+    } else {
+        "a method sends through a client, which each run would repeat; use Me::tell or Steps::ask"
+    };
+    guard.fail(misused(line, mistake));
+    Err(EngineError::invalid_input(format!("actor_misused: {mistake}")))
+}

@@ -1,0 +1,201 @@
+//! Defines the argument through which a method changes its actor.
+
+use super::codec::{Baseline, encode, fit};
+use super::definition::{Address, DurableActor, Method};
+use super::guard::Guard;
+use crate::steps::Child;
+use crate::worker::{Call, FromCall, HandlerError, IntoOutcome, category};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::mailbox::{ActorSnapshot, FinishedMessage, MESSAGE_BYTES_MAX, ReminderChange};
+use leasehold_core::time::TimestampMs;
+use leasehold_fleet::HandlerOutcome;
+use serde::Serialize;
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The time of a reminder.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Remind {
+    /// Once after this time. It replaces the reminder of its name.
+    After(Duration),
+    /// Once at this time. It replaces the reminder of its name.
+    At(TimestampMs),
+    /// Once after this time, unless the reminder of its name is due earlier.
+    Within(Duration),
+    /// With this period, of at least a second. A time is skipped while the last message is open.
+    Every(Duration),
+}
+
+/// One run of a method.
+pub(super) struct Turn {
+    pub execution_id: ExecutionId,
+    pub now: TimestampMs,
+    /// The call of the front.
+    pub call: Arc<Call>,
+    pub guard: Arc<Guard>,
+}
+
+/// The changes of a message that has ended.
+pub(super) struct Changes {
+    pub message: FinishedMessage,
+    pub stored: Option<ActorSnapshot>,
+    pub tells_itself: bool,
+}
+
+impl Changes {
+    pub const fn none(execution_id: ExecutionId) -> Self {
+        Self { message: FinishedMessage::new(execution_id), stored: None, tells_itself: false }
+    }
+}
+
+/// Returns the failure of a method whose changes cannot be stored.
+pub(super) fn unstorable(reason: String) -> HandlerOutcome {
+    HandlerError::permanent(reason).with_category(category::HANDLER_RESULT).into_outcome()
+}
+
+/// The actor in one of its methods. It dereferences to the state.
+///
+/// All changes are stored together when the method succeeds. The body of a step must make none.
+pub struct Me<A> {
+    state: A,
+    baseline: Baseline,
+    turn: Turn,
+    changes: Changes,
+}
+
+impl<A: DurableActor> Me<A> {
+    pub(super) const fn new(state: A, baseline: Baseline, turn: Turn) -> Self {
+        Self { state, baseline, changes: Changes::none(turn.execution_id), turn }
+    }
+
+    /// Returns the actor's key.
+    pub fn key(&self) -> &str {
+        &self.turn.guard.key
+    }
+
+    /// Returns the actor's own address.
+    pub fn address(&self) -> Address<A> {
+        A::at(self.key())
+    }
+
+    /// Returns the server's time at the start of the attempt.
+    pub const fn now(&self) -> TimestampMs {
+        self.turn.now
+    }
+
+    /// Returns an argument of a handler, such as [`Data`](crate::Data) or [`Frames`](crate::Frames).
+    ///
+    /// It needs the message's own lease, so a pure method that calls it joins no batch.
+    pub fn ctx<T: FromCall>(&self) -> Result<T, HandlerError> {
+        if self.turn.execution_id != self.turn.call.task.claimed.execution_id {
+            let error = HandlerError::transient("a batched message has no context; it runs again by itself");
+            self.turn.guard.fail(error.clone().into_outcome());
+            return Err(error);
+        }
+        T::from_call(&self.turn.call)
+            .map_err(|rejection| HandlerError::new(rejection.reason, rejection.class).with_category(rejection.category))
+    }
+
+    /// Sends a message when this method succeeds. One to the own address runs before those that wait.
+    #[track_caller]
+    pub fn tell<B: DurableActor, I: Serialize, O>(
+        &mut self,
+        address: Address<B>,
+        method: Method<B, I, O>,
+        argument: I,
+    ) {
+        self.start(address.message(method, argument));
+    }
+
+    /// Starts a task when this method succeeds. It has no parent, and its lane is `default` unless it names one.
+    #[track_caller]
+    pub fn start(&mut self, task: Child) {
+        let mailbox = task.queueing.mailbox.as_ref();
+        self.changes.tells_itself |= mailbox.is_some_and(|to| to.name == A::NAME && to.key == self.key());
+        let request = self.checked("tell", task.into_request());
+        self.changes.message.tells.extend(request.map(|request| *request));
+    }
+
+    /// Sets a reminder, which sends this actor a message later. An actor has at most 64.
+    #[track_caller]
+    pub fn remind<I: Serialize, O>(
+        &mut self,
+        name: impl Into<String>,
+        when: Remind,
+        method: Method<A, I, O>,
+        argument: I,
+    ) {
+        let ms = |time: Duration| Some(u64::try_from(time.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX));
+        let mut change = ReminderChange::default();
+        change.name = name.into();
+        match when {
+            Remind::After(time) => change.after_ms = ms(time),
+            Remind::At(at) => change.at = self.checked("remind", leasehold_input::instant_ms(at.0)),
+            Remind::Within(time) => change.within_ms = ms(time),
+            Remind::Every(time) => change.every_ms = ms(time),
+        }
+        let request = self.checked("remind", self.address().message(method, argument).into_request());
+        change.message = request.map(|request| *request);
+        self.changes.message.reminders.push(change);
+    }
+
+    /// Removes a reminder, and its message if that still waits.
+    #[track_caller]
+    pub fn forget(&mut self, name: impl Into<String>) {
+        self.turn.guard.check_change();
+        let mut change = ReminderChange::default();
+        change.name = name.into();
+        self.changes.message.reminders.push(change);
+    }
+
+    /// Resets the state and removes all reminders. Unless the method changes the state again, none is stored.
+    #[track_caller]
+    pub fn delete(&mut self) {
+        self.state = A::default();
+        if let Some(baseline) = self.checked("delete", Baseline::deleted(&self.state)) {
+            self.baseline = baseline;
+        }
+        self.changes.message.forget_all = true;
+        self.changes.message.reminders.clear();
+    }
+
+    /// Fails the method if a change is misplaced or refused.
+    #[track_caller]
+    fn checked<T>(&self, call: &str, value: Result<T, impl std::fmt::Display>) -> Option<T> {
+        self.turn.guard.check_change();
+        value.map_err(|reason| self.turn.guard.fail(unstorable(format!("{call}: {reason}")))).ok()
+    }
+
+    pub(super) fn finish(mut self, result: &impl Serialize) -> Result<Changes, String> {
+        let (result, remedy) = (encode("result", result)?, "store it elsewhere and return a reference");
+        if result != b"null" {
+            self.changes.message.result = Some(fit("result", result, MESSAGE_BYTES_MAX, remedy)?);
+        }
+        Ok(Changes { stored: self.baseline.close(&self.state)?, ..self.changes })
+    }
+}
+
+impl<A> Deref for Me<A> {
+    type Target = A;
+
+    fn deref(&self) -> &A {
+        &self.state
+    }
+}
+
+impl<A> DerefMut for Me<A> {
+    #[track_caller]
+    fn deref_mut(&mut self) -> &mut A {
+        self.turn.guard.check_change();
+        &mut self.state
+    }
+}
+
+impl<A> std::fmt::Debug for Me<A> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Guard { name, key, .. } = &*self.turn.guard;
+        f.debug_struct("Me").field("name", name).field("key", key).finish_non_exhaustive()
+    }
+}

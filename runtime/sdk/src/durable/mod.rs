@@ -1,0 +1,103 @@
+//! Durable actors: a stored state with a mailbox, whose messages run once each, one at a time and in order.
+//!
+//! ```no_run
+//! use leasehold_sdk::{Client, DurableActor, HandlerError, Me, Method, WorkerBuilder};
+//!
+//! #[derive(Default, serde::Serialize, serde::Deserialize)]
+//! struct Cart {
+//!     items: Vec<String>,
+//! }
+//!
+//! impl DurableActor for Cart {
+//!     const NAME: &str = "cart";
+//! }
+//!
+//! const ADD: Method<Cart, String, usize> = Method::new("add");
+//!
+//! async fn add(me: &mut Me<Cart>, item: String) -> Result<usize, HandlerError> {
+//!     me.items.push(item);
+//!     Ok(me.items.len())
+//! }
+//!
+//! # async fn example(worker: WorkerBuilder, client: Client) -> Result<(), Box<dyn std::error::Error>> {
+//! worker.method(ADD, add).start().await?;
+//! assert_eq!(client.durable(Cart::at("ann")).ask(ADD, "tea".into()).await?, 1);
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! One commit ends a message and stores its state, tells and reminders. A method that fails changes nothing.
+//! A method may run more than once, so its effects on the outside belong in steps.
+//!
+//! # Mistakes that do not compile
+//!
+//! A wrong argument:
+//!
+//! ```compile_fail,E0308
+//! # use leasehold_sdk::{Client, DurableActor, Method};
+//! # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart {}
+//! # impl DurableActor for Cart { const NAME: &str = "cart"; }
+//! # const ADD: Method<Cart, String, usize> = Method::new("add");
+//! # async fn example(client: Client) {
+//! client.durable(Cart::at("ann")).ask(ADD, 7).await.unwrap();
+//! # }
+//! ```
+//!
+//! A method of another actor:
+//!
+//! ```compile_fail,E0308
+//! # use leasehold_sdk::{Client, DurableActor, Method};
+//! # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart {}
+//! # impl DurableActor for Cart { const NAME: &str = "cart"; }
+//! # const ADD: Method<Cart, String, usize> = Method::new("add");
+//! # struct Wallet;
+//! const DEBIT: Method<Wallet, u64> = Method::new("debit");
+//! # async fn example(client: Client) {
+//! client.durable(Cart::at("ann")).ask(DEBIT, 7).await.unwrap();
+//! # }
+//! ```
+//!
+//! A function with another result than its method:
+//!
+//! ```compile_fail,E0271
+//! # use leasehold_sdk::{DurableActor, HandlerError, Me, Method, WorkerBuilder};
+//! # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart {}
+//! # impl DurableActor for Cart { const NAME: &str = "cart"; }
+//! # const ADD: Method<Cart, String, usize> = Method::new("add");
+//! async fn add(_: &mut Me<Cart>, item: String) -> Result<String, HandlerError> { Ok(item) }
+//! # fn example(worker: WorkerBuilder) -> WorkerBuilder {
+//! worker.method(ADD, add)
+//! # }
+//! ```
+//!
+//! An ask in a handler that names neither `undo` nor `no_undo`:
+//!
+//! ```compile_fail,E0277
+//! # use leasehold_sdk::{DurableActor, Method, Steps};
+//! # #[derive(Default, serde::Serialize, serde::Deserialize)] struct Cart {}
+//! # impl DurableActor for Cart { const NAME: &str = "cart"; }
+//! # const ADD: Method<Cart, String, usize> = Method::new("add");
+//! # async fn example(steps: Steps) {
+//! steps.ask("add", Cart::at("ann"), ADD, "tea".into()).await;
+//! # }
+//! ```
+
+#![cfg_attr(not(any(feature = "engine", feature = "remote")), allow(unused, reason = "no worker calls methods"))]
+
+mod batch;
+mod codec;
+mod definition;
+mod function;
+mod guard;
+mod me;
+mod serve;
+
+pub use definition::{Address, AnyActor, DurableActor, Method};
+pub use function::{MethodFn, StepsMethodFn};
+pub use me::{Me, Remind};
+pub(crate) use {
+    codec::read,
+    function::{Registered, method_registration},
+    guard::check_send,
+    serve::Serving,
+};

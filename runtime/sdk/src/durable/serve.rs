@@ -1,0 +1,171 @@
+//! Serves the task of a message: runs its method and its pure followers, and finishes them in one commit.
+
+use super::batch::{Batch, size};
+use super::function::{Opened, Registered};
+use super::guard::{Guard, METHOD};
+use super::me::{Changes, Turn, unstorable};
+use crate::steps::{self, Cache, OnBug, Shared, StepDefaults};
+use crate::worker::Call;
+use bytes::Bytes;
+use futures::future::{BoxFuture, FutureExt, TryFutureExt};
+use leasehold_contract::EngineError;
+use leasehold_core::backoff::FailureClass;
+use leasehold_core::command::{KIND_BYTES_MAX, REASON_BYTES_MAX, fitted};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::mailbox::{
+    ActorSnapshot, ActorTask, FinishMessages, Follower, MessageRejection, STATE_BYTES_MAX, is_rejection,
+};
+use leasehold_fleet::{Fault, HandlerContext, HandlerOutcome, is_breakdown};
+use std::collections::BTreeMap;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+/// The time after which no further follower starts.
+const BATCH_TIME: Duration = Duration::from_millis(100);
+
+/// The changes of a method, or the outcome that the fleet reports instead.
+type Ended = Result<Changes, HandlerOutcome>;
+
+/// One claimed message, with all that its worker has for it.
+pub(crate) struct Serving<'a> {
+    pub context: &'a HandlerContext,
+    pub actor: &'a ActorTask,
+    pub call: Arc<Call>,
+    pub method: &'a Registered,
+    pub methods: &'a BTreeMap<Arc<str>, Registered>,
+    pub journals: &'a Arc<Cache>,
+    pub step_options: (StepDefaults, OnBug),
+}
+
+impl Serving<'_> {
+    /// Returns only if the message has not finished.
+    pub async fn run(&self) -> HandlerOutcome {
+        let (mut stored, mut followers) = (self.actor.stored.clone(), self.actor.followers.as_slice());
+        loop {
+            match self.round(stored, followers).await {
+                // The journal of a method with steps has grown since the claim, so it needs another one.
+                Ok(Some(newer)) if !self.method.takes_steps && self.context.retake_slot() => stored = newer,
+                Ok(_) => match self.context.leave().await {},
+                Err(outcome) => return outcome,
+            }
+            followers = &[];
+        }
+    }
+
+    /// Runs messages on a state, and finishes them. Returns the present state if the finish is stale.
+    async fn round(
+        &self,
+        stored: ActorSnapshot,
+        followers: &[Follower],
+    ) -> Result<Option<ActorSnapshot>, HandlerOutcome> {
+        let (context, clock, old_bytes) = (self.context, self.context.engine().clock(), size(stored.state.as_ref()));
+        let (end, front) = (clock.monotonic() + BATCH_TIME, self.front(&stored).await?);
+        let mut alone =
+            Batch::new(FinishMessages::new(context.execution_id(), context.fence(), stored.version), stored);
+        alone.finish.pure = self.method.is_pure;
+        alone.add(front).map_err(unstorable)?;
+        let mut batch = alone.clone();
+        for follower in followers {
+            let has_room = self.method.is_pure && !batch.is_closed && clock.monotonic() < end;
+            if !has_room || self.follow(follower, &mut batch).is_none() {
+                break;
+            }
+        }
+        let bytes = size(batch.finish.state.as_ref());
+        if (old_bytes..bytes).contains(&(STATE_BYTES_MAX / 2)) {
+            let (ActorTask { name, key, .. }, remedy) = (self.actor, "drop old entries, or spread it over more keys");
+            tracing::warn!(actor = name, key, bytes, remedy, "a state has passed half of its limit");
+        }
+        let mut answer = context.finish_messages(&batch.finish).await;
+        if batch.finish.messages.len() > 1 && answer.as_ref().is_err_and(|error| self.is_refusal(error)) {
+            answer = context.finish_messages(&alone.finish).await;
+        }
+        match answer {
+            Ok(answer) => Ok(answer.stored),
+            Err(error) if self.is_refusal(&error) => Err(unstorable(format!("the changes are refused: {error}"))),
+            Err(_) if context.is_lease_lost() => Ok(None),
+            Err(error) => Err(steps::give_back(context, &self.call.task, &format!("it was not finished: {error}"))),
+        }
+    }
+
+    /// Returns true if the content of a finish has caused an error.
+    fn is_refusal(&self, error: &EngineError) -> bool {
+        matches!(self.context.engine().fault(error), Fault::Content | Fault::State)
+            && !(self.context.is_lease_lost() || is_breakdown(error) || error.code() == "unavailable")
+    }
+
+    async fn front(&self, stored: &ActorSnapshot) -> Ended {
+        let (id, payload) = (self.context.execution_id(), self.call.task.payload.clone());
+        let opened = match (self.method.open)(stored) {
+            Ok(opened) if !self.method.takes_steps => {
+                return or_rejected(id, call_method(opened, self.actor, self.call.clone(), id, payload).await);
+            }
+            opened => opened,
+        };
+        let (port, mut changes) = tokio::sync::oneshot::channel();
+        let (actor, call, holds_key) = (self.actor.clone(), self.call.clone(), self.method.holds_key);
+        let start = move |run: Arc<Shared>| {
+            run.set_holds_key(holds_key);
+            match opened {
+                Ok(opened) => call_method(opened, &actor, Arc::new(call.with_steps(run)), id, payload)
+                    .map_ok_or_else(std::convert::identity, |changes| {
+                        // The receiver outlives the run.
+                        drop(port.send(changes));
+                        HandlerOutcome::Complete(None)
+                    })
+                    .boxed(),
+                // A park fails nothing and resets nothing, and a deployment heals it.
+                Err(reason) => {
+                    run.misuse(format!("the state of {}/{} cannot be used: {reason}", actor.name, actor.key));
+                    std::future::pending().boxed()
+                }
+            }
+        };
+        let (task, (defaults, on_bug)) = (self.call.task.clone(), self.step_options.clone());
+        let driven = steps::drive(self.context.clone(), task, self.journals.clone(), defaults, on_bug, Box::new(start));
+        match (Box::pin(driven).await, changes.try_recv()) {
+            (HandlerOutcome::Complete(_), Ok(changes)) => Ok(changes),
+            (outcome, _) => Err(outcome),
+        }
+    }
+
+    /// Adds a follower to a batch. One that is left out runs again as a front, which reports its failure.
+    fn follow(&self, follower: &Follower, batch: &mut Batch) -> Option<()> {
+        let method = self.methods.get(follower.execution_kind.as_str()).filter(|method| method.is_pure)?;
+        let (id, payload) = (follower.execution_id, follower.payload.bytes().clone());
+        let called = call_method((method.open)(&batch.stored).ok()?, self.actor, self.call.clone(), id, payload);
+        let ended = AssertUnwindSafe(called).catch_unwind().now_or_never()?.ok()?;
+        batch.add(or_rejected(id, ended).ok()?).ok()
+    }
+}
+
+/// Calls a method. A mistake that its guard has noticed overrides its own end.
+fn call_method(
+    opened: Opened,
+    actor: &ActorTask,
+    call: Arc<Call>,
+    execution_id: ExecutionId,
+    payload: Bytes,
+) -> BoxFuture<'static, Ended> {
+    // A suspension outside steps would block the mailbox unnoticed.
+    call.take_waits();
+    let (namespace, name, key) = (call.task.namespace.clone(), actor.name.clone(), actor.key.clone());
+    let guard = Arc::new(Guard { namespace, name, key, run: call.steps.clone(), failure: OnceLock::new() });
+    let running = opened(Turn { execution_id, now: actor.now, call, guard: guard.clone() }, payload);
+    METHOD.scope(guard.clone(), running).map(move |ended| guard.failure.get().cloned().map_or(ended, Err)).boxed()
+}
+
+/// Turns a rejection into a part of the finish, so that a batch goes on after it.
+fn or_rejected(id: ExecutionId, ended: Ended) -> Ended {
+    match ended {
+        Err(HandlerOutcome::Fail { reason, category, class: FailureClass::Permanent }) if is_rejection(&category) => {
+            let (mut changes, mut rejection) = (Changes::none(id), MessageRejection::default());
+            rejection.reason = fitted(&reason, REASON_BYTES_MAX);
+            rejection.category = fitted(&category, KIND_BYTES_MAX);
+            changes.message.rejected = Some(rejection);
+            Ok(changes)
+        }
+        ended => ended,
+    }
+}

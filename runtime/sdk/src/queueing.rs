@@ -1,0 +1,65 @@
+//! Holds the options that decide when an execution has its turn: its mailbox and its fair key.
+
+use leasehold_core::mailbox::MailboxPolicy;
+use serde_json::{Value, json};
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Queueing {
+    pub mailbox: Option<MailboxPolicy>,
+    pub fair_key: Option<String>,
+}
+
+impl Queueing {
+    /// Returns the mailbox, which has no key at first.
+    pub fn mailbox(&mut self) -> &mut MailboxPolicy {
+        self.mailbox.get_or_insert_with(|| MailboxPolicy::ordered_by(""))
+    }
+
+    /// Adds them to a policy, for which `null` stands for none.
+    pub fn attach(&self, policy: &mut Value) -> Result<(), &'static str> {
+        if let Some(mailbox) = &self.mailbox {
+            if mailbox.key.is_empty() {
+                return Err("the mailbox has no key; give ordered_by or the actor's address one of 1 to 256 bytes");
+            }
+            policy["mailbox"] = json!(mailbox);
+        }
+        if let Some(key) = &self.fair_key {
+            policy["fair_key"] = json!(key);
+        }
+        Ok(())
+    }
+}
+
+/// Defines the options on a builder that has the method `queueing`.
+macro_rules! queueing_options {
+    () => {
+        /// Runs it after all earlier executions of this key have ended, whatever their kind. A key has 1 to 256 bytes.
+        ///
+        /// By default a failure is retried for about a day, and then pauses the key.
+        /// A handler's [permanent error](crate::HandlerError::permanent) lets the next one run.
+        pub fn ordered_by(mut self, key: impl Into<String>) -> Self {
+            self.queueing().mailbox().key = key.into();
+            self
+        }
+
+        /// Names the mailbox of [`Self::ordered_by`], so that other work with the same key does not wait for it.
+        pub fn mailbox(mut self, name: impl Into<String>) -> Self {
+            self.queueing().mailbox().name = name.into();
+            self
+        }
+
+        /// Sets the effect of its last failure on its mailbox.
+        pub fn on_failure(mut self, on_failure: $crate::OnFailure) -> Self {
+            self.queueing().mailbox().on_failure = Some(on_failure);
+            self
+        }
+
+        /// Makes its lane serve keys in turns, so that the flood of one tenant does not hold up the others.
+        pub fn fair_key(mut self, key: impl Into<String>) -> Self {
+            self.queueing().fair_key = Some(key.into());
+            self
+        }
+    };
+}
+
+pub(crate) use queueing_options;

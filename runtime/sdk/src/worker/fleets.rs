@@ -1,0 +1,68 @@
+//! Plans the fleets of a worker: one for its tasks, and one for the methods of its actors.
+
+use super::handler::Handlers;
+use super::options::TaskOptions;
+use leasehold_contract::{EngineResult, MailboxAddress, TaskDeclaration};
+use leasehold_core::capability::CapabilitySet;
+use leasehold_core::ids::{LaneId, WorkerInstanceId};
+use leasehold_core::steps::JsonText;
+use leasehold_fleet::{FleetOptions, FleetProfile};
+use std::collections::BTreeSet;
+
+type Fleet = (FleetOptions, FleetProfile);
+
+impl Handlers {
+    /// Returns one fleet or two. That of the tasks comes first.
+    pub fn fleets(&self, options: &FleetOptions, version: Option<&str>, prefetch: u32) -> EngineResult<Vec<Fleet>> {
+        let mut fleets = Vec::new();
+        if self.methods.is_empty() || !self.by_kind.is_empty() {
+            fleets.push(self.of_tasks(options.clone(), version, prefetch)?);
+        }
+        if !self.methods.is_empty() {
+            fleets.push(self.of_methods(options.clone(), version)?);
+        }
+        Ok(fleets)
+    }
+
+    fn of_tasks(&self, mut options: FleetOptions, version: Option<&str>, prefetch: u32) -> EngineResult<Fleet> {
+        if self.by_kind.values().any(|(handler, _)| handler.takes_steps()) {
+            options.offer_steps()?;
+        }
+        let mut profile = FleetProfile::new(self.by_kind.keys(), version);
+        profile.prefetch = prefetch;
+        for kind in &profile.kinds {
+            let (_, task) = &self.by_kind[kind.as_str()];
+            profile.tasks.extend(options.lanes.iter().map(|lane| declaration(kind, lane.clone(), task)));
+        }
+        Ok((options, profile))
+    }
+
+    fn of_methods(&self, mut options: FleetOptions, version: Option<&str>) -> EngineResult<Fleet> {
+        let mut profile = FleetProfile::new(self.methods.keys(), version);
+        let (mut lanes, mut actors) = (BTreeSet::new(), BTreeSet::new());
+        for method in self.methods.values() {
+            let lane = method.lane.clone()?;
+            // A sender without the definition, such as the command line, uses the default lane.
+            lanes.extend([lane.clone(), MailboxAddress::lane_of(method.actor)?]);
+            actors.insert(MailboxAddress::capability_of(method.actor));
+            profile.tasks.push(declaration(&method.kind, lane, &method.options));
+        }
+        options.lanes = lanes.into_iter().collect();
+        options.capabilities =
+            CapabilitySet::parse_offered(options.capabilities.iter().chain(actors.iter().map(String::as_str)))?;
+        // Any method parks in a journal if it cannot read its state.
+        options.offer_steps()?;
+        if !self.by_kind.is_empty() {
+            options.worker_instance_id = WorkerInstanceId::try_new(format!("{}-actors", options.worker_instance_id))?;
+        }
+        options.validate().map(|()| (options, profile))
+    }
+}
+
+/// Describes a handler for the catalogue of tasks.
+fn declaration(kind: &str, lane: LaneId, options: &TaskOptions) -> TaskDeclaration {
+    let mut declared = TaskDeclaration::new(kind, lane);
+    declared.description.clone_from(&options.description);
+    declared.payload_schema = options.payload_schema.as_ref().and_then(|schema| JsonText::new(schema.to_string()));
+    declared
+}

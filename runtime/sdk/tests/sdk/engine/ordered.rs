@@ -1,0 +1,92 @@
+//! Tasks that are ordered by a key, take fair turns, or spread over partitions.
+
+use crate::engine::log::Log;
+use crate::engine::rig::Rig;
+use crate::engine::stage::{held, stage};
+use futures::future::try_join_all;
+use leasehold_contract::{Controls, DescribeLane, DescribeMailbox, Reads, Streams};
+use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::policy::Backoff;
+use leasehold_core::state::PublicState;
+use leasehold_sdk::{Child, Data, HandlerError, Json, OnFailure, Payload, Schedule, Steps};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+type Seen = Arc<Mutex<Vec<String>>>;
+
+async fn deliver(Payload(event): Payload<String>, steps: Steps, seen: Data<Seen>) -> Result<(), HandlerError> {
+    let post = steps.run("post", |step| {
+        std::future::ready(match &*event {
+            "rejected" => Err(HandlerError::permanent("gone")),
+            "flaky" | "broken" if step.retry_count() < 5 => Err(HandlerError::transient("down")),
+            _ => Ok(()),
+        })
+    });
+    if event == "broken" { post.retries(0) } else { post.backoff(Backoff::Fixed { delay_ms: 10 }) }.await?;
+    seen.lock().unwrap().push(event);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_key_keeps_its_order_and_only_a_failure_that_nobody_chose_pauses_it() {
+    let (rig, seen) = (Rig::start().await, Seen::default());
+    rig.worker().data(seen.clone()).on("deliver", deliver).start().await.unwrap();
+    let event = |name: &str| rig.client.submit_json("deliver", &name).ordered_by("acme");
+    let skipped = event("broken").on_failure(OnFailure::Skip);
+    let events =
+        [event("flaky"), event("rejected"), skipped, event("next").priority(9), event("broken"), event("held")];
+    let poison = try_join_all(events.map(IntoFuture::into_future)).await.unwrap()[4].execution_id;
+    rig.outcome(poison).await;
+    rig.outcome(event("apart").mailbox("other").await.unwrap().execution_id).await;
+    assert_eq!(*seen.lock().unwrap(), ["flaky", "next", "apart"]);
+    let mailbox = rig.engine.describe_mailbox(DescribeMailbox::new("ordered", "acme")).await.unwrap();
+    assert_eq!((mailbox.paused.unwrap().poison, mailbox.count), (Some(poison), 1));
+    let keyless = rig.client.submit("deliver", "").on_failure(OnFailure::Skip).await;
+    assert!(keyless.unwrap_err().to_string().contains("ordered_by"));
+}
+
+#[tokio::test]
+async fn a_later_batch_does_not_overtake_a_submission_without_room() {
+    let rig = Rig::start().await;
+    rig.settle().await;
+    rig.faults.next_commit(leasehold_memory::CommitFault::Full);
+    let event = || rig.client.submit("deliver", "").ordered_by("acme");
+    let invalid = (0..499).map(|_| rig.client.submit("deliver", "").lane(""));
+    let answers = rig.until(rig.client.submit_many(invalid.chain([event(), event()]))).await;
+    assert!(answers[500].as_ref().unwrap_err().to_string().contains("was not sent"), "{:?}", &answers[499..]);
+}
+
+#[tokio::test]
+async fn children_spread_and_they_and_schedules_take_a_fair_key() {
+    async fn parent(steps: Steps) -> Result<Json<BTreeSet<u16>>, HandlerError> {
+        let child = |number| steps.spawn(("child", number), Child::new("child", "").spread().lane("a").fair_key("k"));
+        let children: Vec<_> = (0..8).map(child).collect();
+        steps.all::<()>(children.clone()).await?;
+        let ids = try_join_all(children.iter().map(leasehold_sdk::Spawned::id)).await?;
+        Ok(Json(ids.iter().map(ExecutionId::partition).collect()))
+    }
+    let (rig, second) = (Rig::start().await, Duration::from_secs(1));
+    rig.worker().lanes(["default", "a"]).on("parent", parent).on("child", || async {}).start().await.unwrap();
+    let id = rig.client.submit("parent", "").await.unwrap().execution_id;
+    assert!(rig.outcome(id).await.json::<Vec<u16>>().unwrap().len() > 1);
+    rig.client.put_schedule(Schedule::every("s", second).submit("child", &()).lane("b").fair_key("k")).await.unwrap();
+    rig.pass(second * 3).await;
+    for (lane, is_fair) in [("a", true), ("b", true), ("default", false)] {
+        let described =
+            rig.engine.describe_lane(DescribeLane { lane_id: LaneId::new(lane), limit: None }).await.unwrap();
+        assert_eq!(described.fair, is_fair, "{lane}");
+    }
+}
+
+#[tokio::test]
+async fn a_fair_lane_cuts_the_prefetch_to_the_slots() {
+    let (rig, log, (stage, _signals)) = (Rig::start().await, Log::start(), stage());
+    let flood = rig.client.submit_many((0..30).map(|_| rig.client.submit("held", "").fair_key("acme"))).await;
+    rig.worker().slots(2).prefetch(20).data(stage).on("held", held).start().await.unwrap();
+    rig.pass(Duration::from_secs(1)).await;
+    let states = flood.into_iter().map(|one| rig.engine.read_execution_state(one.unwrap().execution_id));
+    let states = try_join_all(states).await.unwrap();
+    assert_eq!(states.iter().filter(|state| **state == Some(PublicState::Active)).count(), 4);
+    log.has(1, &["the prefetch is cut"]);
+}
