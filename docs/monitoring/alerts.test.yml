@@ -186,3 +186,29 @@ tests:
       - {expr: *firing, eval_time: 5m, exp_samples: []}
       - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="LeaseholdScheduleSkips"}', value: 1}]}
       - {expr: *firing, eval_time: 25m, exp_samples: []}
+
+  - name: a budget is spent, while an approval and a late lane raise nothing here
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_findings{job="j", instance="a", code="approval_missing", level="notice"}', values: '3+0x20'}
+      - {series: 'leasehold_findings{job="j", instance="a", code="lane_behind", level="warning"}', values: '3+0x20'}
+      - {series: 'leasehold_findings{job="j", instance="a", code="budget_spent", level="warning"}', values: '_x10 200+0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 12m, exp_samples: []}
+      - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="LeaseholdNeedsAttention"}', value: 1}]}
+
+  - name: a mailbox is paused
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_findings{job="j", instance="a", code="mailbox_paused", level="failure"}', values: '1+0x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: []}
+      - {expr: *firing, eval_time: 8m, exp_samples: [{labels: '{alertname="LeaseholdMailboxStuck"}', value: 1}]}
+
+  - name: a post is not delivered
+    interval: 1m
+    input_series:
+      - {series: 'leasehold_oldest_post_seconds{job="j", instance="a"}', values: '0+60x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 3m, exp_samples: []}
+      - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="LeaseholdPostsLate"}', value: 1}]}

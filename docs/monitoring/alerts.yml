@@ -106,3 +106,27 @@ groups:
         annotations:
           summary: 'A schedule keeps skipping its times, because an earlier run is still open'
           description: '`leasehold doctor` names the schedule. Explain or cancel its open run.'
+      - alert: LeaseholdMailboxStuck
+        expr: 'max by (job, code) (leasehold_findings{code=~"mailbox_.*"}) > 0'
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} mailboxes hold up their messages: {{ $labels.code }}'
+          description: '`leasehold findings` names each with the cause of its front, and the remedy.'
+      - alert: LeaseholdPostsLate
+        expr: 'leasehold_oldest_post_seconds > 60'
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Work from node {{ $labels.instance }} has waited {{ $value | humanizeDuration }} for another partition'
+          description: '`leasehold doctor` shows a full store, and partitions without an owner.'
+      - alert: LeaseholdNeedsAttention
+        expr: 'max by (job, code) (leasehold_findings{level!="notice", code!~"no_worker|lane_behind|kind_failing|executions_stuck|undo_error|schedule_skips|mailbox_.*"}) > 0'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Something needs a person: {{ $labels.code }}'
+          description: '`leasehold findings` and the overview of the dashboard name it, with the remedy.'

@@ -70,7 +70,7 @@ pub struct ErrorGroup {
     pub kind: String,
     /// The category. A passed deadline has none.
     pub category: Option<String>,
-    /// The first line of the reason, with `…` for each number, id and quoted text.
+    /// The first line of the reason, with `…` for each number, id and quoted text. Steps keep their names.
     pub pattern: String,
     /// True if the executions are undos.
     pub is_undo: bool,
@@ -92,9 +92,9 @@ pub struct ErrorGroup {
     pub sample: String,
     /// Up to five executions that failed lately, the last one first.
     pub execution_ids: Vec<ExecutionId>,
-    /// Finds the members, and is a filter for a bulk job. It may find more or fewer than were counted.
+    /// Finds only members, and is a filter for a bulk job. Those that were replayed or removed since are missing.
     ///
-    /// It selects the final failures if there are any, and else the open executions.
+    /// It selects the final failures if there are any, and else the executions that wait for a retry.
     /// A search does not see the errors of steps. For those alone it selects the kind's delayed executions.
     pub search: SearchExecutions,
 }

@@ -2,6 +2,7 @@
 
 use crate::EngineResult;
 use leasehold_core::command::fitted;
+use leasehold_core::explain::{Cause, due_at, waiting};
 use leasehold_core::ids::{BudgetId, ExecutionId, FlowId, LaneId, Namespace, QuotaPolicyId};
 use leasehold_core::record::Execution;
 use leasehold_core::search::{Filter, shown_error};
@@ -31,11 +32,12 @@ pub struct SearchExecutions {
     pub kind: Option<String>,
     /// The namespace.
     pub namespace: Option<Namespace>,
-    /// A tag, as `key` or `key=value`.
+    /// A tag, as `key` or `key=value`. `*=value` finds the value under any key.
     pub tag: Option<String>,
     /// The flow.
     pub flow_id: Option<FlowId>,
     /// A part of the reason or category of its failure, or of the reason of its cancel. `(?i)` before it ignores case.
+    /// `(?group)ID` selects a group of errors.
     pub error: Option<String>,
     /// Only those of this time or later.
     pub since: Option<Rfc3339>,
@@ -82,11 +84,12 @@ pub struct FindExecutions {
     pub kind: Option<String>,
     /// The namespace.
     pub namespace: Option<Namespace>,
-    /// A tag, as `key` or `key=value`.
+    /// A tag, as `key` or `key=value`. `*=value` finds the value under any key.
     pub tag: Option<String>,
     /// The flow.
     pub flow_id: Option<FlowId>,
     /// A part of the reason or category of its failure, or of the reason of its cancel. `(?i)` before it ignores case.
+    /// `(?group)ID` selects a group of errors.
     pub error: Option<String>,
     /// Only those of this time or later.
     pub since: Option<Rfc3339>,
@@ -108,6 +111,9 @@ pub struct FindExecutions {
     /// Only open executions that an operator holds.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub held: bool,
+    /// Only those whose `waits_for` is this cause, such as `sleeping` or `waits_for_message`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<String>,
 }
 
 impl FindExecutions {
@@ -176,6 +182,18 @@ pub struct FoundExecution {
     pub error: Option<String>,
     /// Its tags.
     pub tags: BTreeMap<String, String>,
+    /// The time of its first claim.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started_at: Option<Rfc3339>,
+    /// The time at which its delay, sleep or backoff ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub due_at: Option<Rfc3339>,
+    /// The cause of its wait, as a code of `explain`. `queued` and `limit_queue` stand for all causes outside it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waits_for: Option<String>,
+    /// Words to show in place of its state, such as `waiting for a message`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<String>,
 }
 
 impl From<&Execution> for FoundExecution {
@@ -194,6 +212,10 @@ impl From<&Execution> for FoundExecution {
             ended_at: execution.completed_at.map(Rfc3339),
             error: shown_error(execution).map(|error| fitted(error, 256)),
             tags: (*execution.tags).clone(),
+            started_at: execution.started_at.map(Rfc3339),
+            due_at: due_at(execution).map(Rfc3339),
+            waits_for: Cause::of(execution).map(|cause| cause.as_str().to_owned()),
+            waiting: waiting(execution),
         }
     }
 }

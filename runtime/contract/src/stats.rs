@@ -1,5 +1,11 @@
 //! The types of `read_stats` and `read_lane_demand`.
 
+mod findings;
+mod kinds;
+
+pub use findings::{Finding, FindingPage, ListFindings, Severity};
+pub use kinds::{KindPage, KindStats, ListKinds};
+
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::PublicState;
 use serde::{Deserialize, Serialize};

@@ -1,5 +1,11 @@
 //! Selects executions by a filter, and orders them for a search.
 
+mod group;
+mod mask;
+
+pub use group::Group;
+pub use mask::headline;
+
 use crate::error::EngineError;
 use crate::ids::{ExecutionId, FlowId, LaneId, Namespace};
 use crate::record::{Execution, Pending};
@@ -58,6 +64,12 @@ impl FromStr for Place {
 /// Opens a text to search for in any letter case, as it does a regular expression.
 pub const IGNORE_CASE: &str = "(?i)";
 
+/// Opens the id of a [`Group`] in place of a text to search for. An older program finds nothing with it.
+pub const IN_GROUP: &str = "(?group)";
+
+/// Stands for any key in the filter of a tag.
+pub const ANY_KEY: &str = "*";
+
 /// Conditions that all have to hold. An absent one holds for every execution.
 #[derive(Clone, Debug, Default, PartialEq, Eq, bincode::Encode, bincode::Decode)]
 pub struct Filter {
@@ -69,11 +81,11 @@ pub struct Filter {
     pub kind: Option<String>,
     /// The namespace.
     pub namespace: Option<Namespace>,
-    /// A tag, as `key` or `key=value`.
+    /// A tag, as `key`, `key=value` or `*=value`.
     pub tag: Option<String>,
     /// The flow.
     pub flow_id: Option<FlowId>,
-    /// A part of its [error](shown_error) or of that error's category. It may open with [`IGNORE_CASE`].
+    /// A part of its [error](shown_error) or of that error's category. It may open with [`IGNORE_CASE`] or [`IN_GROUP`].
     pub error: Option<String>,
     /// The earliest time of its place.
     pub since: Option<TimestampMs>,
@@ -109,7 +121,12 @@ impl Filter {
         text::optional(text::name, "kind", self.kind.as_deref())?;
         text::optional(text::name, "error", self.error_parts().map(|(part, _)| part))?;
         text::optional(text::reason, "tag", self.tag.as_deref())?;
-        self.tag_parts().map(|(key, _)| validate_tag_key(key)).transpose()?;
+        let keyed = self.tag_parts().filter(|parts| !matches!(parts, (ANY_KEY, Some(_))));
+        keyed.map(|(key, _)| validate_tag_key(key)).transpose()?;
+        if self.group().is_some_and(|id| id.len() != 16 || !id.bytes().all(|byte| byte.is_ascii_hexdigit())) {
+            let detail = format!("error: after {IN_GROUP}, give the 16 digits of a group's id from `leasehold errors`");
+            return Err(EngineError::invalid_input(detail));
+        }
         if self.since.zip(self.until).is_some_and(|(since, until)| since >= until) {
             return Err(EngineError::invalid_input("since: it must lie before `until`"));
         }
@@ -125,7 +142,15 @@ impl Filter {
         self.error.as_deref().map(|all| all.strip_prefix(IGNORE_CASE).map_or((all, false), |part| (part, true)))
     }
 
+    fn group(&self) -> Option<&str> {
+        self.error.as_deref()?.strip_prefix(IN_GROUP)
+    }
+
     fn matches_error(&self, execution: &Execution) -> bool {
+        if let Some(id) = self.group() {
+            let (category, reason) = Group::last_failure(execution);
+            return has_failure(execution) && Group::new(execution, category, reason).id().eq_ignore_ascii_case(id);
+        }
         let Some((part, ignores_case)) = self.error_parts() else { return true };
         let has_failed = has_failure(execution).then_some(execution.attempt.as_ref()).flatten();
         let category = has_failed.and_then(|attempt| attempt.failure_category.as_deref());
@@ -161,7 +186,12 @@ impl Filter {
             && self.kind.as_deref().is_none_or(|kind| fits(&execution.spec.kind, kind))
             && self.namespace.as_ref().is_none_or(|namespace| execution.spec.namespace == *namespace)
             && self.tag_parts().is_none_or(|(key, wanted)| {
-                execution.tags.get(key).is_some_and(|value| wanted.is_none_or(|wanted| wanted == value))
+                let is_wanted = |value: &String| wanted.is_none_or(|wanted| wanted == value);
+                if key == ANY_KEY {
+                    execution.tags.values().any(is_wanted)
+                } else {
+                    execution.tags.get(key).is_some_and(is_wanted)
+                }
             })
             && self.flow_id.is_none_or(|flow| execution.flow_id == Some(flow))
             && self.matches_error(execution)

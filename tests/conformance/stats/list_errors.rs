@@ -86,6 +86,7 @@ pub async fn an_expiry_is_final_and_a_step_s_try_and_a_misuse_are_retried(case: 
     let page = list(case, json!({})).await;
     let counts = page.items.iter().map(|group| (group.failed, group.retried, group.step_tries, group.is_misuse()));
     assert_eq!(counts.collect::<Vec<_>>(), [(1, 0, 0, false), (0, 2, 2, false), (0, 1, 1, true)]);
+    assert_eq!(page.items[1].pattern, "step \"pay\" failed: no answer in … s");
     for (group, id) in page.items.iter().zip([expired, id, id]) {
         assert_eq!((group.execution_ids.clone(), members(case, group).await), (vec![id], vec![id]));
     }

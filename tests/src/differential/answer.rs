@@ -29,7 +29,7 @@ pub fn describe(result: &EngineResult<Reply>, tag: BackendTag) -> String {
         Ok(Reply::CreateApiKey(new) | Reply::RotateApiKey(new)) => {
             format!("{} {:?} {:?}", api_key(&new.key), new.private_lanes, new.warnings)
         }
-        Ok(Reply::GetApiKey(key) | Reply::RevokeApiKey(key)) => api_key(key),
+        Ok(Reply::GetApiKey(key) | Reply::UpdateApiKey(key) | Reply::RevokeApiKey(key)) => api_key(key),
         Ok(Reply::ListApiKeys(page)) => {
             format!("{:?} {:?}", page.items.iter().map(api_key).collect::<Vec<_>>(), page.next)
         }
@@ -45,6 +45,10 @@ pub fn describe(result: &EngineResult<Reply>, tag: BackendTag) -> String {
                 }
             }
             format!("{page:?} {named:?}")
+        }
+        // The samples of groups depend on that order too.
+        Ok(Reply::ListFindings(page)) => {
+            format!("{:?}", page.items.iter().map(|found| (&found.summary, found.count)).collect::<Vec<_>>())
         }
         Ok(Reply::PollTasks(tasks)) => format!("{tasks:?}"),
         // The entries that come with these two depend on the engine's cache.

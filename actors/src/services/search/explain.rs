@@ -5,13 +5,14 @@ use crate::services::limits::{keys, quota_record};
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{EngineResult, ExplainExecution, Explanation};
 use leasehold_core::approval::waits_for_people;
-use leasehold_core::explain::{AHEAD_MAX, Blocker, Facts, Offer, UPSTREAMS_MAX, explain_in, matters};
+use leasehold_core::explain::{AHEAD_MAX, Blocker, Facts, Offer, Tree, UPSTREAMS_MAX, explain_in, matters};
 use leasehold_core::ids::FlowId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{Flow, FlowKey, Member};
 use leasehold_core::record::limits::{Budget, LimitId, Lingering, Quota, Slots, Waiter};
 use leasehold_core::record::{Execution, KeptKind, Record, RecordKey, WaitKey};
 use leasehold_core::time::{Rfc3339, TimestampMs};
+use std::sync::Arc;
 
 const OP: &str = "explain_execution";
 
@@ -19,9 +20,20 @@ const OP: &str = "explain_execution";
 const SLOTS_READ_MAX: usize = 128;
 
 pub(crate) async fn explain_execution(engine: &EngineHandle, args: ExplainExecution) -> EngineResult<Explanation> {
-    let id = args.execution_id;
-    let execution = engine.get(OP, id).await?;
-    let now = engine.env.time.now();
+    let execution = engine.get(OP, args.execution_id).await?;
+    let mut tree = super::tree::read(engine, OP, &execution).await?;
+    let front = tree.mailbox.as_ref().and_then(|mailbox| mailbox.front());
+    if let Some(id) = front.filter(|id| execution.is_behind_in_mailbox() && *id != execution.id)
+        && let Some(front) = engine.read_one::<Execution>(OP, id.home(), RecordKey::Execution(id.uuid())).await?
+    {
+        let relatives = super::tree::read(engine, OP, &front).await?;
+        tree.front = Some(explain(engine, front, relatives).await?);
+    }
+    explain(engine, execution, tree).await
+}
+
+async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tree) -> EngineResult<Explanation> {
+    let (id, now) = (execution.id, engine.env.time.now());
     let mut facts = Facts { now, lease_expires_at: engine.lease_expiry(&execution).await?, ..Facts::default() };
     if execution.waits.is_some() {
         facts.waits = engine.read_wait(OP, id.home(), WaitKey::Waits(id.uuid())).await?;
@@ -48,14 +60,8 @@ pub(crate) async fn explain_execution(engine: &EngineHandle, args: ExplainExecut
             facts.ahead = engine.env.search.read(count_ahead(engine, &execution, LimitId::Quota(quota.id))).await?;
         }
         let workers = engine.env.search.read(engine.workers_of(OP, &execution.lane_id)).await?;
-        facts.workers.extend(workers.into_iter().map(|worker| Offer {
-            is_full: worker.slots.is_some_and(|slots| worker.busy >= slots),
-            is_resting: worker.resting,
-            capabilities: worker.capabilities,
-            kinds: worker.kinds,
-        }));
+        facts.workers.extend(workers.into_iter().map(Offer::from));
     }
-    let mut tree = super::tree::read(engine, OP, &execution).await?;
     let has_kind =
         |worker: &Offer| worker.kinds.is_empty() || worker.kinds.iter().any(|kind| **kind == *execution.spec.kind);
     if facts.needs_claim(&execution) && !facts.workers.iter().any(has_kind) {

@@ -5,7 +5,8 @@ use super::page_length;
 use crate::engine::EngineHandle;
 use crate::engine::records::typed;
 use leasehold_backend::PAGE_MAX;
-use leasehold_contract::{EngineResult, FindExecutions, FoundExecution, SearchExecutions, SearchPage};
+use leasehold_contract::{EngineError, EngineResult, FindExecutions, FoundExecution, SearchExecutions, SearchPage};
+use leasehold_core::explain::Cause;
 use leasehold_core::ids::{ExecutionId, QuotaPolicyId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{Beneath, FlowKey, Member};
@@ -32,16 +33,23 @@ pub(crate) async fn find_executions(engine: &EngineHandle, args: FindExecutions)
     if args.held && filter.states.is_empty() {
         filter.states = vec![PublicState::Waiting, PublicState::WaitingChildren];
     }
+    let unknown =
+        || EngineError::invalid_input("waits_for: give a cause of `explain`, such as sleeping or waits_for_message");
+    let cause = args.waits_for.as_deref().map(|code| Cause::parse(code).ok_or_else(unknown)).transpose()?;
+    if cause.is_some() && filter.states.is_empty() {
+        filter.states = Filter::parse_states("open")?;
+    }
     let convert = |execution: &Execution| {
         let member = match execution.vector().eligibility_state() {
             _ if !args.held => None,
-            EligibilityState::BlockedByOperator => None,
+            _ if Cause::of(execution) == Some(Cause::Held) => None,
             EligibilityState::BlockedByDependencies => Some(FlowKey::Member(execution.flow_id?, execution.id.uuid())),
             _ => return None,
         };
-        let is_attached = args.budget.is_none_or(|id| execution.budget_ids().contains(&id))
-            && args.quota.is_none_or(|id| execution.quota_policy_id() == Some(id));
-        is_attached.then(|| (Place::of(execution), FoundExecution::from(execution), member))
+        let fits = args.budget.is_none_or(|id| execution.budget_ids().contains(&id))
+            && args.quota.is_none_or(|id| execution.quota_policy_id() == Some(id))
+            && (cause.is_none() || cause == Cause::of(execution));
+        fits.then(|| (Place::of(execution), FoundExecution::from(execution), member))
     };
     let mut found = match args.slot_of {
         Some(quota) => holders(engine, quota, &filter, cursor, convert).await?,

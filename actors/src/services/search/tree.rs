@@ -4,9 +4,10 @@ use crate::engine::EngineHandle;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::explain::{Review, Tree, has_failed, needs_review};
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::record::{Execution, Record, RecordKey};
+use leasehold_core::record::{Execution, KeptKind, Record, RecordKey};
 use leasehold_core::state::PublicState;
-use leasehold_core::steps::{ChildRole, StoredStep};
+use leasehold_core::steps::{ChildRole, Journal, StoredStep};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The most entries that are read of an ended execution. A longer journal gets a warning.
@@ -46,12 +47,20 @@ pub(super) async fn read(engine: &EngineHandle, op: &'static str, execution: &Ex
     let (reader, mut tree) = (Reader { engine, op }, Tree::default());
     match execution.journal()? {
         Some(journal) if needs_review(execution, &journal) => tree.review = reader.whole(execution).await?,
-        Some(journal) if journal.park.is_some() => tree.review = reader.review(execution, TAIL_ENTRIES).await?,
+        Some(Journal { park: Some(park), .. }) => {
+            tree.review = reader.review(execution, TAIL_ENTRIES).await?;
+            let awaited = park.waits_for.iter().filter_map(|wait| tree.review.open_child(&wait.name)).collect();
+            reader.awaited(awaited, &mut tree).await?;
+        }
         _ => {}
+    }
+    if let Some(message) = execution.message()? {
+        tree.mailbox =
+            engine.load_named(op, execution.id.home(), message.address.record_key(KeptKind::Mailbox)).await?;
     }
     if has_failed(execution) {
         tree.parent = reader.find(execution.parent()?.map(|link| link.id)).await?;
-        reader.descendants(execution, &mut tree).await?;
+        reader.descendants(&mut tree).await?;
     } else if let Some(holder) = reader.predecessor(execution).await? {
         let review = reader.review(&holder, TAIL_ENTRIES).await?;
         tree.predecessor = Some((holder, review));
@@ -111,16 +120,37 @@ impl Reader<'_> {
         Ok(earliest)
     }
 
-    /// Adds the descendants that have a failed undo, or are open below a completed parent. A tree lies in one partition.
-    async fn descendants(&self, root: &Execution, tree: &mut Tree) -> EngineResult<()> {
-        let keys_of = |review: &Review| -> Vec<_> {
-            review.children().take(CHILDREN_MAX).map(|id| RecordKey::Execution(id.uuid())).collect()
-        };
-        let (mut keys, mut has_completed) = (keys_of(&tree.review), false);
+    /// Notes an ask among the children that a park waits for, and a child that waits for a post.
+    async fn awaited(&self, ids: Vec<ExecutionId>, tree: &mut Tree) -> EngineResult<()> {
+        for id in ids {
+            match self.find(Some(id)).await?.filter(|child| child.vector().public_state() != PublicState::Completed) {
+                Some(child) if tree.asked.is_none() => tree.asked = child.message()?.map(|link| (id, link.address)),
+                Some(_) => {}
+                None => tree.in_transit = Some(id),
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads the first children of a journal, each in its own partition.
+    async fn children(&self, review: &Review) -> EngineResult<Vec<Arc<Execution>>> {
+        let (mut homes, mut children) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        for id in review.children().take(CHILDREN_MAX) {
+            homes.entry(id.home()).or_default().push(RecordKey::Execution(id.uuid()));
+        }
+        for (home, keys) in homes {
+            let records = self.engine.read(self.op, home, &keys).await?;
+            children.extend(records.iter().flatten().filter_map(Record::as_execution).cloned());
+        }
+        Ok(children)
+    }
+
+    /// Adds the descendants that have a failed undo, or are open below a completed parent.
+    async fn descendants(&self, tree: &mut Tree) -> EngineResult<()> {
+        let (mut children, mut has_completed) = (self.children(&tree.review).await?, false);
         let mut parents = Vec::new();
         for _ in 0..RELATIVES_MAX {
-            let records = self.engine.read(self.op, root.id.home(), &keys).await?;
-            for child in records.iter().flatten().filter_map(Record::as_execution) {
+            for child in &children {
                 let is_attached = child.parent()?.is_some_and(|link| link.role == ChildRole::Attached);
                 if has_failed(child) && !child.kept_steps()?.is_empty() {
                     tree.unreversed.push(child.id);
@@ -134,7 +164,7 @@ impl Reader<'_> {
             parents.sort_by_cached_key(|parent| parent.has_open_children());
             let Some(parent) = parents.pop() else { break };
             has_completed = parent.vector().public_state() == PublicState::Completed;
-            keys = keys_of(&self.review(&parent, TAIL_ENTRIES).await?);
+            children = self.children(&self.review(&parent, TAIL_ENTRIES).await?).await?;
         }
         Ok(())
     }

@@ -3,11 +3,10 @@
 use super::{known_since, within};
 use crate::engine::{EngineHandle, remote_calls};
 use crate::shared::meters::failures::{NAMED_MAX, step_of};
-use crate::shared::meters::mask;
 use leasehold_contract::{
     ERROR_STEP_MS, EngineError, EngineResult, ErrorGroup, ErrorPage, ListErrors, SearchExecutions,
 };
-use leasehold_core::search::Filter;
+use leasehold_core::search::{Filter, IN_GROUP};
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
@@ -93,7 +92,7 @@ fn add(sum: &mut ErrorGroup, part: &ErrorGroup) -> bool {
 }
 
 fn search(group: &ErrorGroup) -> SearchExecutions {
-    let error = mask::searched(&group.pattern).or_else(|| group.category.clone());
+    let error = Some(format!("{IN_GROUP}{}", group.id));
     // The time of an open execution is its creation, which may lie long before its failure.
     let (state, error, since) = match group.failed {
         0 if group.retried == group.step_tries => ("delayed", None, None),

@@ -2,7 +2,7 @@
 
 use crate::engine::EngineHandle;
 use crate::shared::meters::table::Metric;
-use crate::shared::meters::{Depth, Sheet, lock};
+use crate::shared::meters::{Depth, Sheet, Tally, lock};
 use crate::write::messages::PartitionMsg;
 use futures::FutureExt;
 use leasehold_core::ids::Namespace;
@@ -30,6 +30,10 @@ impl EngineHandle {
         self.write_lanes(&mut sheet);
         self.write_cluster(&mut sheet);
         self.write_node(&mut sheet);
+        meters.scraped.notify_one();
+        for ((code, level), count) in &*lock(&meters.findings) {
+            sheet.count(Metric::Findings, &[code.as_str(), *level], *count);
+        }
         sheet.longest(Metric::StartTime, &[], meters.started.1.0 as u64);
         sheet.count(Metric::BuildInfo, &[env!("CARGO_PKG_VERSION"), self.tag().as_str()], 1);
         sheet.into_text()
@@ -86,7 +90,8 @@ impl EngineHandle {
         let (tallies, routes) = (self.env.meters.tallies(), self.router.routes());
         let (mut served, mut counting) = (0, 0);
         for (_, tally) in tallies.iter().filter(|(partition, _)| routes.get(**partition).is_some()) {
-            let stock = &lock(tally).stock;
+            let Tally { stock, oldest_post, .. } = &*lock(tally);
+            sheet.longest(Metric::OldestPost, &[], oldest_post.map_or(0, |at| self.env.time.now().since(at)));
             served += u64::from(stock.is_exact());
             counting += u64::from(!stock.is_exact());
             for (reason, count) in BlockingReason::ALL.iter().zip(stock.suspended).filter(|(_, count)| *count > 0) {

@@ -3,11 +3,15 @@
 pub(crate) mod blocked;
 pub(crate) mod census;
 mod errors;
+pub(crate) mod findings;
+pub(crate) mod kinds;
 mod metrics;
 mod throughput;
 
 pub(crate) use crate::cluster::describe::describe_cluster;
 pub(crate) use errors::{errors_here, list_errors};
+pub(crate) use findings::list_findings;
+pub(crate) use kinds::list_kinds;
 pub(crate) use throughput::{read_throughput, throughput_here};
 
 use crate::engine::{EngineHandle, remote_calls};

@@ -4,8 +4,11 @@ use super::registry;
 use crate::engine::EngineHandle;
 use leasehold_contract::EngineResult;
 use leasehold_core::capability::CapabilitySet;
+use leasehold_core::explain::Offer;
 use leasehold_core::ids::{LaneId, WorkerInstanceId};
-use std::collections::BTreeMap;
+use leasehold_core::record::Registration;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// An instance that serves a lane.
 #[derive(Clone, Debug)]
@@ -21,6 +24,12 @@ pub(crate) struct Serving {
     pub(crate) resting: bool,
 }
 
+impl From<Serving> for Offer {
+    fn from(Serving { capabilities, kinds, slots, busy, resting, .. }: Serving) -> Self {
+        Self { capabilities, kinds, is_full: slots.is_some_and(|slots| busy >= slots), is_resting: resting }
+    }
+}
+
 impl EngineHandle {
     /// Notes that an instance asks for work, and looks for stranded executions that it can do.
     pub(crate) fn asks_for_work(&self, instance: &WorkerInstanceId, lanes: &[LaneId], offered: &CapabilitySet) {
@@ -31,7 +40,21 @@ impl EngineHandle {
     /// Returns the holders of a lane's leases, its recent pollers, its registered workers and this node's fleets.
     /// Each of these sources overrules those before it.
     pub(crate) async fn workers_of(&self, op: &'static str, lane: &LaneId) -> EngineResult<Vec<Serving>> {
-        let held = registry::holdings(self, op).await?;
+        Ok(self.serving(lane, &registry::holdings(self, op).await?, &registry::living(self, op).await?))
+    }
+
+    /// Acts as [`Self::workers_of`] for many lanes, with the reads of one.
+    pub(crate) async fn offers_in(
+        &self,
+        op: &'static str,
+        lanes: BTreeSet<LaneId>,
+    ) -> EngineResult<BTreeMap<LaneId, Vec<Offer>>> {
+        let (held, living) = (registry::holdings(self, op).await?, registry::living(self, op).await?);
+        let offers = |lane: &LaneId| self.serving(lane, &held, &living).into_iter().map(Offer::from).collect();
+        Ok(lanes.iter().map(|lane| (lane.clone(), offers(lane))).collect())
+    }
+
+    fn serving(&self, lane: &LaneId, held: &registry::Holdings, living: &[Arc<Registration>]) -> Vec<Serving> {
         let plain = |instance: &WorkerInstanceId, offered: &CapabilitySet| Serving {
             instance: instance.clone(),
             capabilities: offered.clone(),
@@ -48,7 +71,7 @@ impl EngineHandle {
         for (instance, offered) in self.env.workers.pollers(lane, self.env.clock.monotonic()) {
             found.insert(instance.clone(), plain(&instance, &offered));
         }
-        for worker in registry::living(self, op).await?.iter().filter(|one| one.lanes.contains(lane)) {
+        for worker in living.iter().filter(|one| one.lanes.contains(lane)) {
             let (kinds, slots, resting) = (worker.kinds.iter().cloned().collect(), worker.slots, worker.resting);
             let serving = Serving { kinds, slots, resting, ..plain(&worker.instance, &worker.capabilities) };
             found.insert(serving.instance.clone(), serving);
@@ -59,6 +82,6 @@ impl EngineHandle {
             let serving = Serving { kinds: own.kinds, slots: own.slots, resting: own.resting, ..plain };
             found.insert(own.worker_instance_id, serving);
         }
-        Ok(found.into_values().collect())
+        found.into_values().collect()
     }
 }

@@ -3,15 +3,16 @@
 //! A *cell* is a group in one lane. A new cell always gets room, because a new error matters most. It displaces the
 //! cell that has rested longest in the namespace with the most cells, so that no tenant pushes out another.
 
-use super::{lock, mask};
+use super::lock;
 use leasehold_contract::{ERROR_STEP_MS, ErrorGroup, ErrorPage, LaneErrors, ListErrors};
 use leasehold_core::command::fitted;
 use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
-use leasehold_core::partition::fnv1a64;
 use leasehold_core::record::Execution;
+use leasehold_core::search::{Group, headline};
+use leasehold_core::steps::StepEntry;
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 
 const CELLS_MAX: usize = 200;
 
@@ -42,15 +43,7 @@ pub(crate) struct Failure<'a> {
     pub reason: &'a str,
 }
 
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Key {
-    namespace: Namespace,
-    kind: Arc<str>,
-    category: Option<String>,
-    pattern: String,
-    is_undo: bool,
-    lane_id: LaneId,
-}
+type Key = (Group, LaneId);
 
 /// The failures of five minutes.
 struct Step {
@@ -84,15 +77,20 @@ pub(crate) const fn step_of(at: TimestampMs) -> u64 {
 }
 
 impl Failures {
+    /// Counts a failed try under the words that the SDKs give to the final failure of its step.
+    pub fn count_try(&self, execution: &Execution, step: &StepEntry) {
+        let reason = step.reason.as_deref().unwrap_or_default();
+        let named = step.name.as_ref().map(|name| {
+            let head = headline(reason);
+            let rest = reason.strip_prefix(head).map_or_else(|| format!("\n{reason}"), str::to_owned);
+            format!("step {name:?} failed: {head}{rest}")
+        });
+        let (category, reason) = (step.category.as_deref(), named.as_deref().unwrap_or(reason));
+        self.count(&Failure { execution, fate: Fate::Try, category, reason }, step.at);
+    }
+
     pub fn count(&self, Failure { execution, fate, category, reason }: &Failure<'_>, at: TimestampMs) {
-        let key = Key {
-            namespace: execution.spec.namespace.clone(),
-            kind: execution.spec.kind.clone(),
-            category: category.filter(|name| !name.is_empty()).map(str::to_owned),
-            pattern: mask::pattern(reason),
-            is_undo: super::stock::is_undo(execution),
-            lane_id: execution.lane_id.clone(),
-        };
+        let key = (Group::new(execution, *category, reason), execution.lane_id.clone());
         let (sample, mut all) = (fitted(reason, SAMPLE_BYTES_MAX), lock(&self.0));
         if all.cells.len() >= CELLS_MAX && !all.cells.contains_key(&key) {
             all.displace(at);
@@ -117,10 +115,10 @@ impl Failures {
         let displaced = all.displaced.iter().filter(|(namespace, _)| is_own(namespace.as_ref()));
         page.ungrouped += displaced.flat_map(|(_, steps)| steps.range(first..)).map(|(_, count)| count).sum::<u64>();
         for (key, cell) in &all.cells {
-            if is_own(Some(&key.namespace))
-                && args.lane_id.as_ref().is_none_or(|lane| *lane == key.lane_id)
-                && args.kind.as_deref().is_none_or(|kind| *kind == *key.kind)
-                && (args.category.is_none() || args.category == key.category)
+            if is_own(Some(&key.0.namespace))
+                && args.lane_id.as_ref().is_none_or(|lane| *lane == key.1)
+                && args.kind.as_deref().is_none_or(|kind| *kind == *key.0.kind)
+                && (args.category.is_none() || args.category == key.0.category)
             {
                 page.items.extend(group(key, cell, first, steps));
             }
@@ -132,15 +130,15 @@ impl Cells {
     fn displace(&mut self, now: TimestampMs) {
         let mut sizes = BTreeMap::<_, usize>::new();
         for key in self.cells.keys() {
-            *sizes.entry(&key.namespace).or_default() += 1;
+            *sizes.entry(&key.0.namespace).or_default() += 1;
         }
         let rank = |(key, cell): &(&Key, &Cell)| {
             let is_over = step_of(cell.last_at) + STEPS_MAX as u64 <= step_of(now);
-            (is_over, sizes[&key.namespace], now.since(cell.last_at))
+            (is_over, sizes[&key.0.namespace], now.since(cell.last_at))
         };
         let Some(key) = self.cells.iter().max_by_key(rank).map(|(key, _)| key.clone()) else { return };
         let cell = self.cells.remove(&key).unwrap_or_default();
-        let own = Some(key.namespace);
+        let own = Some(key.0.namespace);
         let has_room = self.displaced.len() < CELLS_MAX || self.displaced.contains_key(&own);
         let sums = self.displaced.entry(own.filter(|_| has_room)).or_default();
         for (number, step) in cell.steps {
@@ -154,7 +152,7 @@ impl Cells {
 
 fn group(key: &Key, cell: &Cell, first: u64, steps: usize) -> Option<ErrorGroup> {
     let (_, earliest) = cell.steps.range(first..).next()?;
-    let mut group = ErrorGroup::new(key.namespace.clone(), key.kind.to_string(), Rfc3339(earliest.first_at));
+    let mut group = ErrorGroup::new(key.0.namespace.clone(), key.0.kind.to_string(), Rfc3339(earliest.first_at));
     group.trend = vec![0; steps];
     for (number, Step { counts: [failed, retried, tries], .. }) in cell.steps.range(first..) {
         // After a step of the clock backwards, some lie ahead.
@@ -163,9 +161,8 @@ fn group(key: &Key, cell: &Cell, first: u64, steps: usize) -> Option<ErrorGroup>
         group.retried += retried + tries;
         group.step_tries += tries;
     }
-    let Key { namespace, kind, category, pattern, is_undo, lane_id } = key.clone();
-    let name = [namespace.as_str(), &kind, category.as_deref().unwrap_or(""), &pattern, if is_undo { "u" } else { "" }];
-    group.id = format!("{:016x}", fnv1a64(name.join("\0").as_bytes()));
+    let (Group { category, pattern, is_undo, .. }, lane_id) = key.clone();
+    group.id = key.0.id();
     group.lanes = vec![LaneErrors::new(lane_id, group.failed, group.retried)];
     (group.category, group.pattern, group.is_undo) = (category, pattern, is_undo);
     (group.last_at, group.sample, group.execution_ids) =

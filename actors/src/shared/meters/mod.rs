@@ -18,7 +18,8 @@
 
 pub(crate) mod failures;
 mod histogram;
-pub(crate) mod mask;
+pub(crate) mod kinds;
+mod labels;
 #[cfg(test)]
 mod monitoring;
 pub(crate) mod newest;
@@ -28,8 +29,8 @@ mod stock;
 pub(crate) mod table;
 mod totals;
 mod traffic;
+pub(crate) mod waits;
 
-pub(crate) use failures::{Failure, Fate};
 pub(crate) use histogram::{CALL, Histogram};
 pub(crate) use sheet::Sheet;
 pub(crate) use stock::{Depth, Stock, is_leased, is_queued};
@@ -52,6 +53,8 @@ pub(crate) struct Tally {
     pub stock: Stock,
     pub traffic: Traffic,
     pub flows: newest::NewestFlows,
+    /// The time at which its oldest undelivered post was stored.
+    pub oldest_post: Option<TimestampMs>,
 }
 
 /// A tally that its actor writes and readers sum.
@@ -78,6 +81,10 @@ pub(crate) struct Meters {
     pub census: Notify,
     /// Wakes the readers that wait for the census.
     pub progress: Notify,
+    /// Wakes the duty that counts the findings.
+    pub scraped: Notify,
+    /// Its last counts, by code and severity.
+    pub findings: Mutex<BTreeMap<(String, &'static str), u64>>,
 }
 
 impl Meters {
@@ -92,6 +99,8 @@ impl Meters {
             wanted: AtomicBool::new(false),
             census: Notify::new(),
             progress: Notify::new(),
+            scraped: Notify::new(),
+            findings: Mutex::default(),
         }
     }
 
@@ -118,8 +127,12 @@ impl Meters {
     /// Gives a new actor its tally. A `fresh` partition has never had an owner.
     pub fn open(&self, partition: Partition, fresh: bool) -> SharedTally {
         let stock = Stock::new(fresh || !partition.holds_executions());
-        let tally =
-            Arc::new(Mutex::new(Tally { stock, traffic: Traffic::default(), flows: newest::NewestFlows::new(fresh) }));
+        let tally = Arc::new(Mutex::new(Tally {
+            stock,
+            traffic: Traffic::default(),
+            flows: newest::NewestFlows::new(fresh),
+            oldest_post: None,
+        }));
         lock(&self.tallies).insert(partition, tally.clone());
         self.totals().takeovers += u64::from(!fresh);
         if self.wanted.load(Ordering::Acquire) {

@@ -23,7 +23,7 @@ macro_rules! growth {
 }
 
 /// Name, severity, duration, expression, summary and remedy. `@` stands for the prefix.
-const ALERTS: [[&str; 6]; 13] = [
+const ALERTS: [[&str; 6]; 16] = [
     [
         "WorkIsLate",
         "warning",
@@ -135,6 +135,32 @@ const ALERTS: [[&str; 6]; 13] = [
         concat!("sum by (job) (", growth!("@schedule_repeated_skips_total"), ") > 0"),
         "A schedule keeps skipping its times, because an earlier run is still open",
         "`leasehold doctor` names the schedule. Explain or cancel its open run.",
+    ],
+    [
+        "MailboxStuck",
+        "warning",
+        "2m",
+        "max by (job, code) (@findings{code=~\"mailbox_.*\"}) > 0",
+        "{{ $value }} mailboxes hold up their messages: {{ $labels.code }}",
+        "`leasehold findings` names each with the cause of its front, and the remedy.",
+    ],
+    [
+        "PostsLate",
+        "warning",
+        "2m",
+        "@oldest_post_seconds > 60",
+        "Work from node {{ $labels.instance }} has waited {{ $value | humanizeDuration }} for another partition",
+        "`leasehold doctor` shows a full store, and partitions without an owner.",
+    ],
+    // It leaves out the codes that have a rule above, so a new code alerts by default.
+    [
+        "NeedsAttention",
+        "warning",
+        "5m",
+        "max by (job, code) (@findings{level!=\"notice\", \
+         code!~\"no_worker|lane_behind|kind_failing|executions_stuck|undo_error|schedule_skips|mailbox_.*\"}) > 0",
+        "Something needs a person: {{ $labels.code }}",
+        "`leasehold findings` and the overview of the dashboard name it, with the remedy.",
     ],
 ];
 

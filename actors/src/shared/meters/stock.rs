@@ -6,7 +6,8 @@
 
 use super::histogram::add;
 use super::spans::Spans;
-use leasehold_core::explain::has_failed;
+use super::waits::Waits;
+use leasehold_core::explain::{Cause, has_failed};
 use leasehold_core::ids::LaneId;
 use leasehold_core::index::stored_due;
 use leasehold_core::record::Execution;
@@ -93,6 +94,7 @@ pub(crate) struct Stock {
     lanes: BTreeMap<LaneId, (Depth, Spans, Spans)>,
     /// The runnable executions that have limits, by their lane and limits.
     limited: BTreeMap<(LaneId, Vec<LimitId>), u64>,
+    pub waits: Waits,
     /// Suspended executions by blocking reason.
     pub suspended: [u64; BlockingReason::ALL.len()],
     /// Executions that belong in the index of timers.
@@ -162,8 +164,17 @@ impl Stock {
         }
         step(&mut self.timed, stored_due(execution).is_some());
         step(&mut self.suspended[execution.vector().blocking_reason() as usize], state == PublicState::Suspended);
-        step(&mut depth.unreversed, has_failed(execution) && execution.kept_steps().is_ok_and(|kept| !kept.is_empty()));
+        let is_unreversed = has_failed(execution) && execution.kept_steps().is_ok_and(|kept| !kept.is_empty());
+        step(&mut depth.unreversed, is_unreversed);
         let is_open_undo = !execution.vector().is_terminal() && is_undo(execution);
+        let causes = [
+            Cause::of(execution),
+            is_unreversed.then_some(Cause::UndoFailed),
+            is_open_undo.then_some(Cause::Unwinding),
+        ];
+        for cause in causes.into_iter().flatten() {
+            self.waits.count(execution, cause, by);
+        }
         for (spans, since) in [(spans, since), (undos, is_open_undo.then_some(execution.spec.created_at))] {
             match since {
                 Some(since) if by > 0 => spans.insert(since),

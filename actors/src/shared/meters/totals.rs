@@ -1,19 +1,22 @@
 //! Sums the traffic of a node since its start, under bounded sets of labels.
 
 use super::histogram::{CALL, Histogram, ROWS};
+use super::kinds::Kinds;
+use super::labels::Labels;
 use super::sheet::Sheet;
 use super::table::Metric;
-use super::traffic::{Key, Note, RESULTS, Series, Traffic};
+use super::traffic::{Note, RESULTS, Series, Traffic};
 use leasehold_backend::{PartOutcome, StoreError, StoreResult};
-use leasehold_contract::Throughput;
+use leasehold_contract::{KindStats, Throughput};
+use leasehold_core::access::lane_owner;
 use leasehold_core::ids::{LaneId, Namespace};
 use leasehold_core::record::Execution;
 use leasehold_core::state::TerminalOutcome;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The lanes, and the kinds, that get a label. Later ones share [`OTHER`].
+/// The lanes, and the kinds, that get a label. Those that [`Labels`] refuses share [`OTHER`].
 const NAMES_MAX: usize = 200;
 
 /// The combinations of labels after which a new one counts under its lane alone.
@@ -23,6 +26,9 @@ const SERIES_MAX: usize = 1000;
 const MINUTE_LANES_MAX: usize = 2000;
 
 const OTHER: &str = "other";
+
+/// A lane, a kind and a namespace that gets a label.
+type Key = (LaneId, Arc<str>, Option<Namespace>);
 
 /// Throughput by lane; `None` stands for the lanes past the bound.
 type ByLane = BTreeMap<Option<LaneId>, Throughput>;
@@ -40,9 +46,11 @@ pub(crate) struct Totals {
     pub alarmed: bool,
     /// The monotonic time before which no throughput is kept.
     pub window_start: Duration,
+    pub by_kind: Kinds,
     commits: BTreeMap<&'static str, Histogram>,
-    lanes: BTreeSet<LaneId>,
-    kinds: BTreeSet<Arc<str>>,
+    lanes: Labels<LaneId, NAMES_MAX>,
+    kinds: Labels<Arc<str>, NAMES_MAX>,
+    keys: Labels<Key, SERIES_MAX>,
     series: BTreeMap<Key, Series>,
     notes: BTreeMap<Note, u64>,
     commands: BTreeMap<&'static str, Histogram>,
@@ -53,14 +61,19 @@ pub(crate) struct Totals {
     minutes: BTreeMap<u64, Arc<ByLane>>,
 }
 
-fn admit<T: Ord + Clone>(names: &mut BTreeSet<T>, name: &T) -> bool {
-    names.contains(name) || names.len() < NAMES_MAX && names.insert(name.clone())
-}
-
 impl Totals {
     /// Returns the label of a lane. It never changes while the node runs.
     pub fn label(&mut self, lane: LaneId) -> LaneId {
-        if admit(&mut self.lanes, &lane) { lane } else { LaneId::new(OTHER) }
+        if self.lanes.admit(&lane, lane_owner(&lane).unwrap_or_default()) { lane } else { LaneId::new(OTHER) }
+    }
+
+    fn series_of(&mut self, lane: LaneId, kind: Arc<str>, namespace: &Namespace, is_labelled: bool) -> &mut Series {
+        let kind = if self.kinds.admit(&kind, namespace.as_str()) { kind } else { OTHER.into() };
+        let mut key = (self.label(lane), kind, is_labelled.then(|| namespace.clone()));
+        if !self.keys.admit(&key, namespace.as_str()) {
+            key = (key.0, OTHER.into(), None);
+        }
+        self.series.entry(key).or_default()
     }
 
     /// Gives stored executions their series, so that a scrape sees zeros before the first change.
@@ -69,41 +82,36 @@ impl Totals {
     pub fn expect(&mut self, stored: &[Arc<Execution>], labelled: &[Namespace]) {
         for execution in stored {
             let (lane, kind) = (&execution.lane_id, &execution.spec.kind);
-            if self.series.len() < SERIES_MAX / 2
-                && (self.lanes.len() < NAMES_MAX / 2 || self.lanes.contains(lane))
-                && (self.kinds.len() < NAMES_MAX / 2 || self.kinds.contains(kind))
-            {
-                self.kinds.insert(kind.clone());
-                let namespace = labelled.iter().find(|name| **name == execution.spec.namespace).cloned();
-                let key = (self.label(lane.clone()), kind.clone(), namespace);
-                self.series.entry(key).or_default();
+            if self.series.len() < SERIES_MAX / 2 && self.lanes.can_spare(lane) && self.kinds.can_spare(kind) {
+                let namespace = &execution.spec.namespace;
+                self.series_of(lane.clone(), kind.clone(), namespace, labelled.contains(namespace));
             }
         }
     }
 
     pub(super) fn restart_window(&mut self, now: Duration) {
         self.minutes.clear();
+        self.by_kind.0.clear();
         self.window_start = now;
     }
 
     pub(super) fn absorb(&mut self, traffic: Traffic) {
-        for ((lane, kind, namespace), series) in traffic.series {
+        for ((lane, kind, namespace, is_labelled), series) in traffic.series {
             let minute = Arc::make_mut(self.minutes.entry(traffic.minute).or_default());
             let own = Some(lane.clone());
             let has_room = minute.len() < MINUTE_LANES_MAX || minute.contains_key(&own);
-            let sum = minute.entry(own.filter(|_| has_room)).or_default();
+            let mut row = KindStats::new(namespace.clone(), kind.to_string(), lane.clone());
+            let sum = &mut row.counts;
             let ended = |outcome: TerminalOutcome| series.ended[outcome as usize];
             sum.created += series.created;
             sum.ended += series.ended.iter().sum::<u64>();
             sum.completed += ended(TerminalOutcome::Success);
             sum.failed += ended(TerminalOutcome::Failed) + ended(TerminalOutcome::Expired);
-
-            let kind = if admit(&mut self.kinds, &kind) { kind } else { OTHER.into() };
-            let mut key = (self.label(lane), kind, namespace);
-            if self.series.len() >= SERIES_MAX && !self.series.contains_key(&key) {
-                key = (key.0, OTHER.into(), None);
-            }
-            self.series.entry(key).or_default().merge(&series);
+            *minute.entry(own.filter(|_| has_room)).or_default() += *sum;
+            (row.retried, row.runs) = (series.retried, series.run.count());
+            (row.run_total_ms, row.run_max_ms) = (series.run.sum, series.run_max_ms);
+            self.by_kind.add(traffic.minute, row);
+            self.series_of(lane, kind, &namespace, is_labelled).merge(&series);
         }
         if self.minutes.len() > 61 {
             self.minutes.pop_first();
@@ -180,6 +188,7 @@ impl Totals {
                 sheet.count(Metric::Attempts, &[lane, kind, namespace, result], count);
             }
             sheet.count(Metric::LeasesExpired, &[lane], series.leases_expired);
+            sheet.count(Metric::Deadlocks, &[lane], series.deadlocks);
             sheet.histogram(Metric::Wait, &[lane], &series.wait);
             sheet.histogram(Metric::Run, &[lane, kind], &series.run);
         }

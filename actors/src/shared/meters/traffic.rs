@@ -9,8 +9,10 @@ use leasehold_core::command::schedules::ScheduleFired;
 use leasehold_core::explain::has_failed;
 use leasehold_core::ids::{LaneId, Namespace};
 use leasehold_core::index::next_due;
+use leasehold_core::mailbox::DEADLOCK;
 use leasehold_core::record::Execution;
 use leasehold_core::schedule::ScheduleCounts;
+use leasehold_core::search::Group;
 use leasehold_core::state::{AttemptLifecycle, OwnershipState, TerminalOutcome};
 use leasehold_core::time::TimestampMs;
 use std::collections::BTreeMap;
@@ -36,8 +38,8 @@ enum Ending {
 /// A counter with one label, and the value of that label.
 pub(crate) type Note = (Metric, &'static str);
 
-/// A lane, a kind and a namespace that gets a label.
-pub(super) type Key = (LaneId, Arc<str>, Option<Namespace>);
+/// A lane, a kind and a namespace, and true if that namespace gets a label.
+type Key = (LaneId, Arc<str>, Namespace, bool);
 
 /// The counts under one [`Key`].
 #[derive(Clone, Default)]
@@ -46,8 +48,11 @@ pub(super) struct Series {
     pub ended: [u64; TerminalOutcome::ALL.len()],
     pub attempts: [u64; RESULTS.len()],
     pub leases_expired: u64,
+    pub deadlocks: u64,
     pub wait: Histogram,
     pub run: Histogram,
+    pub run_max_ms: u64,
+    pub retried: u64,
 }
 
 impl Series {
@@ -56,8 +61,11 @@ impl Series {
         add(&mut self.ended, &other.ended);
         add(&mut self.attempts, &other.attempts);
         self.leases_expired += other.leases_expired;
+        self.deadlocks += other.deadlocks;
         self.wait.merge(&other.wait);
         self.run.merge(&other.run);
+        self.run_max_ms = self.run_max_ms.max(other.run_max_ms);
+        self.retried += other.retried;
     }
 }
 
@@ -131,10 +139,13 @@ impl Traffic {
         at: TimestampMs,
         labelled: &[Namespace],
     ) -> Option<Failure<'a>> {
-        let namespace = labelled.iter().find(|name| **name == new.spec.namespace);
-        let same = |key: &Key| key.1 == new.spec.kind && key.0 == new.lane_id && key.2.as_ref() == namespace;
+        let namespace = &new.spec.namespace;
+        let same = |key: &Key| key.1 == new.spec.kind && key.0 == new.lane_id && key.2 == *namespace;
         let place = self.series.iter().position(|(key, _)| same(key)).unwrap_or_else(|| {
-            self.series.push(((new.lane_id.clone(), new.spec.kind.clone(), namespace.cloned()), Series::default()));
+            self.series.push((
+                (new.lane_id.clone(), new.spec.kind.clone(), namespace.clone(), labelled.contains(namespace)),
+                Series::default(),
+            ));
             self.series.len() - 1
         });
         let has_ended = new.vector().is_terminal() && old.is_none_or(|old| !old.vector().is_terminal());
@@ -144,6 +155,9 @@ impl Traffic {
         let series = &mut self.series[place].1;
         if has_ended {
             series.ended[new.vector().terminal_outcome() as usize] += 1;
+            // Its askers fail with the same category, but they have run.
+            let was_behind = old.is_none_or(Execution::is_behind_in_mailbox);
+            series.deadlocks += u64::from(was_behind && Group::last_failure(new).0 == Some(DEADLOCK));
         }
         let Some(old) = old else {
             series.created += 1;
@@ -158,11 +172,13 @@ impl Traffic {
         let ending = ending(old, new);
         if let Some(ending) = ending {
             series.attempts[ending as usize] += 1;
+            series.retried += u64::from(!has_ended && !matches!(ending, Ending::Ok | Ending::LeaseLost));
         }
         if ending == Some(Ending::LeaseLost) {
             series.leases_expired += u64::from(new.vector().ownership_state() != OwnershipState::LeaseRevoked);
         } else if let Some(lease) = old.lease.as_ref().filter(|_| is_leased(old) && !is_leased(new)) {
             series.run.observe(&WORK, at.since(lease.acquired_at));
+            series.run_max_ms = series.run_max_ms.max(at.since(lease.acquired_at));
         }
         if let Some((due, _)) = next_due(old).filter(|due| due.0 <= at && next_due(new) != Some(*due)) {
             // A timer that was set in the past is not late.
@@ -180,14 +196,8 @@ fn failure(new: &Execution, has_ended: bool, ending: Option<Ending>) -> Option<F
     if !has_failed && !is_final {
         return None;
     }
-    let attempt = new.attempt.as_ref().filter(|_| has_failed);
-    let reason = new.failure_reason.as_deref().or(attempt.and_then(|attempt| attempt.failure_reason.as_deref()));
-    Some(Failure {
-        execution: new,
-        fate: if is_final { Fate::Final } else { Fate::Retried },
-        category: attempt.and_then(|attempt| attempt.failure_category.as_deref()),
-        reason: reason.unwrap_or_default(),
-    })
+    let (category, reason) = Group::last_failure(new);
+    Some(Failure { execution: new, fate: if is_final { Fate::Final } else { Fate::Retried }, category, reason })
 }
 
 /// Returns the result of the attempt that a change ends. A lost lease counts at its loss, and a cancel not at all.

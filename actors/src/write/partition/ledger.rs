@@ -2,7 +2,7 @@
 
 use crate::env::Env;
 use crate::shared::meters::table::Metric;
-use crate::shared::meters::{Failure, Fate, Note, SharedTally, Tally, lock};
+use crate::shared::meters::{Note, SharedTally, Tally, lock};
 use crate::write::messages::Submit;
 use leasehold_backend::Taken;
 use leasehold_core::command::schedules::ScheduleFired;
@@ -62,7 +62,9 @@ impl Ledger {
         | (None, Some(Record::Flow(FlowRecord::Flow(header)))) = (&change.old, &change.new)
         {
             self.staged.push((commit, Entry::Flow { header: header.clone(), exists: change.new.is_some() }));
-        } else if let Some(step) = change.new.as_ref().and_then(Record::named::<StoredStep>) {
+        } else if let Some(step) = change.new.as_ref().and_then(Record::named::<StoredStep>)
+            && change.old.is_none()
+        {
             self.staged.push((commit, Entry::Note((Metric::Steps, step.kind().as_str()))));
             self.staged.extend(failed_try(&step, all).map(|entry| (commit, entry)));
         } else if let Some(new) = change.new.as_ref().and_then(Record::named::<Schedule>)
@@ -122,7 +124,7 @@ impl Drop for Ledger {
     }
 }
 
-fn count(env: &Env, Tally { stock, traffic, flows }: &mut Tally, entries: impl Iterator<Item = Entry>) {
+fn count(env: &Env, Tally { stock, traffic, flows, .. }: &mut Tally, entries: impl Iterator<Item = Entry>) {
     let now = env.clock.monotonic();
     let minute = env.meters.minute(now);
     let labelled = env.meters.namespaces.get().map_or(&[][..], Vec::as_slice);
@@ -138,12 +140,7 @@ fn count(env: &Env, Tally { stock, traffic, flows }: &mut Tally, entries: impl I
                     env.meters.failures.count(&failure, at);
                 }
             }
-            Entry::FailedTry(execution, step) => {
-                let (category, reason) = (step.category.as_deref(), step.reason.as_deref().unwrap_or_default());
-                env.meters
-                    .failures
-                    .count(&Failure { execution: &execution, fate: Fate::Try, category, reason }, step.at);
-            }
+            Entry::FailedTry(execution, step) => env.meters.failures.count_try(&execution, &step),
             Entry::Answer { operation, deadline } => {
                 traffic.answered(operation, now.saturating_sub(deadline.saturating_sub(env.options.command_deadline)));
             }

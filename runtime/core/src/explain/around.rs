@@ -1,34 +1,41 @@
 //! Finds the blockers around an execution: its lane, its limits and its workers.
 
-use super::{Blocker, ENGINE, Facts, OPERATOR, Offer, WORKER};
+use super::{Blocker, Cause, ENGINE, Facts, OPERATOR, Offer, WORKER};
+use crate::capability::CapabilitySet;
+use crate::ids::LaneId;
 use crate::record::Execution;
 use crate::record::limits::LimitId;
+use crate::state::LaneState;
 
 pub(super) fn add(execution: &Execution, facts: &Facts, found: &mut Vec<Blocker>) {
     let lane = execution.lane_id.as_str();
     let positional: &[&str] = if lane.starts_with('-') { &["--", lane] } else { &[lane] };
-    if let Some((state, reason)) = facts.lane.as_ref().filter(|(state, _)| !state.hands_out()) {
-        let blocker = Blocker::new(&format!("lane_{state}"), OPERATOR, format!("lane {lane} is {state}"));
+    if let Some((state, reason)) = &facts.lane
+        && let Some(cause) = lane_stop(*state)
+    {
+        let blocker = Blocker::new(cause, OPERATOR, format!("lane {lane} is {state}"));
         found.push(blocker.because(reason.as_deref()).help(&[&["lane", "resume"][..], positional].concat()));
     }
     found.extend(limits(execution, facts));
-    let lack = workers(execution, &facts.workers);
+    let lack = lack_of_workers(&execution.lane_id, &execution.spec.kind, &execution.spec.requirements, &facts.workers);
     // Full slots say nothing about the time at which a delay or a wait ends.
     let is_due = execution.vector().is_eligible() || execution.vector().is_active();
-    if let Some((cause, detail)) = lack.filter(|(cause, _)| is_due || *cause != BUSY) {
+    if let Some((cause, detail)) = lack.filter(|(cause, _)| is_due || *cause != Cause::WorkersBusy) {
         found.push(Blocker::new(cause, OPERATOR, detail).help(&["workers", &format!("--lane={lane}")]));
     }
     if found.is_empty() {
         let detail = format!("it waits for its turn in lane {lane}, at priority {}", execution.priority);
-        found.push(Blocker::new("queued", WORKER, detail).help(&[&["describe-lane"][..], positional].concat()));
+        found.push(Blocker::new(Cause::Queued, WORKER, detail).help(&[&["describe-lane"][..], positional].concat()));
     }
 }
 
-const BUSY: &str = "workers_busy";
+/// Returns the cause of a lane that hands no work out.
+pub fn lane_stop(state: LaneState) -> Option<Cause> {
+    (!state.hands_out()).then_some(if state == LaneState::Paused { Cause::LanePaused } else { Cause::LaneDisabled })
+}
 
 /// Narrows the lane's workers condition by condition, and names the condition that leaves none.
-fn workers(execution: &Execution, all: &[Offer]) -> Option<(&'static str, String)> {
-    let (lane, kind, required) = (&execution.lane_id, &*execution.spec.kind, &execution.spec.requirements);
+pub fn lack_of_workers(lane: &LaneId, kind: &str, required: &CapabilitySet, all: &[Offer]) -> Option<(Cause, String)> {
     let mut left: Vec<_> = all.iter().collect();
     let mut none = |fits: &dyn Fn(&Offer) -> bool| {
         left.retain(|worker| fits(worker));
@@ -36,27 +43,29 @@ fn workers(execution: &Execution, all: &[Offer]) -> Option<(&'static str, String
     };
     Some(if all.is_empty() {
         let needs = if required.is_empty() { String::new() } else { format!(" and offers {}", required.to_csv()) };
-        ("no_worker", format!("no worker serves lane {lane}; start one that handles {kind}{needs}"))
+        (Cause::NoWorker, format!("no worker serves lane {lane}; start one that handles {kind}{needs}"))
     } else if none(&|worker| required.is_subset_of(&worker.capabilities)) {
         let lacks = all.iter().map(|worker| required.missing_from(&worker.capabilities));
         let least = lacks.min_by_key(|names| names.matches(',').count()).unwrap_or_default();
         (
-            "capability_missing",
+            Cause::CapabilityMissing,
             format!("no worker of lane {lane} offers {}; the nearest lacks {least}", required.to_csv()),
         )
     } else if none(&|worker| worker.kinds.is_empty() || worker.kinds.iter().any(|known| known == kind)) {
-        ("no_worker_for_kind", format!("no worker of lane {lane} that can claim it has a handler for {kind}"))
+        (Cause::NoWorkerForKind, format!("no worker of lane {lane} that can claim it has a handler for {kind}"))
     } else if none(&|worker| !worker.is_resting) {
-        ("workers_draining", "every worker that can run it drains or is unhealthy".to_owned())
+        (Cause::WorkersDraining, "every worker that can run it drains or is unhealthy".to_owned())
     } else if none(&|worker| !worker.is_full) {
-        (BUSY, "no worker that can run it has a free slot".to_owned())
+        (Cause::WorkersBusy, "no worker that can run it has a free slot".to_owned())
     } else {
         return None;
     })
 }
 
 fn stopped(word: &str, id: &str) -> Blocker {
-    Blocker::new("limit_stopped", OPERATOR, format!("{word} {id} is stopped")).help(&[word, "resume", id])
+    Blocker::new(Cause::LimitStopped, OPERATOR, format!("{word} {id} is stopped"))
+        .of_limit(id)
+        .help(&[word, "resume", id])
 }
 
 /// Looks at every limit, because the execution shows none before a worker has tried to claim it.
@@ -77,7 +86,10 @@ fn limits(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
         detail.extend(budget.closed.as_ref().map(|_| ", because it has refused spending that does not fit"));
         detail.push_str("; raise the limit or reset it");
         found.push(
-            Blocker::new("budget_spent", OPERATOR, detail).until(budget.next_reset_at).help(&["budget", "reset", &id]),
+            Blocker::new(Cause::BudgetSpent, OPERATOR, detail)
+                .of_limit(&id)
+                .until(budget.next_reset_at)
+                .help(&["budget", "reset", &id]),
         );
     }
     let quota = facts.quota.as_ref().filter(|quota| quota.head.created_at.is_some());
@@ -89,16 +101,17 @@ fn limits(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
         let raise = |cause, detail: String, option, limit: u64| {
             let limit = limit.saturating_add(facts.ahead + 1).to_string();
             let words = quota_command(facts, &policy_id, ["update", "set"], &[option, &limit]);
-            Blocker::new(cause, OPERATOR, detail).behind(facts.ahead).help(&words)
+            Blocker::new(cause, OPERATOR, detail).of_limit(&policy_id).behind(facts.ahead).help(&words)
         };
         if quota.active >= quota.cap() && !execution.gate().seated {
             let detail = format!("{subject} has {} of {} slots taken", quota.active, quota.cap());
-            found.push(raise("concurrency_limit", detail, "--max-concurrent", quota.active));
+            found.push(raise(Cause::ConcurrencyLimit, detail, "--max-concurrent", quota.active));
         }
         if let Some(at) = quota.rate_frees_behind(facts.ahead, facts.now) {
             let detail = format!("{subject} lets {} start in {} s", terms.rate, terms.window_seconds);
             found.push(
-                raise("rate_limit", detail, "--max-requests-per-window", quota.in_window(facts.now)).until(Some(at)),
+                raise(Cause::RateLimit, detail, "--max-requests-per-window", quota.in_window(facts.now))
+                    .until(Some(at)),
             );
         }
     }
@@ -106,17 +119,20 @@ fn limits(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
     if let Some(budget) = awaited.filter(|budget| budget.admits() && budget.is_pacing()) {
         let id = budget.id.to_string();
         let blocker =
-            Blocker::new("budget_reserved", ENGINE, format!("it waits until its reservation fits budget {id}"));
-        found.push(blocker.because(execution.blocking_detail.as_deref()).help(&["budget", "show", &id]));
+            Blocker::new(Cause::BudgetReserved, ENGINE, format!("it waits until its reservation fits budget {id}"));
+        found.push(blocker.of_limit(&id).because(execution.blocking_detail.as_deref()).help(&["budget", "show", &id]));
     }
     if let Some(limit) = execution.gate().waits_for.filter(|_| found.is_empty()) {
         let queue =
-            |of| Blocker::new("limit_queue", ENGINE, format!("{of} has room again and calls its waiters in order"));
+            |of| Blocker::new(Cause::LimitQueue, ENGINE, format!("{of} has room again and calls its waiters in order"));
         found.push(match limit {
-            LimitId::Budget(id) => queue(format!("budget {id}")).help(&["budget", "show", &id.to_string()]),
-            LimitId::Quota(_) => {
-                queue(subject).help(&quota_command(facts, &policy_id, ["show"; 2], &[])).behind(facts.ahead)
+            LimitId::Budget(id) => {
+                queue(format!("budget {id}")).of_limit(&id.to_string()).help(&["budget", "show", &id.to_string()])
             }
+            LimitId::Quota(_) => queue(subject)
+                .of_limit(&policy_id)
+                .help(&quota_command(facts, &policy_id, ["show"; 2], &[]))
+                .behind(facts.ahead),
         });
     }
     found

@@ -3,11 +3,22 @@
 //! Its own state comes first, then its lane, its limits and its workers.
 
 mod around;
+mod brief;
+mod cause;
+mod mailbox;
 mod own;
 mod review;
 mod steps;
 mod tree;
 
+#[doc(hidden)]
+pub use around::{lack_of_workers, lane_stop};
+#[doc(hidden)]
+pub use brief::{due_at, waiting};
+#[doc(hidden)]
+pub use cause::{Cause, Need, Topic};
+#[doc(hidden)]
+pub use mailbox::{actor_command, mailbox_pause};
 #[doc(hidden)]
 pub use review::Review;
 #[doc(hidden)]
@@ -127,6 +138,9 @@ pub struct Blocker {
     /// The number of a quota policy's waiters that go first, counted up to 10,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ahead: Option<u64>,
+    /// The budget or quota policy that it describes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limit_id: Option<String>,
 }
 
 const OPERATOR: &str = "operator";
@@ -136,14 +150,15 @@ const WORKER: &str = "worker";
 const ENGINE: &str = "engine";
 
 impl Blocker {
-    fn new(cause: &str, owner: &str, detail: impl Into<String>) -> Self {
+    fn new(cause: Cause, owner: &str, detail: impl Into<String>) -> Self {
         Self {
-            cause: cause.into(),
+            cause: cause.as_str().into(),
             detail: detail.into(),
             owner: owner.into(),
             changes_at: None,
             command: None,
             ahead: None,
+            limit_id: None,
         }
     }
 
@@ -166,14 +181,24 @@ impl Blocker {
         self
     }
 
+    fn of_limit(self, id: &str) -> Self {
+        Self { limit_id: Some(id.to_owned()), ..self }
+    }
+
     fn until(self, at: Option<TimestampMs>) -> Self {
         Self { changes_at: at.map(Rfc3339), ..self }
     }
 
     fn help(self, words: &[&str]) -> Self {
-        let words: Vec<_> = words.iter().copied().map(quoted).collect();
-        Self { command: Some(format!("leasehold {}", words.join(" "))), ..self }
+        Self { command: Some(command_line(words)), ..self }
     }
+}
+
+/// Returns a call of `leasehold` for a POSIX shell.
+#[doc(hidden)]
+pub fn command_line(words: &[&str]) -> String {
+    let words: Vec<_> = words.iter().copied().map(quoted).collect();
+    format!("leasehold {}", words.join(" "))
 }
 
 /// Quotes a word for a POSIX shell, unless it needs none.
@@ -278,5 +303,6 @@ pub fn explain_in(execution: &Execution, facts: &Facts, tree: &Tree) -> Explanat
         replay_from: None,
     };
     tree::add(execution, tree, &mut explanation);
+    mailbox::add(execution, tree, &mut explanation);
     explanation
 }

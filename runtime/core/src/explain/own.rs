@@ -1,13 +1,15 @@
 //! Finds the blockers in an execution's own state, its suspension and its flow.
 
-use super::{APPLICATION, APPROVER, Blocker, ENGINE, Facts, OPERATOR, Tree, WORKER, steps, tree};
+use super::{
+    APPLICATION, APPROVER, Blocker, Cause, ENGINE, Facts, OPERATOR, Tree, WORKER, brief, mailbox, steps, tree,
+};
 use crate::approval::lacking;
 use crate::catalogue::Unhandled;
 use crate::flow::name_list;
 use crate::record::flow::Beneath;
 use crate::record::{Execution, Suspension, SuspensionReason};
 use crate::search::last_error;
-use crate::state::{BlockingReason, EligibilityState, LifecyclePhase, PublicState};
+use crate::state::{EligibilityState, LifecyclePhase, PublicState};
 use crate::suspension::ResumeCondition;
 use crate::time::{Rfc3339, TimestampMs};
 
@@ -23,7 +25,7 @@ pub(super) fn blockers(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec
     };
     found.extend(execution.live_grant(facts.now).map(|grant| {
         let detail = format!("worker {} has a grant and has not claimed it", grant.worker_id);
-        Blocker::new("granted", WORKER, detail).until(Some(grant.expires_at))
+        Blocker::new(Cause::Granted, WORKER, detail).until(Some(grant.expires_at))
     }));
     found
 }
@@ -31,9 +33,12 @@ pub(super) fn blockers(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec
 fn ended(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
     let mut found = match execution.vector().public_state() {
         PublicState::Completed => return Vec::new(),
-        PublicState::Skipped if !facts.upstreams.is_empty() => upstreams("dependency_failed", OPERATOR, "needs", facts),
+        PublicState::Skipped if !facts.upstreams.is_empty() => {
+            upstreams(Cause::DependencyFailed, OPERATOR, "needs", facts)
+        }
         state => {
-            vec![Blocker::new(state.as_str(), OPERATOR, format!("it ended as {state}")).because(last_error(execution))]
+            let cause = Cause::parse(state.as_str()).unwrap_or(Cause::Failed);
+            vec![Blocker::new(cause, OPERATOR, format!("it ended as {state}")).because(last_error(execution))]
         }
     };
     let flow = facts.flow.as_ref().map(|(flow, _)| flow);
@@ -43,24 +48,24 @@ fn ended(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
     } else if let Some(link) = parent {
         return found.into_iter().map(|blocker| blocker.help(&["explain", &link.id.plain()])).collect();
     } else if let Some(cancelled) = flow.and_then(|flow| flow.cancelled.as_ref()) {
-        let blocker = Blocker::new("flow_cancelled", APPLICATION, "its flow is cancelled and cannot be replayed");
+        let blocker = Blocker::new(Cause::FlowCancelled, APPLICATION, "its flow is cancelled and cannot be replayed");
         found.push(blocker.because(Some(&cancelled.reason)));
     } else if execution.replay_count >= execution.replay_cap() {
         let detail = format!("its policy allows {} replays; submit it anew", execution.replay_cap());
-        found.push(Blocker::new("replays_exhausted", APPLICATION, detail));
+        found.push(Blocker::new(Cause::ReplaysExhausted, APPLICATION, detail));
     } else {
         let help = |blocker: Blocker| match flow {
             Some(flow) => blocker.help(&["flow", "replay", &flow.flow_id.to_string()]),
             None => blocker.help(&["replay", &execution.id.plain()]),
         };
-        return found.into_iter().map(help).chain(standing(execution, facts)).collect();
+        return found.into_iter().map(help).chain(standing(execution, facts, "after a replay")).collect();
     }
     found
 }
 
-/// Returns the hold that a replay would obey.
-fn standing(execution: &Execution, facts: &Facts) -> Option<Blocker> {
-    let blocker = Blocker::new("held", OPERATOR, "an operator holds it, also after a replay");
+/// Returns the hold that its state does not show.
+fn standing(execution: &Execution, facts: &Facts, when: &str) -> Option<Blocker> {
+    let blocker = Blocker::new(Cause::Held, OPERATOR, format!("an operator holds it, also {when}"));
     let blocker = match execution.standing(facts.flow.as_ref().map(|(_, member)| &**member), facts.now) {
         Ok(Some(Beneath::Hold(reason) | Beneath::HoldOverDelay(reason, _))) => blocker.because(reason.as_deref()),
         Ok(_) => return None,
@@ -72,8 +77,8 @@ fn standing(execution: &Execution, facts: &Facts) -> Option<Blocker> {
 fn lost_lease(execution: &Execution) -> Blocker {
     let worker = execution.lease.as_ref().map_or("", |lease| lease.worker_instance_id.as_str());
     let (cause, verb) = match execution.lease_revoked_at {
-        Some(_) => ("lease_revoked", "was revoked"),
-        None => ("lease_expired", "ran out"),
+        Some(_) => (Cause::LeaseRevoked, "was revoked"),
+        None => (Cause::LeaseExpired, "ran out"),
     };
     let detail = format!("a worker has to reclaim it; the lease of {worker} {verb}");
     Blocker::new(cause, WORKER, detail).because(execution.lease_revoke_reason.as_deref())
@@ -91,23 +96,23 @@ fn suspended(execution: &Execution, suspension: &Suspension) -> Blocker {
     let detail = execution.blocking_detail.as_deref();
     let mut blocker = match (&suspension.reason, open.first()) {
         (SuspensionReason::WaitingForOperatorReview, _) => {
-            resume("needs_review", OPERATOR, "it needs a review").because(detail)
+            resume(Cause::NeedsReview, OPERATOR, "it needs a review").because(detail)
         }
         (SuspensionReason::PausedByBudget, _) => {
-            resume("stopped_by_budget", OPERATOR, "a budget stopped it").because(detail)
+            resume(Cause::StoppedByBudget, OPERATOR, "a budget stopped it").because(detail)
         }
         (SuspensionReason::WaitingForApproval, Some(first)) => {
-            Blocker::new("approval_missing", APPROVER, lacks("vote")).help(&[
+            Blocker::new(Cause::ApprovalMissing, APPROVER, lacks("vote")).help(&[
                 "approve",
                 &id,
                 &first.waitpoint_id.to_string(),
             ])
         }
-        (_, Some(_)) => Blocker::new("signal_missing", APPLICATION, lacks("signal")).help(&["waitpoints", &id]),
+        (_, Some(_)) => Blocker::new(Cause::SignalMissing, APPLICATION, lacks("signal")).help(&["waitpoints", &id]),
         _ if *suspension.condition == ResumeCondition::TimeoutOnly => {
-            resume("sleeping", ENGINE, "it waits for its timeout")
+            resume(Cause::Sleeping, ENGINE, "it waits for its timeout")
         }
-        (reason, None) => resume("paused", OPERATOR, "no signal resumes it").because(Some(reason.as_str())),
+        (reason, None) => resume(Cause::Paused, OPERATOR, "no signal resumes it").because(Some(reason.as_str())),
     };
     blocker.detail.extend(suspension.timeout.map(|timeout| format!("; on timeout: {}", timeout.behavior)));
     blocker.until(suspension.timeout.map(|timeout| timeout.at))
@@ -115,8 +120,9 @@ fn suspended(execution: &Execution, suspension: &Suspension) -> Blocker {
 
 fn parked(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
     let (id, vector, detail) = (execution.id.plain(), execution.vector(), execution.blocking_detail.as_deref());
-    let held =
-        |reason| Blocker::new("held", OPERATOR, "an operator holds it").because(reason).help(&["release-hold", &id]);
+    let held = |reason| {
+        Blocker::new(Cause::Held, OPERATOR, "an operator holds it").because(reason).help(&["release-hold", &id])
+    };
     let waits = || {
         tree::predecessor(tree)
             .or_else(|| unhandled(execution))
@@ -134,6 +140,9 @@ fn parked(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
             waits().unwrap_or_else(delay)
         }
         EligibilityState::BlockedByOperator => [held(detail)].into_iter().chain(later(execution.delay_until)).collect(),
+        EligibilityState::BlockedByDependencies if execution.is_message() => {
+            mailbox::behind(execution, tree).into_iter().chain(standing(execution, facts, "at the front")).collect()
+        }
         EligibilityState::BlockedByDependencies => {
             let mut found = dependencies(execution, facts);
             let beneath = facts.flow.as_ref().and_then(|(_, member)| member.beneath.as_ref());
@@ -146,7 +155,7 @@ fn parked(execution: &Execution, facts: &Facts, tree: &Tree) -> Vec<Blocker> {
         _ if execution.gate().waits_for.is_some() => Vec::new(),
         _ => {
             let text = format!("it is blocked as {} until POST /v1/executions/{id}/unblock", vector.blocking_reason());
-            vec![Blocker::new("blocked", APPLICATION, text).because(detail)]
+            vec![Blocker::new(Cause::Blocked, APPLICATION, text).because(detail)]
         }
     }
 }
@@ -158,41 +167,41 @@ fn unhandled(execution: &Execution) -> Option<Blocker> {
         Ok(unhandled) => unhandled.reason,
         Err(error) => error.to_string(),
     };
-    Some(Blocker::new("handler_missing", OPERATOR, detail).help(&["tasks"]))
+    Some(Blocker::new(Cause::HandlerMissing, OPERATOR, detail).help(&["tasks"]))
 }
 
 fn delayed(execution: &Execution, until: Option<TimestampMs>) -> Blocker {
-    let blocker = match (execution.vector().blocking_reason(), last_error(execution)) {
-        (BlockingReason::WaitingForRetryBackoff, error) | (_, error @ Some(_)) => {
-            Blocker::new("retry_backoff", ENGINE, format!("it waits for retry {}", execution.retry_count))
-                .because(error)
+    let blocker = match brief::of_delay(execution) {
+        Cause::RetryBackoff => {
+            Blocker::new(Cause::RetryBackoff, ENGINE, format!("it waits for retry {}", execution.retry_count))
+                .because(last_error(execution))
         }
-        _ => Blocker::new("delayed", ENGINE, "its start time has not come"),
+        _ => Blocker::new(Cause::Delayed, ENGINE, "its start time has not come"),
     };
     blocker.until(until)
 }
 
 fn dependencies(execution: &Execution, facts: &Facts) -> Vec<Blocker> {
-    let mut found = upstreams("dependency_open", WORKER, "waits for", facts);
+    let mut found = upstreams(Cause::DependencyOpen, WORKER, "waits for", facts);
     if let Some((flow, member)) = &facts.flow
         && !(flow.sealed && member.inbound.is_complete())
     {
         let detail =
             if flow.sealed { "a dependency is staged but not applied" } else { "its flow is not submitted in full" };
-        found.push(Blocker::new("flow_incomplete", APPLICATION, detail).help(&[
+        found.push(Blocker::new(Cause::FlowIncomplete, APPLICATION, detail).help(&[
             "flow",
             "show",
             &flow.flow_id.to_string(),
         ]));
     }
     if found.is_empty() {
-        let blocker = Blocker::new("dependency_open", ENGINE, "its dependencies are being resolved");
+        let blocker = Blocker::new(Cause::DependencyOpen, ENGINE, "its dependencies are being resolved");
         found.push(blocker.because(execution.blocking_detail.as_deref()));
     }
     found
 }
 
-fn upstreams(cause: &str, owner: &str, verb: &str, facts: &Facts) -> Vec<Blocker> {
+fn upstreams(cause: Cause, owner: &str, verb: &str, facts: &Facts) -> Vec<Blocker> {
     let named = facts.upstreams.iter().map(|(name, upstream)| {
         let detail = format!("it {verb} {name} ({})", upstream.vector().public_state());
         Blocker::new(cause, owner, detail).because(last_error(upstream)).help(&["explain", &upstream.id.plain()])

@@ -62,6 +62,8 @@ pub struct Review {
     untaken: BTreeMap<u64, String>,
     taken: BTreeMap<u64, String>,
     children: BTreeSet<ExecutionId>,
+    /// The children without an end, by their spawn.
+    open: BTreeMap<u64, ExecutionId>,
     resumed: BTreeMap<String, Resumed>,
 }
 
@@ -128,6 +130,7 @@ impl Review {
         };
         self.taken.extend(step.message.and_then(|seq| self.untaken.remove_entry(&seq)));
         self.children.extend(entry.child_id);
+        self.open.extend(entry.child_id.map(|id| (entry.seq, id)));
         self.names.insert(name.to_owned(), entry.seq);
         self.steps.insert(entry.seq, step);
     }
@@ -147,6 +150,7 @@ impl Review {
 
     fn end(&mut self, entry: &StepEntry) {
         let Some((spawn, outcome)) = entry.of.zip(entry.outcome) else { return };
+        self.open.remove(&spawn);
         match self.open_undos.remove(&spawn) {
             Some((result, undo)) if outcome != PublicState::Completed => {
                 let reason = entry.reason.as_ref().map(|reason| format!(" ({})", fitted(reason, REASON_BYTES)));
@@ -161,6 +165,11 @@ impl Review {
     /// Returns the children that were spawned since the last restart, without undos.
     pub fn children(&self) -> impl Iterator<Item = ExecutionId> {
         self.children.iter().copied()
+    }
+
+    /// Returns the child of a step, unless the journal has its end.
+    pub fn open_child(&self, name: &str) -> Option<ExecutionId> {
+        self.open.get(self.names.get(name)?).copied()
     }
 
     /// Returns the children that a replay resumes, each with the place for its own review.

@@ -1,24 +1,24 @@
 //! Finds the blockers in the head of a journal.
 
-use super::{APPLICATION, Blocker, ENGINE, OPERATOR, WORKER};
+use super::{APPLICATION, Blocker, Cause, ENGINE, OPERATOR, WORKER};
 use crate::flow::name_list;
 use crate::record::Execution;
 use crate::steps::{EntryKind, NEVER, StepPark};
 use crate::time::TimestampMs;
 
 /// The kinds of waits, each with its cause, its owner and its words.
-const WAITS: [(EntryKind, &str, &str, &str); 4] = [
-    (EntryKind::Spawn, "waits_for_children", WORKER, "it waits for the children of the steps"),
-    (EntryKind::Message, "waits_for_message", APPLICATION, "it waits for a message on"),
-    (EntryKind::Error, "step_backoff", ENGINE, "it waits for the next try of"),
-    (EntryKind::Sleep, "sleeping", ENGINE, "it sleeps in"),
+const WAITS: [(EntryKind, Cause, &str, &str); 4] = [
+    (EntryKind::Spawn, Cause::WaitsForChildren, WORKER, "it waits for the children of the steps"),
+    (EntryKind::Message, Cause::WaitsForMessage, APPLICATION, "it waits for a message on"),
+    (EntryKind::Error, Cause::StepBackoff, ENGINE, "it waits for the next try of"),
+    (EntryKind::Sleep, Cause::Sleeping, ENGINE, "it sleeps in"),
 ];
 
 /// Returns the waits of a parked execution, or `None` if it is not parked.
 pub(super) fn parked(execution: &Execution) -> Option<Vec<Blocker>> {
     let journal = match execution.journal() {
         Ok(journal) => journal?,
-        Err(error) => return Some(vec![Blocker::new("blocked", OPERATOR, error.to_string())]),
+        Err(error) => return Some(vec![Blocker::new(Cause::Blocked, OPERATOR, error.to_string())]),
     };
     let park = journal.park.as_ref()?;
     // A hold outlasts a park whose length is reached.
@@ -28,29 +28,46 @@ pub(super) fn parked(execution: &Execution) -> Option<Vec<Blocker>> {
     let (id, until) = (execution.id.plain(), execution.delay_until.filter(|at| *at < NEVER));
     let mut found: Vec<_> = WAITS.iter().filter_map(|wait| named(park, wait, &id, until)).collect();
     if found.is_empty() {
-        let blocker = match (journal.open_children, until) {
-            (0, None) => Blocker::new("waits_for_message", APPLICATION, "it waits for a message"),
-            (0, Some(_)) => Blocker::new("sleeping", ENGINE, "it sleeps"),
-            (open, _) => Blocker::new("waits_for_children", WORKER, format!("{open} of its children are open")),
+        let blocker = match cause(execution)? {
+            Cause::WaitsForMessage => Blocker::new(Cause::WaitsForMessage, APPLICATION, "it waits for a message"),
+            Cause::Sleeping => Blocker::new(Cause::Sleeping, ENGINE, "it sleeps"),
+            cause => Blocker::new(cause, WORKER, format!("{} of its children are open", journal.open_children)),
         };
         found.push(blocker.until(until).help(&["steps", &id]));
     }
     Some(found)
 }
 
+/// Returns the first cause of [`parked`], without the cost of its words. A misuse goes before all.
+pub(super) fn cause(execution: &Execution) -> Option<Cause> {
+    let Ok(journal) = execution.journal().transpose()? else { return Some(Cause::Blocked) };
+    let park = journal.park.as_ref()?;
+    Some(match WAITS.iter().find(|wait| park.waits_for.iter().any(|one| one.kind == wait.0)) {
+        _ if is_misuse(park) => Cause::StepMisused,
+        Some(wait) => wait.1,
+        None if journal.open_children > 0 => Cause::WaitsForChildren,
+        None if execution.delay_until.is_some_and(|at| at < NEVER) => Cause::Sleeping,
+        None => Cause::WaitsForMessage,
+    })
+}
+
+/// The pause after a misuse belongs to no step.
+fn is_misuse(park: &StepPark) -> bool {
+    park.waits_for.iter().any(|one| one.kind == EntryKind::Error && one.name.is_empty())
+}
+
 fn named(
     park: &StepPark,
-    wait: &(EntryKind, &str, &str, &str),
+    wait: &(EntryKind, Cause, &str, &str),
     id: &str,
     until: Option<TimestampMs>,
 ) -> Option<Blocker> {
     let &(kind, cause, owner, words) = wait;
     let names: Vec<_> = park.waits_for.iter().filter(|one| one.kind == kind).map(|one| one.name.as_str()).collect();
     let first = *names.first()?;
-    // The pause after a misuse belongs to no step.
-    if kind == EntryKind::Error && first.is_empty() {
+    if kind == EntryKind::Error && is_misuse(park) {
         let detail = "its handler misuses steps or has a bug, and is tried again until its code is mended";
-        return Some(Blocker::new(cause, APPLICATION, detail).until(until).help(&["steps", id]));
+        return Some(Blocker::new(Cause::StepMisused, APPLICATION, detail).until(until).help(&["steps", id]));
     }
     let shown = names.iter().map(ToString::to_string);
     let blocker = Blocker::new(cause, owner, format!("{words} {}", name_list(shown, names.len())));

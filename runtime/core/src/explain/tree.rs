@@ -1,9 +1,10 @@
 //! Explains what an execution's journal and its relatives add: unwindings, predecessors and ways to replay.
 
 use super::review::{NAMED_MAX, Review, further_undos};
-use super::{APPLICATION, Blocker, ENGINE, Explanation, OPERATOR, ReplayFrom, WORKER};
+use super::{APPLICATION, Blocker, Cause, ENGINE, Explanation, OPERATOR, ReplayFrom, WORKER};
 use crate::flow::name_list;
 use crate::ids::{ExecutionId, LaneId};
+use crate::mailbox::{Mailbox, MailboxAddress};
 use crate::record::Execution;
 use crate::state::PublicState;
 use crate::steps::{ChildRole, Journal, STEPS_2_CAPABILITY};
@@ -25,6 +26,14 @@ pub struct Tree {
     pub unreversed: Vec<ExecutionId>,
     /// The other lanes in which its kind is declared or served.
     pub other_lanes: Vec<LaneId>,
+    /// Its mailbox.
+    pub mailbox: Option<Arc<Mailbox>>,
+    /// The explanation of the front behind which it waits.
+    pub front: Option<Explanation>,
+    /// An open child that is a message, with its mailbox.
+    pub asked: Option<(ExecutionId, MailboxAddress)>,
+    /// An open child whose creation or end has not arrived.
+    pub in_transit: Option<ExecutionId>,
 }
 
 /// Returns true for an end after which an execution unwinds.
@@ -52,7 +61,7 @@ pub(super) fn is_up_to_parent(execution: &Execution, tree: &Tree) -> bool {
 
 /// Returns the unwinding of an ended execution.
 pub(super) fn unwinding(execution: &Execution, review: &Review) -> Option<Blocker> {
-    let steps = |detail| Blocker::new("unwinding", ENGINE, detail).help(&["steps", &execution.id.plain()]);
+    let steps = |detail| Blocker::new(Cause::Unwinding, ENGINE, detail).help(&["steps", &execution.id.plain()]);
     match execution.journal() {
         Ok(journal) => journal.filter(Journal::is_unwinding).map(|journal| match review.open_undo() {
             Some(undo) => {
@@ -73,9 +82,9 @@ fn lingering(execution: &Execution) -> Option<Blocker> {
     Some(match execution.lingers_until().transpose()? {
         Ok(until) => {
             let detail = "its handler may still run; undos and successors start once the worker returns the lease";
-            Blocker::new("lease_lingers", WORKER, detail).until(Some(until))
+            Blocker::new(Cause::LeaseLingers, WORKER, detail).until(Some(until))
         }
-        Err(error) => Blocker::new("blocked", OPERATOR, error.to_string()),
+        Err(error) => Blocker::new(Cause::Blocked, OPERATOR, error.to_string()),
     })
 }
 
@@ -92,7 +101,7 @@ pub(super) fn predecessor(tree: &Tree) -> Option<Blocker> {
     };
     let detail = format!("it starts after {}, which {state}", holder.id.plain());
     let next = undo.map_or(holder.id, |undo| undo.id).plain();
-    Some(Blocker::new("waits_for_predecessor", WORKER, detail).until(lingers_until).help(&["explain", &next]))
+    Some(Blocker::new(Cause::WaitsForPredecessor, WORKER, detail).until(lingers_until).help(&["explain", &next]))
 }
 
 /// Adds the warnings, the advice on a replay, and hints at a mistyped topic or lane.
@@ -100,9 +109,11 @@ pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanat
     let (review, id) = (&tree.review, execution.id.plain());
     let lanes = name_list(tree.other_lanes.iter().map(ToString::to_string), tree.other_lanes.len());
     for blocker in &mut explanation.blockers {
-        blocker.detail.extend(match blocker.cause.as_str() {
-            "waits_for_message" => review.untaken().map(|(_, topics)| format!("; messages on {topics} lie untaken")),
-            "no_worker" | "no_worker_for_kind" if !lanes.is_empty() => {
+        blocker.detail.extend(match Cause::parse(&blocker.cause) {
+            Some(Cause::WaitsForMessage) => {
+                review.untaken().map(|(_, topics)| format!("; messages on {topics} lie untaken"))
+            }
+            Some(Cause::NoWorker | Cause::NoWorkerForKind) if !lanes.is_empty() => {
                 Some(format!("; its kind is served in lane {lanes}"))
             }
             _ => None,
@@ -116,29 +127,29 @@ pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanat
         advise(execution, tree, explanation);
         explanation.blockers.extend(lingering(execution));
         let replay = |(undo, text): (ExecutionId, String)| {
-            Blocker::new("undo_failed", OPERATOR, text).help(&["replay", &undo.plain()])
+            Blocker::new(Cause::UndoFailed, OPERATOR, text).help(&["replay", &undo.plain()])
         };
         let mut undos = review.failed_undos(None).map(replay);
         explanation.warnings.extend(undos.by_ref().take(NAMED_MAX));
-        explanation.warnings.extend(further_undos(undos.len()).map(|text| listed("undo_failed", OPERATOR, text)));
+        explanation.warnings.extend(further_undos(undos.len()).map(|text| listed(Cause::UndoFailed, OPERATOR, text)));
         explanation.warnings.extend(tree.unreversed.iter().take(NAMED_MAX).map(|id| {
             let detail = format!("an undo of its descendant {} has failed, so that step is not reversed", id.plain());
-            Blocker::new("descendant_unreversed", OPERATOR, detail).help(&["explain", &id.plain()])
+            Blocker::new(Cause::DescendantUnreversed, OPERATOR, detail).help(&["explain", &id.plain()])
         }));
     } else if let Some(names) = review.hidden() {
         let detail = format!("its handler gave up on {names}, which took effect regardless; a success runs no undo");
-        explanation.warnings.push(listed("effect_left", APPLICATION, detail));
+        explanation.warnings.push(listed(Cause::EffectLeft, APPLICATION, detail));
     }
     explanation.warnings.extend(review.untaken().map(|(count, topics)| {
         let detail = format!("it ended with {count} untaken message{} on {topics}", if count == 1 { "" } else { "s" });
-        listed("messages_untaken", APPLICATION, detail)
+        listed(Cause::MessagesUntaken, APPLICATION, detail)
     }));
     explanation.warnings.extend(tree.descendants.iter().take(NAMED_MAX).map(|open| {
         let (id, kind) = (open.id.plain(), &open.spec.kind);
         let detail = format!("its descendant {id} ({kind}) goes on, because the parent of that one has completed");
-        Blocker::new("descendant_open", OPERATOR, detail).help(&["cancel", &id])
+        Blocker::new(Cause::DescendantOpen, OPERATOR, detail).help(&["cancel", &id])
     }));
-    explanation.warnings.extend(review.gap().map(|text| listed("journal_unchecked", OPERATOR, text)));
+    explanation.warnings.extend(review.gap().map(|text| listed(Cause::JournalUnchecked, OPERATOR, text)));
 }
 
 /// Offers `--from` before the plain replay, if that would keep steps that may build on undone work.
@@ -148,7 +159,7 @@ fn advise(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
         |blocker: Blocker, id: ExecutionId, from: &ReplayFrom| blocker.help(&["replay", &id.plain(), &from.option()]);
     let skips = |clause: &str| {
         let detail = format!("a plain replay {clause}; use it only if those do not build on undone work");
-        Blocker::new("replay_skips_steps", OPERATOR, detail)
+        Blocker::new(Cause::ReplaySkipsSteps, OPERATOR, detail)
     };
     // Each of these children is replayed first. Its parent's replay then takes its result.
     let children = tree.review.stale_children(own.as_ref().map(|(from, _)| from.seq));

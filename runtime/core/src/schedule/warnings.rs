@@ -48,13 +48,15 @@ impl Schedule {
             return Vec::new();
         }
         let mut warnings = of_definition(&self.address.name, &self.timing);
-        // One damaged schedule must not fail a whole list.
-        let delay = self.delay(now).unwrap_or_else(|error| Some(format!("cannot be read: {error}")));
-        warnings.extend(delay.map(|text| format!("{} {text}", quoted(&self.address.name))));
+        warnings.extend(self.hold_up(now).map(|text| format!("{} {text}", quoted(&self.address.name))));
         warnings
     }
 
-    /// Describes how its runs hold it up.
+    /// Describes how its runs hold it up. One damaged schedule must not fail a whole list.
+    pub fn hold_up(&self, now: TimestampMs) -> Option<String> {
+        self.delay(now).unwrap_or_else(|error| Some(format!("cannot be read: {error}")))
+    }
+
     fn delay(&self, now: TimestampMs) -> Result<Option<String>, EngineError> {
         let command = match self.last_run {
             Some(RunId::Execution(id)) => format!("leasehold explain {}", id.plain()),

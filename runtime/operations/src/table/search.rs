@@ -18,10 +18,12 @@ macro_rules! rows_of_search {
                 call search_executions(SearchExecutions) -> SearchPage: GET "/v1/search" [needs(Read, Filter)];
                 /// Show all that keeps an execution from running, and the commands that help.
                 call explain_execution(ExplainExecution) -> Explanation:
-                    GET "/v1/executions/{execution_id}/explain" [needs(Read, Execution), everyday, cli("explain")];
+                    GET "/v1/executions/{execution_id}/explain" [
+                        needs(Read, Execution), redacts, everyday, cli("explain")
+                    ];
                 /// List the executions that wait for people, by deadline, with the votes so far.
                 call list_approvals(ListApprovals) -> ApprovalPage:
-                    GET "/v1/approvals" [needs(Read, Filter), everyday, cli("approvals")];
+                    GET "/v1/approvals" [needs(Read, Filter), redacts, everyday, cli("approvals")];
                 /// Find the execution that was last created with an idempotency key.
                 ///
                 /// It does not find one whose creator also chose the id.
@@ -68,6 +70,17 @@ macro_rules! rows_of_search {
                 /// A node keeps 200 groups for a day. A restart empties them.
                 call list_errors(ListErrors) -> ErrorPage:
                     GET "/v1/errors" [needs(Read, Filter), added, everyday, cli("errors")];
+                /// Show the rates, failures and run times of each kind in the last hour.
+                ///
+                /// A restart empties the counts.
+                call list_kinds(ListKinds) -> KindPage: GET "/v1/stats/kinds" [
+                    needs(Read, Filter), added, cli("kinds")
+                ];
+                /// List all that needs a person, each with its remedy.
+                ///
+                /// The overview, `doctor` and the alerts show the same list. It reads every partition.
+                call list_findings(ListFindings) -> FindingPage:
+                    GET "/v1/findings" [needs(Read, Filter), added, everyday, cli("findings")];
                 /// Show the nodes with their states and their partitions, as the answering node knows them.
                 call describe_cluster(DescribeCluster) -> ClusterDescription:
                     GET "/v1/cluster" [needs(Read, Server), added, cli("nodes")];

@@ -1,30 +1,38 @@
 //! Masks the parts in which the reasons of equal failures differ.
 
-use leasehold_core::search::IGNORE_CASE;
-
 /// Stands for a number, an id or a quoted text.
 const MASK: char = '…';
 
-/// The most bytes of a line that count. A part of a pattern must fit into a search.
+/// The most bytes of a line that count.
 const LINE_BYTES_MAX: usize = 240;
 
 /// Opens a trace of Python, which has its cause in the last line that is not indented.
 const TRACEBACK: &str = "Traceback (most recent call last)";
 
-/// Returns the first line of a reason, with a mask for each quoted text and each word that has a digit.
-pub(super) fn pattern(reason: &str) -> String {
+/// The signs between the parts of a step's name.
+const JOINTS: [char; 7] = ['"', '-', '_', ':', '/', '#', ' '];
+
+/// Returns the line of a reason that names its cause.
+pub fn headline(reason: &str) -> &str {
     let mut lines = reason.trim_start().lines();
     let mut line = lines.next().unwrap_or_default();
     if line.starts_with(TRACEBACK) {
         line = lines.rfind(|line| line.starts_with(|first: char| !first.is_whitespace())).unwrap_or(line);
     }
-    let (mut pattern, mut rest, mut follows_word) = (String::new(), line.trim_end(), false);
+    line.trim_end()
+}
+
+/// Returns the headline, with a mask for each word that has a digit, and each quoted text that names no step.
+pub(super) fn pattern(reason: &str) -> String {
+    let (mut pattern, mut rest, mut follows_word) = (String::new(), headline(reason), false);
     while let Some(first) = rest.chars().next() {
         // An apostrophe within a word opens nothing.
         let quoted = if follows_word { None } else { quoted(rest, first) };
         let length = quoted.unwrap_or_else(|| if is_in_word(first) { word(rest) } else { first.len_utf8() });
         let (token, behind) = rest.split_at(length);
-        if quoted.is_some() || is_id(token) {
+        if quoted.is_some() && pattern.ends_with("step ") {
+            pattern.push_str(&step_name(token));
+        } else if quoted.is_some() || is_id(token) {
             // Times, versions and lists are several words.
             let joined = pattern.trim_end_matches([':', ',', '/', '+', ' ']);
             if joined.ends_with(MASK) && pattern.len() - joined.len() <= 2 {
@@ -46,11 +54,23 @@ pub(super) fn pattern(reason: &str) -> String {
     pattern
 }
 
-/// Returns a search for the longest part of a pattern that all its reasons have, if that has letters.
-pub(crate) fn searched(pattern: &str) -> Option<String> {
-    let part = pattern.split(MASK).map(str::trim).filter(|part| part.contains(char::is_alphabetic));
-    let part = part.rev().max_by_key(|part| part.len())?;
-    Some(if part.starts_with(IGNORE_CASE) { format!("{IGNORE_CASE}{part}") } else { part.to_owned() })
+/// Masks the ids in the name of a step, so that the steps of one loop share a group.
+fn step_name(name: &str) -> String {
+    let mut masked = String::new();
+    for part in name.split_inclusive(JOINTS) {
+        let (word, before) = (part.trim_end_matches(JOINTS), masked.trim_end_matches(JOINTS));
+        if before.ends_with(MASK)
+            && (is_id(word) || word.len() == 4 && word.bytes().all(|byte| byte.is_ascii_hexdigit()))
+        {
+            masked.truncate(before.len());
+        } else if is_id(word) {
+            masked.push(MASK);
+        } else {
+            masked.push_str(word);
+        }
+        masked.push_str(&part[word.len()..]);
+    }
+    masked
 }
 
 /// Scripts without spaces have no words, so only their digits are masked.
@@ -97,27 +117,27 @@ mod tests {
 
     #[test]
     fn numbers_ids_and_quoted_texts_are_masked() {
-        for (reason, masked, search) in [
-            ("SmtpError: connection refused", "SmtpError: connection refused", Some("SmtpError: connection refused")),
-            ("no answer in 3.5 s from 10.0.0.7:25", "no answer in … s from …", Some("no answer in")),
-            ("order A-20417 not found", "order … not found", Some("not found")),
-            ("id 7c1e52d0-93ab-4f06-8b1d-5e2a90c4d7f3, deadbeef.", "id ….", Some("id")),
-            ("due 2026-01-05T09:00:00+01:00!", "due …!", Some("due")),
-            ("ids [1, 2, 3] are gone", "ids […] are gone", Some("] are gone")),
-            ("mail to ann@example.org bounced", "mail to … bounced", Some("mail to")),
-            (r#"key "a \" b" is `gone` or 'o'brien'"#, "key … is … or …", Some("key")),
-            ("can't find what isn't there", "can't find what isn't there", Some("can't find what isn't there")),
-            ("a \"quote stays open", "a \"quote stays open", Some("a \"quote stays open")),
-            ("Größe «x» über 9", "Größe … über …", Some("Größe")),
-            ("订单123不存在", "订单…不存在", Some("不存在")),
-            ("\r\n first \r\n  at line 7", "first", Some("first")),
-            ("Traceback (most recent call last):\n  File \"a\"\nKeyError: 'b'\n", "KeyError: …", Some("KeyError:")),
-            ("(?i)odd", "(?i)odd", Some("(?i)(?i)odd")),
-            ("404", "…", None),
-            ("", "", None),
+        for (reason, masked) in [
+            ("SmtpError: connection refused", "SmtpError: connection refused"),
+            ("no answer in 3.5 s from 10.0.0.7:25", "no answer in … s from …"),
+            ("order A-20417 not found", "order … not found"),
+            ("id 7c1e52d0-93ab-4f06-8b1d-5e2a90c4d7f3, deadbeef.", "id …."),
+            ("due 2026-01-05T09:00:00+01:00!", "due …!"),
+            ("ids [1, 2, 3] are gone", "ids […] are gone"),
+            ("mail to ann@example.org bounced", "mail to … bounced"),
+            (r#"key "a \" b" is `gone` or 'o'brien'"#, "key … is … or …"),
+            ("can't find what isn't there", "can't find what isn't there"),
+            ("a \"quote stays open", "a \"quote stays open"),
+            ("Größe «x» über 9", "Größe … über …"),
+            ("订单123不存在", "订单…不存在"),
+            ("\r\n first \r\n  at line 7", "first"),
+            ("Traceback (most recent call last):\n  File \"a\"\nKeyError: 'b'\n", "KeyError: …"),
+            (r#"step "charge" failed: no "tea""#, r#"step "charge" failed: no …"#),
+            (r#"step "mail-7c1e52d0-abcd-4f06" failed"#, r#"step "mail-…" failed"#),
+            ("404", "…"),
+            ("", ""),
         ] {
             assert_eq!(pattern(reason), masked);
-            assert_eq!(searched(masked).as_deref(), search);
         }
     }
 

@@ -1,0 +1,155 @@
+//! Implements `list_findings`, the one list behind the overview, `doctor` and the alerts.
+//!
+//! Each check stands alone. One that fails or hangs is named as unchecked, and the others still answer.
+//! With a namespace the answer is fit for a confined caller: it names no node, store or foreign worker.
+
+mod failures;
+mod mailboxes;
+mod records;
+pub(crate) mod waits;
+mod words;
+
+use crate::engine::EngineHandle;
+use crate::shared::meters::lock;
+use futures::future::{BoxFuture, FutureExt, join_all};
+use leasehold_contract::{EngineResult, EngineStats, Finding, FindingPage, ListFindings, ReadStats, Severity};
+use leasehold_core::ids::Namespace;
+use leasehold_core::search::Filter;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use words::{counted, finding};
+
+const OP: &str = "list_findings";
+
+/// The most findings of one code in an answer.
+const LISTED_MAX: usize = 100;
+
+/// The time that each check has.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+/// The time from a scrape to the checks. The first scrape starts the census, which gets this lead.
+const LEAD: Duration = Duration::from_secs(5);
+
+/// The pause between two rounds of checks for the metrics.
+const REST: Duration = Duration::from_secs(55);
+
+/// The input of each check.
+#[derive(Clone, Copy)]
+struct Scope<'a> {
+    engine: &'a EngineHandle,
+    namespace: Option<&'a Namespace>,
+    stats: &'a EngineStats,
+}
+
+impl Scope<'_> {
+    fn covers(self, namespace: &Namespace) -> bool {
+        self.namespace.is_none_or(|only| only == namespace)
+    }
+
+    /// Returns a sentence about the server, unless a tenant may be reading.
+    fn of_server(self, sentence: String) -> String {
+        if self.namespace.is_some() { "The findings of all namespaces name the cause.".to_owned() } else { sentence }
+    }
+}
+
+pub(crate) async fn list_findings(engine: &EngineHandle, args: ListFindings) -> EngineResult<FindingPage> {
+    Filter { namespace: args.namespace.clone(), ..Filter::default() }.check()?;
+    let (mut page, mut listed) = (check(engine, args.namespace.as_ref()).await?, BTreeMap::<_, usize>::new());
+    page.items.sort_by_key(|found| found.severity);
+    let all = page.items.len();
+    page.items
+        .retain(|found| *listed.entry(found.code.clone()).and_modify(|count| *count += 1).or_insert(1) <= LISTED_MAX);
+    page.omitted = (all - page.items.len()) as u64;
+    Ok(page)
+}
+
+async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineResult<FindingPage> {
+    let stats = super::read_stats(engine, ReadStats { limit: Some(1000), ..ReadStats::default() }).await?;
+    let scope = Scope { engine, namespace, stats: &stats };
+    let subjects = ["Waiting work", "Mailboxes", "Failures", "Schedules", "API keys"];
+    let checks = [
+        in_time(engine, waits::check(scope).boxed()),
+        in_time(engine, mailboxes::check(scope).boxed()),
+        in_time(engine, failures::check(scope).boxed()),
+        in_time(engine, records::schedules(scope).boxed()),
+        in_time(engine, records::keys(scope).boxed()),
+    ];
+    let (mut page, mut fault) = (of_nodes(scope), None);
+    for (subject, checked) in subjects.into_iter().zip(join_all(checks).await) {
+        match checked {
+            Ok(part) => {
+                page.items.extend(part.items);
+                page.unchecked.extend(part.unchecked);
+            }
+            Err(cause) => {
+                page.unchecked.push(format!("{subject} could not be checked."));
+                fault.get_or_insert(cause);
+            }
+        }
+    }
+    if let Some(cause) = engine.store_trouble().or(fault) {
+        let (summary, detail) =
+            ("Calls to the store fail.".to_owned(), scope.of_server(format!("The cause: {cause}.")));
+        page.items.insert(0, finding("store_failing", Severity::Failure, summary, detail, &["doctor"]));
+    }
+    Ok(page)
+}
+
+async fn in_time(
+    engine: &EngineHandle,
+    check: BoxFuture<'_, EngineResult<FindingPage>>,
+) -> Result<FindingPage, String> {
+    tokio::select! {
+        biased;
+        checked = check => checked.map_err(|error| error.to_string()),
+        () = engine.env.clock.sleep(PATIENCE) => Err(format!("no answer within {} s", PATIENCE.as_secs())),
+    }
+}
+
+fn of_nodes(scope: Scope<'_>) -> FindingPage {
+    let (stats, mut page) = (scope.stats, FindingPage::default());
+    let mut report = |code, count, summary, detail, command: &[&str]| {
+        let mut found = finding(code, Severity::Failure, summary, scope.of_server(detail), command);
+        found.count = count;
+        page.items.push(found);
+    };
+    if let count @ 1.. = stats.missing_nodes.len() as u64 {
+        let summary = format!("{} missing.", counted(count, "node is", "nodes are"));
+        let detail = format!("No answer from {}, so the counts are too low.", stats.missing_nodes.join(", "));
+        report("node_missing", count, summary, detail, &["cluster", "why"]);
+    }
+    // The watchdog knows no namespaces.
+    if let (count @ 1.., None) = (stats.stuck.values().sum::<u64>(), scope.namespace) {
+        let reasons: Vec<_> = stats.stuck.keys().map(|reason| reason.replace('_', " ")).collect();
+        let summary = format!("{} stuck.", counted(count, "execution is", "executions are"));
+        let detail = format!("The watchdog reports: {}.", reasons.join(", "));
+        report("executions_stuck", count, summary, detail, &["doctor", "--deep"]);
+    }
+    if !stats.exact {
+        let (done, all) = (stats.counted_partitions, stats.partitions);
+        page.unchecked.push(format!("{done} of {all} partitions are counted, so the numbers may be too low."));
+    }
+    page
+}
+
+/// Counts the findings for the metrics while somebody scrapes them. One node does so for the whole cluster.
+pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let (meters, clock) = (&engine.env.meters, &engine.env.clock);
+        loop {
+            meters.scraped.notified().await;
+            clock.sleep(LEAD).await;
+            let mut counts = BTreeMap::new();
+            if engine.keeps_registry() {
+                let checked = check(&engine, None).await;
+                let gaps = checked.as_ref().map_or(1, |page| page.unchecked.len() as u64);
+                counts.insert(("unchecked".to_owned(), Severity::Notice.as_str()), gaps);
+                for Finding { code, severity, count, .. } in checked.into_iter().flat_map(|page| page.items) {
+                    *counts.entry((code, severity.as_str())).or_default() += count;
+                }
+            }
+            *lock(&meters.findings) = counts;
+            clock.sleep(REST).await;
+        }
+    })
+}

@@ -1,0 +1,102 @@
+//! Finds the schedules and API keys that need a person.
+
+use super::words::{counted, finding, rough};
+use super::{OP, Scope};
+use crate::services::access::list_api_keys;
+use futures::future::try_join_all;
+use leasehold_backend::PAGE_MAX;
+use leasehold_contract::{EngineResult, FindingPage, ListApiKeys, Severity};
+use leasehold_core::format::Format;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{KeptKind, Named};
+use leasehold_core::schedule::Schedule;
+use leasehold_core::time::Rfc3339;
+use std::sync::Arc;
+
+/// The most records of one kind that are read. The partitions share them evenly.
+const RECORDS_MAX: usize = 32_768;
+
+/// The partitions that are read at once.
+const READERS: usize = 8;
+
+const DAY_MS: u64 = 86_400_000;
+
+/// Reads the first records of a kind in each partition. Returns them with a page that says whether there are more.
+pub(super) async fn scan<T: Named>(
+    scope: Scope<'_>,
+    kind: KeptKind,
+    things: &str,
+) -> EngineResult<(Vec<Vec<Arc<T>>>, FindingPage)> {
+    let homes: Vec<_> = (0..scope.engine.partition_count()).map(Partition::flow).collect();
+    let (limit, mut parts) = ((RECORDS_MAX / homes.len()).clamp(16, PAGE_MAX), Vec::new());
+    for homes in homes.chunks(READERS) {
+        let reads: Vec<_> =
+            homes.iter().map(|home| scope.engine.scan_named::<T>(OP, *home, kind.into(), None, limit)).collect();
+        parts.extend(try_join_all(reads).await?);
+    }
+    let mut page = FindingPage::default();
+    if parts.iter().any(|part| part.len() == limit) {
+        page.unchecked.push(format!("There are too many {things} to check all."));
+    }
+    Ok((parts, page))
+}
+
+pub(super) async fn schedules(scope: Scope<'_>) -> EngineResult<FindingPage> {
+    if scope.engine.env.format.in_force() < Format::FOUR {
+        return Ok(FindingPage::default());
+    }
+    let (parts, mut page) = scan::<Schedule>(scope, KeptKind::Schedule, "schedules").await?;
+    let now = scope.engine.env.time.now();
+    for schedule in parts.iter().flatten().filter(|one| one.timer_at.is_some() && scope.covers(&one.address.namespace))
+    {
+        let (code, state, detail) = match (schedule.ahead(now), schedule.hold_up(now), &schedule.refusal) {
+            (Some(at), ..) => {
+                ("schedule_ahead", "rests", format!("The clock has stepped back from {}; resume it.", Rfc3339(at)))
+            }
+            (_, Some(text), _) if schedule.keeps_skipping() => {
+                ("schedule_skips", "keeps skipping", format!("It {text}."))
+            }
+            (_, Some(text), _) => ("schedule_behind", "is held up", format!("It {text}.")),
+            (.., Some(refusal)) => ("schedule_refused", "could not start its last run", refusal.clone()),
+            _ => continue,
+        };
+        let (name, namespace) = (&schedule.address.name, &schedule.address.namespace);
+        let command = ["schedule", "show", &format!("--namespace={namespace}"), "--", name];
+        let mut found = finding(code, Severity::Warning, format!("The schedule {name} {state}."), detail, &command);
+        (found.namespace, found.subject) = (Some(namespace.clone()), Some(name.clone()));
+        page.items.push(found);
+    }
+    Ok(page)
+}
+
+/// Reports keys from 14 days before their end until a day after it. Only an admin may learn their names.
+pub(super) async fn keys(scope: Scope<'_>) -> EngineResult<FindingPage> {
+    let (mut page, mut args, mut ends) = (FindingPage::default(), ListApiKeys::default(), Vec::new());
+    if scope.engine.env.format.in_force() < Format::FOUR {
+        return Ok(page);
+    }
+    (args.namespace, args.limit) = (scope.namespace.cloned(), Some(PAGE_MAX as u32));
+    for _ in 0..RECORDS_MAX / PAGE_MAX {
+        let keys = list_api_keys(scope.engine, args.clone()).await?;
+        ends.extend(keys.items.iter().filter_map(|key| Some(key.expires_at?.0)));
+        args.cursor = keys.next;
+        if args.cursor.is_none() {
+            break;
+        }
+    }
+    page.unchecked.extend(args.cursor.map(|_| "There are too many API keys to check all.".to_owned()));
+    let now = scope.engine.env.time.now();
+    ends.retain(|end| (now.minus(DAY_MS)..=now.plus(14 * DAY_MS)).contains(end));
+    if let Some(first) = ends.iter().min() {
+        let count = ends.len() as u64;
+        let summary = format!("{} to be renewed.", counted(count, "API key needs", "API keys need"));
+        let detail = match first.since(now) {
+            0 => format!("The first expired {} ago.", rough(now.since(*first))),
+            left => format!("The first expires in {}.", rough(left)),
+        };
+        let mut found = finding("key_expiring", Severity::Warning, summary, detail, &["api-key", "list"]);
+        found.count = count;
+        page.items.push(found);
+    }
+    Ok(page)
+}

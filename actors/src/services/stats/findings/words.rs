@@ -1,0 +1,78 @@
+//! Words the findings about waiting work.
+
+use super::waits::Verdict;
+use crate::shared::meters::waits::Backlog;
+use leasehold_contract::{Finding, Severity};
+use leasehold_core::explain::{Cause, Need, command_line};
+use leasehold_core::ids::LaneId;
+use leasehold_core::record::limits::LimitId;
+use leasehold_core::steps::UNDO_TAG;
+
+pub(super) fn finding(code: &str, severity: Severity, summary: String, detail: String, command: &[&str]) -> Finding {
+    let mut found = Finding::new(code, severity, summary);
+    (found.detail, found.command) = (detail, Some(command_line(command)));
+    found
+}
+
+/// Writes a number with the words that fit it.
+pub(super) fn counted(number: u64, one: &str, several: &str) -> String {
+    format!("{number} {}", if number == 1 { one } else { several })
+}
+
+/// Writes a time in its largest unit.
+pub(super) fn rough(ms: u64) -> String {
+    let units = [(86_400_000, "d"), (3_600_000, "h"), (60_000, "min")];
+    let (size, unit) = units.into_iter().find(|(size, _)| ms >= *size).unwrap_or((1000, "s"));
+    format!("{} {unit}", ms / size)
+}
+
+pub(super) fn of_wait(verdict: Verdict, Backlog { count, oldest_ms }: Backlog) -> Finding {
+    let (cause, age) = (verdict.cause, rough(oldest_ms));
+    let (lane, kind) = (verdict.lane.as_ref().map_or("", LaneId::as_str), verdict.kind.as_deref().unwrap_or_default());
+    let limit = if matches!(verdict.limit, Some(LimitId::Quota(_))) { "quota" } else { "budget" };
+    let subject = verdict.limit.map(|limit| limit.uuid().to_string());
+    let (id, in_lane) = (subject.as_deref().unwrap_or_default(), format!("--lane={lane}"));
+    let undos = format!("--tag={}={}", UNDO_TAG.0, UNDO_TAG.1);
+    let (workers, search) = (vec!["workers", &in_lane], vec!["search", "--waits-for", cause.as_str()]);
+    let mut detail = format!("{} for {age}.", counted(count, "execution waits", "executions wait, the oldest"));
+    let mut severity = if cause.need() == Need::Decision { Severity::Notice } else { Severity::Warning };
+    let mut code = cause.as_str();
+    let (summary, command) = match cause {
+        Cause::NoWorker => (format!("No worker serves the lane {lane}."), workers),
+        Cause::CapabilityMissing => (format!("No worker of the lane {lane} has the capabilities for {kind}."), workers),
+        Cause::NoWorkerForKind => (format!("No worker of the lane {lane} has a handler for {kind}."), workers),
+        Cause::HandlerMissing => (format!("Workers of the lane {lane} lack a handler for {kind}."), vec!["tasks"]),
+        Cause::WorkersDraining => {
+            (format!("All workers for {kind} in the lane {lane} drain or are unhealthy."), workers)
+        }
+        Cause::WorkersBusy => {
+            code = "lane_behind";
+            (format!("The lane {lane} is behind."), workers)
+        }
+        Cause::LanePaused => (format!("The lane {lane} is paused."), vec!["lane", "resume", "--", lane]),
+        Cause::LaneDisabled => (format!("The lane {lane} is disabled."), vec!["lane", "resume", "--", lane]),
+        Cause::BudgetSpent => (format!("The budget {id} is spent."), vec![limit, "show", id]),
+        Cause::LimitStopped => (format!("The {limit} {id} is stopped."), vec![limit, "resume", id]),
+        Cause::StepMisused => (format!("{kind} misuses a step, and waits for corrected code."), search),
+        Cause::ApprovalMissing => ("Approvals are open.".to_owned(), vec!["approvals"]),
+        Cause::NeedsReview => ("Work waits for an operator's review.".to_owned(), search),
+        Cause::Held => ("An operator holds work.".to_owned(), search),
+        Cause::UndoFailed => {
+            (severity, detail) = (Severity::Failure, "Mend the cause, and replay the undo.".to_owned());
+            let subject = counted(count, "ended execution keeps", "ended executions keep");
+            (
+                format!("{subject} a step that its undo did not reverse."),
+                vec!["search", &undos, "--state=failed,expired,cancelled"],
+            )
+        }
+        Cause::Unwinding => {
+            let effect = "Further undos, replays and successors of its execution wait until it ends or is cancelled.";
+            (code, detail) = ("undo_late", effect.to_owned());
+            (format!("An undo in the lane {lane} is still open after {age}."), vec!["search", &undos, "--state=open"])
+        }
+        _ => (format!("Work is {}.", code.replace('_', " ")), search),
+    };
+    let mut found = finding(code, severity, summary, detail, &command);
+    (found.count, found.lane_id, found.kind, found.subject) = (count, verdict.lane, verdict.kind, subject);
+    found
+}

@@ -1,0 +1,42 @@
+//! Keeps the work of the last hour by namespace, kind and lane, in steps of five minutes.
+
+use super::labels::Labels;
+use leasehold_contract::KindStats;
+use leasehold_core::ids::{LaneId, Namespace};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+pub(crate) const STEP_MINUTES: u64 = 5;
+
+/// The steps of an hour, and the present one.
+const STEPS_MAX: usize = 13;
+
+type Key = (Namespace, String, LaneId);
+
+/// The counts of five minutes.
+#[derive(Clone, Default)]
+pub(crate) struct Step {
+    places: Labels<Key, 500>,
+    pub rows: BTreeMap<Key, KindStats>,
+    /// True if a row has found no place.
+    pub is_partial: bool,
+}
+
+/// The steps by number. They are shared, so that a reader copies them quickly.
+#[derive(Clone, Default)]
+pub(crate) struct Kinds(pub BTreeMap<u64, Arc<Step>>);
+
+impl Kinds {
+    pub(super) fn add(&mut self, minute: u64, row: KindStats) {
+        let step = Arc::make_mut(self.0.entry(minute / STEP_MINUTES).or_default());
+        let key = (row.namespace.clone(), row.kind.clone(), row.lane_id.clone());
+        if step.places.admit(&key, row.namespace.as_str()) {
+            step.rows.entry(key).and_modify(|sum| sum.merge(&row)).or_insert(row);
+        } else {
+            step.is_partial = true;
+        }
+        if self.0.len() > STEPS_MAX {
+            self.0.pop_first();
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! Bounds a set of names, so that no namespace takes all places.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Admits the first `MAX` names. After that a namespace still gets a tenth of `MAX`, up to five times `MAX` in all.
+///
+/// No name is displaced, because a counter that moved to another label would read as a burst.
+#[derive(Clone)]
+pub(super) struct Labels<T, const MAX: usize> {
+    names: BTreeSet<T>,
+    taken: BTreeMap<String, usize>,
+}
+
+impl<T, const MAX: usize> Default for Labels<T, MAX> {
+    fn default() -> Self {
+        Self { names: BTreeSet::new(), taken: BTreeMap::new() }
+    }
+}
+
+impl<T: Ord + Clone, const MAX: usize> Labels<T, MAX> {
+    /// Returns true if the name has a place, or gets one now at the cost of a namespace.
+    pub fn admit(&mut self, name: &T, namespace: &str) -> bool {
+        if self.names.contains(name) {
+            return true;
+        }
+        let (all, own) = (self.names.len(), self.taken.get(namespace).copied().unwrap_or(0));
+        let has_room = all < MAX || own < MAX / 10 && all < 5 * MAX;
+        if has_room {
+            self.names.insert(name.clone());
+            self.taken.insert(namespace.to_owned(), own + 1);
+        }
+        has_room
+    }
+
+    /// Returns true if the name has a place, or would leave half of `MAX` free.
+    pub fn can_spare(&self, name: &T) -> bool {
+        self.names.len() < MAX / 2 || self.names.contains(name)
+    }
+}

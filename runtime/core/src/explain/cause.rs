@@ -1,0 +1,134 @@
+//! Lists the causes of `explain`, each with what it describes and whether it needs a person.
+
+use serde::{Deserialize, Serialize};
+
+/// The thing that the detail of a cause describes. A confined caller sees the detail only of its own things.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Topic {
+    /// The execution, its relatives or its mailbox, which share its namespace.
+    Own,
+    /// Its lane, or the workers of that lane.
+    Lane,
+    /// The budget or quota policy in [`Blocker::limit_id`](super::Blocker::limit_id).
+    Limit,
+    /// Its flow.
+    Flow,
+}
+
+/// The help without which a cause lasts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// None: time, a worker or the application ends it.
+    Nobody,
+    /// Somebody wanted this wait, and a person has to end it.
+    Decision,
+    /// Nobody wanted it, and a person has to mend it.
+    Repair,
+}
+
+macro_rules! causes {
+    ($($cause:ident $code:literal $topic:ident $need:ident,)*) => {
+        /// The cause of a blocker or a warning. Any release may add some.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        pub enum Cause {
+            $(#[doc = concat!("`", $code, "`")] #[serde(rename = $code)] $cause,)*
+        }
+
+        impl Cause {
+            /// Every cause.
+            pub const ALL: &[Self] = &[$(Self::$cause),*];
+
+            const ROWS: &[(&str, Topic, Need)] = &[$(($code, Topic::$topic, Need::$need)),*];
+        }
+    };
+}
+
+causes! {
+    Queued "queued" Own Nobody,
+    Delayed "delayed" Own Nobody,
+    RetryBackoff "retry_backoff" Own Nobody,
+    Granted "granted" Own Nobody,
+    LeaseExpired "lease_expired" Own Nobody,
+    LeaseRevoked "lease_revoked" Own Nobody,
+    Held "held" Own Decision,
+    Blocked "blocked" Own Repair,
+    ApprovalMissing "approval_missing" Own Decision,
+    NeedsReview "needs_review" Own Decision,
+    Paused "paused" Own Decision,
+    StoppedByBudget "stopped_by_budget" Own Repair,
+    SignalMissing "signal_missing" Own Nobody,
+
+    Sleeping "sleeping" Own Nobody,
+    WaitsForMessage "waits_for_message" Own Nobody,
+    WaitsForChildren "waits_for_children" Own Nobody,
+    WaitsForPredecessor "waits_for_predecessor" Own Nobody,
+    StepBackoff "step_backoff" Own Nobody,
+    StepMisused "step_misused" Own Repair,
+    BehindInMailbox "behind_in_mailbox" Own Nobody,
+    MailboxPaused "mailbox_paused" Own Repair,
+    ChildInTransit "child_in_transit" Own Nobody,
+
+    LanePaused "lane_paused" Lane Decision,
+    LaneDisabled "lane_disabled" Lane Decision,
+    NoWorker "no_worker" Lane Repair,
+    CapabilityMissing "capability_missing" Lane Repair,
+    NoWorkerForKind "no_worker_for_kind" Lane Repair,
+    HandlerMissing "handler_missing" Lane Repair,
+    WorkersDraining "workers_draining" Lane Repair,
+    WorkersBusy "workers_busy" Lane Nobody,
+
+    LimitStopped "limit_stopped" Limit Decision,
+    BudgetSpent "budget_spent" Limit Repair,
+    BudgetReserved "budget_reserved" Limit Nobody,
+    ConcurrencyLimit "concurrency_limit" Limit Nobody,
+    RateLimit "rate_limit" Limit Nobody,
+    LimitQueue "limit_queue" Limit Nobody,
+
+    DependencyOpen "dependency_open" Flow Nobody,
+    DependencyFailed "dependency_failed" Flow Nobody,
+    FlowIncomplete "flow_incomplete" Flow Nobody,
+    FlowCancelled "flow_cancelled" Flow Nobody,
+
+    // Nothing waits for an ended execution. Many failures are a finding of their own.
+    Failed "failed" Own Nobody,
+    Expired "expired" Own Nobody,
+    Cancelled "cancelled" Own Nobody,
+    Skipped "skipped" Own Nobody,
+    ReplaysExhausted "replays_exhausted" Own Nobody,
+    Unwinding "unwinding" Own Nobody,
+    LeaseLingers "lease_lingers" Own Nobody,
+    UndoFailed "undo_failed" Own Repair,
+    DescendantUnreversed "descendant_unreversed" Own Repair,
+    DescendantOpen "descendant_open" Own Nobody,
+    EffectLeft "effect_left" Own Nobody,
+    MessagesUntaken "messages_untaken" Own Nobody,
+    JournalUnchecked "journal_unchecked" Own Nobody,
+    ReplaySkipsSteps "replay_skips_steps" Own Nobody,
+}
+
+impl Cause {
+    /// Returns its code.
+    pub const fn as_str(self) -> &'static str {
+        Self::ROWS[self as usize].0
+    }
+
+    /// Reads a code. That of a later release is `None`.
+    pub fn parse(code: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|cause| cause.as_str() == code)
+    }
+
+    /// Returns the thing that its detail describes.
+    pub const fn topic(self) -> Topic {
+        Self::ROWS[self as usize].1
+    }
+
+    /// Returns the help that it needs.
+    pub const fn need(self) -> Need {
+        Self::ROWS[self as usize].2
+    }
+
+    /// Returns true if it lasts until a person acts. Such a cause is a finding.
+    pub const fn needs_person(self) -> bool {
+        !matches!(self.need(), Need::Nobody)
+    }
+}

@@ -1,0 +1,67 @@
+//! Explains the waits for a mailbox, and for a child in another partition.
+
+use super::{Blocker, Cause, ENGINE, Explanation, OPERATOR, Tree, WORKER, command_line};
+use crate::mailbox::{Mailbox, MailboxAddress};
+use crate::record::Execution;
+
+/// Returns a call of `leasehold actor` for an address.
+pub fn actor_command(words: &[&str], address: &MailboxAddress) -> String {
+    let (namespace, shown) = (format!("--namespace={}", address.namespace), address.to_string());
+    let mut words = [&["actor"][..], words].concat();
+    words.extend((address.namespace.as_str() != "default").then_some(namespace.as_str()));
+    words.extend(shown.starts_with('-').then_some("--"));
+    words.push(&shown);
+    command_line(&words)
+}
+
+/// Returns the pause of a mailbox, with the command that ends it.
+pub fn mailbox_pause(mailbox: &Mailbox) -> Option<Blocker> {
+    let (pause, address) = (mailbox.pause.as_ref()?, &mailbox.address);
+    let (detail, words): (_, &[&str]) = match pause.poison.map(|id| id.plain()) {
+        Some(id) => (
+            format!("mailbox {address} is paused until its failed message {id} is retried or skipped"),
+            &["resume", "--retry"],
+        ),
+        None => (format!("an operator has paused mailbox {address}"), &["resume"]),
+    };
+    let blocker = Blocker::new(Cause::MailboxPaused, OPERATOR, detail).because(pause.reason.as_deref());
+    Some(Blocker { command: Some(actor_command(words, address)), ..blocker })
+}
+
+/// Returns the waits of a message that is not free.
+pub(super) fn behind(execution: &Execution, tree: &Tree) -> Vec<Blocker> {
+    let mut found = Vec::new();
+    if let Some((mailbox, front)) = tree.mailbox.as_ref().zip(tree.front.as_ref()) {
+        // The details of the front may describe a lane or a limit that the caller must not see.
+        let causes: Vec<_> = front.blockers.iter().map(|blocker| blocker.cause.as_str()).collect();
+        let state = if causes.is_empty() { front.state.to_string() } else { causes.join(", ") };
+        let (id, place) = (front.execution_id.plain(), mailbox.first.iter().position(|id| *id == execution.id));
+        let place = place.map_or_else(|| "one".to_owned(), |place| format!("number {}", place + 1));
+        let detail = format!(
+            "it is {place} of {} messages in mailbox {}, behind the front {id} ({state})",
+            mailbox.count, mailbox.address
+        );
+        found.push(Blocker::new(Cause::BehindInMailbox, WORKER, detail).help(&["explain", &id]));
+    }
+    found.extend(tree.mailbox.as_deref().and_then(mailbox_pause));
+    if found.is_empty() {
+        found.push(Blocker::new(Cause::BehindInMailbox, ENGINE, "it waits for its turn in its mailbox"));
+    }
+    found
+}
+
+/// Adds the pause that an execution has caused, and what it must know of its open children.
+pub(super) fn add(execution: &Execution, tree: &Tree, explanation: &mut Explanation) {
+    let poisoned = tree.mailbox.as_deref().filter(|mailbox| mailbox.poison() == Some(execution.id));
+    explanation.warnings.extend(poisoned.and_then(mailbox_pause));
+    let is_for_children = |blocker: &&mut Blocker| blocker.cause == Cause::WaitsForChildren.as_str();
+    let Some(waits) = explanation.blockers.iter_mut().find(is_for_children) else { return };
+    if let Some((id, address)) = &tree.asked {
+        waits.detail.extend(["; it has asked ", &address.to_string()]);
+        waits.command = Some(command_line(&["explain", &id.plain()]));
+    }
+    explanation.blockers.extend(tree.in_transit.map(|id| {
+        let detail = format!("its child {}, or the end of that child, is on its way between partitions", id.plain());
+        Blocker::new(Cause::ChildInTransit, ENGINE, detail).help(&["doctor"])
+    }));
+}

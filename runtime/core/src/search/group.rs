@@ -1,0 +1,53 @@
+//! Decides which failures are equal. The counts of errors and the filter of a group both use this rule.
+
+use super::mask::pattern;
+use crate::ids::Namespace;
+use crate::partition::fnv1a64;
+use crate::record::Execution;
+use crate::steps::ChildRole;
+use std::sync::Arc;
+
+/// The values that all failures of a group share.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct Group {
+    /// The namespace.
+    pub namespace: Namespace,
+    /// The kind.
+    pub kind: Arc<str>,
+    /// The category.
+    pub category: Option<String>,
+    /// The masked reason.
+    pub pattern: String,
+    /// True for undos.
+    pub is_undo: bool,
+}
+
+impl Group {
+    /// Returns the group of any failure of an execution or of its steps.
+    pub fn new(execution: &Execution, category: Option<&str>, reason: &str) -> Self {
+        Self {
+            namespace: execution.spec.namespace.clone(),
+            kind: execution.spec.kind.clone(),
+            category: category.filter(|name| !name.is_empty()).map(str::to_owned),
+            pattern: pattern(reason),
+            is_undo: matches!(execution.parent(), Ok(Some(link)) if link.role == ChildRole::Undo),
+        }
+    }
+
+    /// Returns the category and the reason of an execution's last failure.
+    pub fn last_failure(execution: &Execution) -> (Option<&str>, &str) {
+        let attempt = execution.attempt.as_ref();
+        let reason = execution.failure_reason.as_deref().or_else(|| attempt?.failure_reason.as_deref());
+        // A deadline may pass after an attempt has failed for another reason.
+        let failed = attempt.filter(|attempt| attempt.failure_reason.as_deref() == reason);
+        (failed.and_then(|attempt| attempt.failure_category.as_deref()), reason.unwrap_or_default())
+    }
+
+    /// Returns the sixteen hexadecimal digits that name it on every node.
+    pub fn id(&self) -> String {
+        let (category, role) = (self.category.as_deref().unwrap_or(""), if self.is_undo { "u" } else { "" });
+        let name = [self.namespace.as_str(), &self.kind, category, &self.pattern, role];
+        format!("{:016x}", fnv1a64(name.join("\0").as_bytes()))
+    }
+}
