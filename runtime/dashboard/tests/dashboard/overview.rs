@@ -1,11 +1,14 @@
 //! The overview.
 
-use crate::site::{START, Site};
+mod causes;
+mod groups;
+
+use crate::site::{START, Seen, Site, eventually};
 use leasehold_backend::ManualClock;
-use leasehold_contract::{Controls, SetLaneState};
+use leasehold_contract::{Controls, SetLaneState, Upkeep};
 use leasehold_core::state::{LaneState, PublicState};
 use leasehold_memory::{MemoryBackend, MemoryStore};
-use leasehold_sdk::{Child, HandlerError, Steps, Wait};
+use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +17,23 @@ mod first_steps {
     use leasehold_sdk as leasehold;
 
     include!("../../assets/first/first.rs.txt");
+}
+
+fn args<T: serde::de::DeserializeOwned>(fields: Value) -> T {
+    serde_json::from_value(fields).unwrap()
+}
+
+fn codes(page: &Seen) -> Vec<String> {
+    page.attrs(".findings li", "data-code")
+}
+
+/// Scrapes each second until the metric of findings has a sample.
+async fn gauge(site: &Site, sample: &str) {
+    eventually(sample, async || {
+        site.advance(Duration::from_secs(1));
+        site.engine.metrics().await.contains(&format!("leasehold_findings{sample}\n"))
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -62,7 +82,7 @@ async fn each_count_leads_to_its_list() {
 }
 
 #[tokio::test]
-async fn waiting_work_is_a_finding_unless_its_lane_is_paused() {
+async fn waiting_work_needs_attention_unless_its_lane_is_paused() {
     let site = Site::new().await;
     let new = |lane| site.client.submit("job", "").lane(lane);
     let oldest = site.submit(new("media")).await;
@@ -75,12 +95,13 @@ async fn waiting_work_is_a_finding_unless_its_lane_is_paused() {
     site.submit(new("media")).await;
     let root = site.root().await;
     root.get("").await.says("One lane needs attention");
-    site.advance(Duration::from_secs(1));
+    site.advance(Duration::from_secs(5));
     let page = root.get("").await;
     page.says("Two lanes need attention One lane is paused.");
     let found = [
         "No worker serves the lane media. 2 executions wait, the oldest for 1 min.",
         "The lane mail is behind. 1 execution waits for 1 min.",
+        "The lane reports is paused. 1 execution waits for 1 min.",
     ];
     assert_eq!(page.all(".findings p"), found);
     assert_eq!(page.all(".lanes tbody th"), ["media No worker", "mail Behind", "reports Paused"]);
@@ -93,22 +114,26 @@ async fn errors_above_five_percent_are_a_finding_that_two_clicks_replay() {
     let new = || site.client.submit("mail.send", "").lane("mail");
     let first = site.submit(new()).await;
     let root = site.root().await;
+    let look = async || {
+        site.advance(Duration::from_secs(5));
+        root.get("").await
+    };
     for _ in 0..2 {
         site.fail("mail", "SmtpError: 421 refused").await;
         site.submit(new()).await;
     }
-    root.get("").await.says("All is well").says("SmtpError: 421 refused");
+    look().await.says("All is well").says("SmtpError: 421 refused");
     site.fail("mail", "SmtpError: 421 refused").await;
-    root.get("").await.says("One lane needs attention");
+    look().await.says("One lane needs attention");
     for _ in 0..57 {
         site.submit(new()).await;
         site.complete("mail", "").await;
     }
-    root.get("").await.says("All is well");
+    look().await.says("All is well");
     site.submit(new()).await;
     site.fail("mail", "SmtpError: 450 refused").await;
-    let page = root.get("").await;
-    assert_eq!(page.all(".findings p"), ["mail.send has failed 4 times since 22:13. SmtpError: 450 refused"]);
+    let page = look().await;
+    assert_eq!(page.all(".findings p"), ["mail.send has failed 4 times lately. SmtpError: 450 refused"]);
     assert_eq!(page.all(".findings .button"), ["Pause lane…", "Replay 4…"]);
     assert_eq!(site.role("viewer").await.get("").await.all(".findings .button"), ["Show the error"]);
 
@@ -116,49 +141,61 @@ async fn errors_above_five_percent_are_a_finding_that_two_clicks_replay() {
         site.submit(new()).await;
         site.fail("mail", "No such user").await;
     }
-    assert_eq!(root.get("").await.says("· and 1 other error").all(".findings li").len(), 1);
+    assert_eq!(look().await.all(".findings li").len(), 1);
 
     site.advance(Duration::from_mins(20));
-    root.get("").await.says("All is well");
+    look().await.says("All is well");
     root.confirm(root.get(&page.link("Replay 4")).await.says("Replay 4 executions?"), &[]).await;
     site.until(first, PublicState::Waiting).await;
 }
 
 #[tokio::test]
-async fn a_misused_step_a_failed_undo_and_a_review_are_findings() {
-    async fn twice(steps: Steps) -> Result<(), HandlerError> {
-        for _ in 0..2 {
-            steps.run("same", |_| async { Ok::<_, HandlerError>(1) }).await?;
+async fn a_lost_store_is_a_finding_and_nothing_is_called_well() {
+    for hangs in [false, true] {
+        let clock = Arc::new(ManualClock::new(START));
+        let backend = Arc::new(MemoryBackend::new(MemoryStore::new(), clock.clone()));
+        let site = Site::on(backend.clone(), clock, |_| {}).await;
+        site.submit(site.client.submit("job", "")).await;
+        site.complete("default", "").await;
+        if hangs {
+            backend.freeze();
+        } else {
+            backend.crash();
+            let page = site.person("ann", &[], "viewer").get("").await;
+            let text = page.says("Calls to the store fail.").says("Schedules could not be checked.").page();
+            assert!(!text.contains("keeps up") && !text.contains("Nothing is stuck"), "{text}");
         }
-        Ok(())
+        gauge(&site, r#"{code="store_failing",level="failure"} 1"#).await;
     }
-    async fn book(steps: Steps) -> Result<(), HandlerError> {
-        steps.run("seat", |_| async { Ok::<_, HandlerError>(1) }).undo(|_| Child::new("release", "")).await?;
-        Err(HandlerError::permanent("sold out"))
-    }
-    async fn release() -> Result<(), HandlerError> {
-        Err(HandlerError::permanent("no such seat"))
-    }
-    async fn review(steps: Steps) -> Result<(), HandlerError> {
-        steps.wait("look", Wait::operator()).await?;
-        Ok(())
-    }
+}
+
+#[tokio::test]
+async fn a_key_is_a_finding_from_two_weeks_before_its_end_until_a_day_after() {
     let site = Site::new().await;
-    let worker = site.worker("w").on("twice", twice).on("book", book).on("release", release).on("review", review);
-    let _worker = worker.start().await.unwrap();
-    for (kind, state) in
-        [("twice", PublicState::Delayed), ("book", PublicState::Failed), ("review", PublicState::Suspended)]
-    {
-        site.until(site.submit(site.client.submit(kind, "")).await, state).await;
+    site.submit(site.client.submit("job", "").delay(Duration::from_hours(999))).await;
+    let key = json!({"name": "billing-worker", "role": "worker", "expires_in_ms": 15 * 86_400_000});
+    site.engine.create_api_key(args(key)).await.unwrap();
+    let viewer = site.person("ann", &[], "viewer");
+    for (hours, text) in [(23, "All is well"), (1, "expires in 14 d"), (337, "expired 1 h ago"), (24, "All is well")] {
+        site.advance(Duration::from_hours(hours));
+        assert!(!viewer.get("").await.says(text).page().contains("billing-worker"));
+        if hours == 1 {
+            gauge(&site, r#"{code="key_expiring",level="warning"} 1"#).await;
+        }
     }
-    let root = site.root().await;
-    crate::site::eventually("the undo has failed", async || {
-        root.get("").await.page().contains("The undo release has failed")
-    })
-    .await;
-    let page = root.get("").await;
-    page.says("twice misuses a step").says("1 approval waits for an operator's review.").says("things need attention");
-    root.get(&page.link("Open the undo")).await.says("no such seat");
+}
+
+#[tokio::test]
+async fn a_tenant_with_many_lanes_and_kinds_leaves_labels_to_the_next() {
+    let site = Site::new().await;
+    for (namespace, count) in [("shop", 210), ("bank", 1)] {
+        for number in 0..count {
+            let name = format!("{namespace}:{number}");
+            site.submit(site.client.submit(name.clone(), "").namespace(namespace).lane(name)).await;
+        }
+        assert!(site.engine.metrics().await.contains(r#"created_total{lane="other",kind="other"} 10"#));
+    }
+    assert!(site.engine.metrics().await.contains(r#"created_total{lane="bank:0",kind="bank:0"} 1"#));
 }
 
 #[tokio::test]
@@ -182,7 +219,8 @@ async fn a_namespace_narrows_the_counts_to_its_private_lanes_and_stays_in_the_li
         site.fail("shared", "refused").await;
     }
     let page = root.get("?namespace=bank").await;
-    assert_eq!(page.text("h1"), "Only the private lanes of bank are counted");
+    assert_eq!(page.text("h1"), "One lane needs attention");
+    assert_eq!(page.says("unknown in shared lanes").all(".counts strong"), ["–"; 6]);
     let question = root.get(&root.get(&page.link("Show all namespaces")).await.link("Replay 3")).await;
     let job = root.confirm(question.says("Namespace bank"), &[]).await;
     assert_eq!([question.text(".switch summary"), job.text(".switch summary")], ["All namespaces"; 2]);
@@ -220,8 +258,8 @@ async fn a_schedule_counts_for_its_alert_from_the_third_skip_in_a_row() {
     for (skipped, counted) in [0, 0, 0, 1, 2].into_iter().enumerate() {
         site.advance(Duration::from_secs(60));
         let has = async |line: String| site.engine.metrics().await.contains(&format!("leasehold_schedule_{line}\n"));
-        crate::site::eventually("it fires", async || has(format!("times_total{{result=\"skipped\"}} {skipped}")).await)
-            .await;
+        eventually("it fires", async || has(format!("times_total{{result=\"skipped\"}} {skipped}")).await).await;
         assert!(has(format!("repeated_skips_total{{reason=\"overlap\"}} {counted}")).await, "{skipped}");
+        assert_eq!(codes(&site.root().await.get("").await).contains(&"schedule_skips".to_owned()), counted > 0);
     }
 }

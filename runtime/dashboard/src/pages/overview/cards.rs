@@ -3,6 +3,7 @@
 use super::facts::{Facts, LANES_SHOWN, Lane, Trouble, in_states};
 use crate::prelude::*;
 use leasehold_contract::{ERROR_STEP_MS, PendingApproval};
+use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
 use leasehold_core::state::PublicState::{
     Active, Completed, Delayed, Failed, RateLimited, Resumable, Suspended, Waiting, WaitingChildren,
@@ -19,6 +20,18 @@ fn window(facts: &Facts) -> (String, String) {
         3_540_000.. => ("the last hour".to_owned(), "1h".to_owned()),
         ms => (format!("the last {}", rough(ms.max(1000))), format!("{}m", ms / 60_000 + 1)),
     }
+}
+
+/// Says why a count of zero would mean "unknown".
+fn doubt(cx: &Cx, facts: &Facts) -> Option<&'static str> {
+    let is_uncounted = |id: &LaneId| facts.lanes.iter().all(|lane| lane.id != *id);
+    let failing =
+        facts.errors.iter().flat_map(|page| &page.items).flat_map(|group| &group.lanes).map(|part| &part.lane_id);
+    let mut used = failing.chain(facts.found().iter().filter_map(|found| found.lane_id.as_ref()));
+    if cx.namespace.is_some() && (facts.lanes.is_empty() || used.any(is_uncounted)) {
+        return Some("unknown in shared lanes");
+    }
+    (!facts.stats.exact).then_some("not counted yet")
 }
 
 pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
@@ -48,7 +61,7 @@ pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
         Ok(number) => format!("{} wait for people", grouped(number)),
         Err(_) => "for a signal or a person".to_owned(),
     };
-    let hour = total.last_hour;
+    let (hour, doubt) = (total.last_hour, doubt(cx, facts));
     let cells = [
         (
             Waiting,
@@ -71,7 +84,13 @@ pub(super) fn counts(cx: &Cx, facts: &Facts) -> Markup {
         div #counts .card.counts {
             @for (state, number, note, to) in cells {
                 @let (name, tone, word) = look(state);
-                a href=(to) { span { (mark(name, tone, "")) (word) } strong { (count(number)) } small { (note) } }
+                a href=(to) {
+                    span { (mark(name, tone, "")) (word) }
+                    @match doubt.filter(|_| number == 0) {
+                        Some(doubt) => { strong { (dash()) } small { (doubt) } },
+                        None => { strong { (count(number)) } small { (note) } },
+                    }
+                }
             }
         }
     }
@@ -109,6 +128,7 @@ fn lane_row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
         (Some(Trouble::Failing), _) => Some((Tone::Bad, "Failing")),
         (Some(Trouble::Behind), _) => Some((Tone::Late, "Behind")),
         (None, Some("draining")) => Some((Tone::Idle, "Draining")),
+        (None, _) if in_states(stats, &[RateLimited]) > 0 => Some((Tone::Late, "Limited")),
         (None, _) => None,
     };
     let series =
@@ -177,7 +197,7 @@ pub(super) fn errors(cx: &Cx, facts: &Facts) -> Markup {
         Ok(page) => html! {
             ul.list {
                 @for group in page.items.iter().take(ROWS_MAX) {
-                    @let is_bad = group.failed > 0 && facts.surges.iter().any(|surge| surge.group == group.id);
+                    @let is_bad = group.failed > 0 && facts.found().iter().any(|found| found.subject.as_ref() == Some(&group.id));
                     @let steps = (3_600_000 / ERROR_STEP_MS) as usize;
                     li {
                         a href=(cx.links.errors().with("group", &group.id)) title=(group.sample) {

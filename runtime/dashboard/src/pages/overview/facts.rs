@@ -3,8 +3,8 @@
 use crate::prelude::*;
 use futures::future::join_all;
 use leasehold_contract::{
-    ApprovalPage, DescribeLane, EngineStats, ErrorPage, LaneStats, ListErrors, ListSchedules, ReadStats,
-    ReadThroughput, SchedulePage, Throughput, ThroughputSeries, WorkerPage,
+    ApprovalPage, DescribeLane, EngineStats, ErrorPage, Finding, FindingPage, LaneStats, ListErrors, ListFindings,
+    ListSchedules, ReadStats, ReadThroughput, SchedulePage, Throughput, ThroughputSeries, WorkerPage,
 };
 use leasehold_core::ids::LaneId;
 use leasehold_core::search::is_end;
@@ -15,14 +15,11 @@ use std::sync::Arc;
 /// The most lanes that the overview shows, and whose state it reads.
 pub(crate) const LANES_SHOWN: usize = 8;
 
-/// The most lanes that it judges.
+/// The most lanes that it counts.
 pub(crate) const LANES_READ: u32 = 1000;
 
-const LONG_WAIT_MS: u64 = 60_000;
-const RECENT_MS: u64 = 600_000;
-
-/// Fewer failures are no surge, however quiet the lane is.
-const SURGE_MIN: u64 = 3;
+/// The time for which viewers share the findings.
+const FINDINGS_MS: u64 = 5000;
 
 /// The troubles of a lane, worst first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,11 +29,23 @@ pub(crate) enum Trouble {
     Behind,
 }
 
+impl Trouble {
+    pub fn of(found: &Finding) -> Option<Self> {
+        match found.code.as_str() {
+            "no_worker" => Some(Self::NoWorker),
+            "kind_failing" => Some(Self::Failing),
+            "lane_behind" => Some(Self::Behind),
+            _ => None,
+        }
+    }
+}
+
 pub(crate) struct Lane {
     pub id: LaneId,
     pub stats: LaneStats,
     /// Known only for the lanes that are shown.
     pub state: Option<LaneState>,
+    pub is_fair: bool,
     /// The sums over its listed workers. `None` without any.
     pub slots: Option<Slots>,
     pub trouble: Option<Trouble>,
@@ -59,20 +68,10 @@ impl Lane {
         let is_open = self.stats.states.iter().any(|(state, count)| *count > 0 && !is_end(*state));
         !is_open && self.stats.last_hour == Throughput::default()
     }
-
-    pub fn waits_long(&self) -> bool {
-        self.stats.oldest_runnable_ms.is_some_and(|ms| ms > LONG_WAIT_MS)
-    }
 }
 
 pub(crate) fn in_states(stats: &LaneStats, states: &[PublicState]) -> u64 {
     states.iter().filter_map(|state| stats.states.get(state)).sum()
-}
-
-/// A group of errors above 5 % of a lane's recent attempts.
-pub(crate) struct Surge {
-    pub group: String,
-    pub lane: LaneId,
 }
 
 pub(crate) struct Facts {
@@ -80,7 +79,7 @@ pub(crate) struct Facts {
     pub stats: EngineStats,
     /// Worst first.
     pub lanes: Vec<Lane>,
-    pub surges: Vec<Surge>,
+    pub findings: EngineResult<Arc<FindingPage>>,
     pub series: EngineResult<ThroughputSeries>,
     /// The groups of the last hour.
     pub errors: EngineResult<ErrorPage>,
@@ -92,21 +91,17 @@ pub(crate) struct Facts {
 
 impl Facts {
     pub async fn read(cx: &Cx) -> EngineResult<Self> {
-        let (stats, series, errors, recent, workers, approvals, schedules) = futures::join!(
-            Box::pin(stats(cx)),
+        let mut stats = Box::pin(stats(cx)).await?;
+        let (findings, series, errors, workers, approvals, schedules) = futures::join!(
+            Box::pin(findings(cx, &stats)),
             Box::pin(series(cx)),
-            Box::pin(errors(cx, None)),
-            Box::pin(errors(cx, Some(RECENT_MS))),
+            Box::pin(errors(cx)),
             Box::pin(cx.workers_of(None)),
             Box::pin(cx.approvals()),
             Box::pin(schedules(cx)),
         );
-        let mut stats = stats?;
-        let surges = match (&recent, &series) {
-            (Ok(recent), Ok(series)) => surges(recent, series, &stats.items),
-            _ => Vec::new(),
-        };
-        let judged = |stats| lane(stats, workers.as_deref().ok(), &surges);
+        let found = findings.as_ref().map_or(&[][..], |page| page.items.as_slice());
+        let judged = |stats| lane(stats, workers.as_deref().ok(), found);
         let mut lanes: Vec<_> = std::mem::take(&mut stats.items).into_iter().filter_map(judged).collect();
         sort(&mut lanes);
         // While partitions are counted, a lane's description waits for them.
@@ -115,19 +110,30 @@ impl Facts {
             let shown = lanes.len().min(LANES_SHOWN);
             sort(&mut lanes[..shown]);
         }
-        let (errors, is_narrowed) = (recent.and(errors), cx.namespace.is_some());
-        Ok(Self { stats, lanes, surges, series, errors, workers, approvals, schedules, is_narrowed })
+        let is_narrowed = cx.namespace.is_some();
+        Ok(Self { stats, lanes, findings, series, errors, workers, approvals, schedules, is_narrowed })
     }
 
     /// Returns true for a store that holds no work, and has seen none.
     pub fn is_new(&self) -> bool {
         let has_schedules = self.schedules.as_ref().is_ok_and(|page| !page.items.is_empty());
-        self.stats.exact && !self.is_narrowed && self.lanes.is_empty() && !has_schedules
+        self.stats.exact
+            && !self.is_narrowed
+            && self.lanes.is_empty()
+            && !has_schedules
+            && self.is_whole()
+            && self.found().iter().all(|found| found.code == "key_expiring")
     }
 
-    /// Returns true if every read behind the findings has answered.
+    pub fn found(&self) -> &[Finding] {
+        self.findings.as_ref().map_or(&[][..], |page| page.items.as_slice())
+    }
+
+    /// Returns true if everything was checked.
     pub fn is_whole(&self) -> bool {
-        self.series.is_ok() && self.errors.is_ok() && self.workers.is_ok() && self.approvals.is_ok()
+        self.findings.as_ref().is_ok_and(|page| page.unchecked.is_empty())
+            && self.workers.is_ok()
+            && self.approvals.is_ok()
     }
 }
 
@@ -147,6 +153,7 @@ async fn stats(cx: &Cx) -> EngineResult<EngineStats> {
             *total.states.entry(*state).or_default() += count;
         }
         total.runnable += lane.runnable;
+        total.held += lane.held;
         total.oldest_runnable_ms = total.oldest_runnable_ms.max(lane.oldest_runnable_ms);
         total.unreversed += lane.unreversed;
         total.oldest_undo_ms = total.oldest_undo_ms.max(lane.oldest_undo_ms);
@@ -162,9 +169,9 @@ async fn series(cx: &Cx) -> EngineResult<ThroughputSeries> {
     cx.engine.read_throughput(args).await
 }
 
-async fn errors(cx: &Cx, window_ms: Option<u64>) -> EngineResult<ErrorPage> {
+async fn errors(cx: &Cx) -> EngineResult<ErrorPage> {
     let mut args = ListErrors::default();
-    (args.namespace, args.window_ms, args.limit) = (cx.namespace.clone(), window_ms, Some(1000));
+    (args.namespace, args.limit) = (cx.namespace.clone(), Some(1000));
     cx.engine.list_errors(args).await
 }
 
@@ -174,25 +181,16 @@ async fn schedules(cx: &Cx) -> EngineResult<Arc<SchedulePage>> {
     cx.cached("overview", SHARED_MS, async { cx.engine.list_schedules(args).await }).await
 }
 
-fn surges(recent: &ErrorPage, series: &ThroughputSeries, lanes: &[LaneStats]) -> Vec<Surge> {
-    let skipped = (recent.start_at.0.since(series.start_at.0) / 60_000) as usize;
-    let ended = |lane: &LaneId| match series.items.iter().find(|item| item.lane_id == *lane) {
-        Some(item) => Some(item.minutes.iter().skip(skipped).map(|minute: &Throughput| minute.ended).sum()),
-        // Beyond the first page of the series the whole hour stands in. A lane that the caller cannot count is left out.
-        None => lanes.iter().find(|stats| stats.lane_id.as_ref() == Some(lane)).map(|stats| stats.last_hour.ended),
-    };
-    let mut surges = Vec::new();
-    for group in &recent.items {
-        for part in group.lanes.iter().filter(|part| part.failed + part.retried >= SURGE_MIN) {
-            if ended(&part.lane_id).is_some_and(|ended: u64| (part.failed + part.retried) * 20 > ended + part.retried) {
-                surges.push(Surge { group: group.id.clone(), lane: part.lane_id.clone() });
-            }
-        }
-    }
-    surges
+/// Shares the findings between viewers, until a count changes that rarely does and that they must agree with.
+pub(crate) async fn findings(cx: &Cx, stats: &EngineStats) -> EngineResult<Arc<FindingPage>> {
+    let mut args = ListFindings::default();
+    args.namespace.clone_from(&cx.namespace);
+    let undos = (stats.total.unreversed, stats.total.oldest_undo_ms.map_or(0, |ms| ms / 60_000));
+    let key = format!("{:?}", (stats.exact, stats.missing_nodes.len(), stats.items.len(), undos));
+    cx.cached(&key, FINDINGS_MS, async { cx.engine.list_findings(args).await }).await
 }
 
-pub(crate) fn lane(stats: LaneStats, workers: Option<&WorkerPage>, surges: &[Surge]) -> Option<Lane> {
+pub(crate) fn lane(stats: LaneStats, workers: Option<&WorkerPage>, found: &[Finding]) -> Option<Lane> {
     let id = stats.lane_id.clone()?;
     let serving = workers.iter().flat_map(|page| &page.items).filter(|worker| worker.lanes.contains(&id));
     let slots = serving.fold(None, |sum: Option<Slots>, worker| {
@@ -200,30 +198,17 @@ pub(crate) fn lane(stats: LaneStats, workers: Option<&WorkerPage>, surges: &[Sur
         let all = sum.all + u64::from(worker.slots.unwrap_or(0));
         Some(Slots { all, is_known: sum.is_known && worker.slots.is_some() })
     });
-    // A worker need not register, and the list is some seconds old. So the lane must also stand still.
-    let stands = in_states(&stats, &[PublicState::Active]) == 0
-        && (stats.last_hour.ended == 0 || stats.oldest_runnable_ms.is_some_and(|ms| ms >= SHARED_MS));
-    let is_unserved =
-        workers.is_some_and(|page| page.next.is_none()) && slots.is_none() && stats.runnable > 0 && stands;
-    let mut lane = Lane { id, stats, state: None, slots, trouble: None };
-    lane.trouble = if is_unserved {
-        Some(Trouble::NoWorker)
-    } else if surges.iter().any(|surge| surge.lane == lane.id) {
-        Some(Trouble::Failing)
-    } else {
-        lane.waits_long().then_some(Trouble::Behind)
-    };
-    Some(lane)
+    let troubles = found.iter().filter(|found| found.lane_id.as_ref() == Some(&id)).filter_map(Trouble::of);
+    let trouble = troubles.min();
+    Some(Lane { id, stats, state: None, is_fair: false, slots, trouble })
 }
 
-/// Work that waits in a stopped lane is no trouble: somebody wants it so. An unread state leaves the trouble standing.
+/// Leaves the state unknown if it cannot be read.
 pub(crate) async fn read_state(cx: &Cx, lane: &mut Lane) {
     let args = DescribeLane { lane_id: lane.id.clone(), limit: Some(1) };
-    let read = async { Ok(cx.engine.describe_lane(args).await?.state) };
-    lane.state = cx.cached::<LaneState>(lane.id.as_str(), SHARED_MS, read).await.ok().map(|state| *state);
-    if lane.is_stopped() && lane.trouble != Some(Trouble::Failing) {
-        lane.trouble = None;
-    }
+    let read = async { cx.engine.describe_lane(args).await.map(|about| (about.state, about.fair)) };
+    let about = cx.cached(lane.id.as_str(), SHARED_MS, read).await.ok().map(|about| *about);
+    (lane.state, lane.is_fair) = (about.map(|(state, _)| state), matches!(about, Some((_, true))));
 }
 
 /// Orders by trouble, then by the size of the backlog and of the traffic. Small changes leave the order alone.

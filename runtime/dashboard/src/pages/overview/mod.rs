@@ -20,15 +20,12 @@ async fn show(cx: &Cx) -> Answer {
     if facts.is_new() {
         return Page::new(Section::Overview, "Overview", first_steps::show(cx, &facts)).live().reply();
     }
-    let found = findings::all(cx, &facts);
-    let (verdict, summary) = findings::verdict(cx, &facts, &found);
+    let (verdict, summary) = findings::verdict(cx, &facts);
     let is_narrowed = cx.namespace.is_some() && !cx.is_confined();
     let all = html! { @if is_narrowed { (button("Show all namespaces", &cx.links.bare(""))) } };
     let body = html! {
         (title(&verdict, all, html! { (summary) }))
-        @if !found.is_empty() {
-            ul #findings .card.findings aria-label="Findings" { @for finding in &found { (finding.show()) } }
-        }
+        (findings::show(cx, &facts))
         (cards::counts(cx, &facts))
         div #cards .split {
             div.stack { (throughput::show(cx, &facts.series)) (cards::lanes(cx, &facts)) }

@@ -64,7 +64,7 @@ async fn cost(site: &Site, counted: &Counted, visitor: &mut Visitor, address: &s
 fn is_search(address: &str) -> bool {
     let (path, query) = address.split_once('?').unwrap_or((address, ""));
     let is_condition = |pair: &str| {
-        ["lane", "kind", "tag", "error", "namespace", "in", "flow_id", "budget", "quota", "slot_of", "q"]
+        ["lane", "kind", "tag", "error", "namespace", "in", "flow_id", "budget", "quota", "slot_of", "waits_for", "q"]
             .contains(&pair.split('=').next().unwrap())
     };
     path.contains("/matches/") || path.ends_with("/executions") && query.split('&').any(is_condition)
@@ -101,6 +101,8 @@ async fn no_page_reads_more_beside_ten_times_as_many_ended_executions() {
         "",
         "/executions",
         "/flows",
+        "/tasks",
+        "/actors",
         "/errors",
         "/approvals",
         "/schedules",
