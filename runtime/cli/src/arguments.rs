@@ -7,7 +7,7 @@ use crate::connection::Connection;
 use crate::invocation::{Invocation, mut_leaves};
 use crate::modes::{self, ModalCommand};
 use crate::profile::choice;
-use crate::{ClientCommand, Command, Program, help};
+use crate::{ClientCommand, Command, Program, help, replay};
 use clap::{Arg, ArgAction, CommandFactory, FromArgMatches};
 
 const OPEN: &str = "open";
@@ -22,7 +22,7 @@ pub(crate) fn program() -> clap::Command {
 
 pub(crate) fn with_shared_options(program: clap::Command) -> clap::Command {
     let add = |command, words: &str| modes::with_options(choice::with_options(command, words), words);
-    mut_leaves(program, "", &add).arg(choice::option())
+    mut_leaves(mut_leaves(program, "", &replay::with_options), "", &add).arg(choice::option())
 }
 
 /// Parses the process's arguments, and exits on wrong usage.
@@ -71,6 +71,7 @@ pub(crate) fn apply(invocation: Invocation, command: Command) -> Command {
                 (args.declared.names_lane, args.declared.names_priority) =
                     (invocation.is_typed("lane"), invocation.is_typed("priority"));
             }
+            let command = replay::keeping(command, invocation.is_set(replay::KEEP_STEPS));
             Command::Client(ModalCommand::around(command, invocation))
         }
         Command::Doctor(mut args) => {

@@ -7,13 +7,14 @@ use crate::connection::Connection;
 use crate::error::{CliError, invalid};
 use crate::fields::{Given, arguments, handle};
 use crate::server::Server;
-use crate::{api_key, limits, output, render, retention, search, tail, tasks, trends};
+use crate::{api_key, doctor, limits, output, render, retention, search, tail, tasks, trends};
 use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Args, Command, Error, FromArgMatches, Subcommand};
 use futures::future::BoxFuture;
 use leasehold_client::Call;
 use leasehold_contract::{
-    ApprovalPage, AuditPage, ErrorPage, ExecutionEvents, Explanation, SearchPage, TaskPage, ThroughputSeries,
+    ApprovalPage, AuditPage, ErrorPage, ExecutionEvents, Explanation, FindingPage, KindPage, SearchPage, TaskPage,
+    ThroughputSeries,
 };
 use leasehold_operations::{Operation, named};
 use serde_json::Value;
@@ -45,6 +46,8 @@ fn layout(outcome: TypeId) -> Option<Run> {
             Box::pin(trends::throughput(server, fields, as_json))
         }),
         (TypeId::of::<ExecutionEvents>(), |server, fields, as_json| Box::pin(tail::history(server, fields, as_json))),
+        (TypeId::of::<KindPage>(), |server, fields, as_json| Box::pin(trends::kinds(server, fields, as_json))),
+        (TypeId::of::<FindingPage>(), |server, fields, as_json| Box::pin(doctor::work::list(server, fields, as_json))),
         (TypeId::of::<TaskPage>(), |server, fields, as_json| Box::pin(tasks::list(server, fields, as_json))),
         (TypeId::of::<AuditPage>(), |server, fields, as_json| Box::pin(api_key::audit(server, fields, as_json))),
     ];

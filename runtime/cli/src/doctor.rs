@@ -7,6 +7,7 @@ mod access;
 mod deep;
 mod leases;
 mod schedules;
+pub(crate) mod work;
 
 pub use leases::worker_leases;
 
@@ -164,16 +165,17 @@ async fn examine(args: &DoctorArgs) -> Vec<Finding> {
         }
     }
     let Some(server) = first else { return findings };
-    let (engine, clock, retention, schedules, keys) = tokio::join!(
+    let (engine, clock, retention, schedules, keys, work) = tokio::join!(
         engine(&server),
         clock(&server),
         retention(&server),
         schedules::finding(&server),
         access::expiring_keys(&server),
+        work::findings(&server),
     );
     let answers = engine.verdict == Verdict::Ok;
     findings.extend([engine, clock]);
-    findings.extend(retention.into_iter().chain(schedules).chain(keys).filter(|_| answers));
+    findings.extend(retention.into_iter().chain(schedules).chain(keys).chain(work).filter(|_| answers));
     if args.deep && answers {
         findings.extend(deep::findings(&server, args.mend).await);
     }

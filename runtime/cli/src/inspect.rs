@@ -83,6 +83,13 @@ async fn attempts(server: &Server, id: ExecutionId) -> Result<Vec<AttemptView>, 
     }
 }
 
+/// Returns the words for a delay that is a sleep or a wait. An older server has none.
+pub(crate) fn waiting(status: &ExecutionStatus) -> Option<&str> {
+    let own = status.reason.as_deref().filter(|reason| *reason != status.info.blocking_detail);
+    own.or((status.delay_until == Some(NEVER)).then_some(time::WAITING))
+        .filter(|_| status.info.public_state == PublicState::Delayed)
+}
+
 fn facts(
     status: &ExecutionStatus,
     snapshot: &ExecutionSnapshot,
@@ -109,7 +116,7 @@ fn facts(
     ] {
         fact(name, if value == "none" { "" } else { value });
     }
-    if info.public_state == PublicState::Delayed && status.delay_until == Some(NEVER) {
+    if waiting(status).is_some() {
         fact("blocking detail", &format!("`leasehold explain {}` says what it waits for", status.id));
     } else {
         fact("blocking detail", &info.blocking_detail);

@@ -14,6 +14,7 @@
 
 #![doc(hidden)]
 
+mod actor;
 mod address;
 mod api_key;
 mod approve;
@@ -79,6 +80,7 @@ mod waits;
 mod watch;
 mod workers;
 
+pub use actor::ActorArgs;
 pub use api_key::ApiKeyArgs;
 pub use approve::ApproveArgs;
 pub use backup::BackupArgs;
@@ -221,6 +223,8 @@ pub enum ClientCommand {
     Steps(StepsArgs),
     /// Send a message to an execution that has steps.
     Send(SendArgs),
+    /// Call durable actors, and tend their states and mailboxes.
+    Actor(ActorArgs),
     /// Cancel, replay or reprioritise all executions that match a filter.
     Bulk(BulkArgs),
     /// Move a waiting or delayed execution within its queue.
@@ -271,6 +275,9 @@ pub enum ClientCommand {
     Whoami(WhoamiArgs),
     /// Print a token with which a browser follows one execution.
     ReadToken(ReadTokenArgs),
+    /// `replay --keep-steps`.
+    #[command(skip)]
+    ReplayKeepingSteps(ReplayArgs),
     /// Another of these with `--watch`, `--output` or `--stdin`.
     #[command(skip)]
     Modal(Box<ModalCommand>),
@@ -296,9 +303,10 @@ impl ClientCommand {
             Self::Inspect(args) => &mut args.connection,
             Self::List(args) => &mut args.connection,
             Self::Cancel(args) => &mut args.connection,
-            Self::Replay(args) => &mut args.connection,
+            Self::Replay(args) | Self::ReplayKeepingSteps(args) => &mut args.connection,
             Self::Steps(args) => &mut args.connection,
             Self::Send(args) => &mut args.connection,
+            Self::Actor(args) => args.connection(),
             Self::Lane(args) => args.connection(),
             Self::Workers(args) => &mut args.connection,
             Self::Priority(args) => &mut args.connection,
@@ -373,8 +381,10 @@ async fn dispatch(command: &mut ClientCommand) -> Result<(), CliError> {
         ClientCommand::List(args) => args.run().await,
         ClientCommand::Cancel(args) => args.run().await,
         ClientCommand::Replay(args) => args.run().await,
+        ClientCommand::ReplayKeepingSteps(args) => args.keep_steps().await,
         ClientCommand::Steps(args) => args.run().await,
         ClientCommand::Send(args) => args.run().await,
+        ClientCommand::Actor(args) => args.run().await,
         ClientCommand::Lane(args) => args.run().await,
         ClientCommand::Workers(args) => args.run().await,
         ClientCommand::Priority(args) => args.run().await,

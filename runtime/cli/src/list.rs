@@ -8,7 +8,7 @@ use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
 use crate::server::Server;
 use crate::table::Table;
-use crate::{output, time};
+use crate::{inspect, output, time};
 use clap::Args;
 use futures::{StreamExt, TryStreamExt};
 use leasehold_client::StatusCode;
@@ -17,8 +17,6 @@ use leasehold_contract::Reads;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::{Partition, PartitionFamily};
-use leasehold_core::state::PublicState;
-use leasehold_core::steps::NEVER;
 use serde_json::json;
 
 /// The number of executions fetched concurrently.
@@ -143,11 +141,9 @@ pub(crate) const fn partition(index: u16) -> Partition {
 fn table(executions: &[ReadExecutionInfoAnswer]) -> Table {
     let mut table = Table::new(["EXECUTION", "STATE", "KIND", "LANE", "PRIORITY", "CREATED"]);
     for ReadExecutionInfoAnswer { status, .. } in executions {
-        let state = status.info.public_state;
-        let is_parked = state == PublicState::Delayed && status.delay_until == Some(NEVER);
         table.row([
             status.info.execution_id.to_string().as_str(),
-            if is_parked { time::WAITING } else { state.as_str() },
+            inspect::waiting(status).unwrap_or(status.info.public_state.as_str()),
             &status.info.execution_kind,
             status.info.lane_id.as_str(),
             &status.info.priority.to_string(),

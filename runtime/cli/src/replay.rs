@@ -2,9 +2,9 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
-use crate::output;
-use clap::Args;
-use leasehold_contract::{Executions, ReplayExecution, ReplaySteps, Streams, find_step};
+use crate::{ClientCommand, output};
+use clap::{Arg, ArgAction, Args, Command};
+use leasehold_contract::{Executions, ReplayExecution, ReplayKeepingSteps, ReplaySteps, Streams, find_step};
 use serde_json::json;
 
 /// Run an ended execution once more.
@@ -23,7 +23,32 @@ pub struct ReplayArgs {
     pub connection: Connection,
 }
 
+/// The option for which the released [`ReplayArgs`] have no field.
+pub(crate) const KEEP_STEPS: &str = "keep-steps";
+
+pub(crate) fn with_options(command: Command, words: &str) -> Command {
+    let help = "Keep the finished steps of an actor's message, although the actor's state has changed since";
+    let option = Arg::new(KEEP_STEPS).long(KEEP_STEPS).action(ArgAction::SetTrue).conflicts_with("from").help(help);
+    command.args((words == "replay").then_some(option))
+}
+
+/// Applies [`KEEP_STEPS`].
+pub(crate) fn keeping(command: ClientCommand, keeps_steps: bool) -> ClientCommand {
+    match command {
+        ClientCommand::Replay(args) if keeps_steps => ClientCommand::ReplayKeepingSteps(args),
+        other => other,
+    }
+}
+
 impl ReplayArgs {
+    pub(crate) async fn keep_steps(&self) -> Result<(), CliError> {
+        let (mut args, server) = (ReplayKeepingSteps::new(execution_id(&self.id)?), self.connection.server()?);
+        (args.requested_by, args.reason) = (Some("cli".to_owned()), self.reason.clone());
+        let done = server.ask(server.engine.replay_keeping_steps(args)).await?;
+        output::outcome(&json!(done), &[&done.execution_id, &done.public_state], self.connection.json);
+        Ok(())
+    }
+
     pub(crate) async fn run(&self) -> Result<(), CliError> {
         let (execution_id, server) = (execution_id(&self.id)?, self.connection.server()?);
         let (requested_by, reason) = (Some("cli".to_owned()), self.reason.clone());

@@ -7,7 +7,7 @@ use crate::table::{Table, printable};
 use crate::{output, progress, render, time};
 use leasehold_contract::{ExplainExecution, FindExecutions, FoundExecution, Looking, SearchPage};
 use leasehold_core::ids::ExecutionId;
-use leasehold_core::search::{IGNORE_CASE, is_end};
+use leasehold_core::search::{IGNORE_CASE, IN_GROUP, is_end};
 use leasehold_core::steps::NEVER;
 use leasehold_core::time::Rfc3339;
 use serde_json::Value;
@@ -34,7 +34,9 @@ pub(crate) async fn find(server: &Server, mut search: FindExecutions) -> Result<
 
 pub(crate) async fn search(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
     let search: FindExecutions = typed(&fields)?;
-    let heeds_case = |part: &str| !part.starts_with(IGNORE_CASE) && part.to_lowercase() != part.to_uppercase();
+    let heeds_case = |part: &str| {
+        !part.starts_with(IGNORE_CASE) && !part.starts_with(IN_GROUP) && part.to_lowercase() != part.to_uppercase()
+    };
     let heeds_case = search.error.as_deref().is_some_and(heeds_case);
     let found = find(&server, search).await?;
     if as_json {
@@ -54,11 +56,23 @@ pub(crate) async fn search(server: Server, fields: Value, as_json: bool) -> Resu
 }
 
 pub(crate) fn rows(items: &[FoundExecution]) -> Table {
-    let mut table = Table::new(["EXECUTION", "STATE", "KIND", "LANE", "ATTEMPTS", "ENDED OR CREATED", "ERROR"]);
+    let mut table = Table::new(["EXECUTION", "STATE", "KIND", "LANE", "ATTEMPTS", "ENDED OR CREATED", "TOOK", "ERROR"]);
     for item in items {
         let (at, attempts) = (item.ended_at.unwrap_or(item.created_at).to_string(), item.attempts.to_string());
         let error = output::shortened(item.error.as_deref().unwrap_or_default(), 80);
-        table.row([item.id.as_str(), item.state.as_str(), &item.kind, item.lane_id.as_str(), &attempts, &at, &error]);
+        let due = item.due_at.map(|at| format!(" until {at}")).unwrap_or_default();
+        let state = item.waiting.clone().unwrap_or_else(|| format!("{}{due}", item.state));
+        let took = item.ended_at.zip(item.started_at).map(|(end, start)| render::span(end.0.since(start.0)));
+        table.row([
+            item.id.as_str(),
+            &state,
+            &item.kind,
+            item.lane_id.as_str(),
+            &attempts,
+            &at,
+            &took.unwrap_or_default(),
+            &error,
+        ]);
     }
     table
 }
@@ -122,7 +136,8 @@ pub(crate) async fn approvals(server: Server, fields: Value, as_json: bool) -> R
         return Ok(());
     }
     let now = server.now().await?.0;
-    let mut table = Table::new(["EXECUTION", "KIND", "WAITED", "DEADLINE", "MISSING", "WAITING FOR", "VOTES"]);
+    let mut table =
+        Table::new(["EXECUTION", "KIND", "WAITED", "DEADLINE", "MISSING", "WAITING FOR", "VOTES", "SUBJECT"]);
     for item in &page.items {
         let deadline = if item.needs_review {
             Some("needs review".to_owned())
@@ -141,6 +156,7 @@ pub(crate) async fn approvals(server: Server, fields: Value, as_json: bool) -> R
             &item.missing.to_string(),
             &output::shortened(&item.waiting_for.join(", "), 64),
             &output::shortened(&votes.collect::<Vec<_>>().join(", "), 120),
+            &output::shortened(item.subject.as_deref().unwrap_or_default(), 120),
         ]);
     }
     if page.items.is_empty() {

@@ -118,6 +118,12 @@ struct Keys {
     /// Let the execution of --debounce start only after the running one of its key has ended.
     #[arg(long, requires = "debounce", conflicts_with_all = ["idempotency_key", "singleton", "replacing"])]
     after_end: bool,
+    /// Run it after all earlier executions of this key, one at a time. One that fails for good pauses the key.
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["replacing", "debounce"])]
+    ordered_by: Option<String>,
+    /// Take turns with the other keys of its lane, such as other customers.
+    #[arg(long, value_name = "KEY")]
+    fair_key: Option<String>,
 }
 
 impl Keys {
@@ -132,6 +138,15 @@ impl Keys {
         if let Some(text) = &self.debounce_max {
             let most = leasehold_input::duration(text).map_err(|error| invalid("--debounce-max", error))?;
             policy["debounce_max_ms"] = leasehold_client::wire::millis(most).into();
+        }
+        if let Some(key) = &self.ordered_by {
+            if !(policy["mailbox"].is_null() || policy["mailbox"].is_object()) {
+                return Err(invalid("--policy", "`mailbox` must be an object"));
+            }
+            policy["mailbox"]["key"] = key.as_str().into();
+        }
+        if let Some(key) = &self.fair_key {
+            policy["fair_key"] = key.as_str().into();
         }
         if self.keep_key {
             policy["keep_key"] = true.into();

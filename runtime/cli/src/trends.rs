@@ -1,4 +1,4 @@
-//! `leasehold errors` and `throughput`, which show what the nodes have counted lately.
+//! `leasehold errors`, `kinds` and `throughput`, which show what the nodes have counted lately.
 
 use crate::error::CliError;
 use crate::fields::typed;
@@ -84,6 +84,30 @@ fn next_step(group: &ErrorGroup) -> String {
     let fields = filter.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
     words.extend(fields.map(|(name, value)| format!("--{}={}", name.replace('_', "-"), quoted(&output::plain(value)))));
     words.join(" ")
+}
+
+pub(crate) async fn kinds(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {
+    let page = server.ask(server.engine.list_kinds(typed(&fields)?)).await?;
+    if as_json {
+        render::show(&page, true);
+        return Ok(());
+    }
+    let mut table =
+        Table::new(["KIND", "LANE", "NAMESPACE", "CREATED", "COMPLETED", "FAILED", "RETRIED", "MEAN RUN", "LONGEST"]);
+    for row in &page.items {
+        let counts = [row.counts.created, row.counts.completed, row.counts.failed, row.retried].map(|n| n.to_string());
+        let times = row
+            .run_mean_ms()
+            .map_or_else(|| ["-"; 2].map(str::to_owned), |mean| [mean, row.run_max_ms].map(render::span));
+        let names = [row.kind.as_str(), row.lane_id.as_str(), row.namespace.as_str()];
+        table.row(names.into_iter().chain(counts.iter().chain(&times).map(String::as_str)));
+    }
+    output::data(&table.to_string());
+    output::note(&format!("the counts cover the last {}", time::age(page.window_ms as i64)));
+    if page.is_partial {
+        output::note("some are missing: a node does not answer, or has seen too many kinds");
+    }
+    Ok(())
 }
 
 pub(crate) async fn throughput(server: Server, fields: Value, as_json: bool) -> Result<(), CliError> {

@@ -27,6 +27,7 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     ("explain", &["leasehold explain $ID"]),
+    ("findings", &["leasehold findings", "leasehold findings --namespace shop --json"]),
     ("errors", &["leasehold errors", "leasehold errors --since 12h --lane mail"]),
     ("open", &["leasehold open", "leasehold open $ID"]),
     ("stats", &["leasehold stats --watch", "leasehold stats --lane nightly --json"]),
@@ -37,6 +38,14 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     ("flow wait", &["leasehold flow wait $FLOW"]),
     ("flow show", &["leasehold flow show $FLOW"]),
     ("flow cancel", &["leasehold flow cancel $FLOW --reason 'wrong commit' --wait"]),
+    (
+        "actor",
+        &[
+            r#"leasehold actor ask cart/ann add '"tea"'"#,
+            "leasehold actor state cart/ann",
+            "leasehold actor list --stuck",
+        ],
+    ),
     ("approvals", &["leasehold approvals", "leasehold approvals --approver legal"]),
     ("approve", &["leasehold approve $ID --by ann", "leasehold approve $ID legal --by ben"]),
     ("reject", &["leasehold reject $ID --by ann"]),

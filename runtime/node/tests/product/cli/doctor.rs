@@ -30,7 +30,7 @@ async fn where_all_is_well_it_says_so() {
     let config = configured(dir.path(), "");
     let (ended, findings) = findings(&config, Some(&server.url())).await;
     assert_eq!(ended.code, Some(0), "{findings}");
-    for check in ["config", "store", "http", "ownership", "engine", "clock"] {
+    for check in ["config", "store", "http", "ownership", "engine", "clock", "work"] {
         assert_eq!(findings[check]["verdict"], "ok", "{findings}");
     }
     assert!(!dir.path().join("work.db").exists(), "looking makes nothing");
@@ -89,4 +89,16 @@ async fn a_node_that_has_ended_and_a_missing_token_are_told() {
     assert_eq!(ended.code, Some(1));
     assert_eq!(found["engine"]["verdict"], "ok", "{found}");
     assert_eq!(found["ownership"]["verdict"], "failure", "{found}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn waiting_work_is_a_warning_whose_command_ends_it() {
+    let (server, dir) = (Server::start().await, tempfile::tempdir().unwrap());
+    server.submit(&["mail"]).await;
+    server.json(&["lane", "pause", "default"]).await;
+    let (ended, found) = findings(&configured(dir.path(), ""), Some(&server.url())).await;
+    assert_eq!((ended.code, found["work"]["verdict"].as_str()), (Some(0), Some("warning")), "{found}");
+    let words: Vec<_> = found["work"]["remedy"].as_str().unwrap().split(' ').skip(1).collect();
+    server.run(&words).await.says(0, "");
+    assert!(server.run(&["findings"]).await.data.starts_with("warning  No worker serves the lane default."));
 }

@@ -2,6 +2,7 @@
 //! process.
 
 mod access;
+mod actors;
 mod backup;
 mod budgets;
 mod connection;

@@ -38,10 +38,12 @@ async fn a_message_is_listed_and_a_replay_finds_a_step_by_its_name() {
     write.park = Some(serde_json::from_value(json!({"until_length": 5})).unwrap());
     server.node.engine().write_steps(write).await.unwrap();
     assert!(server.run(&["steps", &id]).await.data.ends_with("x add an index\n"));
-    for line in [&["inspect", &id][..], &["list"]] {
+    for line in [&["inspect", &id][..], &["list"], &["search", "--waits-for", "waits_for_message"]] {
         let shown = server.run(line).await.data;
         assert!(
-            shown.contains("Waiting") && !shown.contains("9999-01-01") && !shown.contains("253370764800000"),
+            shown.contains("waiting for a message")
+                && !shown.contains("9999-01-01")
+                && !shown.contains("253370764800000"),
             "{shown}"
         );
     }
@@ -75,4 +77,22 @@ async fn a_replay_warns_of_the_steps_that_it_skips_and_a_traceback_keeps_its_lin
         "{shown}"
     );
     server.run(&["replay", &id]).await.says(0, "repeats the undone \"create\" but not the later \"firewall\"");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sleep_is_named_with_its_end_and_stays_delayed() {
+    let server = Server::start().await;
+    let id = server.submit(&["order"]).await;
+    server.submit(&["later", "--in", "1h"]).await;
+    let held = claim(&server).await;
+    let mut write = WriteSteps::new(held.execution_id, held.fence(), 1, 0);
+    write.park = Some(serde_json::from_value(json!({"until_length": 5, "wake_at": 4_102_444_800_000_i64})).unwrap());
+    server.node.engine().write_steps(write).await.unwrap();
+    for line in [&["inspect", &id][..], &["list"], &["search"]] {
+        let shown = server.run(line).await.data;
+        assert_eq!(shown.matches("sleeping until 2100-01-01").count(), 1, "{shown}");
+    }
+    let found = server.json(&["search", "--waits-for", "sleeping"]).await;
+    assert_eq!([&found["items"][0]["state"], &found["items"][0]["due_at"]], ["delayed", "2100-01-01T00:00:00.000Z"]);
+    server.run(&["search", "--waits-for", "sleep"]).await.says(1, "such as sleeping");
 }

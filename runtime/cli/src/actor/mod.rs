@@ -1,0 +1,125 @@
+//! `leasehold actor`: calls durable actors, and tends their states and mailboxes.
+
+mod mailbox;
+mod send;
+mod state;
+
+use crate::connection::Connection;
+use crate::error::{CliError, invalid};
+use crate::payload;
+use clap::{Args, Subcommand};
+use leasehold_contract::{EngineError, JsonText, MailboxAddress};
+use leasehold_core::error::ValidationKind;
+use leasehold_core::ids::Namespace;
+use serde_json::value::RawValue;
+use std::path::Path;
+
+/// Call durable actors, and tend their states and mailboxes.
+#[derive(Args, Debug)]
+pub struct ActorArgs {
+    #[command(subcommand)]
+    verb: Box<Verb>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Call a method, and print its result.
+    Ask(send::Ask),
+    /// Send a message, and print its id.
+    Tell(send::Message),
+    /// Print the state.
+    State(Target),
+    /// Print the state, and then each later one.
+    Watch(Target),
+    /// Replace the state.
+    Edit(state::Edit),
+    /// Remove the state, the reminders and the pause.
+    Delete(state::Delete),
+    /// Show the messages, the pause and the reminders.
+    Show(Target),
+    /// Let no further message start. New ones are still accepted.
+    Pause(mailbox::Pause),
+    /// End a pause.
+    Resume(mailbox::Resume),
+    /// List actors, and the mailboxes of ordered tasks.
+    List(mailbox::List),
+}
+
+/// An actor on a server.
+#[derive(Args, Debug)]
+struct Target {
+    /// The actor, such as cart/ann. The mailbox of `submit --ordered-by KEY` is ordered/KEY.
+    #[arg(value_name = "NAME/KEY", value_parser = split)]
+    address: (String, String),
+    /// Its namespace; without it that of a confined key, or `default`.
+    #[arg(long)]
+    namespace: Option<Namespace>,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// Builds the arguments of an operation on a [`Target`].
+macro_rules! at {
+    ($args:ident, $target:expr $(, $further:expr)?) => {
+        leasehold_contract::$args::new(&$target.address.0, &$target.address.1 $(, $further)?)
+            .in_namespace($target.namespace.clone())
+    };
+}
+use at;
+
+/// Splits at the first slash, because only a key may have further ones.
+fn split(text: &str) -> Result<(String, String), String> {
+    let (name, key) = text.split_once('/').ok_or("give a name and a key, such as cart/ann")?;
+    let address = MailboxAddress::new(Namespace::new("default"), name, key).map_err(|error| error.to_string())?;
+    Ok((address.name, address.key))
+}
+
+/// Reads JSON from an argument or a file, as editors and shells leave it.
+fn json(field: &str, text: Option<&str>, file: Option<&Path>, most: usize) -> Result<Option<JsonText>, CliError> {
+    // UTF-16 takes twice the bytes. The server checks the exact size.
+    let bytes = match (text, file) {
+        (Some(text), _) => text.as_bytes().to_vec(),
+        (None, Some(path)) => payload::file_bytes(path, 4 * most)?,
+        (None, None) => return Ok(None),
+    };
+    if bytes.len() > 4 * most {
+        let detail = format!("{field}: over {most} bytes; store it elsewhere and keep a reference");
+        return Err(EngineError::validation(ValidationKind::PayloadTooLarge, detail).into());
+    }
+    let text = leasehold_input::text(&bytes).map_err(|error| invalid(field, error))?;
+    let json = serde_json::from_str::<&RawValue>(&text)
+        .map_err(|error| invalid(field, format!("not JSON ({error}); a text needs double quotes, as in '\"tea\"'")))?;
+    Ok(JsonText::new(json.get().to_owned()))
+}
+
+impl ActorArgs {
+    pub(crate) fn connection(&mut self) -> &mut Connection {
+        let target = match &mut *self.verb {
+            Verb::List(args) => return &mut args.connection,
+            Verb::Ask(args) => &mut args.message.target,
+            Verb::Tell(args) => &mut args.target,
+            Verb::Edit(args) => &mut args.target,
+            Verb::Delete(args) => &mut args.target,
+            Verb::Pause(args) => &mut args.target,
+            Verb::Resume(args) => &mut args.target,
+            Verb::State(target) | Verb::Watch(target) | Verb::Show(target) => target,
+        };
+        &mut target.connection
+    }
+
+    pub(crate) async fn run(&mut self) -> Result<(), CliError> {
+        let server = &self.connection().server()?;
+        match &*self.verb {
+            Verb::Ask(args) => args.run(server).await,
+            Verb::Tell(args) => args.tell(server).await,
+            Verb::State(target) => state::read(server, target).await,
+            Verb::Watch(target) => state::watch(server, target).await,
+            Verb::Edit(args) => args.run(server).await,
+            Verb::Delete(args) => args.run(server).await,
+            Verb::Show(target) => mailbox::describe(server, target).await,
+            Verb::Pause(args) => args.run(server).await,
+            Verb::Resume(args) => args.run(server).await,
+            Verb::List(args) => args.run(server).await,
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! `leasehold actor ask` and `tell`.
+
+use super::{Target, at, json};
+use crate::error::{CliError, invalid};
+use crate::reconnect::Reconnect;
+use crate::server::Server;
+use crate::{output, wait};
+use clap::Args;
+use leasehold_contract::{ActorMessage, ListWorkers, MailboxAddress, Streams, Workers};
+use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::mailbox::MESSAGE_BYTES_MAX;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+#[derive(Args, Debug)]
+pub(super) struct Message {
+    #[command(flatten)]
+    pub target: Target,
+    /// The method.
+    method: String,
+    /// Its argument, as JSON.
+    #[arg(allow_negative_numbers = true)]
+    argument: Option<String>,
+    /// A file with the argument, as JSON; `-` is the standard input.
+    #[arg(long, conflicts_with = "argument")]
+    argument_file: Option<PathBuf>,
+    /// The lane, if the actor has one of its own.
+    #[arg(long)]
+    lane: Option<LaneId>,
+    /// Makes repeats safe: a second message with the same key finds the first.
+    #[arg(long)]
+    idempotency_key: Option<String>,
+    /// Send it although the actor's live workers lack the method or the lane. It holds up all later messages.
+    #[arg(long)]
+    force: bool,
+}
+
+#[derive(Args, Debug)]
+pub(super) struct Ask {
+    #[command(flatten)]
+    pub message: Message,
+    #[command(flatten)]
+    reconnect: Reconnect,
+}
+
+impl Ask {
+    pub async fn run(&self, server: &Server) -> Result<(), CliError> {
+        let (id, shown) = self.message.send(server, true).await?;
+        wait::finish(&self.message.target.connection, &self.reconnect, id, shown).await
+    }
+}
+
+impl Message {
+    pub async fn tell(&self, server: &Server) -> Result<(), CliError> {
+        let (id, shown) = self.send(server, false).await?;
+        output::outcome(&shown, &[&id.plain()], self.target.connection.json);
+        output::rescue(&id.plain());
+        Ok(())
+    }
+
+    async fn send(&self, server: &Server, ask: bool) -> Result<(ExecutionId, Value), CliError> {
+        let (mut args, mut item) = (at!(SendToActor, self.target), ActorMessage::new(&self.method));
+        item.payload = json("argument", self.argument.as_deref(), self.argument_file.as_deref(), MESSAGE_BYTES_MAX)?;
+        (item.ask, item.lane_id, item.idempotency_key) = (ask, self.lane.clone(), self.idempotency_key.clone());
+        args.items.push(item);
+        let warnings = Vec::from_iter(if self.force { None } else { self.check(server).await? });
+        let sent = server.ask(server.engine.send_to_actor(args)).await?.items.pop();
+        let sent = sent.ok_or_else(|| CliError::Failed("the server's answer names no message".to_owned()))??;
+        for warning in warnings.iter().filter(|_| !self.target.connection.json) {
+            output::note(&format!("warning: {warning}"));
+        }
+        let (id, outcome) = (sent.execution_id, if sent.duplicate { "duplicate" } else { "created" });
+        Ok((id, serde_json::json!({"execution_id": id, "id": id.plain(), "outcome": outcome, "warnings": warnings})))
+    }
+
+    /// Refuses a method or a lane that the actor's live workers lack. Returns a warning if none is known.
+    async fn check(&self, server: &Server) -> Result<Option<&'static str>, CliError> {
+        let name = &self.target.address.0;
+        let (mut workers, mut list) = (Vec::new(), ListWorkers::default());
+        loop {
+            let page = match server.ask(server.engine.list_workers(list.clone())).await {
+                Err(error) if error.is_forbidden() => {
+                    return Ok(Some("the method was not checked: the key may not list workers"));
+                }
+                page => page?,
+            };
+            workers.extend(page.items);
+            list.cursor = page.next;
+            if list.cursor.is_none() {
+                break;
+            }
+        }
+        let (prefix, kind) = (format!("{name}."), format!("{name}.{}", self.method));
+        let kinds = workers.iter().flat_map(|worker| &worker.kinds);
+        let methods: BTreeSet<_> = kinds.filter_map(|kind| kind.strip_prefix(&prefix)).collect();
+        if methods.is_empty() {
+            return Ok(Some("no live worker has this actor, so the message waits for one"));
+        }
+        let serving = workers.iter().filter(|worker| worker.kinds.contains(&kind));
+        let lanes: BTreeSet<_> = serving.flat_map(|worker| &worker.lanes).map(LaneId::as_str).collect();
+        let lane = self.lane.clone().map_or_else(|| MailboxAddress::lane_of(name), Ok)?;
+        for (field, given, known) in [("method", self.method.as_str(), methods), ("lane", lane.as_str(), lanes)] {
+            if !known.contains(given) {
+                let known = Vec::from_iter(known).join(", ");
+                let effect = "--force sends it, and all later messages then wait behind it";
+                return Err(invalid(
+                    field,
+                    format!("the live workers of {name} lack {given}, and have {known}; {effect}"),
+                ));
+            }
+        }
+        Ok(None)
+    }
+}
