@@ -49,7 +49,9 @@ pub async fn refuse_outsider(node: &Node) -> Result<(), String> {
     let Some(store) = backend.membership().filter(|_| node.cluster_address().is_none() && !backend.exclusive()) else {
         return Ok(());
     };
-    let Ok(roster) = store.roster().await else { return Ok(()) };
+    let roster = store.roster().await.map_err(|error| {
+        format!("store: its nodes cannot be read, so a cluster may be serving it: {error}. Start again once it answers")
+    })?;
     let mut live = roster.members.iter().filter(|member| member.row.lives_at(roster.now));
     let Some(card) = live.find_map(|member| Card::decode(member.card.as_deref()?)) else { return Ok(()) };
     Err(format!(
@@ -69,4 +71,19 @@ pub async fn leave(node: &Node, config: &Cluster) {
         }
     };
     tokio::join!(handover, linger);
+}
+
+#[cfg(all(test, feature = "memory"))]
+mod tests {
+    use super::*;
+    use leasehold_memory::{MemoryBackend, MemoryStore};
+
+    #[tokio::test]
+    async fn a_node_that_cannot_read_the_roster_does_not_start() {
+        let backend = Arc::new(MemoryBackend::new(MemoryStore::new(), Arc::new(SystemClock::default())));
+        let node = Node::builder().backend(backend.clone()).open().await.unwrap();
+        assert_eq!(refuse_outsider(&node).await, Ok(()));
+        backend.crash();
+        assert!(refuse_outsider(&node).await.unwrap_err().contains("its nodes cannot be read"));
+    }
 }
