@@ -37,6 +37,7 @@ pub mod index;
 #[doc(hidden)]
 pub mod invariant;
 pub mod log;
+pub mod mailbox;
 pub mod partition;
 pub mod policy;
 pub mod record;

@@ -86,13 +86,16 @@ const INTERNAL: &[Operation] = &[
     Operation::internal("tend_limit").free(),
     Operation::internal("apply_effects").free().touches_flow(),
     Operation::internal("defer"),
+    Operation::internal("receive_posts").free().touches_flow(),
     Operation::internal("run_deferred").free().touches_flow(),
     Operation::internal("act_in_bulk").touches_flow(),
     Operation::internal("keep_bulk"),
     Operation::internal("advance_journal").touches_flow(),
+    Operation::internal("tend_mailbox"),
     Operation::internal("change_schedule"),
     Operation::internal("fire_schedule").grows().touches_flow(),
     Operation::internal("age"),
+    Operation::internal("give_round"),
     // A flood of creates must not keep an operator from closing its lane.
     Operation::internal("apply_lane_order").holder(),
     Operation::internal("settle_lane_order").holder(),
@@ -135,9 +138,17 @@ pub fn scopes_of_route(method: &str, path: &str) -> Vec<Scope> {
     scopes
 }
 
-/// The operations that a read token opens, each for its one execution.
-pub const OF_READ_TOKEN: [&str; 6] =
-    ["follow_execution", "read_stream", "tail_stream", "read_summary", "read_execution_state", "get_execution_result"];
+/// The operations that a read token opens, each for its one execution or actor.
+pub const OF_READ_TOKEN: [&str; 8] = [
+    "follow_execution",
+    "read_stream",
+    "tail_stream",
+    "read_summary",
+    "read_execution_state",
+    "get_execution_result",
+    "read_actor",
+    "watch_actor",
+];
 
 /// Returns the row of an operation or of an internal command.
 ///

@@ -104,6 +104,11 @@ impl Decide for Claim {
         } else {
             leasing::start_attempt(view, &execution, &grantee, fresh, HandleKind::Fresh, None, now)
         };
+        if execution.is_message() {
+            // The task carries a state and followers, so the claim waits until they are in memory.
+            let leased = view.execution(self.execution_id)?;
+            crate::mailbox::read_task(view, &leased)?;
+        }
         Ok(ClaimOutcome::Claimed(Box::new(claimed)))
     }
 }

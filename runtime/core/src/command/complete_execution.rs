@@ -70,6 +70,7 @@ impl Decide for CompleteExecution {
             OnLapse::Mark,
         )?;
         check_index(&held.execution, self.attempt_index)?;
+        super::posts::check_result(&held.execution, self.result_payload.as_ref().map_or(0, Bytes::len))?;
         let now = context.now;
         let mut next = (*held.execution).clone();
         leasing::end_attempt(&mut next, AttemptLifecycle::EndedSuccess, None, None, now);

@@ -1,18 +1,20 @@
 //! `create_execution`: create an execution, or return the existing one with the same idempotency key or id.
 
 use super::duplicates::{KeepsKey, holder_of, remember};
-use super::{Decide, Duplicates, steps, text};
+use super::{Decide, Duplicates, mailbox, steps, text};
 use crate::capability::CapabilitySet;
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
 use crate::format::Format;
 use crate::ids::{ExecutionId, LaneId, Namespace};
+use crate::mailbox::digest;
 use crate::policy::ExecutionPolicy;
 use crate::record::{
-    BlobKey, BlobKind, Execution, ExecutionSpec, Extras, Idempotency, IdempotencyKey, Lane, PRIORITY_MAX, Progress,
-    Record, RecordKey,
+    BlobKey, BlobKind, Execution, ExecutionSpec, Extras, Idempotency, IdempotencyKey, KeptKind, Lane, PRIORITY_MAX,
+    Progress, Record, RecordKey,
 };
 use crate::state::{DelayReason, LaneState, Park, PublicState, StateVector};
+use crate::steps::NEVER;
 use crate::tail::Tail;
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -87,10 +89,16 @@ impl CreateOutcome {
 
 impl CreateExecution {
     fn key(&self) -> Option<IdempotencyKey> {
-        self.idempotency_key
-            .as_ref()
-            .filter(|key| !key.is_empty())
-            .map(|key| IdempotencyKey { namespace: self.namespace.clone(), key: key.clone() })
+        let key = self.idempotency_key.as_ref().filter(|key| !key.is_empty())?;
+        let key = match self.mailbox() {
+            // The key of a message counts only for its address and its kind.
+            Ok(Some(to)) => {
+                format!("mailbox:{}", digest(&[&*to.name, &*to.key, &*self.execution_kind, &**key].map(str::as_bytes)))
+                    .into()
+            }
+            _ => key.clone(),
+        };
+        Some(IdempotencyKey { namespace: self.namespace.clone(), key })
     }
 
     /// Refuses what `create_execution` refuses whatever the store holds, so
@@ -105,7 +113,7 @@ impl CreateExecution {
         self.validate()?;
         let window_ms = dedup_window_ms(self.policy()?.as_ref());
         self.duplicates()?.check(self.key().is_some() && window_ms > 0)?;
-        self.extras().map(drop)
+        if self.mailbox()?.is_some() { self.preview(TimestampMs(0)).map(drop) } else { self.extras().map(drop) }
     }
 
     /// Returns true if it may replace or debounce another execution.
@@ -115,7 +123,11 @@ impl CreateExecution {
     }
 
     /// Returns the first format whose programs obey every member of its policy. Its rule refuses an invalid policy.
-    pub(super) fn first_format(&self) -> Format {
+    #[doc(hidden)]
+    pub fn first_format(&self) -> Format {
+        if matches!(self.mailbox(), Ok(Some(_))) {
+            return Format::FIVE;
+        }
         let of_key = self.duplicates().map_or(Format::THREE, Duplicates::first_format);
         self.extras().map_or(of_key, |extras| of_key.max(extras.extensions.first_format()))
     }
@@ -162,6 +174,10 @@ impl Decide for CreateExecution {
         let mut keys = vec![RecordKey::Lane(self.lane_id.clone())];
         keys.extend(self.key().map(RecordKey::Idempotency));
         keys.extend(self.key().and_then(|key| self.duplicates().ok()?.token_key(key)).map(RecordKey::Idempotency));
+        // The rule refuses a mailbox that is malformed.
+        if let Ok(Some(Ok(address))) = self.mailbox().map(|to| to.map(|to| to.address(&self.namespace))) {
+            keys.push(address.record_key(KeptKind::Mailbox));
+        }
         keys
     }
 
@@ -204,8 +220,10 @@ impl CreateExecution {
     }
 
     /// Returns the execution that it would create.
-    pub(super) fn preview(&self, now: TimestampMs) -> Result<Execution, EngineError> {
-        Ok(self.execution(self.policy()?, self.extras()?, self.duplicates()?.latest(now), now))
+    #[doc(hidden)]
+    pub fn preview(&self, now: TimestampMs) -> Result<Execution, EngineError> {
+        let mut execution = self.execution(self.policy()?, self.extras()?, self.duplicates()?.latest(now), now);
+        mailbox::enrol(self, &mut execution, None).map(|()| execution)
     }
 
     fn create_once(
@@ -240,9 +258,12 @@ impl CreateExecution {
         if duplicates.keeps_key() {
             extras.extensions.set(&KeepsKey)?;
         }
-        let execution = self.execution(policy, extras, duplicates.latest(now), now);
+        let mut execution = self.execution(policy, extras, duplicates.latest(now), now);
+        let key_until = if duplicates.keeps_key() { NEVER } else { now.plus(dedup_window_ms) };
+        mailbox::enrol(self, &mut execution, key.as_ref().map(|_| key_until))?;
+        mailbox::check_room(view, &execution, writer)?;
         if let Some(holder) = known.and_then(|known| holder_of(view, &known))
-            && duplicates.meet(view, context, &holder, &execution, &self.input_payload)?
+            && duplicates.meet(view, context, &holder, &execution, self)?
         {
             return Ok(CreateOutcome::Duplicate { execution_id: holder.id });
         }
@@ -260,8 +281,9 @@ impl CreateExecution {
                 expires_at: now.plus(dedup_window_ms),
             })));
         }
-        let mut public_state = execution.vector().public_state();
-        view.put_execution(Arc::new(execution));
+        // A mailbox has an order of its own.
+        let stored = stored.filter(|_| !execution.is_message());
+        let mut public_state = mailbox::join(view, execution, now)?;
         view.put_blob(
             BlobKey { execution: self.execution_id.uuid(), kind: BlobKind::Payload },
             Some(self.input_payload.clone()),

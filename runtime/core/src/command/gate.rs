@@ -56,7 +56,8 @@ pub(super) fn check_changes(command: &Command, view: &View<'_>) -> Result<(), En
         return Ok(());
     }
     let stored = set.changes.iter().filter_map(|change| Some(of_record(&change.key, change.new.as_ref()?)));
-    format.require(newest(stored.chain(set.sends.iter().map(of_stored))), command.name())
+    let sent = set.sends.iter().map(of_stored).chain(set.posts.first().map(|_| Format::FIVE));
+    format.require(newest(stored.chain(sent)), command.name())
 }
 
 fn newest(formats: impl IntoIterator<Item = Format>) -> Format {
@@ -101,6 +102,7 @@ fn of_effect(effect: &Effect) -> Format {
         | Effect::Refund(..)
         | Effect::Stop(_) => Format::THREE,
         Effect::Command(command) => of_stored(command),
+        Effect::Post(_) => Format::FIVE,
     }
 }
 

@@ -1,7 +1,7 @@
 //! `hold_execution`: an operator keeps an execution from starting.
 
 use super::rule::InFlow;
-use super::{Decide, fencing, text};
+use super::{Decide, fencing, standing, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ContentionKind, StateKind};
 use crate::ids::ExecutionId;
@@ -34,14 +34,19 @@ pub enum HoldOutcome {
     AlreadyHeld,
 }
 
-impl Decide for HoldExecution {
-    const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Beneath(|hold, beneath| {
+impl HoldExecution {
+    /// Sets the hold beneath a wait for other executions.
+    fn beneath(&self, beneath: &mut Option<Beneath>) -> HoldOutcome {
         if beneath.as_ref().is_some_and(Beneath::is_hold) {
             return HoldOutcome::AlreadyHeld;
         }
-        *beneath = Some(Beneath::hold(hold.reason.clone(), beneath.as_ref().and_then(Beneath::wake_at)));
+        *beneath = Some(Beneath::hold(self.reason.clone(), beneath.as_ref().and_then(Beneath::wake_at)));
         HoldOutcome::Held
-    }));
+    }
+}
+
+impl Decide for HoldExecution {
+    const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Beneath(Self::beneath));
 
     fn execution_id(&self) -> ExecutionId {
         self.execution_id
@@ -60,13 +65,23 @@ impl Decide for HoldExecution {
         if execution.live_grant(context.now).is_some() {
             return Err(StateKind::GrantAlreadyExists.into());
         }
+        let mut next = (*execution).clone();
         match vector.eligibility_state() {
+            // The hold shows once the message is the front.
+            _ if execution.is_behind_in_mailbox() => {
+                let mut kept = standing::read(view, &next, context.now)?;
+                let outcome = self.beneath(&mut kept);
+                if outcome == HoldOutcome::Held {
+                    standing::write(view, &mut next, kept)?;
+                    view.put_execution(Arc::new(next));
+                }
+                return Ok(outcome);
+            }
             EligibilityState::BlockedByOperator => return Ok(HoldOutcome::AlreadyHeld),
             // `IN_FLOW` sets the hold beneath the dependencies.
             EligibilityState::BlockedByDependencies => return Ok(HoldOutcome::Held),
             _ => {}
         }
-        let mut next = (*execution).clone();
         next.grant = None;
         next.blocked_at = Some(context.now);
         next.blocking_detail.clone_from(&self.reason);

@@ -37,11 +37,14 @@ mod give_back;
 mod grants;
 mod hold_execution;
 mod keyring;
+mod lane_shares;
 mod lanes;
 mod leasing;
 pub mod limits;
+mod mailbox;
 mod mark_lease_expired_if_due;
 mod notices;
+mod posts;
 mod progress;
 mod promote_delayed;
 mod rebase;
@@ -67,6 +70,7 @@ mod wait_children;
 mod waiting;
 mod workers;
 
+pub use crate::mailbox::{FinishMessages, MessagesFinished, ReplayKeepingSteps};
 #[doc(hidden)]
 pub use crate::record::PRIORITY_MAX;
 pub use crate::steps::{MessageSent, ReplaySteps, SendMessage, StepsWritten};
@@ -77,7 +81,7 @@ pub use admit::{Admit, AdmitOutcome};
 #[doc(hidden)]
 pub use age::Age;
 #[doc(hidden)]
-pub use api_keys::{ApiKeyChange, ChangeApiKey, SeedSigningSecret, StoreApiKey};
+pub use api_keys::{ApiKeyChange, ChangeApiKey, EndLogin, SeedSigningSecret, StoreApiKey};
 pub use append_frame::{AppendFrame, AppendFrameOutcome};
 #[doc(hidden)]
 pub use audit::{BeginAudit, EndAudit, TrimAudit};
@@ -122,9 +126,18 @@ pub use grants::issue_reclaim_grant::{IssueReclaimGrant, IssueReclaimOutcome};
 pub use grants::reclaim_execution::{MAX_RECLAIMS_EXCEEDED, ReclaimExecution, ReclaimOutcome};
 pub use hold_execution::{HoldExecution, HoldOutcome};
 pub use keyring::{KeyringCommand, KeyringReply, RotateWaitpointHmacSecret, SeedWaitpointHmacSecret};
+#[doc(hidden)]
+pub use lane_shares::{GiveRound, OrderShares};
 pub use lanes::{ApplyLaneOrder, LaneOrdered, SetLaneState, SettleLaneOrder};
 pub use leasing::ClaimedExecution;
+#[doc(hidden)]
+pub use mailbox::{
+    ActorRecords, EditActor, FireReminder, LookAtMailbox, ReadMailbox, RemoveActor, SendMessages, Sender, StartMailbox,
+    StopMailbox,
+};
 pub use mark_lease_expired_if_due::{MarkExpiredOutcome, MarkLeaseExpired};
+#[doc(hidden)]
+pub use posts::ReceivePosts;
 pub use progress::{ProgressUpdated, UpdateProgress};
 pub use promote_delayed::{PromoteDelayed, PromoteOutcome};
 #[doc(hidden)]
@@ -266,6 +279,8 @@ commands! {
         AppendSteps => StepsWritten, "write_steps", FOUR;
         SendMessage => MessageSent, "send_message", FOUR;
         ReplaySteps => Replayed, "replay_steps", FOUR;
+        ReplayKeepingSteps => Replayed, "replay_keeping_steps", FIVE;
+        FinishMessages => MessagesFinished, "finish_messages", FIVE;
     }
     steps {
         DefineBudget => limits::LimitOutcome, "create_budget", THREE;
@@ -299,10 +314,20 @@ commands! {
         KeepBulk => Vec<std::sync::Arc<crate::record::bulk::BulkJob>>, "keep_bulk", THREE;
         SettleDelivery => bool, "settle_delivery", FOUR;
         AdvanceJournal => (), "advance_journal", FOUR;
+        SendMessages => Vec<Result<CreateOutcome, EngineError>>, "send_to_actor", FIVE;
+        ReadMailbox => ActorRecords, "read_actor", FIVE;
+        EditActor => crate::mailbox::ActorSnapshot, "put_actor", FIVE;
+        RemoveActor => (), "delete_actor", FIVE;
+        StopMailbox => std::sync::Arc<crate::mailbox::Mailbox>, "pause_mailbox", FIVE;
+        StartMailbox => std::sync::Arc<crate::mailbox::Mailbox>, "resume_mailbox", FIVE;
+        FireReminder => (), "tend_mailbox", FIVE;
+        LookAtMailbox => (), "tend_mailbox", FIVE;
         Age => bool, "age", THREE;
         SetLaneState => LaneOrdered, "set_lane_state", THREE;
         ApplyLaneOrder => bool, "apply_lane_order", THREE;
         SettleLaneOrder => bool, "settle_lane_order", THREE;
+        OrderShares => std::sync::Arc<crate::record::LaneOrder>, "set_lane_shares", FIVE;
+        GiveRound => (), "give_round", FIVE;
         EnlistWorker => RegisterOutcome, "register_worker", THREE;
         HeartbeatWorker => HeartbeatOutcome, "heartbeat_worker", THREE;
         MarkWorkerDead => MarkDeadOutcome, "mark_worker_dead", THREE;
@@ -325,9 +350,11 @@ commands! {
         TrimLog => bool, "trim_log", THREE;
         Defer => (), "defer", FOUR;
         RunDeferred => Ran, "run_deferred", FOUR;
+        ReceivePosts => usize, "receive_posts", FIVE;
         StoreApiKey => (), "create_api_key", FOUR;
         ChangeApiKey => Option<std::sync::Arc<crate::access::ApiKey>>, "change_api_key", FOUR;
         SeedSigningSecret => crate::access::SigningSecret, "seed_signing_secret", FOUR;
+        EndLogin => (), "change_api_key", FIVE;
         BeginAudit => crate::access::AuditId, "begin_audit", FOUR;
         EndAudit => (), "end_audit", FOUR;
         TrimAudit => (), "trim_audit", FOUR;
@@ -349,9 +376,10 @@ impl Command {
     }
 
     /// Returns true if the command adds work. A full store refuses such commands, while running work may still end.
-    pub const fn grows(&self) -> bool {
+    pub fn grows(&self) -> bool {
         match self.carried() {
             Self::AppendSteps(args) => !args.child_ids.is_empty(),
+            Self::ReceivePosts(args) => args.grows(),
             command => command.row().grows,
         }
     }
@@ -464,6 +492,8 @@ fn follow(view: &mut FlowView<'_>, command: &Command, context: &Context) -> Resu
     waiting::close_what_ended(&mut view.view, context.now);
     view.view.follow_waits();
     steps::follow(&mut view.view, context)?;
+    mailbox::follow(&mut view.view, context.now)?;
+    posts::follow(&mut view.view, context.now)?;
     limits::keep_slots(&mut view.view, command, context)?;
     limits::follow(&mut view.view)?;
     member_step::count(view, context)?;

@@ -42,8 +42,8 @@ impl Decide for ReleaseHold {
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<ReleaseOutcome, Rejection> {
         let execution = view.execution(self.execution_id)?;
-        if execution.vector().is_terminal() {
-            return release_ended(view, Arc::unwrap_or_clone(execution), context);
+        if execution.vector().is_terminal() || execution.is_behind_in_mailbox() {
+            return release_kept(view, Arc::unwrap_or_clone(execution), context);
         }
         if execution.vector().eligibility_state() != EligibilityState::BlockedByOperator {
             return Ok(ReleaseOutcome::NotHeld);
@@ -53,8 +53,8 @@ impl Decide for ReleaseHold {
     }
 }
 
-/// Removes the hold that an ended execution keeps for its replay.
-fn release_ended(view: &mut View<'_>, mut next: Execution, context: &Context) -> Result<ReleaseOutcome, Rejection> {
+/// Removes the hold that an ended execution keeps for its replay, or a message for its turn.
+fn release_kept(view: &mut View<'_>, mut next: Execution, context: &Context) -> Result<ReleaseOutcome, Rejection> {
     let Some(hold) = standing::read(view, &next, context.now)?.filter(Beneath::is_hold) else {
         return Ok(ReleaseOutcome::NotHeld);
     };

@@ -2,17 +2,17 @@
 //! outcome. A hold that it had at its end applies again.
 
 use super::rule::{InFlow, Yields};
-use super::{Decide, duplicates, standing, steps, text};
+use super::{Decide, duplicates, mailbox, standing, steps, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, StateKind};
 use crate::event::Fact;
 use crate::ids::ExecutionId;
+use crate::mailbox::ReplayKeepingSteps;
 use crate::record::flow::Beneath;
 use crate::record::{BlobKey, BlobKind, Execution, Pending, Progress, ResultRef};
 use crate::state::{PublicState, TerminalOutcome};
 use crate::steps::{NEVER, ReplaySteps};
 use crate::view::View;
-use std::sync::Arc;
 
 /// Arguments of `replay_execution`.
 ///
@@ -48,7 +48,7 @@ impl Decide for ReplayExecution {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Replayed, Rejection> {
-        self.replay(view, context, true, None)
+        self.replay(view, context, true, Steps::Unchosen)
     }
 }
 
@@ -67,7 +67,7 @@ impl Decide for ReplayAmongMany {
     }
 
     fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Replayed, Rejection> {
-        self.0.replay(view, context, false, None)
+        self.0.replay(view, context, false, Steps::Unchosen)
     }
 }
 
@@ -85,20 +85,42 @@ impl Decide for ReplaySteps {
             let detail = format!("from: {from}, but the journal has {length} entries; give the `seq` of a step");
             return Err(EngineError::invalid_input(detail).into());
         }
-        ReplayExecution { execution_id, requested_by, reason }.replay(view, context, true, Some(from))
+        ReplayExecution { execution_id, requested_by, reason }.replay(view, context, true, Steps::From(from))
     }
+}
+
+impl Decide for ReplayKeepingSteps {
+    const IN_FLOW: Option<InFlow<Self>> = Some(InFlow::Replay(|outcome: &mut Replayed| &mut outcome.public_state));
+
+    fn execution_id(&self) -> ExecutionId {
+        self.execution_id
+    }
+
+    fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<Replayed, Rejection> {
+        let Self { execution_id, requested_by, reason } = self.clone();
+        ReplayExecution { execution_id, requested_by, reason }.replay(view, context, true, Steps::Keep)
+    }
+}
+
+/// The steps that a replay runs again.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Steps {
+    /// All after a success, and otherwise none.
+    Unchosen,
+    /// None, even if the state of an actor has changed since.
+    Keep,
+    /// All from this `seq` on.
+    From(u64),
 }
 
 impl ReplayExecution {
     /// A replay that names an execution ends its start date, unless it was only skipped.
-    ///
-    /// Its steps run again from the `seq` in `from`. Without one, all run again after a success, and otherwise none.
     fn replay(
         &self,
         view: &mut View<'_>,
         context: &Context,
         is_named: bool,
-        from: Option<u64>,
+        choice: Steps,
     ) -> Result<Replayed, Rejection> {
         text::optional(text::label, "requested_by", self.requested_by.as_deref())?;
         text::optional(text::reason, "reason", self.reason.as_deref())?;
@@ -106,16 +128,24 @@ impl ReplayExecution {
         if !execution.vector().is_terminal() {
             return Err(StateKind::ExecutionNotTerminal.into());
         }
+        mailbox::check_replay(&execution)?;
         steps::before_replay(view, context, &execution, is_named)?;
-        if execution.replay_count >= execution.replay_cap() {
+        if execution.replay_count >= execution.replay_cap() && !mailbox::is_poison(view, &execution)? {
             return Err(StateKind::MaxReplaysExhausted.into());
+        }
+        let from = if let Steps::From(from) = choice { Some(from) } else { None };
+        if steps::posted::ask_replay(view, &execution, (self, from, choice == Steps::Keep), context.now)? {
+            return Ok(Replayed { execution_id: self.execution_id, public_state: execution.vector().public_state() });
         }
         duplicates::take_key_back(view, &execution, is_named)?;
         let prepared = view.execution(self.execution_id)?;
         let public_state = self.reopen(view, context, &prepared, is_named)?;
-        if let Some(from) = from.or((execution.vector().terminal_outcome() == TerminalOutcome::Success).then_some(1)) {
-            steps::forget_from(view, self.execution_id, from, context.now)?;
+        match choice {
+            Steps::From(from) => steps::forget_from(view, self.execution_id, from, context.now)?,
+            Steps::Unchosen if !execution.is_lost() => steps::forget_from(view, self.execution_id, 1, context.now)?,
+            Steps::Unchosen | Steps::Keep => {}
         }
+        mailbox::after_replay(view, self.execution_id, choice == Steps::Keep, choice != Steps::Unchosen)?;
         Ok(Replayed { execution_id: self.execution_id, public_state })
     }
 
@@ -158,11 +188,9 @@ impl ReplayExecution {
         let park = standing::show(&mut next, kept, now);
         let vector = next.vector().replayed(park);
         next.transition(vector, now);
-        let public_state = next.vector().public_state();
         let replay_type = if skipped && next.flow_id.is_some() { "skipped_flow_member" } else { "normal" };
         let replay_type = replay_type.to_owned();
         view.tell(next.id, now, Fact::Replayed { replay_count: next.replay_count, replay_type });
-        view.put_execution(Arc::new(next));
-        Ok(public_state)
+        Ok(mailbox::join(view, next, now)?)
     }
 }

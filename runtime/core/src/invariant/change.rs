@@ -49,6 +49,9 @@ pub fn check_change(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<
         return withdrawal(old, new, facts);
     }
     identity(old, new)?;
+    if new.is_message() && new.vector().is_terminal() && new.lease_epoch > old.lease_epoch {
+        return passage(old, new, facts);
+    }
     steps::change(old, new)?;
     times(old, new)?;
     lease(old, new, facts)?;
@@ -56,6 +59,17 @@ pub fn check_change(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<
     counters(old, new, facts)?;
     ending(old, new, facts)?;
     queue(old, new, facts)
+}
+
+/// A follower, or a message that the engine rejects, has its whole attempt within one decision.
+fn passage(old: &Execution, new: &Execution, facts: &[Fact]) -> Result<(), Violation> {
+    let rule = |holds, rule| ensure(new, holds, rule);
+    let is_replayed = old.vector().is_terminal() && new.replay_count == old.replay_count + 1 && new.is_rejected();
+    rule(old.is_behind_in_mailbox() || is_replayed, "only a waiting message ends without a lease")?;
+    rule(new.lease_epoch == old.lease_epoch.next(), "every lease raises the epoch by one")?;
+    let ends = facts.iter().filter(|fact| matches!(fact, Fact::Completed { .. })).count();
+    rule(ends == 1, "an end is told once, with its outcome and its flow")?;
+    attempt(old, new)
 }
 
 /// An attempt is withdrawn only with the lease that began it, and nothing else changes.

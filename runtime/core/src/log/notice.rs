@@ -26,7 +26,7 @@ pub enum EventFamily {
     Signal,
     /// The tags of executions.
     Tag,
-    /// Interventions in executions, flows and lanes, and refusals at the inbox.
+    /// Interventions in executions, flows and lanes, refusals at the inbox, and mailboxes that need attention.
     Operator,
     /// The worker registry.
     Worker,
@@ -284,6 +284,62 @@ pub enum Notice {
         /// The kind.
         execution_kind: String,
     },
+    /// A failed message or an operator has paused a mailbox.
+    MailboxPaused {
+        /// The namespace of the mailbox.
+        namespace: Namespace,
+        /// Its name.
+        name: String,
+        /// Its key.
+        key: String,
+        /// The failed message.
+        poison: Option<ExecutionId>,
+        /// The operator's reason.
+        reason: Option<String>,
+    },
+    /// The pause of a mailbox has ended.
+    MailboxResumed {
+        /// The namespace of the mailbox.
+        namespace: Namespace,
+        /// Its name.
+        name: String,
+        /// Its key.
+        key: String,
+    },
+    /// A mailbox is paused, or has had the same front for five minutes.
+    MailboxStuck {
+        /// The namespace of the mailbox.
+        namespace: Namespace,
+        /// Its name.
+        name: String,
+        /// Its key.
+        key: String,
+        /// Its first message.
+        front: Option<ExecutionId>,
+    },
+    /// The state of an actor has passed half of its limit.
+    ActorStateLarge {
+        /// The namespace of the mailbox.
+        namespace: Namespace,
+        /// Its name.
+        name: String,
+        /// Its key.
+        key: String,
+        /// Its size.
+        bytes: u64,
+    },
+    /// A tell was refused at its target, so the execution does not exist. Or it has refused the replay of its undo.
+    PostRefused {
+        /// The error's code.
+        code: String,
+        /// The error in words.
+        message: String,
+    },
+    /// The message was part of a cycle of waits. It has failed, or as an undo is no longer waited for.
+    DeadlockBroken {
+        /// The executions of the cycle, up to this one.
+        cycle: String,
+    },
     /// Stands for a type of a newer server.
     #[serde(other)]
     Unknown,
@@ -308,6 +364,7 @@ impl Notice {
             Self::BudgetBreached { .. } | Self::BudgetReset { .. } => EventFamily::Budget,
             Self::StepFailed { .. }
             | Self::UndoFailed { .. }
+            | Self::DeadlockBroken { .. }
             | Self::MessagesUntaken { .. }
             | Self::HandlerMissing { .. } => EventFamily::Step,
             Self::ScheduleChanged { .. } | Self::ScheduleSkipped { .. } => EventFamily::Schedule,
@@ -322,6 +379,10 @@ impl Notice {
             Self::FlowCancelRequested { namespace, .. }
             | Self::ScheduleChanged { namespace, .. }
             | Self::ScheduleSkipped { namespace, .. }
+            | Self::MailboxPaused { namespace, .. }
+            | Self::MailboxResumed { namespace, .. }
+            | Self::MailboxStuck { namespace, .. }
+            | Self::ActorStateLarge { namespace, .. }
             | Self::WorkerRegistered { namespace, .. }
             | Self::WorkerMarkedDead { namespace, .. }
             | Self::WorkerExpired { namespace, .. } => Some(namespace),

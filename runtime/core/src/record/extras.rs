@@ -39,6 +39,7 @@ struct Members {
     trace_context: Option<TraceContext>,
     quota_policy_id: Option<QuotaPolicyId>,
     quota_key: Option<String>,
+    fair_key: Option<String>,
     retention_ms: Option<u64>,
 }
 
@@ -47,11 +48,14 @@ impl Extras {
     pub const POLICY_MEMBERS: &[&str] = &[
         "debounce_max_ms",
         "debounce_waits",
+        "fair_key",
         "keep_key",
+        "mailbox",
         "on_duplicate",
         "quota_key",
         "quota_policy_id",
         "retention_ms",
+        "spread",
         "submit_token",
         "trace_context",
     ];
@@ -74,12 +78,13 @@ impl Extras {
         // As for a deadline, 0 stands for none.
         let retention_ms = members.retention_ms.filter(|ms| *ms > 0);
         crate::retention::check_age("policy.retention_ms", retention_ms)?;
-        let extras = Self {
+        let mut extras = Self {
             quota_policy_id: members.quota_policy_id,
             trace_context: members.trace_context,
             retention_ms,
             ..Self::default()
         };
+        members.fair_key.map_or(Ok(()), |key| extras.set_fair_key(&key))?;
         Ok((extras, members.quota_key))
     }
 }

@@ -200,4 +200,11 @@ kinds! {
     130 SigningSecret: crate::access::SigningSecret, since(4).cold();
     131 AuditEntry: crate::access::AuditEntry, since(4).listed().cold();
     132 AuditRange: crate::access::AuditRange, since(4);
+    133 EndedLogins: crate::access::EndedLogins, since(5).cold();
+    144 Mailbox: crate::mailbox::Mailbox, since(5).listed();
+    145 MailboxPage: crate::mailbox::MailboxPage, since(5);
+    146 StuckMailbox: crate::mailbox::StuckMailbox, since(5).listed();
+    147 ActorState: crate::mailbox::ActorState, since(5);
+    150 PostMark: super::PostMark, since(5);
+    155 LaneShares: super::LaneShares, since(5).listed().cold();
 }

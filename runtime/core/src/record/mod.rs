@@ -18,9 +18,11 @@ mod kept;
 mod kinds;
 mod lane;
 mod lane_order;
+mod lane_shares;
 mod lease;
 pub mod limits;
 mod named;
+mod post;
 pub(crate) mod schedule;
 mod signal;
 mod stored_command;
@@ -35,6 +37,7 @@ pub use attempt::{Attempt, AttemptKey, Lineage};
 pub use attributes::Attributes;
 pub use execution::{
     AttemptTimeout, Execution, ExecutionSpec, PRIORITY_MAX, Pending, Progress, RANK_PER_PRIORITY, ResultRef, band,
+    last_of_band,
 };
 pub use extensions::{Extension, Extensions};
 pub use extras::Extras;
@@ -45,10 +48,16 @@ pub use intent::{Effect, Intent};
 pub use kept::{KeptRange, ordered};
 pub use kinds::{KeptKind, NamedRecord};
 pub use lane::Lane;
+pub(crate) use lane_order::OwesRounds;
 #[doc(hidden)]
 pub use lane_order::{LaneOrder, LaneVersion};
+#[doc(hidden)]
+pub use lane_shares::{FairRound, Fairness, LaneShares};
 pub use lease::{Holder, Lease, renewal_advice_ms};
 pub use named::{Kinded, Named, NamedKey};
+pub(crate) use post::{Hop, PostBody, Remains, Replay};
+#[doc(hidden)]
+pub use post::{Post, PostMark, PostPlace};
 pub use signal::{
     INLINE_PAYLOAD_BYTES_MAX, Signal, SignalBytes, SignalDedup, SignalDedupKey, SignalKey, SignalPayload,
 };
@@ -176,14 +185,21 @@ impl Record {
             Self::Named(NamedRecord::BudgetReservation(reservation)) => Some(&reservation.extensions),
             Self::Named(NamedRecord::BulkJob(job)) => Some(&job.extensions),
             Self::Named(NamedRecord::BudgetLedger(ledger)) => Some(&ledger.extensions),
+            Self::Named(NamedRecord::LaneOrder(order)) => Some(&order.extensions),
+            Self::Named(NamedRecord::LaneShares(shares)) => Some(&shares.extensions),
             Self::Named(NamedRecord::Quota(quota)) => Some(&quota.extensions),
             Self::Named(NamedRecord::RetentionRules(rules)) => Some(&rules.extensions),
             Self::Named(NamedRecord::Schedule(schedule)) => Some(&schedule.extensions),
             Self::Named(NamedRecord::ScheduleSet(set)) => Some(&set.extensions),
             Self::Named(NamedRecord::DeclaredTask(task)) => Some(&task.extensions),
+            Self::Named(NamedRecord::PostMark(mark)) => Some(&mark.extensions),
             Self::Named(NamedRecord::ApiKey(key)) => Some(&key.extensions),
             Self::Named(NamedRecord::AuditEntry(entry)) => Some(&entry.extensions),
             Self::Named(NamedRecord::StreamHead(head)) => Some(&head.extensions),
+            Self::Named(NamedRecord::Mailbox(mailbox)) => Some(&mailbox.extensions),
+            Self::Named(NamedRecord::MailboxPage(page)) => Some(&page.extensions),
+            Self::Named(NamedRecord::StuckMailbox(stuck)) => Some(&stuck.extensions),
+            Self::Named(NamedRecord::ActorState(state)) => Some(&state.extensions),
             _ => None,
         }
     }

@@ -98,7 +98,8 @@ impl Reminder {
                 Some(Self::at_once(Reminded::Remains(execution.id)))
             }
             Record::Execution(execution) => {
-                Some(Self { due_at: execution.kept_until()?, of: Reminded::Execution(execution.id) })
+                let brief_until = execution.brief_until().filter(|_| execution.own_retention_ms().is_none());
+                Some(Self { due_at: execution.kept_until().max(brief_until)?, of: Reminded::Execution(execution.id) })
             }
             Record::Flow(FlowRecord::Summary(summary)) if summary.removal().is_some() => {
                 Some(Self::at_once(Reminded::FlowRemains(summary.flow_id)))

@@ -343,6 +343,7 @@ impl ScheduledFlow {
 }
 
 fn check(create: &CreateExecution) -> Result<(), EngineError> {
+    create.refuse_mailbox("a schedule")?;
     create.check()?;
     let policy = crate::trace::untraced(create.policy_json.as_deref());
     if policy.as_deref().map(ExecutionPolicy::from_json).transpose()?.is_some_and(|read| read.delay_until.is_some()) {

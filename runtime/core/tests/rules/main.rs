@@ -24,6 +24,7 @@ mod kept;
 mod keyring;
 mod keys;
 mod lost;
+mod mailbox;
 mod matrix;
 mod park;
 mod rebase;

@@ -152,6 +152,7 @@ impl BuildFlow {
             text::name("name", &node.name)?;
             let execution_id = node.create.execution_id;
             check_home(self.partition, execution_id)?;
+            node.create.refuse_mailbox("a flow")?;
             let created = node.create.decide(&mut view.view, on.context)?;
             if !matches!(created, CreateOutcome::Created { .. }) {
                 return Err(EngineError::invalid_input(format!("execution_id: {execution_id} is taken")).into());

@@ -1,9 +1,9 @@
 //! Removes single executions with everything derived from them.
 
 use super::reminders::{discard, free_key, remind};
-use crate::command::Subject;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::step::Step;
+use crate::command::{Subject, mailbox};
 use crate::error::EngineError;
 use crate::ids::{AttemptIndex, ExecutionId, FlowId};
 use crate::partition::Partition;
@@ -78,8 +78,12 @@ pub(super) fn is_given_up(
     failures: &KeptFailures,
     now: TimestampMs,
 ) -> bool {
-    if !cuts.cover(execution) || execution.own_retention_ms().is_some() {
+    if execution.own_retention_ms().is_some() {
         return false;
+    }
+    if !cuts.cover(execution) {
+        let is_over = execution.brief_until().is_some_and(|until| until <= now);
+        return is_over && !cuts.rules.lanes.contains_key(&execution.lane_id);
     }
     let Some(due_at) = failures.until(&cuts.rules, execution).filter(|until| now.max(cuts.at) < *until) else {
         return true;
@@ -99,10 +103,11 @@ pub(super) fn is_due(view: &mut View<'_>, execution: &Execution, given_up: bool,
     false
 }
 
-/// Returns true unless an execution still settles or trims its journal. Leaves a reminder if it does.
+/// Returns true unless an execution still settles, trims its journal or pauses a mailbox. Leaves a reminder if it does.
 pub(super) fn is_at_rest(view: &mut View<'_>, execution: &Execution, cuts: &Cuts) -> Result<bool, EngineError> {
     let is_busy = (execution.vector().is_terminal() && !execution.is_settled()?)
-        || execution.journal()?.is_some_and(|journal| journal.has_timer);
+        || execution.journal()?.is_some_and(|journal| journal.has_timer)
+        || mailbox::is_poison(view, execution)?;
     if is_busy {
         remind(view, Reminder { due_at: cuts.at.plus(BUSY_MS), of: Reminded::Execution(execution.id) });
     }

@@ -2,23 +2,24 @@
 
 use super::sample::{enums, samples, structs};
 use leasehold_core::access::{
-    ApiKey, ApiKeyId, ApiKeySecret, AuditCall, AuditId, CreateApiKey, Role, SecretDigest, SigningSecret,
+    ApiKey, ApiKeyId, ApiKeySecret, AuditCall, AuditId, CreateApiKey, Role, SecretDigest, SigningSecret, UpdateApiKey,
 };
 use leasehold_core::command::{
-    ApiKeyChange, BeginAudit, ChangeApiKey, EndAudit, SeedSigningSecret, StoreApiKey, TrimAudit,
+    ApiKeyChange, BeginAudit, ChangeApiKey, EndAudit, EndLogin, SeedSigningSecret, StoreApiKey, TrimAudit,
 };
 
 structs! {
     StoreApiKey { key }
     ChangeApiKey { id change }
     SeedSigningSecret { secret }
-    BeginAudit { call }
+    EndLogin { issuer expires_at }
+    BeginAudit { call detail }
     EndAudit { id outcome }
     TrimAudit {}
 }
 
 enums! {
-    ApiKeyChange { Rotate { digest grace_ms expires_at }, Revoke, Use }
+    ApiKeyChange { Rotate { digest grace_ms expires_at }, Revoke, Use, Update { 0 } }
 }
 
 samples! {
@@ -32,6 +33,11 @@ samples! {
         (key.budget_ids, key.quota_policy_id) = draw.any();
         (key.expires_at, key.extensions) = draw.any();
         key
+    };
+    UpdateApiKey => {
+        let mut args = Self::new("a");
+        (args.lanes, args.max_priority) = draw.any();
+        args
     };
     AuditCall => {
         let mut call = Self::new(draw.any::<String>(), draw.any::<String>());

@@ -21,13 +21,17 @@ operations! {
         SpendBudget CheckBudget TakeSlots TakeGuard Admitted HoldBack ApplyEffects StopLease WakeWaiters AuditSlots
         AdjustKey
         DeclareTasks ExpireDeclaration AwaitHandler
+        FinishMessages ReplayKeepingSteps SendMessages ReadMailbox EditActor RemoveActor StopMailbox StartMailbox
+        FireReminder LookAtMailbox
         GiveBack SettleDelivery FreeSlot
         AppendSteps SendMessage ReplaySteps AdvanceJournal
         StoreSchedule ChangeSchedule FireSchedule TriggerRun BackfillRuns DeclareSet
-        StoreApiKey ChangeApiKey SeedSigningSecret BeginAudit EndAudit TrimAudit
+        StoreApiKey ChangeApiKey SeedSigningSecret BeginAudit EndAudit TrimAudit EndLogin
         ExpireRecords TendLimit RecountLimit RecountFlow ActInBulk KeepBulk Age SetLaneState ApplyLaneOrder
+        OrderShares GiveRound
         SettleLaneOrder EnlistWorker HeartbeatWorker MarkWorkerDead SweepWorkers ChangeRetention KeepFlow
         RemoveExecutions PurgeExecution RemoveFlow DismissReminders SaveSweep TrimLog Defer RunDeferred Flow Keyring
+        ReceivePosts
     }
     FlowCommand FlowReply {
         CreateFlow AddExecutionToFlow StageDependencyEdge ApplyDependencyToChild SetEdgeGroupPolicy ResolveDependency
@@ -66,6 +70,7 @@ enums! {
     LimitOutcome { Created, AlreadySatisfied, Deleted, Released }
     AdmissionOutcome { Admitted, AlreadyAdmitted, RateExceeded { retry_after_ms }, ConcurrencyExceeded }
     Effect {
+        Post { 0 },
         Wait { 0 }, Leave { 0 }, Release { 0 1 2 }, RollBack { 0 1 }, Revoke { 0 1 2 3 }, Doubt { 0 1 },
         Forget { 0 1 }, Refund { 0 1 }, Stop { 0 }, Command { 0 },
     }

@@ -3,6 +3,8 @@
 mod access;
 mod catalogue;
 mod enums;
+mod mailbox;
+mod posts;
 mod protocols;
 mod refusals;
 mod sample;

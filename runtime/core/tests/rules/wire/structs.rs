@@ -146,6 +146,8 @@ structs! {
     SetLaneState { lane_id state reason }
     ApplyLaneOrder { partition order }
     SettleLaneOrder { 0 }
+    OrderShares { lane_id off weights }
+    GiveRound { 0 }
     EnlistWorker { worker node }
     HeartbeatWorker { worker_instance_id namespace }
     MarkWorkerDead { worker_instance_id namespace reason }
@@ -217,7 +219,7 @@ structs! {
     Target { execution_id replay_count }
     BulkTurn { number acted found incomplete }
     Order { action filter limit priority reason }
-    LaneOrder { lane_id state reason set_at version settled }
+    LaneOrder { lane_id state reason set_at version settled extensions }
     RegisterWorker {
         worker_id worker_instance_id namespace lanes capabilities kinds slots version resting liveness_ttl_ms
     }

@@ -1,0 +1,210 @@
+//! `finish_messages`: end a front and its followers, and store their state, tells and reminders in one commit.
+
+use super::create::check_size;
+use super::{Sender, open, reminders, state};
+use crate::backoff::FailureClass;
+use crate::command::create_execution::Writer;
+use crate::command::fencing::{self, OnLapse, Override};
+use crate::command::leasing::{self, FreshAttempt, Grantee};
+use crate::command::{CommandSource, CompleteExecution, CreateExecution, Decide, FailExecution, FenceTriple, posts};
+use crate::decision::{Context, Rejection};
+use crate::error::EngineError;
+use crate::handle::HandleKind;
+use crate::ids::{ExecutionId, WorkerId, WorkerInstanceId};
+use crate::mailbox::{
+    FINISH_BYTES_MAX, FINISH_ITEMS_MAX, FOLLOWERS_MAX, FinishMessages, FinishOutcome, FinishedMessage, MailboxAddress,
+    Message, MessagesFinished, OnFailure, REJECTED, digest, is_rejection, may_follow,
+};
+use crate::record::{Execution, Holder, Lease, RecordKey};
+use crate::state::PublicState;
+use crate::steps::{ChildRequest, JsonText};
+use crate::view::View;
+use std::sync::Arc;
+use uuid::Uuid;
+
+impl FinishMessages {
+    fn check(&self) -> Result<(), EngineError> {
+        let size = |json: &Option<JsonText>| json.as_ref().map_or(0, |json| json.bytes().len());
+        let (mut items, mut bytes, mut is_mixed) = (0, size(&self.state), false);
+        for message in &self.messages {
+            check_size("result", size(&message.result))?;
+            let own = message.tells.len() + message.reminders.len();
+            is_mixed |= message.rejected.is_some() && (own > 0 || message.forget_all || message.result.is_some());
+            items += own;
+            bytes += size(&message.result) + message.requests().map(ChildRequest::size).sum::<usize>();
+        }
+        let changes_state = self.state.is_some() || self.delete;
+        let detail = if self.messages.first().is_none_or(|first| first.execution_id != self.execution_id) {
+            "messages: the first must be the front".to_owned()
+        } else if self.messages.len() > FOLLOWERS_MAX + 1 {
+            format!("messages: {}, at most the front and {FOLLOWERS_MAX} followers", self.messages.len())
+        } else if is_mixed || (changes_state && self.messages.iter().all(|message| message.rejected.is_some())) {
+            "messages: a rejected one changes nothing; leave out its result, tells, reminders and state".to_owned()
+        } else if self.state.is_some() && self.delete {
+            "state and delete: give only one".to_owned()
+        } else if items > FINISH_ITEMS_MAX {
+            format!("{items} tells and reminders, at most {FINISH_ITEMS_MAX}; let a further message send the rest")
+        } else if bytes > FINISH_BYTES_MAX {
+            format!("a finish of {bytes} bytes, at most {FINISH_BYTES_MAX}; let a further message send the rest")
+        } else {
+            return Ok(());
+        };
+        Err(EngineError::invalid_input(detail))
+    }
+
+    /// Stages the tells and reminders of one message. `cut_in` is the place of its next tell to itself.
+    fn send(
+        &self,
+        view: &mut View<'_>,
+        context: &Context,
+        (finished, address): (&FinishedMessage, &MailboxAddress),
+        cut_in: &mut usize,
+    ) -> Result<(), Rejection> {
+        let sender = view.execution(finished.execution_id)?;
+        let (lease, id) = (self.fence.lease_id.as_uuid(), sender.id.uuid());
+        let uuid = |index: usize| digest(&[lease.as_bytes(), id.as_bytes(), &(index as u64).to_be_bytes()]);
+        let config = view.partitions();
+        for (index, tell) in finished.tells.iter().enumerate() {
+            let create =
+                CreateExecution::requested(tell, Sender::Execution(&sender), OnFailure::Pause, uuid(index), &config)?;
+            if !create.mailbox()?.is_some_and(|to| (&to.name, &to.key) == (&address.name, &address.key)) {
+                posts::create(view, &create, context.now)?;
+                continue;
+            }
+            create.create(view, context, Writer::Committed)?;
+            // An actor that keeps telling itself must not starve its other senders.
+            if sender.message()?.is_some_and(|message| !message.has_cut_in) {
+                move_up(view, context, create.execution_id, *cut_in)?;
+                *cut_in += 1;
+            }
+        }
+        reminders::change(view, context, (&sender, address), finished, uuid(FINISH_ITEMS_MAX))
+    }
+}
+
+/// Moves a waiting message ahead of others.
+fn move_up(view: &mut View<'_>, context: &Context, id: ExecutionId, at: usize) -> Result<(), EngineError> {
+    let mut next = Arc::unwrap_or_clone(view.execution(id)?);
+    let Some(message) = next.message()? else { return Ok(()) };
+    let mut mailbox = open(view, &message.address);
+    mailbox.remove(view, id, message.page.unwrap_or_default())?;
+    mailbox.insert(at, id);
+    next.set_extension(&Message { has_cut_in: true, ..message })?;
+    view.put_execution(Arc::new(next));
+    mailbox.close(view, context.now)
+}
+
+impl Decide for FinishMessages {
+    fn execution_id(&self) -> ExecutionId {
+        self.execution_id
+    }
+
+    fn further_keys(&self) -> Vec<RecordKey> {
+        let followers = self.messages.iter().skip(1).take(FOLLOWERS_MAX);
+        followers.map(|message| RecordKey::Execution(message.execution_id.uuid())).collect()
+    }
+
+    fn decide(&self, view: &mut View<'_>, context: &Context) -> Result<MessagesFinished, Rejection> {
+        self.check()?;
+        let (id, fence, now) = (self.execution_id, self.fence.into(), context.now);
+        let (front, finished) =
+            (view.execution(id)?, MessagesFinished { outcome: FinishOutcome::Finished, stored: None });
+        let Some(Message { address, .. }) = front.message()?.filter(|message| message.is_actor) else {
+            return Err(EngineError::invalid_input(format!("{id} is no actor's message; complete it instead")).into());
+        };
+        let has_finished = front.vector().public_state() == PublicState::Completed || front.is_rejected();
+        if has_finished && fencing::ended_under(&front, &fence) {
+            return Ok(finished);
+        }
+        let held =
+            fencing::validate(view, context, id, &fence, &CommandSource::LeaseHolder, Override::Nobody, OnLapse::Mark)?;
+        let (mut mailbox, stored) = (open(view, &address), state::read(view, &address));
+        let follow_on = self.messages.iter().enumerate().skip(1).all(|(at, message)| {
+            mailbox.first.get(at) == Some(&message.execution_id)
+                && view
+                    .find_execution(message.execution_id)
+                    .is_some_and(|next| may_follow(&mailbox, &front, &next, now))
+        });
+        if stored.version != self.version || !follow_on {
+            return Ok(MessagesFinished { outcome: FinishOutcome::Stale, stored: Some(stored) });
+        }
+        if let Some(json) = &self.state {
+            mailbox.store(view, json, (self.schema, self.fence.lease_id.as_uuid()), now)?;
+        } else if self.delete {
+            mailbox.remove_state(view);
+        }
+        mailbox.batch = self.pure.then(|| (id, (2 * self.messages.len()).min(FOLLOWERS_MAX) as u8));
+        mailbox.close(view, now)?;
+        let mut cut_in = self.messages.len();
+        for message in &self.messages {
+            let execution_id = message.execution_id;
+            let fence = if execution_id == id { fence } else { begin(view, context, execution_id, Some(&held.lease))? };
+            end(view, context, message, fence)?;
+            self.send(view, context, (message, &address), &mut cut_in)?;
+        }
+        Ok(finished)
+    }
+}
+
+/// Starts the attempt of a message that ends in the same decision, for the holder of the front's lease or for nobody.
+fn begin(
+    view: &mut View<'_>,
+    context: &Context,
+    id: ExecutionId,
+    front: Option<&Lease>,
+) -> Result<FenceTriple, EngineError> {
+    let waiting = Execution { blocked_at: None, delay_until: None, ..(*view.execution(id)?).clone() };
+    let uuid: Uuid = digest(&[id.uuid().as_bytes(), &waiting.total_attempt_count.to_be_bytes()]);
+    let grantee = Grantee {
+        worker_id: front.map_or_else(|| WorkerId::new("engine"), |lease| lease.worker_id.clone()),
+        worker_instance_id: front
+            .map_or_else(|| WorkerInstanceId::new("engine"), |lease| lease.worker_instance_id.clone()),
+        holder: Holder::Remote,
+        request_id: None,
+        lease_id: uuid.into(),
+        lease_ttl_ms: 1,
+    };
+    let fresh = FreshAttempt {
+        attempt_id: uuid.into(),
+        policy_json: None,
+        attempt_timeout_ms: None,
+        execution_deadline_at: None,
+    };
+    Ok(leasing::start_attempt(view, &waiting, &grantee, fresh, HandleKind::Fresh, None, context.now).fence().into())
+}
+
+fn end(view: &mut View<'_>, context: &Context, message: &FinishedMessage, fence: FenceTriple) -> Result<(), Rejection> {
+    let (execution_id, source) = (message.execution_id, CommandSource::LeaseHolder);
+    let Some(rejected) = &message.rejected else {
+        let result_payload = message.result.as_ref().map(|json| json.bytes().clone());
+        let result_encoding = message.result.as_ref().map(|_| "json".to_owned());
+        let complete =
+            CompleteExecution { execution_id, fence, attempt_index: None, result_payload, result_encoding, source };
+        return complete.decide(view, context).map(drop);
+    };
+    let mark = if is_rejection(&rejected.category) { "" } else { REJECTED };
+    let fail = FailExecution {
+        execution_id,
+        fence,
+        attempt_index: None,
+        failure_reason: rejected.reason.clone(),
+        failure_category: format!("{mark}{}", rejected.category),
+        failure_class: Some(FailureClass::Permanent),
+        retry_policy_json: None,
+        source,
+    };
+    fail.decide(view, context).map(drop)
+}
+
+/// Rejects a message that has no lease. It gets an attempt, which is where readers find the category.
+pub(in crate::command) fn fail_unrun(
+    view: &mut View<'_>,
+    context: &Context,
+    id: ExecutionId,
+    category: &str,
+    reason: String,
+) -> Result<(), Rejection> {
+    let rejected = Some(crate::mailbox::MessageRejection { reason, category: category.to_owned() });
+    let fence = begin(view, context, id, None)?;
+    end(view, context, &FinishedMessage { rejected, ..FinishedMessage::new(id) }, fence)
+}

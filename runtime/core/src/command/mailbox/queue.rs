@@ -1,0 +1,87 @@
+//! Keeps the order of a mailbox's messages: the first in its record, and the others in a doubly linked list of pages.
+
+use crate::error::EngineError;
+use crate::ids::ExecutionId;
+use crate::mailbox::{FOLLOWERS_MAX, Mailbox, MailboxPage};
+use crate::record::{Extensions, Kinded, Named};
+use crate::view::View;
+use std::sync::Arc;
+
+const PAGE_IDS: usize = 128;
+
+impl Mailbox {
+    fn page(&self, view: &mut View<'_>, number: u64) -> Result<MailboxPage, EngineError> {
+        let lacks = || EngineError::corruption("mailbox", "page", &format!("{} lacks page {number}", self.address));
+        view.named(&MailboxPage::key_of(&self.address, number)).map(Arc::unwrap_or_clone).ok_or_else(lacks)
+    }
+
+    /// Adds a message at the end. Returns its page, or 0 for none.
+    pub(super) fn push(&mut self, view: &mut View<'_>, id: ExecutionId) -> Result<u64, EngineError> {
+        self.count += 1;
+        let (first, previous) = match self.pages {
+            None if self.first.len() < PAGE_IDS => {
+                self.first.push(id);
+                return Ok(0);
+            }
+            None => (1, 0),
+            Some((first, last)) => {
+                let mut page = self.page(view, last)?;
+                if page.ids.len() < PAGE_IDS {
+                    page.ids.push(id);
+                    view.put_named(page);
+                    return Ok(last);
+                }
+                view.put_named(MailboxPage { next: last + 1, ..page });
+                (first, last)
+            }
+        };
+        let (address, number, extensions) = (self.address.clone(), previous + 1, Extensions::default());
+        let page = MailboxPage { address, number, previous, next: 0, ids: vec![id], extensions };
+        view.put_new(Arc::new(page).into_record());
+        self.pages = Some((first, number));
+        Ok(number)
+    }
+
+    /// Adds a message among the first ones.
+    pub(super) fn insert(&mut self, at: usize, id: ExecutionId) {
+        self.count += 1;
+        self.first.insert(at.min(self.first.len()), id);
+    }
+
+    /// Removes a message that has joined a page.
+    pub(super) fn remove(&mut self, view: &mut View<'_>, id: ExecutionId, page: u64) -> Result<(), EngineError> {
+        self.count = self.count.saturating_sub(1);
+        if let Some(at) = self.first.iter().position(|listed| *listed == id) {
+            self.first.remove(at);
+            if let Some((number, _)) = self.pages.filter(|_| self.first.len() <= FOLLOWERS_MAX) {
+                let mut page = self.page(view, number)?;
+                self.first.append(&mut page.ids);
+                self.unlink(view, &page)?;
+            }
+            return Ok(());
+        }
+        let mut page = self.page(view, page)?;
+        page.ids.retain(|listed| *listed != id);
+        if page.ids.is_empty() {
+            return self.unlink(view, &page);
+        }
+        view.put_named(page);
+        Ok(())
+    }
+
+    fn unlink(&mut self, view: &mut View<'_>, page: &MailboxPage) -> Result<(), EngineError> {
+        view.set(page.key(), None);
+        self.pages = match self.pages.filter(|(first, last)| first != last) {
+            None => None,
+            Some((first, last)) if first == page.number => Some((page.next, last)),
+            Some((first, last)) if last == page.number => Some((first, page.previous)),
+            pages => {
+                let (before, after) = (self.page(view, page.previous), self.page(view, page.next));
+                view.put_named(MailboxPage { next: page.next, ..before? });
+                view.put_named(MailboxPage { previous: page.previous, ..after? });
+                pages
+            }
+        };
+        Ok(())
+    }
+}

@@ -1,0 +1,171 @@
+//! Sets, forgets and fires the reminders of an actor. Each is a timer that holds the create of its message.
+
+use super::{Sender, open};
+use crate::command::create_execution::Writer;
+use crate::command::flow::{FlowView, Halt, On};
+use crate::command::{CancelExecution, CommandSource, CreateExecution, Decide, FenceTriple, Step, Subject, text};
+use crate::decision::{Context, Rejection};
+use crate::error::EngineError;
+use crate::ids::ExecutionId;
+use crate::mailbox::{
+    ActorReminder, FinishedMessage, Mailbox, MailboxAddress, OnFailure, REMINDERS_MAX, ReminderChange, digest,
+};
+use crate::record::{Execution, StoredCommand, Timer};
+use crate::steps::NEVER;
+use crate::time::TimestampMs;
+use crate::view::View;
+use uuid::Uuid;
+
+const EVERY_MS_MIN: u64 = 1000;
+
+/// The command of a reminder's timer.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct FireReminder {
+    /// The actor.
+    pub address: MailboxAddress,
+    /// The name of the reminder.
+    pub name: String,
+    /// Its message. Each firing derives an id from this one and from its date.
+    pub create: CreateExecution,
+}
+
+/// Applies the changes that one finished message makes to the reminders. `seed` is unique to that end.
+pub(super) fn change(
+    view: &mut View<'_>,
+    context: &Context,
+    (sender, address): (&Execution, &MailboxAddress),
+    finished: &FinishedMessage,
+    seed: Uuid,
+) -> Result<(), Rejection> {
+    if !finished.forget_all && finished.reminders.is_empty() {
+        return Ok(());
+    }
+    let mut mailbox = open(view, address);
+    if finished.forget_all {
+        mailbox.forget(view, context, None)?;
+    }
+    for change in &finished.reminders {
+        text::name("reminder", &change.name)?;
+        let Some(request) = &change.message else {
+            if *change != (ReminderChange { name: change.name.clone(), ..ReminderChange::default() }) {
+                return Err(invalid(change, "it has a time but no message").into());
+            }
+            mailbox.forget(view, context, Some(&change.name))?;
+            continue;
+        };
+        let default = if change.every_ms.is_some() { OnFailure::Skip } else { OnFailure::Pause };
+        let create = CreateExecution::requested(request, Sender::Execution(sender), default, seed, &view.partitions())?;
+        if !create.mailbox()?.is_some_and(|to| to.actor && (&to.name, &to.key) == (&address.name, &address.key)) {
+            return Err(invalid(change, "its message must go to the actor itself; tell others from that method").into());
+        }
+        mailbox.remind(view, context, change, create)?;
+    }
+    if mailbox.reminders.iter().filter(|reminder| reminder.due_at.is_some()).count() > REMINDERS_MAX {
+        let detail =
+            format!("an actor has at most {REMINDERS_MAX} reminders; keep the dates in its state, and set the next");
+        return Err(EngineError::invalid_input(detail).into());
+    }
+    Ok(mailbox.close(view, context.now)?)
+}
+
+fn invalid(change: &ReminderChange, fault: &str) -> EngineError {
+    EngineError::invalid_input(format!("the reminder {:?}: {fault}", change.name))
+}
+
+impl Mailbox {
+    /// Removes one reminder or all, with their timers and their waiting messages.
+    pub(super) fn forget(
+        &mut self,
+        view: &mut View<'_>,
+        context: &Context,
+        name: Option<&str>,
+    ) -> Result<(), Rejection> {
+        let gone: Vec<_> =
+            self.reminders.extract_if(.., |reminder| name.is_none_or(|name| reminder.name == name)).collect();
+        for reminder in gone {
+            if let Some(at) = reminder.due_at {
+                view.cancel_timer(at, &self.timer_name(&reminder.name));
+            }
+            if let Some(execution_id) = waiting(view, &reminder) {
+                let reason = format!("the reminder {:?} was replaced or forgotten", reminder.name);
+                let source = CommandSource::Custom("reminder".to_owned());
+                CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE }.decide(view, context)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn remind(
+        &mut self,
+        view: &mut View<'_>,
+        context: &Context,
+        change: &ReminderChange,
+        create: CreateExecution,
+    ) -> Result<(), Rejection> {
+        let mut due_at = match (change.at, change.after_ms, change.within_ms, change.every_ms) {
+            (Some(at), None, None, None) => at.max(context.now),
+            (None, Some(ms), None, None)
+            | (None, None, Some(ms), None)
+            | (None, None, None, Some(ms @ EVERY_MS_MIN..)) => context.now.plus(ms),
+            _ => return Err(invalid(change, "give one of after, at, within and every; every is at least 1 s").into()),
+        };
+        let mut message = None;
+        if let Some(old) = self.reminders.iter_mut().find(|old| old.name == change.name) {
+            if change.within_ms.is_some() && (old.due_at.is_some_and(|at| at <= due_at) || waiting(view, old).is_some())
+            {
+                return Ok(());
+            }
+            if change.every_ms.is_some() && change.every_ms == old.every_ms {
+                (due_at, message) = (old.due_at.unwrap_or(due_at), old.message.take());
+            }
+        }
+        self.forget(view, context, Some(&change.name))?;
+        let (name, kind, due_at) = (change.name.clone(), create.execution_kind.to_string(), due_at.min(NEVER));
+        FireReminder { address: self.address.clone(), name: name.clone(), create }.set(view, self, due_at)?;
+        self.reminders.push(ActorReminder { name, kind, due_at: Some(due_at), every_ms: change.every_ms, message });
+        Ok(())
+    }
+}
+
+/// Returns the message of a reminder unless it has begun.
+fn waiting(view: &mut View<'_>, reminder: &ActorReminder) -> Option<ExecutionId> {
+    reminder.message.filter(|id| view.find_execution(*id).is_some_and(|message| message.is_behind_in_mailbox()))
+}
+
+impl FireReminder {
+    fn set(&self, view: &mut View<'_>, mailbox: &Mailbox, at: TimestampMs) -> Result<(), EngineError> {
+        view.set_timer(Timer::new(at, &mailbox.timer_name(&self.name), StoredCommand::of(self)?));
+        Ok(())
+    }
+}
+
+impl Step for FireReminder {
+    fn subject(&self) -> Subject {
+        self.address.subject()
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
+        let (view, now) = (&mut view.view, on.context.now);
+        let mut mailbox = open(view, &self.address);
+        let Some(reminder) = mailbox.reminders.iter_mut().find(|reminder| reminder.name == self.name) else {
+            return Ok(());
+        };
+        let Some(at) = reminder.due_at.filter(|at| *at <= now) else { return Ok(()) };
+        let seed = self.create.execution_id;
+        let uuid = digest(&[seed.uuid().as_bytes(), self.name.as_bytes(), &at.0.to_be_bytes()]);
+        let (execution_id, is_open) = (ExecutionId::from_parts(seed.partition(), uuid), reminder.message.is_some());
+        reminder.message.get_or_insert(execution_id);
+        reminder.due_at = reminder.every_ms.map(|every| at.plus((now.since(at) / every + 1).saturating_mul(every)));
+        if let Some(next) = reminder.due_at {
+            self.set(view, &mailbox, next)?;
+        }
+        mailbox.close(view, now)?;
+        if !is_open {
+            // It was checked when it was set. A plain refusal would delete the timer and lose the reminder.
+            CreateExecution { execution_id, ..self.create.clone() }
+                .create(view, on.context, Writer::Committed)
+                .map_err(|refused| EngineError::corruption("mailbox", "reminder", &refused.error.to_string()))?;
+        }
+        Ok(())
+    }
+}

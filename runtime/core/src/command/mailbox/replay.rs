@@ -1,0 +1,67 @@
+//! Keeps a replay from changing an actor twice, or from using steps that rest on an earlier state.
+
+use super::{fail_unrun, open};
+use crate::decision::{Context, Rejection};
+use crate::error::EngineError;
+use crate::ids::ExecutionId;
+use crate::mailbox::{KeepsSteps, Message, STATE_CHANGED};
+use crate::record::Execution;
+use crate::view::View;
+use std::sync::Arc;
+
+/// Refuses the replay of an actor's completed message.
+pub(in crate::command) fn check_replay(ended: &Execution) -> Result<(), EngineError> {
+    match ended.message()?.filter(|message| message.is_actor && !ended.is_lost()) {
+        None => Ok(()),
+        Some(Message { address, .. }) => Err(EngineError::invalid_input(format!(
+            "{} has completed, and would change {address} a second time; send a new message instead",
+            ended.id
+        ))),
+    }
+}
+
+/// Notes the choice of a replay. Returns the objection if it needs one and has none.
+fn judge(view: &mut View<'_>, id: ExecutionId, keeps: bool, has_chosen: bool) -> Result<Option<String>, EngineError> {
+    let mut next = Arc::unwrap_or_clone(view.execution(id)?);
+    if let Some(message) = next.message()?
+        && let Some(version) = message.version
+    {
+        let mailbox = open(view, &message.address);
+        // A message ahead of it may still change the state.
+        let has_changed = mailbox.version(view) != version || mailbox.front() != Some(id);
+        if has_changed && !has_chosen && next.journal()?.is_some_and(|journal| journal.has_steps) {
+            return Ok(Some(format!(
+                "the steps of {id} rest on an earlier state of {}; replay with --keep-steps, or with --from to repeat them",
+                message.address
+            )));
+        }
+        next.set_extension(&Message { version: None, ..message })?;
+    }
+    if keeps {
+        next.set_extension(&KeepsSteps)?
+    } else {
+        next.remove_extension::<KeepsSteps>()
+    }
+    view.put_execution(Arc::new(next));
+    Ok(None)
+}
+
+/// Refuses an operator's replay that needs a choice. `has_chosen` is true if it keeps or forgets steps on purpose.
+pub(in crate::command) fn after_replay(
+    view: &mut View<'_>,
+    id: ExecutionId,
+    keeps: bool,
+    has_chosen: bool,
+) -> Result<(), EngineError> {
+    judge(view, id, keeps, has_chosen)?.map_or(Ok(()), |objection| Err(EngineError::invalid_input(objection)))
+}
+
+/// Ends a child again whose replay needs a choice that its parent's replay has not made.
+pub(in crate::command) fn after_adoption(
+    view: &mut View<'_>,
+    context: &Context,
+    id: ExecutionId,
+    keeps: bool,
+) -> Result<(), Rejection> {
+    judge(view, id, keeps, keeps)?.map_or(Ok(()), |objection| fail_unrun(view, context, id, STATE_CHANGED, objection))
+}

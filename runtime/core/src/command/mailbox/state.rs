@@ -1,0 +1,164 @@
+//! Reads, stores and removes the state of an actor.
+
+use super::open;
+use crate::command::flow::{FlowView, Halt, On};
+use crate::command::{Step, Subject};
+use crate::error::{EngineError, ValidationKind};
+use crate::log::Notice;
+use crate::mailbox::{ActorSnapshot, ActorState, Mailbox, MailboxAddress, MailboxPolicy, STATE_BYTES_MAX};
+use crate::record::KeptKind;
+use crate::steps::JsonText;
+use crate::time::TimestampMs;
+use crate::view::View;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use uuid::Uuid;
+
+pub(super) fn read(view: &mut View<'_>, address: &MailboxAddress) -> ActorSnapshot {
+    ActorSnapshot::of(view.named(&address.record_key(KeptKind::ActorState)).as_deref())
+}
+
+impl Mailbox {
+    pub(super) fn store(
+        &mut self,
+        view: &mut View<'_>,
+        json: &JsonText,
+        (schema, version): (Option<u32>, Uuid),
+        now: TimestampMs,
+    ) -> Result<(), EngineError> {
+        let (address, bytes) = (self.address.clone(), json.bytes().len());
+        if bytes > STATE_BYTES_MAX {
+            let detail = format!(
+                "the state of {address} would have {bytes} bytes, at most {STATE_BYTES_MAX}; the old state stays. \
+                 Drop old entries, or spread it over more keys"
+            );
+            return Err(EngineError::validation(ValidationKind::PayloadTooLarge, detail));
+        }
+        if json.bytes().first() != Some(&b'{') || schema == Some(0) {
+            return Err(EngineError::invalid_input("state: expected a JSON object, with a schema from 1"));
+        }
+        let old = view.named::<ActorState>(&address.record_key(KeptKind::ActorState));
+        if (old.as_ref().map_or(0, |old| old.json.bytes().len())..bytes).contains(&(STATE_BYTES_MAX / 2)) {
+            let MailboxAddress { namespace, name, key } = address.clone();
+            view.notify(now, Notice::ActorStateLarge { namespace, name, key, bytes: bytes as u64 });
+        }
+        let schema = schema.or(old.as_ref().map(|old| old.schema)).unwrap_or(1);
+        let extensions = old.map(|old| old.extensions.clone()).unwrap_or_default();
+        view.put_named(ActorState { address, version: version.as_u128(), schema, json: json.clone(), extensions });
+        self.has_state = true;
+        Ok(())
+    }
+
+    pub(super) fn remove_state(&mut self, view: &mut View<'_>) {
+        if std::mem::take(&mut self.has_state) {
+            view.set(self.address.record_key(KeptKind::ActorState), None);
+        }
+    }
+}
+
+/// Refuses a change by somebody who has not seen the present state.
+fn check_version(view: &mut View<'_>, address: &MailboxAddress, expected: Option<Uuid>) -> Result<(), EngineError> {
+    let found = match read(view, address).version {
+        version if version == expected => return Ok(()),
+        Some(version) => format!("the version {version}"),
+        None => "no state".to_owned(),
+    };
+    Err(EngineError::invalid_input(format!("if_version: {address} now has {found}; read it again")))
+}
+
+/// Reads a mailbox at its owner. As any answer, this one waits until all that it has read is durable.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ReadMailbox {
+    /// The mailbox.
+    pub address: MailboxAddress,
+    /// True to read its state too.
+    pub with_state: bool,
+}
+
+/// The outcome of [`ReadMailbox`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ActorRecords {
+    /// The mailbox, which may be empty.
+    pub mailbox: Arc<Mailbox>,
+    /// The state, if it was asked for.
+    pub stored: ActorSnapshot,
+}
+
+impl Step for ReadMailbox {
+    fn subject(&self) -> Subject {
+        self.address.subject()
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<ActorRecords, Halt> {
+        let stored = if self.with_state { read(&mut view.view, &self.address) } else { ActorSnapshot::default() };
+        Ok(ActorRecords { mailbox: Arc::new(open(&mut view.view, &self.address)), stored })
+    }
+}
+
+/// Replaces a state for an operator.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct EditActor {
+    /// The actor.
+    pub address: MailboxAddress,
+    /// The new state.
+    pub state: JsonText,
+    /// Its schema, unless that stays.
+    pub schema: Option<u32>,
+    /// The version that it replaces, if there is a state.
+    pub if_version: Option<Uuid>,
+    /// The new version.
+    pub version: Uuid,
+    /// True to edit though a method has begun.
+    pub force: bool,
+}
+
+impl Step for EditActor {
+    fn subject(&self) -> Subject {
+        self.address.subject()
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<ActorSnapshot, Halt> {
+        let (view, address) = (&mut view.view, &self.address);
+        MailboxPolicy::actor(&address.name, &address.key).address(&address.namespace)?;
+        let mut mailbox = open(view, address);
+        check_version(view, address, self.if_version)?;
+        if let Some(front) = mailbox.front().filter(|_| !self.force).and_then(|id| view.find_execution(id))
+            && (front.lease.is_some() || front.journal()?.is_some_and(|journal| journal.has_steps))
+        {
+            let detail = format!("{} has begun on this state; pause {address} and let it end, or use force", front.id);
+            return Err(EngineError::invalid_input(detail).into());
+        }
+        mailbox.store(view, &self.state, (self.schema, self.version), on.context.now)?;
+        mailbox.close(view, on.context.now)?;
+        Ok(read(view, address))
+    }
+}
+
+/// Removes the state, the reminders and the pause of a mailbox without messages.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct RemoveActor {
+    /// The actor.
+    pub address: MailboxAddress,
+    /// The version that it removes, if there is a state.
+    pub if_version: Option<Uuid>,
+}
+
+impl Step for RemoveActor {
+    fn subject(&self) -> Subject {
+        self.address.subject()
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
+        let (view, address) = (&mut view.view, &self.address);
+        let mut mailbox = open(view, address);
+        check_version(view, address, self.if_version)?;
+        if mailbox.count > 0 {
+            let detail = format!("{address} has open messages ({}); let them end, or cancel them first", mailbox.count);
+            return Err(EngineError::invalid_input(detail).into());
+        }
+        mailbox.remove_state(view);
+        mailbox.forget(view, on.context, None)?;
+        mailbox.resume(view, on.context.now);
+        Ok(mailbox.close(view, on.context.now)?)
+    }
+}

@@ -1,0 +1,224 @@
+//! Lets messages join and leave, frees each front in its turn, and notices one that is stuck.
+
+use crate::command::flow::{FlowView, Halt, On};
+use crate::command::{Step, Subject, standing};
+use crate::error::EngineError;
+use crate::ids::ExecutionId;
+use crate::log::Notice;
+use crate::mailbox::{ActorState, Mailbox, MailboxAddress, MailboxPause, Message, OnFailure, STUCK_MS};
+use crate::record::{Execution, KeptKind, Kinded, Named, StoredCommand, Timer};
+use crate::state::{BlockedBy, Park, PublicState};
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Returns a mailbox as it is staged, or an empty one.
+pub(in crate::command) fn open(view: &mut View<'_>, address: &MailboxAddress) -> Mailbox {
+    view.named(&address.record_key(KeptKind::Mailbox))
+        .map_or_else(|| Mailbox::empty(address.clone()), Arc::unwrap_or_clone)
+}
+
+/// Returns true if the failure of an execution keeps its mailbox paused.
+pub(in crate::command) fn is_poison(view: &mut View<'_>, ended: &Execution) -> Result<bool, EngineError> {
+    let message = ended.message()?.filter(|_| ended.is_lost());
+    Ok(message.is_some_and(|message| open(view, &message.address).poison() == Some(ended.id)))
+}
+
+/// Stages a new or replayed execution, and lists it if it is a message. Returns its state.
+pub(in crate::command) fn join(
+    view: &mut View<'_>,
+    mut next: Execution,
+    now: TimestampMs,
+) -> Result<PublicState, EngineError> {
+    let (id, state) = (next.id, next.vector().public_state());
+    let Some(mut message) = next.message()? else {
+        view.put_execution(Arc::new(next));
+        return Ok(state);
+    };
+    let mut mailbox = open(view, &message.address);
+    if mailbox.poison() == Some(id) {
+        mailbox.resume(view, now);
+        mailbox.insert(0, id);
+        message.page = Some(0);
+    } else if message.page.is_none() {
+        message.page = Some(mailbox.push(view, id)?);
+    } else if mailbox.front() == Some(id) {
+        // It is replayed before it has settled, and keeps its place.
+        mailbox.is_free = false;
+    }
+    next.set_extension(&message)?;
+    let hold = standing::shown(&next);
+    standing::write(view, &mut next, hold)?;
+    let detail = format!("behind in the mailbox {}", message.address);
+    (next.delay_until, next.blocked_at, next.blocking_detail) = (None, Some(now), Some(detail));
+    next.transition(next.vector().parked(Park::Blocked(BlockedBy::Dependencies)), now);
+    view.put_execution(Arc::new(next));
+    mailbox.close(view, now)?;
+    Ok(view.execution(id)?.vector().public_state())
+}
+
+/// Takes the settled ones among the staged messages out of their mailboxes, and notes failed tries.
+pub(in crate::command) fn follow(view: &mut View<'_>, now: TimestampMs) -> Result<(), EngineError> {
+    let staged = view.staged().filter_map(|change| change.new.as_ref()?.as_execution());
+    let mut changed = BTreeMap::new();
+    for execution in staged.filter(|new| new.is_message()).cloned().collect::<Vec<_>>() {
+        if execution.flow_id.is_some() {
+            return Err(EngineError::invalid_input(format!(
+                "{} has a mailbox, so it cannot join a flow",
+                execution.id
+            )));
+        }
+        let is_settled = execution.is_settled()?;
+        let matters = is_settled || has_failed_a_try(view, &execution);
+        let Some(message) = execution.message()?.filter(|message| matters && message.page.is_some()) else { continue };
+        let mailbox = changed.entry(message.address.clone()).or_insert_with(|| open(view, &message.address));
+        if is_settled {
+            mailbox.leave(view, &execution, message, now)?;
+        } else {
+            mailbox.has_failed |= mailbox.front() == Some(execution.id);
+        }
+    }
+    changed.into_values().try_for_each(|mailbox| mailbox.close(view, now))
+}
+
+fn has_failed_a_try(view: &View<'_>, execution: &Execution) -> bool {
+    let own = view.staged_set().events.iter().filter(|entry| entry.execution_id == execution.id);
+    let mut notices = own.flat_map(|entry| &entry.notices);
+    execution.retry_count > 0
+        || execution.vector().is_reclaimable()
+        || (execution.has_journal() && notices.any(|notice| matches!(notice, Notice::StepFailed { .. })))
+}
+
+impl Mailbox {
+    fn leave(
+        &mut self,
+        view: &mut View<'_>,
+        ended: &Execution,
+        mut message: Message,
+        now: TimestampMs,
+    ) -> Result<(), EngineError> {
+        let is_first = self.front() == Some(ended.id);
+        if is_first {
+            (self.has_failed, self.stuck_since) = (false, self.stuck_since.filter(|_| self.pause.is_some()));
+        }
+        if is_first && std::mem::take(&mut self.is_free) {
+            self.batch = self.batch.filter(|(front, _)| *front == ended.id);
+            let has_failed = matches!(ended.vector().public_state(), PublicState::Failed | PublicState::Expired);
+            if has_failed && message.on_failure == OnFailure::Pause && !ended.is_rejected() {
+                self.stop(view, MailboxPause { since: now, reason: None, poison: Some(ended.id) });
+            }
+        }
+        self.remove(view, ended.id, message.page.take().unwrap_or_default())?;
+        self.reminders.retain_mut(|reminder| {
+            reminder.message.take_if(|id| *id == ended.id);
+            reminder.message.is_some() || reminder.due_at.is_some()
+        });
+        if message.is_actor && ended.is_lost() && ended.has_journal() && message.version.is_none() {
+            message.version = Some(self.version(view));
+        }
+        let mut next = ended.clone();
+        next.set_extension(&message)?;
+        view.put_execution(Arc::new(next));
+        Ok(())
+    }
+
+    /// Returns the version of its state, or 0 for none.
+    pub(super) fn version(&self, view: &mut View<'_>) -> u128 {
+        view.named::<ActorState>(&self.address.record_key(KeptKind::ActorState)).map_or(0, |state| state.version)
+    }
+
+    pub(super) fn stop(&mut self, view: &mut View<'_>, pause: MailboxPause) {
+        let MailboxAddress { namespace, name, key } = self.address.clone();
+        let (poison, reason) = (pause.poison, pause.reason.clone());
+        view.notify(pause.since, Notice::MailboxPaused { namespace, name, key, poison, reason });
+        self.mark_stuck(view, pause.since);
+        self.pause = Some(pause);
+    }
+
+    pub(super) fn resume(&mut self, view: &mut View<'_>, now: TimestampMs) {
+        if self.pause.take().is_some() {
+            let MailboxAddress { namespace, name, key } = self.address.clone();
+            view.notify(now, Notice::MailboxResumed { namespace, name, key });
+            self.stuck_since = None;
+        }
+    }
+
+    fn mark_stuck(&mut self, view: &mut View<'_>, now: TimestampMs) {
+        if self.stuck_since.is_none() {
+            let MailboxAddress { namespace, name, key } = self.address.clone();
+            view.notify(now, Notice::MailboxStuck { namespace, name, key, front: self.front() });
+            self.stuck_since = Some(now);
+        }
+    }
+
+    /// Frees the front if it is its turn, keeps the timer of the look in step, and stages the mailbox.
+    pub(super) fn close(mut self, view: &mut View<'_>, now: TimestampMs) -> Result<(), EngineError> {
+        if let Some(id) = self.front().filter(|_| !self.is_free && self.pause.is_none()) {
+            self.is_free = free(view, id, now)?;
+        }
+        match (self.look, self.front().filter(|_| self.stuck_since.is_none())) {
+            (Some((at, _)), None) => {
+                view.cancel_timer(at, &self.timer_name(""));
+                self.look = None;
+            }
+            (None, Some(front)) if self.count > 1 || self.has_failed => {
+                let look = StoredCommand::of(&LookAtMailbox { address: self.address.clone() })?;
+                view.set_timer(Timer::new(now.plus(STUCK_MS), &self.timer_name(""), look));
+                self.look = Some((now.plus(STUCK_MS), front));
+            }
+            _ => {}
+        }
+        let key = self.key();
+        let (old, new) = (view.named::<Self>(&key), (!self.is_empty()).then(|| Arc::new(self)));
+        let [was_stuck, is_stuck] = [&old, &new].map(|side| Some(Arc::new(side.as_ref()?.stuck()?).into_record()));
+        if was_stuck != is_stuck {
+            view.set_derived(was_stuck, is_stuck);
+        }
+        if old != new {
+            view.set(key, new.map(Kinded::into_record));
+        }
+        Ok(())
+    }
+}
+
+/// Lets the first message run, or shows its hold. Returns false if it has ended while it waited.
+fn free(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<bool, EngineError> {
+    let lacks = || EngineError::corruption("mailbox", "front", &format!("{id} is missing"));
+    let mut next = Arc::unwrap_or_clone(view.find_execution(id).ok_or_else(lacks)?);
+    if next.vector().is_terminal() {
+        return Ok(false);
+    }
+    let hold = standing::read(view, &next, now)?;
+    standing::write(view, &mut next, None)?;
+    let park = standing::show(&mut next, hold, now);
+    next.transition(next.vector().parked(park), now);
+    if now != next.spec.created_at {
+        next.rank_from(now)?;
+    }
+    view.put_execution(Arc::new(next));
+    Ok(true)
+}
+
+/// The command of the timer that finds a front stuck.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct LookAtMailbox {
+    /// The mailbox.
+    pub address: MailboxAddress,
+}
+
+impl Step for LookAtMailbox {
+    fn subject(&self) -> Subject {
+        self.address.subject()
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
+        let (view, now) = (&mut view.view, on.context.now);
+        let mut mailbox = open(view, &self.address);
+        let Some((_, front)) = mailbox.look.take_if(|(at, _)| *at <= now) else { return Ok(()) };
+        if mailbox.front() == Some(front) && (mailbox.count > 1 || mailbox.has_failed) {
+            mailbox.mark_stuck(view, now);
+        }
+        Ok(mailbox.close(view, now)?)
+    }
+}

@@ -1,0 +1,169 @@
+//! Defines the address of a mailbox, and the member of a policy that names it.
+
+use super::ORDERED;
+use crate::error::{EngineError, ValidationKind};
+use crate::ids::{ExecutionId, FlowId, LaneId, Namespace};
+use crate::partition::PartitionConfig;
+use crate::record::{KeptKind, RecordKey};
+use crate::subject::Subject;
+use crate::text;
+use bincode::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+use sha1::{Digest, Sha1};
+use std::fmt;
+use uuid::Uuid;
+
+const NAME_BYTES_MAX: usize = 128;
+
+/// The default lane of actors.
+const LANE: &str = "leasehold.actors";
+
+/// Returns the same uuid for the same parts. Stored names rest on it.
+pub(crate) fn digest(parts: &[&[u8]]) -> Uuid {
+    let hash = parts.iter().fold(Sha1::new(), |hash, part| hash.chain_update(part).chain_update([0])).finalize();
+    uuid::Builder::from_sha1_bytes(std::array::from_fn(|at| hash[at])).into_uuid()
+}
+
+/// Names a mailbox, and chooses its partition. It is shown as `NAME/KEY`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, Encode, Decode)]
+#[non_exhaustive]
+pub struct MailboxAddress {
+    /// The namespace of its messages.
+    pub namespace: Namespace,
+    /// The name of the actor, or of a group of ordered tasks.
+    pub name: String,
+    /// The key.
+    pub key: String,
+}
+
+impl MailboxAddress {
+    /// Returns an address, or `invalid_input`.
+    pub fn new(namespace: Namespace, name: impl Into<String>, key: impl Into<String>) -> Result<Self, EngineError> {
+        let address = Self { namespace, name: name.into(), key: key.into() };
+        Self::check_name(&address.name)?;
+        text::name("mailbox.key", &address.key)?;
+        Ok(address)
+    }
+
+    /// Refuses a name that could not be part of a route or of a capability.
+    pub fn check_name(name: &str) -> Result<(), EngineError> {
+        let is_odd = |letter: char| "/,".contains(letter) || letter.is_whitespace() || letter.is_control();
+        if name.len() > NAME_BYTES_MAX || name.contains(is_odd) || matches!(name, "" | "." | "..") {
+            return Err(EngineError::invalid_input(format!(
+                "mailbox.name: found {:?}; give 1 to {NAME_BYTES_MAX} bytes without a slash, comma or space",
+                text::fitted(name, NAME_BYTES_MAX)
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns the default lane of the actors of a name. It keeps the name's `NAMESPACE:`.
+    pub fn lane_of(name: &str) -> Result<LaneId, EngineError> {
+        let lane = format!("{}{LANE}", name.find(':').map_or("", |at| &name[..=at]));
+        lane.parse().map_err(|error| EngineError::invalid_input(format!("the lane of the actor {name}: {error}")))
+    }
+
+    /// Returns the capability that the messages of an actor require.
+    pub fn capability_of(name: &str) -> String {
+        format!("leasehold.actor.{name}")
+    }
+
+    /// Returns the uuid with which the stored names of all mailboxes of a name begin. The key follows it.
+    pub fn group_of(namespace: &Namespace, name: &str) -> Uuid {
+        digest(&[namespace.as_str().as_bytes(), name.as_bytes()])
+    }
+
+    /// Returns the key of its `Mailbox`, `StuckMailbox` or `ActorState`.
+    pub fn record_key(&self, kind: KeptKind) -> RecordKey {
+        kind.key(&[Self::group_of(&self.namespace, &self.name).as_bytes(), self.key.as_bytes()])
+    }
+
+    pub(crate) fn uuid(&self) -> Uuid {
+        digest(&[self.namespace.as_str().as_bytes(), self.name.as_bytes(), self.key.as_bytes()])
+    }
+
+    /// Returns the subject of its commands. A mailbox is placed as a flow is, by a uuid.
+    pub fn subject(&self) -> Subject {
+        Subject::Flow(FlowId::from_uuid(self.uuid()))
+    }
+
+    /// Returns an id in its partition.
+    pub fn place(&self, uuid: Uuid, config: &PartitionConfig) -> ExecutionId {
+        ExecutionId::from_parts(self.subject().partition(config).index, uuid)
+    }
+}
+
+impl fmt::Display for MailboxAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.name, self.key)
+    }
+}
+
+/// The effect of a front that fails or expires for good, unless it was rejected.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, Encode, Decode, utoipa::ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum OnFailure {
+    /// The mailbox pauses until an operator retries or skips the message.
+    #[default]
+    Pause,
+    /// The next message runs.
+    Skip,
+}
+
+/// The member `mailbox` of a policy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct MailboxPolicy {
+    /// The name; `ordered` by default.
+    #[serde(default = "ordered")]
+    pub name: String,
+    /// The key.
+    pub key: String,
+    /// True for a message to an actor. Its kind is `NAME.METHOD`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub actor: bool,
+    /// The effect of its failure. By default an ask is skipped, and any other message pauses the mailbox.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub on_failure: Option<OnFailure>,
+}
+
+fn ordered() -> String {
+    ORDERED.to_owned()
+}
+
+impl MailboxPolicy {
+    /// Returns the member for a task that is ordered by a key.
+    pub fn ordered_by(key: impl Into<String>) -> Self {
+        Self { name: ordered(), key: key.into(), actor: false, on_failure: None }
+    }
+
+    /// Returns the member for a message to an actor.
+    pub fn actor(name: impl Into<String>, key: impl Into<String>) -> Self {
+        Self { name: name.into(), key: key.into(), actor: true, on_failure: None }
+    }
+
+    /// Reads it from a policy's JSON, or returns `invalid_policy_json`.
+    pub fn from_policy(json: &[u8]) -> Result<Option<Self>, EngineError> {
+        #[derive(Deserialize)]
+        struct Members {
+            mailbox: Option<MailboxPolicy>,
+        }
+        // Most policies have none, and need no further parse. An escape may hide the name.
+        if !str::from_utf8(json).is_ok_and(|text| text.contains("mailbox") || text.contains("\\u")) {
+            return Ok(None);
+        }
+        serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_slice(json))
+            .map(|members: Members| members.mailbox)
+            .map_err(|error| EngineError::validation(ValidationKind::InvalidPolicyJson, error.to_string()))
+    }
+
+    /// Returns the address that it names, or `invalid_input`.
+    pub fn address(&self, namespace: &Namespace) -> Result<MailboxAddress, EngineError> {
+        if self.actor && self.name == ORDERED {
+            return Err(EngineError::invalid_input("mailbox.name: `ordered` is reserved; give the actor another name"));
+        }
+        MailboxAddress::new(namespace.clone(), &self.name, &self.key)
+    }
+}

@@ -1,0 +1,194 @@
+//! Defines the arguments and outcomes that workers and operators exchange about actors.
+
+use crate::ids::{ExecutionId, LeaseFence};
+use crate::steps::{ChildRequest, JsonText};
+use crate::time::TimestampMs;
+use serde::{Deserialize, Deserializer, Serialize};
+use utoipa::ToSchema;
+use uuid::Uuid;
+
+/// Reads a field for which `null` is a value.
+fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<JsonText>, D::Error> {
+    JsonText::deserialize(deserializer).map(Some)
+}
+
+/// The stored state of an actor. All fields are `null` while it has none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ActorSnapshot {
+    /// The state, a JSON object.
+    #[schema(value_type = Option<Value>)]
+    pub state: Option<JsonText>,
+    /// The number of its layout, as the actor's code declares it.
+    pub schema: Option<u32>,
+    /// An id that is new with each change.
+    pub version: Option<Uuid>,
+}
+
+/// Sets a reminder, with exactly one of four times. Without a message it removes the reminder.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ReminderChange {
+    /// The name of the reminder, 1 to 256 bytes.
+    pub name: String,
+    /// The message, whose policy names the actor's own mailbox.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<ChildRequest>,
+    /// Replaces the reminder by one that is due after this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_ms: Option<u64>,
+    /// Replaces the reminder by one that is due at this date.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<TimestampMs>,
+    /// Like `after_ms`, but keeps an earlier date or a waiting message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub within_ms: Option<u64>,
+    /// Repeats with this period, at least 1,000. The same period keeps its rhythm.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub every_ms: Option<u64>,
+}
+
+/// A method's refusal of its message. The next message runs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct MessageRejection {
+    /// The cause, for people.
+    pub reason: String,
+    /// The class of the failure. The server puts `rejected:` before it, unless it already marks a rejection.
+    #[serde(default)]
+    pub category: String,
+}
+
+/// The outcome of one message.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct FinishedMessage {
+    /// The message.
+    pub execution_id: ExecutionId,
+    /// Its result, at most 192 KiB.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+    #[schema(value_type = Option<Value>)]
+    pub result: Option<JsonText>,
+    /// Its rejection, instead of all other fields.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rejected: Option<MessageRejection>,
+    /// The messages and tasks that it starts, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tells: Vec<ChildRequest>,
+    /// True to remove all reminders, before `reminders` apply.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub forget_all: bool,
+    /// Its changes of reminders, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub reminders: Vec<ReminderChange>,
+}
+
+impl FinishedMessage {
+    /// Returns a completion without a result.
+    pub const fn new(execution_id: ExecutionId) -> Self {
+        Self { execution_id, result: None, rejected: None, tells: Vec::new(), forget_all: false, reminders: Vec::new() }
+    }
+
+    /// Iterates over its tells and the messages of its reminders.
+    pub fn requests(&self) -> impl Iterator<Item = &ChildRequest> {
+        self.tells.iter().chain(self.reminders.iter().filter_map(|reminder| reminder.message.as_ref()))
+    }
+}
+
+/// Arguments of `finish_messages`. It stores all or nothing, and is refused like other writes under a lease.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct FinishMessages {
+    /// The front.
+    pub execution_id: ExecutionId,
+    /// The proof of its lease.
+    pub fence: LeaseFence,
+    /// The version of the state that the worker has read, if there was one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<Uuid>,
+    /// The new state, if it has changed: a JSON object of at most 1,000,000 bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(value_type = Option<Value>)]
+    pub state: Option<JsonText>,
+    /// The schema of the new state. By default it stays, or is 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub schema: Option<u32>,
+    /// True to remove the state, instead of `state`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub delete: bool,
+    /// True if the methods were pure. The next task may then carry twice as many followers as this call has messages.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub pure: bool,
+    /// The outcomes of the front and of its first followers, in order.
+    pub messages: Vec<FinishedMessage>,
+}
+
+impl FinishMessages {
+    /// Returns arguments without messages that keep the state.
+    pub const fn new(execution_id: ExecutionId, fence: LeaseFence, version: Option<Uuid>) -> Self {
+        Self {
+            execution_id,
+            fence,
+            version,
+            state: None,
+            schema: None,
+            delete: false,
+            pure: false,
+            messages: Vec::new(),
+        }
+    }
+}
+
+/// The effect of `finish_messages`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum FinishOutcome {
+    /// All is stored, by this call or an earlier one.
+    Finished,
+    /// Nothing is stored, because the state or a follower has changed. Run the front again, alone.
+    Stale,
+}
+
+/// Outcome of `finish_messages`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct MessagesFinished {
+    /// The effect.
+    pub outcome: FinishOutcome,
+    /// The present state, with `stale`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored: Option<ActorSnapshot>,
+}
+
+/// An operator's choice about the failed message that has paused a mailbox.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum PoisonChoice {
+    /// Replays it before all others.
+    Retry,
+    /// Leaves it failed.
+    Skip,
+}
+
+/// Arguments of `replay_keeping_steps`. Refused like `replay_execution`, but never for an actor's changed state.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ReplayKeepingSteps {
+    /// An actor's message, or an execution that has asked an actor.
+    pub execution_id: ExecutionId,
+    /// The requester, at most 256 bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requested_by: Option<String>,
+    /// The reason, at most 4,096 bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}
+
+impl ReplayKeepingSteps {
+    /// Returns the arguments without a requester.
+    pub const fn new(execution_id: ExecutionId) -> Self {
+        Self { execution_id, requested_by: None, reason: None }
+    }
+}

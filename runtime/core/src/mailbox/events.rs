@@ -1,0 +1,27 @@
+//! Keeps a busy actor from filling the log.
+
+use crate::decision::ChangeSet;
+use crate::event::{Fact, LeaseFact};
+use crate::log::Notice;
+use crate::state::PublicState;
+
+/// Drops the routine events of brief messages. One that completes at its first try leaves only its completion.
+#[doc(hidden)]
+pub fn thin_events(set: &mut ChangeSet) {
+    let staged = set.changes.iter().filter_map(|change| Some((&change.old, change.new.as_ref()?.as_execution()?)));
+    for (old, new) in staged.filter(|(_, new)| new.is_brief() && new.total_attempt_count <= 1) {
+        let Some(at) = set.events.iter().position(|entry| entry.execution_id == new.id) else { continue };
+        let entry = &mut set.events[at];
+        entry.notices.retain(|notice| old.is_some() || !matches!(notice, Notice::TagAttached { .. }));
+        entry.event.facts.retain(|fact| match fact {
+            Fact::Lease { what: LeaseFact::Acquired { .. } | LeaseFact::Renewed, .. } => false,
+            Fact::Lease { what: LeaseFact::Released { .. }, .. } => {
+                new.vector().public_state() != PublicState::Completed
+            }
+            _ => true,
+        });
+        if entry.notices.is_empty() && entry.facts.is_empty() {
+            set.events.remove(at);
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! Defines mailboxes and durable actors.
+//!
+//! A *mailbox* runs the executions of one address one at a time, in order. Each is a *message*, and the first is the
+//! *front*. An *actor* is a mailbox with a state. One commit ends a message and stores its state, tells and reminders.
+
+mod address;
+mod calls;
+mod events;
+mod message;
+mod records;
+mod task;
+
+pub use address::{MailboxAddress, MailboxPolicy, OnFailure};
+pub use calls::{
+    ActorSnapshot, FinishMessages, FinishOutcome, FinishedMessage, MessageRejection, MessagesFinished, PoisonChoice,
+    ReminderChange, ReplayKeepingSteps,
+};
+pub use events::thin_events;
+pub use message::{Message, is_rejection};
+pub use records::{ActorReminder, ActorState, Mailbox, MailboxPage, MailboxPause, StuckMailbox};
+pub use task::{ActorTask, Follower};
+
+pub(crate) use address::digest;
+pub(crate) use message::KeepsSteps;
+pub(crate) use task::{may_follow, read_task};
+
+/// The tag of each message. Its value is `NAME/KEY`.
+pub const ADDRESS_TAG: &str = "mailbox.address";
+
+/// The name of the mailboxes of `ordered_by`. No actor may have it.
+pub const ORDERED: &str = "ordered";
+
+/// The start of the category of a failure that lets the next message run. The handler's own category follows it.
+pub const REJECTED: &str = "rejected:";
+
+/// The category of a message that was failed to break a cycle of waits.
+pub const DEADLOCK: &str = "deadlock";
+
+/// The category of a replayed child whose finished steps rest on an earlier state.
+pub const STATE_CHANGED: &str = "state_changed";
+
+/// The most bytes of an actor's state.
+pub const STATE_BYTES_MAX: usize = 1_000_000;
+
+/// The most bytes of an actor's message, and of its result.
+pub const MESSAGE_BYTES_MAX: usize = 192 * 1024;
+
+/// The most tells and reminders of one finish.
+pub const FINISH_ITEMS_MAX: usize = 96;
+
+/// The most bytes of one finish.
+pub const FINISH_BYTES_MAX: usize = 4 << 20;
+
+/// The most followers of a task.
+pub const FOLLOWERS_MAX: usize = 63;
+
+/// The most reminders of an actor.
+pub const REMINDERS_MAX: usize = 64;
+
+/// The number of open messages from which a mailbox refuses clients.
+pub const OPEN_MESSAGES_MAX: u64 = 100_000;
+
+/// The time for which a front may hold others up before its mailbox counts as stuck.
+pub const STUCK_MS: u64 = 300_000;

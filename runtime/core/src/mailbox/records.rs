@@ -1,0 +1,219 @@
+//! Defines what a partition stores for a mailbox.
+
+use super::{ActorSnapshot, MailboxAddress};
+use crate::ids::ExecutionId;
+use crate::record::{Extensions, KeptKind, Named, RecordKey};
+use crate::steps::JsonText;
+use crate::time::TimestampMs;
+use bincode::{Decode, Encode};
+use uuid::Uuid;
+
+/// The pause of a mailbox.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct MailboxPause {
+    /// Its start.
+    pub since: TimestampMs,
+    /// The operator's reason.
+    pub reason: Option<String>,
+    /// The front that has failed for good. Retention keeps it.
+    pub poison: Option<ExecutionId>,
+}
+
+/// A reminder that is still to fire, or whose message is open.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct ActorReminder {
+    /// Its name.
+    pub name: String,
+    /// The kind of its message.
+    pub kind: String,
+    /// The date of its timer.
+    pub due_at: Option<TimestampMs>,
+    /// Its period.
+    pub every_ms: Option<u64>,
+    /// Its open message.
+    pub message: Option<ExecutionId>,
+}
+
+/// The queue of one address. It has a record only while it has messages, a state, reminders or a pause.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct Mailbox {
+    /// The address.
+    pub address: MailboxAddress,
+    /// The number of messages that have not settled.
+    pub count: u64,
+    /// The first of them, in order: all, or at least 64.
+    pub first: Vec<ExecutionId>,
+    /// The numbers of the first and the last page of the others.
+    pub pages: Option<(u64, u64)>,
+    /// True once the front may run.
+    pub is_free: bool,
+    /// True if it has an [`ActorState`].
+    pub has_state: bool,
+    /// The pause.
+    pub pause: Option<MailboxPause>,
+    /// The time since which it is stuck.
+    pub stuck_since: Option<TimestampMs>,
+    /// The reminders.
+    pub reminders: Vec<ActorReminder>,
+    /// The date of the timer that looks for a stuck front, and the front when it was set.
+    pub look: Option<(TimestampMs, ExecutionId)>,
+    /// True once the front has failed a try.
+    pub(crate) has_failed: bool,
+    /// The front of the last finish if that was pure, and the followers that it allows the next task.
+    pub(crate) batch: Option<(ExecutionId, u8)>,
+    /// Its tagged fields. It stays the last field.
+    pub extensions: Extensions,
+}
+
+impl Mailbox {
+    /// Returns a mailbox without a record.
+    pub fn empty(address: MailboxAddress) -> Self {
+        Self {
+            address,
+            count: 0,
+            first: Vec::new(),
+            pages: None,
+            is_free: false,
+            has_state: false,
+            pause: None,
+            stuck_since: None,
+            reminders: Vec::new(),
+            look: None,
+            has_failed: false,
+            batch: None,
+            extensions: Extensions::default(),
+        }
+    }
+
+    /// Returns the first message.
+    pub fn front(&self) -> Option<ExecutionId> {
+        self.first.first().copied()
+    }
+
+    /// Returns the failed message that has paused it.
+    pub fn poison(&self) -> Option<ExecutionId> {
+        self.pause.as_ref()?.poison
+    }
+
+    /// Returns true if it needs no record.
+    pub const fn is_empty(&self) -> bool {
+        self.count == 0 && !self.has_state && self.reminders.is_empty() && self.pause.is_none()
+    }
+
+    /// Returns the name of a reminder's timer. That of the look is for the empty name, which no reminder has.
+    pub fn timer_name(&self, reminder: &str) -> Vec<u8> {
+        [self.address.uuid().as_bytes(), b"mailbox".as_slice(), reminder.as_bytes()].concat()
+    }
+
+    /// Returns its entry in the list of stuck mailboxes.
+    pub fn stuck(&self) -> Option<StuckMailbox> {
+        Some(StuckMailbox {
+            since: self.stuck_since?,
+            address: self.address.clone(),
+            extensions: Extensions::default(),
+        })
+    }
+}
+
+impl Named for Mailbox {
+    fn key(&self) -> RecordKey {
+        self.address.record_key(KeptKind::Mailbox)
+    }
+
+    fn weight(&self) -> usize {
+        600 + 2 * self.address.key.len() + 20 * self.first.len() + 300 * self.reminders.len()
+    }
+}
+
+/// Up to 128 messages behind the first of a mailbox. An empty page is deleted.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct MailboxPage {
+    /// The mailbox.
+    pub address: MailboxAddress,
+    /// Its number.
+    pub number: u64,
+    /// The page before it. It has no meaning on the first page.
+    pub previous: u64,
+    /// The page after it. It has no meaning on the last page.
+    pub next: u64,
+    /// The messages, in order.
+    pub ids: Vec<ExecutionId>,
+    /// Its tagged fields. It stays the last field.
+    pub extensions: Extensions,
+}
+
+impl MailboxPage {
+    /// Returns the key of a page.
+    pub fn key_of(address: &MailboxAddress, number: u64) -> RecordKey {
+        KeptKind::MailboxPage.key(&[address.uuid().as_bytes(), &number.to_be_bytes()])
+    }
+}
+
+impl Named for MailboxPage {
+    fn key(&self) -> RecordKey {
+        Self::key_of(&self.address, self.number)
+    }
+
+    fn weight(&self) -> usize {
+        400 + 20 * self.ids.len()
+    }
+}
+
+/// Lists a mailbox that is paused, or whose front does not end.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct StuckMailbox {
+    /// The mailbox.
+    pub address: MailboxAddress,
+    /// The time since which it is stuck.
+    pub since: TimestampMs,
+    /// Its tagged fields. It stays the last field.
+    pub extensions: Extensions,
+}
+
+impl Named for StuckMailbox {
+    fn key(&self) -> RecordKey {
+        self.address.record_key(KeptKind::StuckMailbox)
+    }
+}
+
+/// The state of an actor.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[non_exhaustive]
+pub struct ActorState {
+    /// The actor.
+    pub address: MailboxAddress,
+    /// The uuid of the last change.
+    pub version: u128,
+    /// The number of its layout.
+    pub schema: u32,
+    /// A JSON object.
+    pub json: JsonText,
+    /// Its tagged fields. It stays the last field.
+    pub extensions: Extensions,
+}
+
+impl Named for ActorState {
+    fn key(&self) -> RecordKey {
+        self.address.record_key(KeptKind::ActorState)
+    }
+
+    fn weight(&self) -> usize {
+        400 + 2 * self.address.key.len() + self.json.bytes().len()
+    }
+}
+
+impl ActorSnapshot {
+    /// Returns the content of a record.
+    pub fn of(record: Option<&ActorState>) -> Self {
+        record.map_or_else(Self::default, |record| Self {
+            state: Some(record.json.clone()),
+            schema: Some(record.schema),
+            version: Some(Uuid::from_u128(record.version)),
+        })
+    }
+}

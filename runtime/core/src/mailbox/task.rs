@@ -1,0 +1,119 @@
+//! Gathers the state and the followers that the task of a message carries.
+
+use super::{ActorSnapshot, ActorState, Mailbox, OnFailure};
+use crate::error::EngineError;
+use crate::ids::ExecutionId;
+use crate::record::flow::Beneath;
+use crate::record::{BlobKey, BlobKind, Execution, KeptKind};
+use crate::steps::JsonText;
+use crate::time::TimestampMs;
+use crate::view::{Need, Source, View};
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+/// The most bytes of the followers of one task.
+const FOLLOWER_BYTES_MAX: usize = 1 << 20;
+
+/// A message behind the front. It has no lease, and may end together with the front.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct Follower {
+    /// The message.
+    pub execution_id: ExecutionId,
+    /// `NAME.METHOD`.
+    pub execution_kind: String,
+    /// The argument; `null` without one.
+    #[schema(value_type = Value)]
+    pub payload: JsonText,
+}
+
+/// The part of a task that concerns its mailbox.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct ActorTask {
+    /// The name of the mailbox.
+    pub name: String,
+    /// Its key.
+    pub key: String,
+    /// True for a plain task in a mailbox. It has no state, and ends as any task does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ordered: bool,
+    /// The effect of its failure.
+    pub on_failure: OnFailure,
+    /// The server's time at the start of the attempt.
+    pub now: TimestampMs,
+    /// The actor's state.
+    pub stored: ActorSnapshot,
+    /// The next messages.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub followers: Vec<Follower>,
+}
+
+impl ActorTask {
+    /// Returns the part of a claimed message without followers, or none for any other execution.
+    pub fn alone(execution: &Execution, stored: ActorSnapshot) -> Result<Option<Self>, EngineError> {
+        Ok(execution.message()?.map(|message| Self {
+            name: message.address.name,
+            key: message.address.key,
+            ordered: !message.is_actor,
+            on_failure: message.on_failure,
+            now: execution.attempt.as_ref().map_or(execution.last_transition_at, |attempt| attempt.started_at),
+            stored,
+            followers: Vec::new(),
+        }))
+    }
+
+    /// Returns the part of a message that `claim` has just leased. That rule has loaded all that this reads.
+    pub fn of(execution: &Execution, memory: &dyn Source) -> Result<Option<Self>, EngineError> {
+        if execution.is_message() { read_task(&mut View::new(memory), execution) } else { Ok(None) }
+    }
+
+    /// Returns about its bytes.
+    pub fn size(&self) -> usize {
+        let values = self.followers.iter().map(|follower| &follower.payload).chain(&self.stored.state);
+        values.map(|value| 200 + value.bytes().len()).sum()
+    }
+}
+
+/// Returns true if nothing but the front keeps a message from running on the front's worker.
+pub(crate) fn may_follow(mailbox: &Mailbox, front: &Execution, next: &Execution, now: TimestampMs) -> bool {
+    mailbox.pause.is_none()
+        && !front.has_journal()
+        && next.is_behind_in_mailbox()
+        && next.is_brief()
+        && (&next.lane_id, &next.spec.requirements) == (&front.lane_id, &front.spec.requirements)
+        && !next.has_extension::<Beneath>()
+        && next.budget_ids().is_empty()
+        && next.quota_policy_id().is_none()
+        && next.deadline_at.is_none_or(|at| now < at)
+        && next.attempt.is_none()
+        && mailbox.reminders.iter().all(|reminder| reminder.message != Some(next.id))
+}
+
+pub(crate) fn read_task(view: &mut View<'_>, front: &Execution) -> Result<Option<ActorTask>, EngineError> {
+    let Some(message) = front.message()?.filter(|message| message.is_actor) else {
+        return ActorTask::alone(front, ActorSnapshot::default());
+    };
+    let state = view.named::<ActorState>(&message.address.record_key(KeptKind::ActorState));
+    let mailbox = view.named::<Mailbox>(&message.address.record_key(KeptKind::Mailbox));
+    // A follower may have killed the worker of an earlier lease.
+    let mailbox = mailbox.filter(|_| front.total_attempt_count == 1);
+    let followers = mailbox.map(|mailbox| followers(view, &mailbox, front)).unwrap_or_default();
+    Ok(ActorTask::alone(front, ActorSnapshot::of(state.as_deref()))?.map(|task| ActorTask { followers, ..task }))
+}
+
+fn followers(view: &mut View<'_>, mailbox: &Mailbox, front: &Execution) -> Vec<Follower> {
+    let ids = mailbox.first.iter().copied().skip(1).take(mailbox.batch.map_or(0, |(_, count)| count.into()));
+    let payload_of = |id: ExecutionId| BlobKey { execution: id.uuid(), kind: BlobKind::Payload };
+    view.expect(ids.clone().flat_map(|id| [Need::execution(id), Need::Blob(payload_of(id))]));
+    let mut room = FOLLOWER_BYTES_MAX;
+    let follower = |execution_id| {
+        let next = view.find_execution(execution_id)?;
+        let bytes = view.blob(payload_of(execution_id))?;
+        room = room.checked_sub(bytes.len()).filter(|_| may_follow(mailbox, front, &next, front.last_transition_at))?;
+        let payload = JsonText::new(if bytes.is_empty() { Bytes::from_static(b"null") } else { bytes })?;
+        Some(Follower { execution_id, execution_kind: next.spec.kind.to_string(), payload })
+    };
+    ids.map_while(follower).collect()
+}
