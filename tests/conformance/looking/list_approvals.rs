@@ -50,7 +50,29 @@ pub async fn they_come_by_deadline_with_their_votes_until_they_are_decided(case:
     case.code(case.engine.list_approvals(serde_json::from_value(json!({"limit": 0})).unwrap()).await, "invalid_input");
 }
 
+pub async fn a_subject_is_listed_and_leaves_the_pointer_as_it_was(case: &mut Case) {
+    let longest = "é".repeat(2048);
+    for (pointer, subject) in [(Some("step 3"), "Refund 49 €"), (None, longest.as_str())] {
+        let mut args = case.suspension().with_subject(subject);
+        args.reason_code = SuspensionReason::WaitingForApproval;
+        if let Some(pointer) = pointer {
+            args = args.with_continuation_metadata_pointer(pointer);
+        }
+        let id = case.created(|_| {}).await;
+        let held = case.lease(id).await;
+        for bad in [&format!("{longest}!"), "a\0b"] {
+            case.code(case.engine.suspend(&held.handle, args.clone().with_subject(bad)).await, "invalid_input");
+        }
+        case.suspend(held, args).await;
+        let item = list(case, json!({})).await.items.into_iter().find(|item| item.execution_id == id).unwrap();
+        assert_eq!(item.subject.as_deref(), Some(subject));
+        let view = case.engine.read_suspension(id).await.unwrap().unwrap();
+        assert_eq!(view.continuation_metadata_pointer.as_deref(), pointer);
+    }
+}
+
 crate::suite::cases! {
     codes [invalid_input]
     they_come_by_deadline_with_their_votes_until_they_are_decided
+    a_subject_is_listed_and_leaves_the_pointer_as_it_was
 }

@@ -151,7 +151,8 @@ impl EngineHandle {
         self.submit(args.execution_id, Minted(args)).await
     }
 
-    async fn suspend_with(&self, suspend: Suspend) -> EngineResult<SuspendOutcome> {
+    async fn suspend_with(&self, mut suspend: Suspend) -> EngineResult<SuspendOutcome> {
+        suspend.continuation_metadata_pointer = suspend.note_under(self.env.format.in_force()).map(str::to_owned);
         self.submit(suspend.execution_id, suspend).await.map(|outcome| self.suspend_outcome(*outcome))
     }
 

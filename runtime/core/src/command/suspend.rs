@@ -9,6 +9,7 @@ use super::waiting::{OPEN_WAITPOINTS_MAX, close_suspension};
 use super::{Decide, leasing, text};
 use crate::decision::{Context, Rejection};
 use crate::error::{ConflictKind, ContentionKind, EngineError, StateKind, ValidationKind};
+use crate::format::Format;
 use crate::handle::{HandleKind, HandlePayload};
 use crate::ids::{AttemptIndex, ExecutionId, SuspensionId, WaitpointId};
 use crate::record::{
@@ -16,6 +17,7 @@ use crate::record::{
     ResumePolicy, SignalKey, SuspendDedup, SuspendDedupKey, SuspendDetails, SuspendOutcome, Suspension,
     SuspensionReason, SuspensionTimeout, TimeoutBehavior, WaitKey, WaitRecord, Waitpoint, WaitpointState, Waits,
 };
+use crate::suspension::note::Note;
 use crate::suspension::{Progress, ResumeCondition, WaitpointBinding, validate};
 use crate::time::TimestampMs;
 use crate::token::Bound;
@@ -78,6 +80,13 @@ pub struct Suspend {
 }
 
 impl Suspend {
+    /// Returns the pointer, with the subject only if the format has subjects. An older node would refuse one.
+    #[doc(hidden)]
+    pub fn note_under(&self, format: Format) -> Option<&str> {
+        let note = self.continuation_metadata_pointer.as_deref();
+        if format >= Format::FIVE { note } else { Note::read(note).pointer }
+    }
+
     fn dedup_key(&self) -> Option<SuspendDedupKey> {
         let key = self.idempotency_key.as_deref().filter(|key| !key.is_empty())?;
         Some(SuspendDedupKey { execution: self.execution_id.uuid(), key: key.into() })
@@ -98,7 +107,9 @@ impl Suspend {
     fn check(&self) -> Result<(), EngineError> {
         validate(&self.waitpoints, &self.resume_condition, self.timeout_at, self.now)?;
         text::name("reason_code", self.reason_code.as_str())?;
-        text::optional(text::document, "continuation_metadata_pointer", self.continuation_metadata_pointer.as_deref())?;
+        let note = Note::read(self.continuation_metadata_pointer.as_deref());
+        text::optional(text::document, "continuation_metadata_pointer", note.pointer)?;
+        text::optional(text::reason, "subject", note.subject)?;
         text::optional(text::label, "idempotency_key", self.idempotency_key.as_deref())
     }
 
@@ -171,7 +182,13 @@ impl Suspend {
         Ok(waitpoint)
     }
 
-    fn suspension(&self, execution: &Execution, waitpoints: &[Waitpoint], now: TimestampMs) -> Suspension {
+    fn suspension(
+        &self,
+        execution: &Execution,
+        waitpoints: &[Waitpoint],
+        format: Format,
+        now: TimestampMs,
+    ) -> Suspension {
         Suspension {
             suspension_id: self.suspension_id,
             attempt_index: execution.current_attempt_index(),
@@ -189,7 +206,7 @@ impl Suspend {
             condition: Arc::new(self.resume_condition.clone()),
             progress: Progress::new(&self.resume_condition),
             policy: Arc::new(self.resume_policy.clone()),
-            continuation_metadata_pointer: self.continuation_metadata_pointer.as_deref().map(Arc::from),
+            continuation_metadata_pointer: self.note_under(format).map(Arc::from),
             buffered: BufferedSummary::default(),
             last_signal_at: None,
             satisfied_at: None,
@@ -215,7 +232,7 @@ impl Suspend {
             });
         }
         let details = details(self.suspension_id, &waitpoints)?;
-        let mut suspension = self.suspension(execution, &waitpoints, now);
+        let mut suspension = self.suspension(execution, &waitpoints, view.format(), now);
         let activated = |id: &WaitpointId| self.waitpoints.iter().any(|binding| binding.waitpoint_id() == *id);
         waits.expiries.retain(|(id, _)| !activated(id));
         for waitpoint in &mut waitpoints {

@@ -3,6 +3,7 @@
 use super::signal::SignalKey;
 use crate::ids::{AttemptIndex, ExecutionId, SignalId, SuspensionId, WaitpointId};
 use crate::state::{SuspendedFor, wire_enum};
+use crate::suspension::note::Note;
 use crate::suspension::{Progress, ResumeCondition};
 use crate::time::TimestampMs;
 use serde::{Deserialize, Serialize};
@@ -264,7 +265,7 @@ pub struct Suspension {
     pub progress: Progress,
     /// The options for resuming the execution.
     pub policy: Arc<ResumePolicy>,
-    /// The worker's own note on where to go on, opaque here.
+    /// The worker's own note on where to go on, and the subject after it.
     pub continuation_metadata_pointer: Option<Arc<str>>,
     /// Counts of the signals that a pending waitpoint buffered before the suspension.
     pub buffered: BufferedSummary,
@@ -280,6 +281,12 @@ impl Suspension {
     /// Returns true if the suspension has not ended.
     pub const fn is_open(&self) -> bool {
         self.closed.is_none()
+    }
+
+    /// Returns the worker's pointer and the subject.
+    #[doc(hidden)]
+    pub fn note(&self) -> Note<'_> {
+        Note::read(self.continuation_metadata_pointer.as_deref())
     }
 
     /// The first of its waitpoints.

@@ -8,6 +8,8 @@
 
 mod condition;
 mod evaluate;
+#[doc(hidden)]
+pub mod note;
 mod validate;
 
 pub use condition::{CompositeBody, CountKind, MAX_COMPOSITE_DEPTH, ResumeCondition, SignalMatcher};
