@@ -71,10 +71,43 @@ impl Serialize for Rfc3339 {
 
 impl<'de> Deserialize<'de> for Rfc3339 {
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        const FORM: &str = "give an RFC 3339 time like 2027-01-05T09:00:00Z; in a URL, write + as %2B";
-        let at: jiff::Timestamp =
-            String::deserialize(deserializer)?.parse().map_err(|_| serde::de::Error::custom(FORM))?;
-        Ok(Self(TimestampMs(at.as_millisecond())))
+        deserializer.deserialize_any(EitherForm)
+    }
+}
+
+/// Reads RFC 3339 text or milliseconds. A query has both as text.
+struct EitherForm;
+
+impl EitherForm {
+    const FORMS: &str = "an RFC 3339 time like 2027-01-05T09:00:00Z, or milliseconds since 1970";
+}
+
+impl serde::de::Visitor<'_> for EitherForm {
+    type Value = Rfc3339;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(Self::FORMS)
+    }
+
+    fn visit_i64<E: serde::de::Error>(self, ms: i64) -> Result<Rfc3339, E> {
+        let at = Rfc3339(TimestampMs(ms));
+        // Before 1973 and after 9999, the number is a year, or has another unit.
+        match ms {
+            0 | 100_000_000_000..253_402_300_800_000 => Ok(at),
+            _ => Err(E::custom(format_args!("{ms} is {at} as milliseconds; give {}", Self::FORMS))),
+        }
+    }
+
+    fn visit_u64<E: serde::de::Error>(self, ms: u64) -> Result<Rfc3339, E> {
+        self.visit_i64(ms.try_into().unwrap_or(i64::MAX))
+    }
+
+    fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Rfc3339, E> {
+        match (text.parse::<jiff::Timestamp>(), text.parse()) {
+            (Ok(at), _) => Ok(Rfc3339(TimestampMs(at.as_millisecond()))),
+            (_, Ok(ms)) => self.visit_i64(ms),
+            _ => Err(E::custom(format_args!("give {}; in a URL, write + as %2B", Self::FORMS))),
+        }
     }
 }
 
