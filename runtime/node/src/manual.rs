@@ -12,6 +12,9 @@ mod budgets {}
 #[doc = include_str!("../../../docs/client.md")]
 mod client {}
 
+#[doc = include_str!("../../../docs/durable-actors.md")]
+mod durable_actors {}
+
 #[doc = include_str!("../../../docs/embedding.md")]
 mod embedding {}
 

@@ -119,6 +119,8 @@ pub(super) struct Audit {
     pub total: Row,
     /// Leases the killed worker lost to another, each reclaimed since.
     pub lost_with_killed_worker: u64,
+    /// The cents in each wallet.
+    pub wallets: Vec<u32>,
     /// The problems found; empty when every execution is accounted for.
     pub problems: Vec<String>,
 }
@@ -170,7 +172,9 @@ fn lost_with(story: &Story, killed: &WorkerInstanceId) -> u64 {
     let on_purpose = usize::from(&*story.execution.spec.kind == super::workload::STALL);
     let attempts = story.attempts.iter().skip(on_purpose);
     let lost = attempts.filter(|attempt| {
-        attempt.worker_instance_id == *killed && attempt.lifecycle == AttemptLifecycle::InterruptedReclaimed
+        // Its actors run under a longer name.
+        attempt.worker_instance_id.as_str().starts_with(killed.as_str())
+            && attempt.lifecycle == AttemptLifecycle::InterruptedReclaimed
     });
     lost.count() as u64
 }

@@ -4,7 +4,8 @@
 //! The node is embedded and keeps one SQLite file. Most executions are done by
 //! fleets of this process; those of the lane `render` by a process of its own
 //! that reaches the node over HTTP and is killed while it holds leases. One of
-//! them is that of an order with steps. At the end the store is read from end to
+//! them is that of an order with steps, and one that of a transfer between two
+//! durable actors. At the end the store is read from end to
 //! end, and what it says of each execution is compared with what should have
 //! become of it. With `--via`, submissions and fleets use HTTP too.
 //! With `--open`, the node then goes on as the store of a busy shop.
@@ -21,6 +22,7 @@ mod remote;
 mod report;
 mod shop;
 mod stage;
+mod wallets;
 mod workload;
 
 pub use remote::worker;

@@ -2,7 +2,7 @@
 //! address alone.
 
 use super::workload::{Job, LEASE_TTL, ORDER, PACK, REMOTE, REMOTE_CAPABILITY, REMOTE_LANE, STALL};
-use super::{door, order};
+use super::{door, order, wallets};
 use leasehold::{Data, HandlerError, Json, Payload, RemoteWorker, TaskInfo};
 use leasehold_backend::{Clock, SystemClock};
 use leasehold_cli::{DemoWorkerArgs, output};
@@ -66,7 +66,12 @@ async fn serve(args: DemoWorkerArgs) -> Result<(), Failure> {
         .on(STALL, stall)
         .on(ORDER.name, order::handler)
         .on(PACK.name, render);
-    Ok(args.ca_file.iter().try_fold(worker, RemoteWorker::ca_file)?.run(CancellationToken::new()).await?)
+    Ok(args
+        .ca_file
+        .iter()
+        .try_fold(wallets::serve(worker), RemoteWorker::ca_file)?
+        .run(CancellationToken::new())
+        .await?)
 }
 
 async fn render(Payload(job): Payload<Job>, task: TaskInfo) -> Json<Value> {

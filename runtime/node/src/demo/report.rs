@@ -1,7 +1,7 @@
 //! The closing table, for people and for programs.
 
 use super::audit::{Audit, Row};
-use super::workload;
+use super::{wallets, workload};
 use serde::Serialize;
 use std::fmt::Write;
 use std::path::Path;
@@ -47,13 +47,13 @@ pub(super) fn table(audit: &Audit, acknowledged: usize) -> String {
 
 fn write_table(text: &mut String, audit: &Audit, acknowledged: usize) -> std::fmt::Result {
     let head = ["submitted", "completed", "failed", "expired", "cancelled", "open", "attempts", "retries", "reclaims"];
-    write!(text, "{:<9}{:<9}", "lane", "kind")?;
+    write!(text, "{:<9}{:<13}", "lane", "kind")?;
     for name in head {
         write!(text, "{name:>10}")?;
     }
     writeln!(text, "  what it shows")?;
     for row in audit.rows.iter().chain([&audit.total]) {
-        write!(text, "{:<9}{:<9}", row.lane, row.kind)?;
+        write!(text, "{:<9}{:<13}", row.lane, row.kind)?;
         for number in numbers(row) {
             write!(text, "{number:>10}")?;
         }
@@ -70,6 +70,9 @@ fn write_table(text: &mut String, audit: &Audit, acknowledged: usize) -> std::fm
     writeln!(text, "{completions} completion events: one for each, and one more for each of {replays} replayed")?;
     let lost = audit.lost_with_killed_worker;
     writeln!(text, "{lost} leases that the killed worker had not let lapse on purpose were lost; each was reclaimed")?;
+    let (cents, sum) =
+        (audit.wallets.iter().map(u32::to_string).collect::<Vec<_>>(), audit.wallets.iter().sum::<u32>());
+    writeln!(text, "the wallets hold {} = {sum} cents; they began with {}", cents.join(" + "), wallets::SUM)?;
     if audit.problems.is_empty() {
         return writeln!(text, "every execution is accounted for");
     }

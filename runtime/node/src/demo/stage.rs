@@ -6,6 +6,7 @@ use super::door::Door;
 use super::fleets::{self, RemoteFleets};
 use super::live::{Live, Progress};
 use super::order::Order;
+use super::wallets::Transfers;
 use super::workload::{self, FIRST_WORKER, Kind, ORDER, PACK, REPAIR, SECOND_WORKER};
 use leasehold::{Client, Node};
 use leasehold_cli::{DemoArgs, output};
@@ -59,11 +60,13 @@ pub(super) async fn play(node: &Node, args: &DemoArgs) -> Result<Played, Box<dyn
         let remote_fleets = RemoteFleets::start(node, &door)?;
         let killed = WorkerInstanceId::try_new(FIRST_WORKER)?;
         let order = Order::submit(&door, &client, &progress).await?;
+        let transfers = Transfers::submit(&client, &progress).await?;
         let submissions = submit_all(node, &door, &client, &progress, executions);
         let rendering = async {
             let remote = RemoteProcess::start(&door, killed.as_str())?;
             progress.say(&format!("the remote worker {FIRST_WORKER} is started"));
-            let remote = replace_in_the_middle(&door, &progress, remote, &killed, executions, &order).await?;
+            let remote =
+                replace_in_the_middle(&door, &progress, remote, &killed, executions, &order, &transfers).await?;
             Ok::<_, Box<dyn Error>>((remote, order.release(&door).await?))
         };
         let ((remote, child), mut acknowledged) = if door.has_proxy() {
@@ -74,11 +77,13 @@ pub(super) async fn play(node: &Node, args: &DemoArgs) -> Result<Played, Box<dyn
             tokio::try_join!(rendering, submissions)?
         };
         acknowledged.extend([(order.id, ORDER.name), (child, PACK.name)]);
+        acknowledged.extend(transfers.messages().await?);
         wait_for_all(&client, &progress, &acknowledged).await;
         remote.end().await?;
         remote_fleets.end().await?;
         progress.close();
         let mut audit = audit::audit(client.engine(), &acknowledged, &killed).await?;
+        audit.wallets = transfers.balances().await?;
         audit.problems.extend(order.problem().await?);
         Ok::<_, Box<dyn Error>>(Played {
             audit,
@@ -186,10 +191,12 @@ async fn replace_in_the_middle(
     instance: &WorkerInstanceId,
     executions: u32,
     order: &Order<'_>,
+    transfers: &Transfers<'_>,
 ) -> Result<RemoteProcess, Box<dyn Error>> {
     let enough = executions_of_remote(executions) / 3;
     let busy = async {
         order.charged().await?;
+        transfers.under_way().await?;
         let is_busy = |live: &Live| live.completed_by(instance) >= enough && live.held_by(instance) >= HELD_MIN;
         Ok::<_, Box<dyn Error>>(progress.until(KILL_PATIENCE, is_busy).await)
     };

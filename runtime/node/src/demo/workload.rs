@@ -89,8 +89,19 @@ pub(super) static ORDER: Kind = Kind {
 /// The kind of the order's child.
 pub(super) static PACK: Kind = kind("pack", REMOTE_LANE, 0, PublicState::Completed, "the child of the order");
 
-/// The executions that no plan holds: the order and its child.
-const UNPLANNED: u32 = 2;
+/// The first message of a transfer.
+pub(super) static SEND: Kind =
+    kind("wallet.send", "bank", 0, PublicState::Completed, "a durable actor pays another; outlives the kill");
+
+/// The second message of a transfer.
+pub(super) static CREDIT: Kind =
+    kind("wallet.credit", "bank", 0, PublicState::Completed, "told in the commit of the debit");
+
+/// The number of transfers.
+pub(super) const TRANSFERS: u32 = 10;
+
+/// The executions that no plan holds: the order, its child and the messages of the wallets.
+const UNPLANNED: u32 = 2 + 2 * TRANSFERS;
 
 /// The kind of the remote worker.
 pub(super) const REMOTE: &str = "render";
@@ -100,7 +111,7 @@ pub(super) const STALL: &str = "stall";
 
 /// The kind of this name.
 pub(super) fn find(name: &str) -> Option<&'static Kind> {
-    KINDS.iter().chain([&REPAIR, &ORDER, &PACK]).find(|kind| kind.name == name)
+    KINDS.iter().chain([&REPAIR, &ORDER, &PACK, &SEND, &CREDIT]).find(|kind| kind.name == name)
 }
 
 /// The payload of a demo execution.

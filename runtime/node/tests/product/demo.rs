@@ -41,6 +41,9 @@ fn every_execution_is_accounted_for() {
         let row = report["rows"].as_array().unwrap().iter().find(|row| row["kind"] == kind).unwrap();
         assert_eq!([&row["submitted"], &row["completed"]], [1, 1], "{kind}");
     }
+    assert_eq!(report["wallets"], serde_json::json!([247, 247, 258, 248]));
+    let transfers = report["rows"].as_array().unwrap().iter().find(|row| row["kind"] == "wallet.send").unwrap();
+    assert!(transfers["reclaims"].as_u64().unwrap() > 0);
     let path = file.to_str().unwrap();
     for said in [path, "render-1 is started", "is killed", "as render-2", "approves it", "submitted 300"] {
         assert!(stderr.contains(said), "{said} in {stderr}");
@@ -148,7 +151,7 @@ async fn an_open_demo_serves_a_shop_with_a_past_and_new_work_until_it_is_interru
     for (path, parts) in [
         ("/ui".to_owned(), &["media", "SmtpError: connection refused"][..]),
         (of("refund", "steps"), &["GatewayTimeout", "check-fraud", "void-label/parcel-3", "cool-off"]),
-        (of("refund", "explain"), &["approval_missing", r#""missing":1"#]),
+        (of("refund", "explain"), &["approval_missing", r#""missing":1"#, "for the order A-20417"]),
         (of("failed_refund", "steps"), &["CarrierError", r#""undoes""#]),
         (of("unserved", "explain"), &["no_worker"]),
         (format!("/v1/search?flow_id={}&limit=99", told["flow"].as_str().unwrap()), &["DecodeError", "skipped"]),

@@ -4,5 +4,6 @@ mod cli;
 mod demo;
 mod embed;
 mod serve;
+mod shop;
 mod stores;
 mod testing;

@@ -86,7 +86,8 @@ async fn refund(Payload(order): Payload<Value>, steps: Steps, info: TaskInfo) ->
     });
     steps.all::<Value>(labels).await?;
     steps.sleep("cool-off", ms(&order, "cool_off_ms")).await?;
-    let vote = Wait::quorum(2, ["support", "finance", "risk"]);
+    let subject = format!("Refund {cents} cents for the order {}", order["order"].as_str().unwrap_or_default());
+    let vote = Wait::quorum(2, ["support", "finance", "risk"]).subject(subject);
     if !steps.wait("sign-off", vote.timeout(Duration::from_hours(4), TimeoutBehavior::Escalate)).await?.is_approved() {
         return Err(HandlerError::permanent("the refund was rejected"));
     }
@@ -105,6 +106,7 @@ async fn void_label(Payload(label): Payload<Value>, steps: Steps, info: TaskInfo
 /// Waits for the approver that the payload names.
 async fn ask(Payload(request): Payload<Value>, steps: Steps) -> Done {
     let vote = Wait::approval().timeout(ms(&request, "within_ms"), TimeoutBehavior::Escalate);
+    let vote = vote.subject(request["subject"].as_str().unwrap_or_default());
     let vote = steps.wait(request["approver"].as_str().unwrap_or("operator"), vote).await?;
     Ok(Json(json!({"approved": vote.is_approved()})))
 }
