@@ -7,7 +7,7 @@ use crate::proofs;
 use crate::workspace::{Workspace, execute, profile};
 
 /// Every benchmark, in the order in which `bench all` runs them.
-const NAMES: [&str; 23] = [
+const NAMES: [&str; 27] = [
     "throughput",
     "latency",
     "remote",
@@ -28,6 +28,10 @@ const NAMES: [&str; 23] = [
     "children",
     "schedules",
     "keys",
+    "actors",
+    "idle-actors",
+    "spread",
+    "fair",
     "suspend",
     "suspended",
     "waiting",

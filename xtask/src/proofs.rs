@@ -7,8 +7,8 @@ use crate::workspace::{Workspace, build, execute, profile};
 use crate::{services, upgrade};
 
 /// The subcommands of the program `proofs`.
-pub const NAMES: [&str; 9] =
-    ["kills", "faults", "cluster", "proxies", "upgrade", "orders", "fires", "older", "footprint"];
+pub const NAMES: [&str; 10] =
+    ["kills", "faults", "cluster", "proxies", "upgrade", "orders", "wallets", "fires", "older", "footprint"];
 
 /// Fetches and builds what the proof named by the first argument needs, and runs it with the others.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {

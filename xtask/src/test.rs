@@ -24,11 +24,13 @@ const QUICK: [(&str, &str, &[&str]); 3] = [
 const QUICK_RUNS: [(&str, &str); 2] = [("simulation", "sim --seeds 10"), ("kills", "proofs kills --from 0 --rounds 1")];
 
 /// These start servers of their own, or need none.
-const FURTHER_RUNS: [(&str, &str); 6] = [
+const FURTHER_RUNS: [(&str, &str); 8] = [
     ("further seeds", "sim --from 10 --seeds 100"),
     ("simulated handlers", "sim --handlers --seeds 20"),
+    ("simulated actors", "sim --actors --seeds 20"),
     ("further kills", "proofs kills --from 1 --rounds 2"),
     ("orders", "proofs orders --backend sqlite --orders 48 --kills 3"),
+    ("wallets", "proofs wallets --backend sqlite --wallets 20 --transfers 200 --faults 4 --partitions 16"),
     ("killed PostgreSQL", "proofs faults --rounds 1 --seed 0 --only store-killed-on-postgres"),
     (
         "cluster",

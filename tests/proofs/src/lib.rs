@@ -15,6 +15,7 @@ mod proxies;
 pub mod report;
 pub mod rig;
 mod upgrade;
+mod wallets;
 
 pub use options::Proof;
 
@@ -33,6 +34,8 @@ pub fn run(proof: &Proof) -> Fallible {
         Proof::Proxies(args) => block_on(proxies::run(args)),
         Proof::Orders(args) => block_on(orders::run(args)),
         Proof::OrderWorker(args) => block_on(orders::worker::run(args)),
+        Proof::Wallets(args) => block_on(wallets::run(args)),
+        Proof::WalletWorker { is_new, urls } => block_on(wallets::worker::run(*is_new, urls)),
         Proof::Fires(args) => block_on(fires::run(args)),
         Proof::Older(args) => block_on(older::run(args)),
         Proof::Footprint(args) => block_on(footprint::run(args)),

@@ -31,6 +31,18 @@ pub enum Proof {
     /// One worker process of `orders`.
     #[command(hide = true)]
     OrderWorker(OrderWorker),
+    /// Kills and freezes nodes and workers under transfers between durable actors, whose states migrate midway.
+    Wallets(Wallets),
+    /// One worker process of `wallets`.
+    #[command(hide = true)]
+    WalletWorker {
+        /// Runs the code with the second schema.
+        #[arg(long = "new")]
+        is_new: bool,
+        /// The nodes.
+        #[arg(required = true)]
+        urls: Vec<String>,
+    },
     /// Kills, freezes and restarts node processes under schedules, and accounts for every time.
     Fires(Fires),
     /// Runs a worker of an older program beside workers with steps.
@@ -162,6 +174,25 @@ pub struct OrderWorker {
     /// A mistake in the handler.
     #[arg(long, value_enum)]
     pub flaw: Option<Flaw>,
+}
+
+#[derive(Debug, Args)]
+pub struct Wallets {
+    /// The stores, one after the other. SQLite has one node.
+    #[arg(long, value_delimiter = ',', default_value = "sqlite,postgres,valkey-cluster")]
+    #[arg(value_parser = ["sqlite", "postgres", "redis", "valkey-cluster"])]
+    pub backend: Vec<String>,
+    #[command(flatten)]
+    pub shape: Shape,
+    /// The number of wallets.
+    #[arg(long, default_value = "100", value_parser = value_parser!(u32).range(2..=1000))]
+    pub wallets: u32,
+    /// Transfers on each store.
+    #[arg(long, default_value = "10000")]
+    pub transfers: NonZeroU32,
+    /// Faults. In turn, a worker is killed, a node is killed, a worker is frozen and a node is frozen.
+    #[arg(long, default_value = "50", value_parser = value_parser!(u32).range(4..))]
+    pub faults: u32,
 }
 
 #[derive(Debug, Args)]
