@@ -14,7 +14,7 @@ use std::pin::pin;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Reads that a gate lets run at once: half the readers of a default store.
@@ -131,11 +131,14 @@ impl LaneReads {
 }
 
 /// Counts a partition as loading while it lives.
-pub(crate) struct Loading(Arc<AtomicUsize>);
+pub(crate) struct Loading(Arc<(AtomicUsize, Notify)>);
 
 impl Drop for Loading {
     fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
+        let (count, ended) = &*self.0;
+        if count.fetch_sub(1, Ordering::Relaxed) == 1 {
+            ended.notify_waiters();
+        }
     }
 }
 
@@ -153,7 +156,7 @@ pub(crate) struct ReadOrder {
     wanted: Mutex<HashMap<LaneId, LaneRead>>,
     /// The wanted lanes, oldest first.
     lanes: Watched<Vec<LaneId>>,
-    loading: Arc<AtomicUsize>,
+    loading: Arc<(AtomicUsize, Notify)>,
 }
 
 impl ReadOrder {
@@ -204,13 +207,21 @@ impl ReadOrder {
 
     /// Counts one more partition as loading.
     pub(crate) fn begin_loading(&self) -> Loading {
-        self.loading.fetch_add(1, Ordering::Relaxed);
+        self.loading.0.fetch_add(1, Ordering::Relaxed);
         Loading(self.loading.clone())
     }
 
     /// Counts the partitions whose head is being read.
     pub(crate) fn loading(&self) -> usize {
-        self.loading.load(Ordering::Relaxed)
+        self.loading.0.load(Ordering::Relaxed)
+    }
+
+    /// Waits until no head is being read.
+    pub(crate) async fn all_loaded(&self) {
+        let ended = self.loading.1.notified();
+        if self.loading() > 0 {
+            ended.await;
+        }
     }
 }
 

@@ -42,6 +42,9 @@ pub(crate) struct WorkerState {
     pub(crate) orders: Notify,
     /// A lane owes its old work a turn.
     pub(crate) ageing: Notify,
+    /// A lane has got its first fair key.
+    pub(crate) fair: Notify,
+    newly_fair: Mutex<BTreeSet<LaneId>>,
     unsettled: Mutex<BTreeSet<LaneId>>,
     pollers: Mutex<Pollers>,
     overtaking: Mutex<BTreeMap<LaneId, Overtaking>>,
@@ -55,6 +58,17 @@ impl WorkerState {
     /// Locks the lanes whose last staged order is not settled. The store may not show those orders yet.
     pub(crate) fn unsettled(&self) -> MutexGuard<'_, BTreeSet<LaneId>> {
         lock(&self.unsettled)
+    }
+
+    /// Notes a lane that is to become fair in all partitions.
+    pub(crate) fn saw_fair_key(&self, lane: &LaneId) {
+        lock(&self.newly_fair).insert(lane.clone());
+        self.fair.notify_one();
+    }
+
+    /// Takes the lanes that are to become fair.
+    pub(crate) fn take_newly_fair(&self) -> BTreeSet<LaneId> {
+        std::mem::take(&mut lock(&self.newly_fair))
     }
 
     /// Notes a request for work.

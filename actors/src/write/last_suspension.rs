@@ -26,7 +26,7 @@ pub(crate) fn cached(cache: &impl Source, execution: &Execution) -> Option<Suspe
     let suspension =
         waits.current.as_ref().filter(|last| last.attempt_index == attempt.index || inherits(last.attempt_index))?;
     let keys = suspension.observed();
-    let mut room = BYTES_MAX.checked_sub(suspension.continuation_metadata_pointer.as_deref().map_or(0, str::len))?;
+    let mut room = BYTES_MAX.checked_sub(suspension.note().pointer.map_or(0, str::len))?;
     let signals = keys.iter().map(|key| {
         let WaitRecord::Signal(signal) = find(WaitKey::Signal(id, *key))? else { return None };
         let stored = match find(WaitKey::SignalBytes(id, *key)) {
@@ -64,7 +64,7 @@ pub(crate) fn view(suspension: &Suspension, keys: &[SignalKey], signals: Vec<Res
         requested_by: suspension.requested_by,
         created_at: suspension.created_at,
         timeout: suspension.timeout,
-        continuation_metadata_pointer: suspension.continuation_metadata_pointer.as_deref().map(str::to_owned),
+        continuation_metadata_pointer: suspension.note().pointer.map(str::to_owned),
         satisfied_at: suspension.satisfied_at,
         closed: suspension.closed.as_ref().map(|closed| ClosedView {
             at: closed.at,

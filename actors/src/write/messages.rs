@@ -63,6 +63,15 @@ pub struct ClaimRequest {
     pub(crate) round: Option<Round>,
 }
 
+/// A key of a quota policy that has refused a claim.
+#[derive(Debug)]
+pub struct FullKey {
+    pub(crate) group: ReadyGroup,
+    /// The band of the refused execution. A more urgent one may still get room.
+    pub(crate) band: i64,
+    pub(crate) refusal: leasehold_core::command::limits::Refusal,
+}
+
 /// Takes the tasks of a claim once they are durable; gives back what could
 /// not be delivered.
 pub type ClaimSink = Box<dyn FnOnce(EngineResult<Vec<Assignment>>) -> Vec<Assignment> + Send>;
@@ -164,6 +173,8 @@ pub enum PartitionMsg {
     ClaimedBefore(RequestId, oneshot::Sender<Vec<Uuid>>),
     /// Tell when an execution has ended.
     Watch(Uuid, Watcher),
+    /// Set aside the ready work of a quota key.
+    SetAside(Arc<FullKey>),
     /// Say again what is ready, in full.
     Advertise,
     /// The stored index was mended.
@@ -258,6 +269,8 @@ pub struct Recovered {
     pub(crate) due: Vec<DueEntry>,
     /// Records of unfinished work on flows.
     pub(crate) flows_left: Vec<Record>,
+    /// The settings of lanes that are or were fair.
+    pub(crate) shares: Vec<Arc<leasehold_core::record::LaneShares>>,
     /// Nothing is stored; nothing had to be read.
     pub(crate) empty: bool,
 }

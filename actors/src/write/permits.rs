@@ -147,9 +147,12 @@ impl NamespacePermits {
     ) -> Result<Option<Permit>, EngineError> {
         let mut counts: BTreeMap<&Namespace, usize> = BTreeMap::new();
         for command in commands {
-            if let Command::CreateExecution(args) = command {
-                *counts.entry(&args.namespace).or_default() += 1;
-            }
+            let namespace = match command {
+                Command::CreateExecution(args) => &args.namespace,
+                Command::SendMessages(args) => &args.address.namespace,
+                _ => continue,
+            };
+            *counts.entry(namespace).or_default() += 1;
         }
         if counts.is_empty() {
             return Ok(None);

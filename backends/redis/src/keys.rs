@@ -259,21 +259,21 @@ pub(crate) fn entry(member: &[u8]) -> Option<Entry> {
     }
 }
 
-/// The members of the index that an execution has: where it stands, and its
-/// timer.
-pub(crate) fn members(execution: &Execution, id: Uuid) -> [Option<Vec<u8>>; 2] {
-    let place = match index::queue(execution) {
+/// The members of the index that an execution has: where it stands, its timer, and its creation if its rank hides that.
+pub(crate) fn members(execution: &Execution, id: Uuid) -> [Option<Vec<u8>>; 3] {
+    let (queue, created_at) = (index::queue(execution), execution.spec.created_at);
+    let created = || [&[WAITING][..], &ordered(created_at.0), id.as_bytes()].concat();
+    let hides_creation = matches!(queue, Queue::Ready { .. }) && execution.ranked_at() != created_at;
+    let place = match queue {
         Queue::Ready { rank } => {
             Some(ready_member(&group_name(&execution.lane_id, &execution.spec.requirements), rank, id))
         }
         Queue::Active { .. } => Some(active_member(id)),
-        Queue::Delayed { .. } | Queue::Blocked { .. } | Queue::Suspended => {
-            Some([&[WAITING][..], &ordered(execution.spec.created_at.0), id.as_bytes()].concat())
-        }
+        Queue::Delayed { .. } | Queue::Blocked { .. } | Queue::Suspended => Some(created()),
         // Ended executions have a set of their own.
         Queue::Terminal { .. } => None,
     };
-    [place, index::stored_due(execution).map(|at| due_member(at, id))]
+    [place, index::stored_due(execution).map(|at| due_member(at, id)), hides_creation.then(created)]
 }
 
 /// A part of the index to be read.

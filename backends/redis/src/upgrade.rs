@@ -104,7 +104,7 @@ impl Upgrade for RedisBackend {
         self.fill_set(partition, Kind::Kept, &suspend_keys, |(name, _)| Some((Kind::Listed, name))).await?;
         let place = |(_, bytes): Row| match codec::decode::<Execution>(&bytes) {
             Ok(execution) => {
-                let [queued, _] = keys::members(&execution, execution.id.uuid());
+                let [queued, ..] = keys::members(&execution, execution.id.uuid());
                 let ended = keys::ended_member(&execution).map(|member| (Kind::Ended, member.to_vec()));
                 ended.or(queued.map(|member| (Kind::Index, member)))
             }

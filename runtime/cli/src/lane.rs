@@ -1,15 +1,15 @@
-//! `leasehold lane`: pause, resume, drain or disable a lane.
+//! `leasehold lane`: pause, resume, drain or disable a lane, or make it fair.
 
 use crate::connection::Connection;
 use crate::error::CliError;
 use crate::watch::Watch;
 use crate::{output, render};
 use clap::{Args, Subcommand};
-use leasehold_contract::{Controls, LANE_WAIT_MS_MAX, SetLaneState, WatchLane};
+use leasehold_contract::{Controls, LANE_WAIT_MS_MAX, SetLaneShares, SetLaneState, WatchLane};
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
 
-/// Pause, resume, drain or disable a lane.
+/// Pause, resume, drain or disable a lane, or make it fair.
 #[derive(Args, Debug)]
 pub struct LaneArgs {
     #[command(subcommand)]
@@ -32,6 +32,39 @@ enum Verb {
     },
     /// Refuse submissions, and start nothing more.
     Disable(Target),
+    /// Let the keys of a lane take turns, so that the flood of one holds up no other.
+    ///
+    /// The key of an execution is its `--fair-key`, or else its namespace.
+    Fair(Fair),
+}
+
+#[derive(Args, Debug)]
+struct Fair {
+    /// The lane.
+    #[arg(value_parser = |text: &str| LaneId::try_new(text.trim()))]
+    lane: LaneId,
+    /// The claims that a key gets in each round, from the default of 1 to 100. Other keys keep theirs.
+    #[arg(long = "weight", value_name = "KEY=N", value_parser = weight)]
+    weights: Vec<(String, u32)>,
+    /// End the turns, also for work with a fair key.
+    #[arg(long, conflicts_with = "weights")]
+    off: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+fn weight(text: &str) -> Result<(String, u32), &'static str> {
+    let pair = text.rsplit_once('=').and_then(|(key, weight)| Some((key.to_owned(), weight.parse().ok()?)));
+    pair.ok_or("give a key and a whole number, such as acme=5")
+}
+
+impl Fair {
+    async fn run(&self) -> Result<(), CliError> {
+        let mut args = SetLaneShares::new(self.lane.clone());
+        (args.off, args.weights) = (self.off, self.weights.iter().cloned().collect());
+        render::show(&self.connection.engine()?.set_lane_shares(args).await?, self.connection.json);
+        Ok(())
+    }
 }
 
 #[derive(Args, Debug)]
@@ -48,9 +81,12 @@ struct Target {
 
 impl LaneArgs {
     pub(crate) const fn connection(&mut self) -> &mut Connection {
-        let (Verb::Pause(target) | Verb::Resume(target) | Verb::Drain { target, .. } | Verb::Disable(target)) =
-            &mut self.verb;
-        &mut target.connection
+        match &mut self.verb {
+            Verb::Pause(target) | Verb::Resume(target) | Verb::Drain { target, .. } | Verb::Disable(target) => {
+                &mut target.connection
+            }
+            Verb::Fair(fair) => &mut fair.connection,
+        }
     }
 
     pub(crate) async fn run(&self) -> Result<(), CliError> {
@@ -59,6 +95,7 @@ impl LaneArgs {
             Verb::Resume(target) => (LaneState::Active, target),
             Verb::Drain { target, .. } => (LaneState::Draining, target),
             Verb::Disable(target) => (LaneState::Disabled, target),
+            Verb::Fair(fair) => return fair.run().await,
         };
         let args = SetLaneState { lane_id: target.lane.clone(), state, reason: target.reason.clone() };
         let mut change = target.connection.engine()?.set_lane_state(args).await?;

@@ -1,4 +1,4 @@
-//! The types of `describe_lane`, `watch_lane` and `set_lane_state`.
+//! The types of `describe_lane`, `watch_lane`, `set_lane_state` and `set_lane_shares`.
 
 pub use leasehold_core::command::SetLaneState;
 use leasehold_core::ids::LaneId;
@@ -63,9 +63,15 @@ pub struct LaneDescription {
     pub reason: Option<String>,
     /// The time at which it was set.
     pub state_set_at: Option<Rfc3339>,
-    /// True until the state has reached every partition.
+    /// True until the state and the fair turns have reached every partition.
     #[serde(default)]
     pub is_changing: bool,
+    /// True if its keys take turns.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub fair: bool,
+    /// The keys with a weight above 1.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub weights: BTreeMap<String, u32>,
     /// The number of executions that have not ended. It is absent while partitions are being counted.
     pub open: Option<u64>,
     /// Those executions by state. Held ones count as `waiting`.
@@ -110,6 +116,56 @@ pub struct LaneChange {
     pub open: Option<u64>,
     /// The consequences, for people.
     pub effect: String,
+    /// For people: a note that the lane is new, so that its name may be misspelt.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// Arguments of `set_lane_shares`. Refused with `invalid_input` for a bad weight, or over 1,000 weights above 1.
+#[derive(Clone, Debug, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct SetLaneShares {
+    /// The lane. It need not exist yet.
+    pub lane_id: LaneId,
+    /// True to end the turns. A `fair_key` then no longer starts them.
+    #[serde(default)]
+    pub off: bool,
+    /// The claims that a key gets in each round, from the default of 1 to 100. Other keys keep their weights.
+    #[serde(default)]
+    pub weights: BTreeMap<String, u32>,
+}
+
+impl SetLaneShares {
+    /// Makes a lane fair, and changes no weight.
+    pub const fn new(lane_id: LaneId) -> Self {
+        Self { lane_id, off: false, weights: BTreeMap::new() }
+    }
+
+    /// Sets the weight of a key.
+    #[must_use]
+    pub fn weight(mut self, key: impl Into<String>, weight: u32) -> Self {
+        self.weights.insert(key.into(), weight);
+        self
+    }
+
+    /// Ends the turns instead.
+    #[must_use]
+    pub const fn off(mut self) -> Self {
+        self.off = true;
+        self
+    }
+}
+
+/// Outcome of `set_lane_shares`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct LaneSharesSet {
+    /// True if the lane's keys take turns.
+    pub fair: bool,
+    /// All keys with a weight above 1.
+    pub weights: BTreeMap<String, u32>,
+    /// True while the work that was ready before is still getting its turns.
+    pub is_changing: bool,
     /// For people: a note that the lane is new, so that its name may be misspelt.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,

@@ -84,6 +84,7 @@ impl ExecutionTerms {
         let further = [
             ("quota_policy_id", quota_policy_id.map(|id| Value::from(id.to_string()))),
             ("quota_key", quota_key.as_deref().map(Value::from)),
+            ("fair_key", execution.fair_key()?.as_deref().map(Value::from)),
             ("retention_ms", extras.and_then(|extras| extras.retention_ms).map(Value::from)),
         ];
         for (name, value) in further {

@@ -13,6 +13,7 @@ use crate::decision::{BlobWrite, Change, ChangeSet};
 use crate::error::EngineError;
 use crate::format::Format;
 use crate::ids::{ExecutionId, LaneId};
+use crate::partition::PartitionConfig;
 use crate::record::flow::FlowKey;
 use crate::record::{Blob, BlobKey, Execution, Idempotency, IdempotencyKey, Lane, Named, Record, RecordKey};
 use foldhash::fast::RandomState;
@@ -54,6 +55,11 @@ pub trait Source {
 
     /// Bytes beside an execution, in the same way.
     fn find_blob(&self, key: &BlobKey) -> Option<Option<Blob>>;
+
+    /// Returns the partition counts of the store.
+    fn partitions(&self) -> PartitionConfig {
+        PartitionConfig::default()
+    }
 }
 
 /// All records there are, without blobs: for whoever decides without a store.
@@ -105,6 +111,11 @@ impl<'a> View<'a> {
     /// Returns the format in force. A rule asks for it to do without what an older format lacks.
     pub const fn format(&self) -> Format {
         self.format
+    }
+
+    /// Returns the partition counts of the store.
+    pub fn partitions(&self) -> PartitionConfig {
+        self.source.partitions()
     }
 
     /// Returns the staged changes and the keys of the records that were read.

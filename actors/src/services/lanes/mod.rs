@@ -2,6 +2,9 @@
 
 pub(crate) mod ageing;
 pub(crate) mod orders;
+mod shares;
+
+pub(crate) use shares::set_lane_shares;
 
 use crate::engine::EngineHandle;
 use crate::services::stats::read_stats;
@@ -14,11 +17,15 @@ use leasehold_contract::{
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
+use leasehold_core::record::Fairness;
 use leasehold_core::search::is_end;
 use leasehold_core::state::LaneState;
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use std::collections::BTreeMap;
 use std::time::Duration;
+
+/// The time that a caller has for its own fan-out, and the pause between tries.
+const PAUSE: Duration = Duration::from_secs(2);
 
 /// The number of partitions that are read at once.
 const READERS: usize = 4;
@@ -143,6 +150,9 @@ pub(crate) async fn watch_lane(engine: &EngineHandle, args: WatchLane) -> Engine
         (description.state, description.is_changing) = (order.state, !order.settled);
         description.reason.clone_from(&order.reason);
         description.state_set_at = Some(Rfc3339(order.set_at));
+        if let Some(Fairness { is_off, weights }) = order.extensions.get()? {
+            (description.fair, description.weights) = (!is_off, weights);
+        }
     }
     if let Some(LaneStats { states, held, .. }) = open {
         (description.open, description.held) = (Some(states.values().sum()), held);

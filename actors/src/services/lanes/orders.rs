@@ -1,5 +1,6 @@
 //! Carries the ordered state of a lane to every partition, also after a crash or a caller that hung up.
 
+use super::{PAUSE, shares};
 use crate::engine::EngineHandle;
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::EngineResult;
@@ -8,10 +9,6 @@ use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{KeptKind, LaneOrder, Named};
 use std::sync::Arc;
-use std::time::Duration;
-
-/// The time that a caller has for its own fan-out, and the pause between tries.
-const PAUSE: Duration = Duration::from_secs(2);
 
 impl EngineHandle {
     /// Returns the last order of a lane. A lane without one is active.
@@ -19,14 +16,17 @@ impl EngineHandle {
         self.load_named(op, Partition::SYSTEM, LaneOrder::key_of(lane)).await
     }
 
-    /// Stores an order in every partition. Returns false if a later order has replaced it.
-    pub(super) async fn spread_order(&self, order: Arc<LaneOrder>) -> EngineResult<bool> {
+    /// Stores an order in every partition, and settles it unless it owes rounds.
+    pub(super) async fn spread_order(&self, order: Arc<LaneOrder>) -> EngineResult<()> {
         let apply = |partition| (ApplyLaneOrder { partition, order: order.clone() }.into_command(), false);
         let commands = self.env.options.partitions.flows().map(apply).collect();
         for reply in self.router.submit_bulk(commands).await {
             reply?;
         }
-        self.router.submit(SettleLaneOrder(order)).await
+        if !order.owes_rounds() {
+            self.router.submit(SettleLaneOrder(order)).await?;
+        }
+        Ok(())
     }
 
     /// Returns true while this node serves the system partition.
@@ -35,8 +35,12 @@ impl EngineHandle {
     }
 }
 
-/// Completes the orders that some partition may lack.
+/// Completes the orders that some partition may lack, and those that a first fair key implies.
 pub(crate) async fn complete(engine: EngineHandle) {
+    futures::future::join(complete_stored(&engine), shares::start_turns(&engine)).await;
+}
+
+async fn complete_stored(engine: &EngineHandle) {
     if !engine.env.options.automatic {
         return;
     }
@@ -46,13 +50,18 @@ pub(crate) async fn complete(engine: EngineHandle) {
         if !engine.keeps_registry() {
             continue;
         }
-        match complete_all(&engine).await {
+        match complete_all(engine).await {
             Ok(()) if engine.env.workers.unsettled().is_empty() => continue,
             Ok(()) => {}
             Err(error) => tracing::debug!(%error, "the state of a lane has not reached every partition; trying again"),
         }
         engine.env.workers.orders.notify_one();
     }
+}
+
+async fn complete_one(engine: &EngineHandle, order: Arc<LaneOrder>) -> EngineResult<()> {
+    engine.spread_order(order.clone()).await?;
+    shares::give_rounds(engine, &order).await
 }
 
 async fn complete_all(engine: &EngineHandle) -> EngineResult<()> {
@@ -66,7 +75,7 @@ async fn complete_all(engine: &EngineHandle) -> EngineResult<()> {
             // After a restart, a partition offers a closed lane until it loads the record. A repeat makes it load that.
             let is_offered = !engine.node.dispatcher.get().queues(&order.lane_id, i64::MIN).is_empty();
             if (!order.settled || is_offered && !order.state.hands_out())
-                && let Err(error) = engine.spread_order(order).await
+                && let Err(error) = complete_one(engine, order).await
             {
                 outcome = Err(error);
             }

@@ -16,6 +16,7 @@ use leasehold_core::command::schedules::{
 use leasehold_core::format::Format;
 use leasehold_core::ids::Namespace;
 use leasehold_core::partition::Partition;
+use leasehold_core::record::Extras;
 use leasehold_core::record::Record;
 use leasehold_core::schedule::{
     Address, Conduct, Definition, ScheduleTarget, Target, Times, Timing, check_full_name, check_name, within,
@@ -52,6 +53,15 @@ fn definition(engine: &EngineHandle, args: PutSchedule) -> EngineResult<Definiti
     };
     let timing = Timing { cron, time_zone, every_ms, starts_at, ends_at };
     let definition = Definition::new(&timing, Conduct { overlap, catch_up, catch_up_window_ms, jitter_ms }, &target)?;
+    // An older owner would store the policy, and ignore a newer member of it such as `fair_key`.
+    let policies = match &target {
+        Target::Execution(execution) => vec![&execution.policy],
+        Target::Flow(flow) => flow.members.iter().map(|member| &member.policy).collect(),
+    };
+    for policy in policies.into_iter().flatten() {
+        let needed = Extras::from_policy(policy.get().as_bytes())?.extensions.first_format();
+        engine.env.format.in_force().require(needed, "put_schedule")?;
+    }
     if !args.replace_unclaimed {
         return Ok(definition);
     }

@@ -4,9 +4,11 @@ use super::needs::{Floors, Need, Needs};
 use super::{WorkerKey, WorkerSpec};
 use crate::shared::watched::Changes;
 use crate::write::line::Place;
+use leasehold_backend::ReadyGroup;
 use leasehold_contract::Assignment;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{LaneId, NodeId};
+use leasehold_core::record::band;
 use std::collections::BTreeMap;
 use tokio::sync::mpsc;
 
@@ -61,6 +63,13 @@ impl Away {
         all.filter(|(.., need)| need.fits(lanes, offered))
             .min_by_key(|(rank, ..)| *rank)
             .map(|(_, node, need)| (node, need))
+    }
+
+    /// Returns the lowest rank that any node has named for a group, in the band of `near`.
+    pub fn lowest(&self, group: &ReadyGroup, near: i64) -> Option<i64> {
+        let all = self.needs.values().flat_map(|(needs, _)| &needs.groups);
+        let of_group = all.filter(|need| need.lane_id == group.lane_id && need.requirements == group.requirements);
+        of_group.map(|need| need.rank).filter(|rank| band(*rank) == band(near)).min()
     }
 
     /// Returns the best rank that a worker can get at any node, or at any but one.

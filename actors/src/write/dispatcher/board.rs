@@ -2,22 +2,30 @@
 
 use super::away::{AHEAD_MS, Away, FETCH_MAX, Fetch};
 use super::head::Head;
-use super::heads::{Heads, Turn};
+use super::heads::{Heads, Portion, Turn};
 use super::needs::Floors;
+use super::rounds::FairLanes;
 use super::{WorkerKey, WorkerSpec};
 use crate::write::gather::Round;
 use crate::write::line::Line;
-use crate::write::messages::ClaimRequest;
+use crate::write::messages::{ClaimRequest, FullKey};
 
 use leasehold_backend::ReadyGroup;
 use leasehold_contract::Assignment;
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{RANK_PER_PRIORITY, band};
+use leasehold_core::record::limits::LimitId;
+use leasehold_core::record::{band, last_of_band};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
+
+/// The most quota keys whose refusals are counted.
+const FULL_KEYS_MAX: usize = 1024;
+
+/// Checking so many ready executions for a full key is taken to cost as much as one refused claim.
+const CHECKS_PER_REFUSAL: usize = 2048;
 
 struct Worker {
     spec: Box<WorkerSpec>,
@@ -51,6 +59,11 @@ pub(super) struct Board {
     pub(super) heads: Heads,
     /// The work of other nodes, in a cluster.
     pub(super) away: Option<Away>,
+    pub(super) fair: FairLanes,
+    /// The claims that each quota key has refused since its work was last set aside everywhere.
+    refusals: BTreeMap<LimitId, usize>,
+    /// Counts the claims at other nodes.
+    fetched: usize,
     line: Arc<Line>,
     workers: BTreeMap<WorkerKey, Worker>,
     /// Of all workers together.
@@ -72,6 +85,9 @@ impl Default for Board {
         Self {
             heads: Heads::default(),
             away: None,
+            fair: FairLanes::default(),
+            refusals: BTreeMap::new(),
+            fetched: 0,
             line: Arc::default(),
             workers: BTreeMap::new(),
             credits: 0,
@@ -125,6 +141,22 @@ impl Board {
 
     pub(super) fn forget(&mut self, partition: Partition) {
         self.heads.forget(partition);
+        self.fair.forget(partition);
+    }
+
+    /// Counts a refused claim. Once a key has refused several, returns the partitions that may have more of its work.
+    pub(super) fn refused(&mut self, full: &FullKey) -> Vec<Partition> {
+        if self.refusals.len() >= FULL_KEYS_MAX {
+            self.refusals.clear();
+        }
+        let heads = || self.heads.of_group(&full.group).filter(|(_, head)| head.has_limit);
+        let count = self.refusals.entry(full.refusal.limit).or_default();
+        *count += 1;
+        if *count < 3 + heads().map(|(_, head)| head.count()).sum::<usize>() / CHECKS_PER_REFUSAL {
+            return Vec::new();
+        }
+        *count = 0;
+        heads().map(|(partition, _)| *partition).collect()
     }
 
     pub(super) fn open(
@@ -192,7 +224,9 @@ impl Board {
                     break;
                 }
                 match self.choose(key) {
-                    Some(Choice::Home(turn, floor)) => matches.extend(self.claim(key, turn, floor, claim_batch)),
+                    Some(Choice::Home(turn, floor)) => {
+                        matches.extend(self.claim(key, &turn, floor, claim_batch).into_iter().flatten());
+                    }
                     Some(Choice::Away(lane, most)) => self.fetch(key, &lane, most, &mut fetches),
                     None => break,
                 }
@@ -204,7 +238,7 @@ impl Board {
     }
 
     /// Spends the credits of another node's worker on the heads of this node, down to the floors of its lanes.
-    pub(super) fn match_guest(&mut self, key: WorkerKey, floors: &Floors, claim_batch: u32) -> Option<Match> {
+    pub(super) fn match_guest(&mut self, key: WorkerKey, floors: &Floors, claim_batch: u32) -> Option<Vec<Match>> {
         let WorkerSpec { lanes, capabilities, .. } =
             &mut *self.workers.get_mut(&key).filter(|guest| guest.credits > 0)?.spec;
         let floor =
@@ -213,7 +247,7 @@ impl Board {
         lanes.retain(|lane| best(lane).is_some_and(|(rank, _)| band(rank) <= floor(lane)));
         let turn = self.heads.turn(lanes, capabilities)?;
         let floor = floor(&turn.group.lane_id);
-        self.claim(key, turn, floor, claim_batch)
+        self.claim(key, &turn, floor, claim_batch)
     }
 
     /// Chooses the place of a worker's next claim.
@@ -227,6 +261,11 @@ impl Board {
             return Some(Choice::Home(self.heads.turn(lanes, offered)?, i64::MAX));
         };
         let (lane, rank) = (need.lane_id.clone(), need.rank);
+        let has_rounds = lanes.iter().any(|lane| self.fair.contains(lane));
+        let behind = has_rounds.then(|| self.lane_behind(&worker.spec, band(rank)));
+        let is_ahead =
+            |home: i64| behind.map_or(rank < home - AHEAD_MS, |found| found.is_some() && band(rank) == band(home));
+        let lane = behind.flatten().cloned().unwrap_or(lane);
         match self.heads.best(lanes, offered) {
             _ if band(rank) > self.heads.read_until(&lane, offered) => {}
             None => return Some(Choice::Away(lane, worker.credits)),
@@ -235,7 +274,7 @@ impl Board {
                     return Some(Choice::Away(lane, worker.credits));
                 }
             }
-            Some((home, _)) if rank < home - AHEAD_MS && !worker.was_away => {
+            Some((home, _)) if is_ahead(home) && !worker.was_away => {
                 return Some(Choice::Away(lane, worker.credits.div_ceil(2)));
             }
             Some(_) => {}
@@ -248,28 +287,48 @@ impl Board {
         })
     }
 
+    /// Returns one of a worker's lanes in which another node has fallen behind this one, within a band.
+    ///
+    /// Rounds do not compare with the ranks of other lanes. So each lane is judged alone, and the lanes take turns.
+    fn lane_behind<'a>(&self, spec: &'a WorkerSpec, within: i64) -> Option<&'a LaneId> {
+        let (away, offered) = (self.away.as_ref()?, &spec.capabilities);
+        let is_behind = |lane: &&LaneId| {
+            let (lanes, lead) = (std::slice::from_ref(*lane), if self.fair.contains(lane) { 1 } else { AHEAD_MS });
+            let home = self.heads.best(lanes, offered).map_or(i64::MAX, |(rank, _)| rank);
+            away.rank(lanes, offered, None).is_some_and(|rank| band(rank) == within && rank < home - lead)
+        };
+        let behind: Vec<_> = spec.lanes.iter().filter(is_behind).collect();
+        behind.get(self.fetched.checked_rem(behind.len())?).copied()
+    }
+
     /// Spends credits of a worker on a head of this node. The claim stops before a priority that would pass other work.
-    fn claim(&mut self, key: WorkerKey, turn: Turn, elsewhere: i64, claim_batch: u32) -> Option<Match> {
+    fn claim(&mut self, key: WorkerKey, turn: &Turn, elsewhere: i64, claim_batch: u32) -> Option<Vec<Match>> {
         let worker = self.workers.get_mut(&key)?;
-        let (spec, head) = (&worker.spec, self.heads.head(&turn)?);
-        let floor = self.heads.rival(&turn, &spec.lanes, &spec.capabilities).min(elsewhere).max(band(turn.rank));
-        let count = head.count_until(floor).min(turn.most);
-        let asked = worker.credits.min(claim_batch).min(u32::try_from(count).unwrap_or(u32::MAX)).max(1);
-        let place = head.has_limit.then(|| Arc::new(self.line.enter(turn.rank)));
-        self.heads.took(turn.partition, &turn.group, Some(asked as usize));
-        let found = Match {
-            partition: turn.partition,
+        let (spec, head) = (&worker.spec, self.heads.head(turn)?);
+        let floor = self.heads.rival(turn, &spec.lanes, &spec.capabilities).min(elsewhere).max(band(turn.rank));
+        let most = worker.credits.min(claim_batch).min(u32::try_from(turn.most).unwrap_or(u32::MAX));
+        let portions = if head.ranks.is_empty() {
+            let count = most.min(u32::try_from(head.count_until(floor)).unwrap_or(u32::MAX)).max(1);
+            let portion = Portion { partition: turn.partition, rank: turn.rank, count, has_limit: head.has_limit };
+            self.heads.took(turn.partition, &turn.group, Some(count as usize));
+            vec![portion]
+        } else {
+            self.heads.take_lowest(turn, &spec.capabilities, most)
+        };
+        let claim = |portion: &Portion| Match {
+            partition: portion.partition,
             worker: key,
             request: Box::new(ClaimRequest {
                 floor,
-                place,
+                place: portion.has_limit.then(|| Arc::new(self.line.enter(portion.rank))),
                 round: self.round.clone(),
-                ..spec.request(Some(turn.group), asked)
+                ..spec.request(Some(turn.group.clone()), portion.count)
             }),
             sink: worker.sink.clone(),
         };
+        let found = portions.iter().map(claim).collect();
         worker.was_away = false;
-        let left = worker.credits - asked;
+        let left = worker.credits - portions.iter().map(|portion| portion.count).sum::<u32>();
         self.set_credits(key, left);
         Some(found)
     }
@@ -292,12 +351,11 @@ impl Board {
             fetch.credits += credits;
         } else {
             // Claims of the same priority do not wait for it.
-            let last_of_band = band(need.rank) * RANK_PER_PRIORITY + RANK_PER_PRIORITY / 2 - 1;
-            let place = need.has_limit.then(|| (self.line.enter(last_of_band), need.rank));
+            let place = need.has_limit.then(|| (self.line.enter(last_of_band(need.rank)), need.rank));
             let (spec, sink) = ((*worker.spec).clone(), worker.sink.clone());
             fetches.push(Fetch { node, worker: key, spec, credits, floors: Floors::new(), place, sink });
         }
-        worker.was_away = true;
+        (worker.was_away, self.fetched) = (true, self.fetched.wrapping_add(1));
         let left = worker.credits - credits;
         self.set_credits(key, left);
     }
@@ -323,136 +381,4 @@ impl Board {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
-    use super::*;
-    use crate::shared::watched::Changes;
-    use crate::write::dispatcher::needs::{Need, Needs};
-    use leasehold_core::capability::CapabilitySet;
-    use leasehold_core::ids::{NodeId, WorkerId, WorkerInstanceId};
-    use leasehold_core::record::Holder;
-    use uuid::Uuid;
-
-    type Sink = mpsc::Receiver<Vec<Assignment>>;
-
-    fn group() -> ReadyGroup {
-        ReadyGroup { lane_id: LaneId::new("lane"), requirements: CapabilitySet::EMPTY }
-    }
-
-    pub(in super::super) fn worker() -> WorkerSpec {
-        WorkerSpec {
-            lanes: vec![LaneId::new("lane")],
-            worker_id: WorkerId::try_new("worker").unwrap(),
-            worker_instance_id: WorkerInstanceId::try_new("worker-1").unwrap(),
-            holder: Holder::Node(NodeId::from_uuid(Uuid::nil())),
-            capabilities: CapabilitySet::EMPTY,
-            lease_ttl_ms: 1000,
-            request_id: None,
-        }
-    }
-
-    fn open(board: &mut Board, key: u64, credits: u32) -> Sink {
-        let (sender, receiver) = mpsc::channel(1);
-        board.open(WorkerKey(key), Box::new(worker()), sender, credits);
-        receiver
-    }
-
-    /// Returns the worker, partition and task count of each match.
-    fn matched(board: &mut Board, claim_batch: u32) -> Vec<(u64, u16, u32)> {
-        let matches = board.match_all(claim_batch);
-        matches.iter().map(|found| (found.worker.0, found.partition.index, found.request.max)).collect()
-    }
-
-    #[test]
-    fn a_lower_priority_joins_a_claim_elsewhere_only_if_no_other_claim_races_that_one() {
-        let node = |number| NodeId::from_uuid(Uuid::from_u128(number));
-        let need = |priority: i64| Need {
-            lane_id: LaneId::new("lane"),
-            requirements: CapabilitySet::EMPTY,
-            rank: -priority * RANK_PER_PRIORITY,
-            count: 1,
-            has_limit: true,
-        };
-        for (of_first, expected) in [(vec![need(9)], vec![(1, 1), (2, 1), (2, 1)]), (vec![], vec![(2, 2)])] {
-            let (fetches, mut sent) = mpsc::unbounded_channel();
-            let mut away = Away { needs: BTreeMap::new(), serial: 0, fetches, news: Changes::default() };
-            away.set(node(1), Needs { serial: 1, groups: of_first }, false);
-            away.set(node(2), Needs { serial: 1, groups: vec![need(9), need(0)] }, false);
-            let mut board = Board { away: Some(away), ..Board::default() };
-            let _sink = open(&mut board, 1, 3);
-            assert_eq!(matched(&mut board, 16), []);
-            let claims = std::iter::from_fn(|| sent.try_recv().ok());
-            let claims: Vec<_> = claims.map(|fetch| (fetch.node.as_uuid().as_u128(), fetch.credits)).collect();
-            assert_eq!(claims, expected);
-        }
-    }
-
-    #[test]
-    fn credits_that_have_gathered_become_few_claims() {
-        let mut board = Board::default();
-        let _sink = open(&mut board, 1, 0);
-        board.set_head(Partition::flow(3), group(), Some(Head::of(0, 20)));
-        assert!(!board.is_open());
-        for _ in 0..18 {
-            board.credit(WorkerKey(1), 1);
-        }
-        assert!(board.is_open());
-        assert_eq!(matched(&mut board, 16), [(1, 3, 16), (1, 3, 2)]);
-        assert!(!board.is_open(), "the credits are spent");
-        board.credit(WorkerKey(1), 5);
-        assert_eq!(matched(&mut board, 16), [(1, 3, 2)], "what was asked for is not offered again");
-        assert!(!board.is_open(), "nobody has anything");
-    }
-
-    #[test]
-    fn a_lane_is_open_while_one_of_its_workers_can_take_more() {
-        let mut board = Board::default();
-        let _sinks = [open(&mut board, 1, 1), open(&mut board, 2, 1), open(&mut board, 3, 0)];
-        let is_open = |board: &Board| board.is_lane_open(&LaneId::new("lane"));
-        assert!(is_open(&board) && !board.is_lane_open(&LaneId::new("other")));
-        board.set_head(Partition::flow(0), group(), Some(Head::of(0, 1)));
-        assert_eq!(matched(&mut board, 16).len(), 1);
-        assert!(is_open(&board), "the second still waits");
-        board.close(WorkerKey(2));
-        assert!(!is_open(&board));
-        board.credit(WorkerKey(3), 2);
-        board.credit(WorkerKey(3), 2);
-        assert!(is_open(&board));
-        board.close(WorkerKey(3));
-        assert!(!is_open(&board) && !board.is_open());
-    }
-
-    #[test]
-    fn no_worker_is_always_first() {
-        let mut board = Board::default();
-        let _sinks = [open(&mut board, 1, 2), open(&mut board, 2, 2)];
-        let mut first = Vec::new();
-        for _ in 0..2 {
-            board.set_head(Partition::flow(0), group(), Some(Head::of(0, 1)));
-            first.extend(matched(&mut board, 16));
-        }
-        assert_eq!(first, [(1, 0, 1), (2, 0, 1)]);
-    }
-
-    #[test]
-    fn a_worker_that_has_gone_takes_its_credits_along() {
-        let mut board = Board::default();
-        drop(open(&mut board, 1, 4));
-        let _sink = open(&mut board, 2, 4);
-        board.set_head(Partition::flow(0), group(), Some(Head::of(0, 9)));
-        assert_eq!(matched(&mut board, 16), [(2, 0, 4)]);
-        board.credit(WorkerKey(1), 4);
-        assert!(!board.is_open());
-    }
-
-    #[test]
-    fn a_board_that_is_over_lets_everybody_go_and_takes_nobody() {
-        let mut board = Board::default();
-        let mut before = open(&mut board, 1, 1);
-        board.end();
-        let mut after = open(&mut board, 2, 1);
-        board.set_head(Partition::flow(0), group(), Some(Head::of(0, 1)));
-        assert_eq!(matched(&mut board, 16), []);
-        let gone = mpsc::error::TryRecvError::Disconnected;
-        assert_eq!([before.try_recv().unwrap_err(), after.try_recv().unwrap_err()], [gone, gone]);
-    }
-}
+pub(super) mod tests;

@@ -2,6 +2,9 @@
 
 use leasehold_core::record::band;
 
+/// The most ranks that a head names.
+const RANKS_MAX: usize = 256;
+
 /// The ready executions of a partition in one group, counted by priority.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Head {
@@ -11,6 +14,8 @@ pub struct Head {
     pub(crate) unread: Option<i64>,
     /// True if an execution may have a budget or a quota.
     pub(crate) has_limit: bool,
+    /// In a fair lane, the first ranks in ascending order. A claim ends where another partition has a lower one.
+    pub(crate) ranks: Vec<i64>,
 }
 
 impl Head {
@@ -22,13 +27,25 @@ impl Head {
         }
     }
 
+    /// Adds ascending ranks to those that it names.
+    pub(crate) fn name(&mut self, ranks: impl Iterator<Item = i64>) {
+        self.ranks.extend(ranks.take(RANKS_MAX));
+        self.ranks.sort_unstable();
+        self.ranks.truncate(RANKS_MAX);
+    }
+
     /// Subtracts the first executions.
     pub(crate) fn take(&mut self, mut count: usize) {
+        let next = self.ranks.get(count).or(self.ranks.last()).copied();
+        self.ranks.drain(..count.min(self.ranks.len()));
         self.levels.retain_mut(|(_, left)| {
             let taken = count.min(*left);
             (count, *left) = (count - taken, *left - taken);
             *left > 0
         });
+        if let Some(((best, _), next)) = self.levels.first_mut().zip(next) {
+            *best = next.max(*best);
+        }
     }
 
     /// Returns the best rank.

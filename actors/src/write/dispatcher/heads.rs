@@ -7,7 +7,7 @@ use leasehold_backend::ReadyGroup;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
-use leasehold_core::record::band;
+use leasehold_core::record::{RANK_PER_PRIORITY, band, last_of_band};
 use std::cell::Cell;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,6 +77,15 @@ pub struct Turn {
     pub rank: i64,
     /// The most executions that the other lanes allow it.
     pub most: usize,
+}
+
+/// The executions that a turn takes from one partition.
+pub struct Portion {
+    pub partition: Partition,
+    /// The best rank.
+    pub rank: i64,
+    pub count: u32,
+    pub has_limit: bool,
 }
 
 /// Heads of all partitions.
@@ -203,8 +212,42 @@ impl Heads {
     }
 
     /// Returns the head of a turn.
-    pub fn head(&self, Turn { group, partition, .. }: &Turn) -> Option<&Head> {
-        self.lanes.get(&group.lane_id)?.get(&group.requirements)?.by_partition.get(partition)
+    pub fn head(&self, turn: &Turn) -> Option<&Head> {
+        self.group(&turn.group)?.by_partition.get(&turn.partition)
+    }
+
+    fn group(&self, group: &ReadyGroup) -> Option<&Group> {
+        self.lanes.get(&group.lane_id)?.get(&group.requirements)
+    }
+
+    /// Iterates over the heads of a group.
+    pub fn of_group(&self, group: &ReadyGroup) -> impl Iterator<Item = (&Partition, &Head)> {
+        self.group(group).into_iter().flat_map(|slot| &slot.by_partition)
+    }
+
+    /// Returns the lowest rank of a group in the band of `near`.
+    pub fn lowest(&self, group: &ReadyGroup, near: i64) -> Option<i64> {
+        let (slot, from) = (self.group(group)?, (last_of_band(near) - RANK_PER_PRIORITY + 1, Partition::flow(0)));
+        let firsts = [&slot.ranked, &slot.unread].into_iter().filter_map(|ranks| ranks.range(from..).next());
+        firsts.map(|(rank, _)| *rank).min().filter(|rank| band(*rank) == band(near))
+    }
+
+    /// Subtracts the lowest ranks of a turn's queue, wherever they lie, and counts them by partition.
+    pub fn take_lowest(&mut self, turn: &Turn, offered: &CapabilitySet, most: u32) -> Vec<Portion> {
+        let mut portions: Vec<Portion> = Vec::new();
+        for _ in 0..most {
+            let Some((rank, partition, slot)) = self.entrant(&turn.group.lane_id, offered) else { break };
+            if band(rank) != band(turn.rank) || slot.shared != turn.group {
+                break;
+            }
+            let has_limit = slot.by_partition.get(&partition).is_some_and(|head| head.has_limit);
+            match portions.iter_mut().find(|portion| portion.partition == partition) {
+                Some(portion) => portion.count += 1,
+                None => portions.push(Portion { partition, rank, count: 1, has_limit }),
+            }
+            self.took(partition, &turn.group, Some(1));
+        }
+        portions
     }
 
     /// Lists the queues of a lane whose head ranks after `rank`, in ascending order.
@@ -262,7 +305,6 @@ impl Heads {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use leasehold_core::record::RANK_PER_PRIORITY;
 
     fn group(lane: &'static str, required: &[&str]) -> ReadyGroup {
         ReadyGroup {

@@ -28,10 +28,11 @@ mod current;
 mod head;
 mod heads;
 mod needs;
+mod rounds;
 
 use crate::shared::watched::Changes;
 use crate::write::gather::Gather;
-use crate::write::messages::{ClaimRequest, ClaimSink, PartitionMsg};
+use crate::write::messages::{ClaimRequest, ClaimSink, FullKey, PartitionMsg};
 use crate::write::router::Router;
 use crate::write::routes::Routes;
 pub(crate) use away::Fetch;
@@ -46,6 +47,7 @@ use leasehold_core::partition::Partition;
 use leasehold_core::record::Holder;
 pub(crate) use needs::{Floors, Needs};
 use ractor::{Actor, ActorProcessingErr, ActorRef};
+pub(crate) use rounds::Rounds;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
@@ -273,6 +275,30 @@ impl DispatcherHandle {
         board.heads.best(lanes, offered).map(|(rank, partition)| (rank, Some(partition))).into_iter().chain(away).min()
     }
 
+    /// Lets a partition take and count the rounds of fair lanes.
+    pub(crate) fn rounds(&self, partition: Partition, work: impl FnOnce(&mut Rounds<'_>)) {
+        let board = &mut *self.board();
+        work(&mut Rounds { lanes: &mut board.fair, heads: &board.heads, away: board.away.as_ref(), partition });
+    }
+
+    /// Stops counting the rounds of a partition that is loaded anew.
+    pub(crate) fn forget_rounds(&self, partition: Partition) {
+        self.board().fair.forget(partition);
+    }
+
+    /// Returns true if the keys of a lane take turns.
+    pub(crate) fn is_fair(&self, lane: &LaneId) -> bool {
+        self.board().fair.contains(lane)
+    }
+
+    /// Has all partitions set aside the work of a quota key that keeps refusing claims.
+    pub(crate) fn refused(&self, full: FullKey) {
+        let (partitions, full) = (self.board().refused(&full), Arc::new(full));
+        for partition in partitions {
+            self.tell(partition, PartitionMsg::SetAside(full.clone()));
+        }
+    }
+
     /// Makes the board part of a cluster. Returns the claims that are to go to other nodes.
     pub(crate) fn join(&self, news: Changes) -> mpsc::UnboundedReceiver<Fetch> {
         let (fetches, receiver) = mpsc::unbounded_channel();
@@ -319,7 +345,7 @@ impl DispatcherHandle {
         let mut matches = board.match_all(matching.claim_batch);
         let key = WorkerKey(self.inner.next_worker.fetch_add(1, Ordering::Relaxed));
         board.open(key, Box::new(spec), sink, credits);
-        matches.extend(std::iter::from_fn(|| board.match_guest(key, floors, matching.claim_batch)));
+        matches.extend(std::iter::from_fn(|| board.match_guest(key, floors, matching.claim_batch)).flatten());
         board.close(key);
         drop(board);
         self.ask(matches);
@@ -442,32 +468,4 @@ impl Actor for DispatcherActor {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn the_end_of_the_dispatcher_lets_its_workers_go() {
-        let handle = DispatcherHandle::new(Arc::new(Routes::new([Partition::flow(0)])), 16);
-        let (actor, _) = Actor::spawn(None, DispatcherActor, handle.clone()).await.unwrap();
-        let (sink, mut tasks) = mpsc::channel(1);
-        handle.open(board::tests::worker(), sink, 1);
-        actor.stop(None);
-        assert!(tasks.recv().await.is_none());
-        let (sink, mut tasks) = mpsc::channel(1);
-        handle.open(board::tests::worker(), sink, 1);
-        assert!(tasks.recv().await.is_none(), "nobody matches any more");
-    }
-
-    #[tokio::test]
-    async fn a_panic_over_the_board_ends_the_dispatcher_with_the_next_look_at_it() {
-        let handle = DispatcherHandle::new(Arc::new(Routes::new([Partition::flow(0)])), 16);
-        let (_actor, ended) = Actor::spawn(None, DispatcherActor, handle.clone()).await.unwrap();
-        let (sink, mut tasks) = mpsc::channel(1);
-        handle.open(board::tests::worker(), sink, 1);
-        let matching = handle.clone();
-        std::thread::spawn(move || matching.change(|_| panic!("half a match"))).join().unwrap_err();
-        handle.gone(Partition::flow(0));
-        ended.await.unwrap();
-        assert!(tasks.recv().await.is_none());
-    }
-}
+mod tests;

@@ -6,7 +6,7 @@ use crate::env::Env;
 use crate::write::deferred;
 use crate::write::limits::upkeep::Upkeep;
 use crate::write::limits::{News, PAUSE, ask};
-use crate::write::messages::{ClaimRequest, ClaimSink, PartitionMsg};
+use crate::write::messages::{ClaimRequest, ClaimSink, FullKey, PartitionMsg};
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::command::limits::{Admitted, HoldBack, Ruling};
 use leasehold_core::command::{ClaimOutcome, Command, Operation, Reply};
@@ -54,12 +54,15 @@ impl State {
         {
             assert!(!ended.is_err_and(|error| error.is_panic()), "a request panicked; the partition starts again");
         }
-        while let Some((target, count, effects)) = self.outbound.outbox.begin(self.durable) {
-            let (env, router) = (self.env.clone(), self.router.clone());
+        while let Some((target, intents)) = self.outbound.outbox.begin(self.durable) {
+            let (env, router, sender) = (self.env.clone(), self.router.clone(), self.partition);
             self.start_request(async move {
-                let sent = deferred::deliver(&router, target, effects).await;
-                News::Delivered(target, paced(&env, sent.map(|()| count)).await)
+                let sent = deferred::deliver(&router, sender, target, &intents).await;
+                News::Delivered(target, paced(&env, sent.map(|()| intents.len())).await)
             });
+        }
+        if let Some(outbox) = self.outbound.outbox.if_changed() {
+            crate::shared::meters::lock(&self.ledger.tally).oldest_post = outbox.oldest_post();
         }
         let until = || if self.env.options.automatic { self.env.time.now() } else { AT_ONCE };
         let alarms = self.outbound.alarms.begin_turn(self.durable, until);
@@ -168,6 +171,7 @@ impl State {
     fn ruled(&mut self, number: u64, rulings: Vec<(ExecutionId, EngineResult<Ruling>)>) {
         let Some((request, sink, mut candidates)) = self.outbound.claims.remove(&number) else { return };
         let (mut resting, mut failure, until) = (Vec::new(), None, self.env.clock.monotonic() + PASS_LIFE);
+        let mut full_key = None;
         for (execution_id, ruling) in rulings {
             let id = execution_id.uuid();
             match ruling {
@@ -176,6 +180,7 @@ impl State {
                     continue;
                 }
                 Ok(Err(refusal)) => {
+                    full_key = full_key.or_else(|| FullKey::of(self.hot.execution(id)?, &refusal));
                     let parked = self.parked.len();
                     self.act(HoldBack { execution_id, refusal }.into_command());
                     // A member is held back once its flow is loaded. Each claim until then would be refused again.
@@ -191,6 +196,10 @@ impl State {
                 }
             }
             candidates.retain(|candidate| *candidate != id);
+        }
+        if let Some(full) = full_key {
+            self.set_aside(&full);
+            self.dispatcher.refused(full);
         }
         if let Some(error) = &failure {
             self.request_failed("admission", error);

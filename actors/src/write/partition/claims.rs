@@ -12,6 +12,7 @@ use leasehold_core::command::{Claim, ClaimOutcome, ClaimedExecution, Operation, 
 use leasehold_core::handle::HandleKind;
 use leasehold_core::ids::{AttemptId, ExecutionId, LeaseId, RequestId};
 use leasehold_core::index::queue;
+use leasehold_core::mailbox::ActorTask;
 use leasehold_core::record::{BlobKey, BlobKind, Execution, RecordKey};
 use std::sync::Arc;
 use tokio::sync::oneshot;
@@ -140,12 +141,19 @@ impl State {
         };
         match outcome {
             Ok(Reply::Claim(ClaimOutcome::Claimed(claimed))) => {
-                let task = self.hot.execution(id).map(|execution| {
+                let task = self.hot.execution(id).and_then(|execution| {
+                    // A method must not run without its state, so the lease is left to lapse.
+                    let actor = ActorTask::of(execution, &self.hot)
+                        .inspect_err(
+                            |error| tracing::error!(execution = %id, %error, "a claimed message is unreadable"),
+                        )
+                        .ok()?;
                     let has_waited = execution.waits.is_some() && claimed.kind != HandleKind::Fresh;
                     let suspension = has_waited.then(|| last_suspension::cached(&self.hot, execution)).flatten();
                     let task = Task { suspension: suspension.map(Arc::new), ..task(execution, *claimed, payload) };
                     let steps = of_task(&self.env, &request.capabilities, execution, Some(&self.hot));
-                    Box::new(Assignment::new(task, steps).with_terms(Some(TaskTerms::of(execution))))
+                    let task = Assignment::new(task, steps).with_terms(Some(TaskTerms::of(execution)));
+                    Some(Box::new(task.with_actor(actor).with_fair(execution.is_fair())))
                 });
                 return One::Decided(task, commit);
             }

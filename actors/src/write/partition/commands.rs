@@ -253,6 +253,9 @@ impl State {
                 return Tried::Decided(Err(EngineError::bug(BugKind::Panic, command.name())), self.durable);
             }
         };
+        if let Err(full) = self.outbound.outbox.check_room(command, &changes) {
+            return Tried::Decided(Err(full), self.durable);
+        }
         let mut commit = self.hot.staged_in(&touched);
         if !changes.is_empty() {
             commit = commit.max(self.stage(changes, now));

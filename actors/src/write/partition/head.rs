@@ -13,7 +13,7 @@ use leasehold_backend::{
 };
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionFamily};
-use leasehold_core::record::{Execution, KeptKind, Record};
+use leasehold_core::record::{Execution, KeptKind, LaneShares, Record};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
@@ -34,10 +34,11 @@ enum User {
     Limits,
     Flows,
     Jobs,
+    Lanes,
 }
 
 /// The kept records of a head, with the number that it needs of each kind.
-const KEPT: [(KeptKind, usize, User); 7] = [
+const KEPT: [(KeptKind, usize, User); 8] = [
     (KeptKind::Intent, ALL, User::Outbound),
     (KeptKind::Timer, 1, User::Outbound),
     (KeptKind::LimitAlarm, 1, User::Limits),
@@ -45,6 +46,7 @@ const KEPT: [(KeptKind, usize, User); 7] = [
     (KeptKind::PendingCancels, ALL, User::Flows),
     (KeptKind::Build, ALL, User::Flows),
     (KeptKind::BulkRoll, 1, User::Jobs),
+    (KeptKind::LaneShares, ALL, User::Lanes),
 ];
 
 impl User {
@@ -52,7 +54,7 @@ impl User {
         match self {
             Self::Outbound => true,
             Self::Limits => matches!(partition.family, PartitionFamily::Budget | PartitionFamily::Quota),
-            Self::Flows => partition.holds_executions(),
+            Self::Flows | Self::Lanes => partition.holds_executions(),
             Self::Jobs => partition == Partition::SYSTEM,
         }
     }
@@ -205,16 +207,17 @@ impl Head {
 
     /// Returns a head that has been read to its end.
     pub(super) fn finish(self, env: &Env) -> Recovered {
-        let (mut outbound, mut flows_left) = (Vec::new(), Vec::new());
+        let (mut outbound, mut flows_left, mut shares) = (Vec::new(), Vec::new(), Vec::new());
         for (list, (.., user)) in self.kept.into_iter().zip(KEPT) {
             match user {
                 User::Outbound | User::Limits => outbound.extend(list.entries),
                 User::Flows => flows_left.extend(list.entries),
+                User::Lanes => shares.extend(list.entries.iter().filter_map(Record::named::<LaneShares>)),
                 User::Jobs => env.search.notice(list.entries.iter()),
             }
         }
         let (active, groups, due) = (self.active.entries, self.groups.entries, self.due.entries);
-        Recovered { outbound, taken: self.taken, active, groups, due, flows_left, empty: self.empty }
+        Recovered { outbound, taken: self.taken, active, groups, due, flows_left, shares, empty: self.empty }
     }
 }
 

@@ -9,6 +9,7 @@ use super::weight;
 use crate::env::cache::CachePart;
 use foldhash::fast::RandomState;
 use leasehold_core::decision::ChangeSet;
+use leasehold_core::partition::PartitionConfig;
 use leasehold_core::record::{Blob, BlobKey, BlobKind, Execution, Record, RecordKey};
 use leasehold_core::state::PublicState;
 use leasehold_core::view::Source;
@@ -41,6 +42,7 @@ pub struct Hot {
     /// The store held nothing, and only executions and cold records have been dropped
     /// since: what else is not here does not exist.
     complete: bool,
+    partitions: PartitionConfig,
 }
 
 /// From this delay on an execution is not worth its place in memory.
@@ -90,12 +92,18 @@ impl Hot {
             capacities: [0; 2],
             table_bytes: 0,
             complete: false,
+            partitions: PartitionConfig::default(),
         }
     }
 
     /// The same for a partition of which nothing is stored.
     pub fn of_nothing(part: CachePart) -> Self {
         Self { complete: true, ..Self::new(part) }
+    }
+
+    /// Sets the partition counts that rules see.
+    pub fn in_store(self, partitions: PartitionConfig) -> Self {
+        Self { partitions, ..self }
     }
 
     /// Returns true if the record is known to be absent although no entry marks it so.
@@ -285,6 +293,10 @@ impl Source for Hot {
 
     fn find_blob(&self, key: &BlobKey) -> Option<Option<Blob>> {
         self.blobs.get(key).cloned()
+    }
+
+    fn partitions(&self) -> PartitionConfig {
+        self.partitions
     }
 }
 

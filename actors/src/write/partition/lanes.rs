@@ -29,6 +29,9 @@ impl State {
     /// Follows a staged change.
     pub(super) fn follow_lanes(&mut self, change: &Change) {
         self.note_lane(&change.key);
+        if let Some(shares) = change.new.as_ref().and_then(Record::named) {
+            self.note_shares(shares);
+        }
         let workers = &self.env.workers;
         match (&change.old, &change.new) {
             (Some(Record::Execution(old)), Some(Record::Execution(new)))

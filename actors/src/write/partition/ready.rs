@@ -2,6 +2,8 @@
 //!
 //! A group is *dirty* when its head may differ from the one that the dispatcher has.
 
+mod offers;
+
 use super::hot::Hot;
 use super::window::Window;
 use crate::env::EngineOptions;
@@ -34,6 +36,8 @@ pub(super) struct Ready {
     with_limit: BTreeSet<ReadyGroup>,
     /// Lanes that are known to hand out nothing.
     closed_lanes: BTreeSet<LaneId>,
+    /// Lanes with settings for fair turns, and true while those are on.
+    fair_lanes: BTreeMap<LaneId, bool>,
     /// The heads last sent to the dispatcher.
     told: BTreeMap<ReadyGroup, Head>,
     dirty: BTreeSet<ReadyGroup>,
@@ -79,9 +83,10 @@ impl Ready {
         self.reserved.clear();
     }
 
-    /// Takes in the groups that recovery found, and forgets which lanes were closed.
+    /// Takes in the groups that recovery found, and forgets which lanes were closed or fair.
     pub fn recover(&mut self, groups: Vec<ReadyGroup>) {
         self.closed_lanes.clear();
+        self.fair_lanes.clear();
         self.unread = groups.into_iter().collect();
     }
 
@@ -179,6 +184,17 @@ impl Ready {
         has_changed
     }
 
+    /// Starts or ends the fair turns of a lane.
+    pub fn set_fair(&mut self, lane: &LaneId, is_fair: bool) {
+        self.fair_lanes.insert(lane.clone(), is_fair);
+        self.dirty.extend(self.told.keys().filter(|group| group.lane_id == *lane).cloned());
+    }
+
+    /// Returns true for a fair lane, false for one whose turns were ended, and nothing for any other.
+    pub fn is_fair(&self, lane: &LaneId) -> Option<bool> {
+        self.fair_lanes.get(lane).copied()
+    }
+
     /// Returns true if a candidate's lane turned out to be closed. The candidate keeps its place.
     pub fn is_in_closed_lane(&self, id: Uuid, hot: &Hot) -> bool {
         !self.closed_lanes.is_empty()
@@ -274,6 +290,12 @@ impl Ready {
         keys.into_iter().map(|(_, id)| id).collect()
     }
 
+    /// Returns the executions of a window that no claim has chosen, from a band on.
+    pub fn unreserved_from(&self, group: &ReadyGroup, first: i64) -> Vec<Uuid> {
+        let keys = self.windows.get(group).into_iter().flat_map(Window::iter);
+        keys.filter(|(rank, id)| band(*rank) >= first && !self.reserved.contains(id)).map(|(_, id)| id).collect()
+    }
+
     /// Keeps candidates from other claims.
     pub fn reserve(&mut self, candidates: &[Uuid], hot: &Hot) {
         self.reserved.extend(candidates);
@@ -297,87 +319,5 @@ impl Ready {
             candidates.iter().any(|id| hot.execution(*id).is_none_or(|found| group_of(found) == **group))
         };
         self.dirty.extend(self.windows.keys().chain(self.reclaimable.keys()).filter(holds_one).cloned());
-    }
-}
-
-/// Informing the dispatcher.
-impl Ready {
-    /// Counts a claim as taken, as the dispatcher has done. If that comes true, no offer is needed.
-    pub fn took(&mut self, request: &ClaimRequest) {
-        let Some(group) = &request.group else { return };
-        let Some(head) = self.told.get_mut(&**group) else { return };
-        head.take(request.max as usize);
-        if head.is_empty() {
-            self.told.remove(&**group);
-        }
-        self.dirty.insert((**group).clone());
-    }
-
-    /// Returns the heads that changed since the last offer, and true if there is more work.
-    /// A partition that does not serve has no heads.
-    pub fn changed_heads(&mut self, serves: bool) -> (Vec<(ReadyGroup, Option<Head>)>, bool) {
-        let (mut heads, mut more) = (Vec::new(), false);
-        for group in std::mem::take(&mut self.dirty) {
-            let head = serves.then(|| self.head(&group)).flatten();
-            let is_empty = self.windows.get(&group).is_none_or(|window| window.holds_all() && window.len() == 0);
-            if is_empty && !self.reclaimable.contains_key(&group) {
-                self.with_limit.remove(&group);
-            }
-            let told = self.told.get(&group);
-            if told == head.as_ref() {
-                continue;
-            }
-            more |= head.as_ref().map_or(0, Head::count) > told.map_or(0, Head::count);
-            match &head {
-                Some(told) => {
-                    self.told.insert(group.clone(), told.clone());
-                }
-                None => {
-                    self.told.remove(&group);
-                    if self.windows.get(&group).is_some_and(Window::is_exhausted) {
-                        self.windows.remove(&group);
-                    }
-                }
-            }
-            heads.push((group, head));
-        }
-        (heads, more)
-    }
-
-    /// Returns all heads that the dispatcher should have.
-    pub fn told_heads(&self) -> Vec<(ReadyGroup, Option<Head>)> {
-        self.told.iter().map(|(group, told)| (group.clone(), Some(told.clone()))).collect()
-    }
-
-    /// Returns the lane of each group that is offered or not read yet.
-    pub fn lanes(&self) -> impl Iterator<Item = &LaneId> {
-        self.told.keys().chain(&self.unread).map(|group| &group.lane_id)
-    }
-
-    /// Notes that the dispatcher has dropped this partition's heads.
-    pub fn withdrawn(&mut self) {
-        self.told.clear();
-    }
-
-    /// Returns the work of a group that is known to be ready. What a claim under way has chosen is not offered again.
-    fn head(&self, group: &ReadyGroup) -> Option<Head> {
-        if self.closed_lanes.contains(&group.lane_id) {
-            return None;
-        }
-        let (window, lost) = (self.windows.get(group), self.reclaimable.get(group));
-        let mut head = Head { has_limit: self.with_limit.contains(group), ..Head::default() };
-        for keys in window.map(Window::keys).into_iter().chain(lost) {
-            match (keys.first(), keys.last()) {
-                // A window may hold thousands, and this is asked after every claim.
-                (Some(first), Some(last)) if self.reserved.is_empty() && band(first.0) == band(last.0) => {
-                    head.add(first.0, keys.len());
-                }
-                _ => keys.iter().filter(|(_, id)| !self.reserved.contains(id)).for_each(|(rank, _)| head.add(*rank, 1)),
-            }
-        }
-        // A window full of work that waits for a limit is not read on, and must not hold up other work.
-        let may_rest = head.has_limit && !self.reserved.is_empty();
-        head.unread = window.and_then(Window::unread_from).filter(|_| !may_rest).map(|(rank, _)| rank);
-        Some(head).filter(|head| !head.is_empty())
     }
 }

@@ -6,6 +6,7 @@
 //! A busy store or an unknown outcome causes a retry. Any other error stops the actor.
 
 use super::PartitionMsg;
+use super::fair::read_presents;
 use super::flows_left::FlowsLeft;
 use super::head::{Head, TAKEN_BY_ANOTHER, may_pass};
 use super::hot::Hot;
@@ -25,6 +26,9 @@ use ractor::ActorStatus;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
+/// The longest wait of a partition with a fair lane for the others, whose stored rounds may be lower than its own.
+const PRESENT_WAIT: Duration = Duration::from_millis(500);
+
 impl State {
     /// Begins to load what a life starts with.
     pub(super) fn begin_life(&mut self) {
@@ -35,6 +39,8 @@ impl State {
         self.hurry = CancellationToken::new();
         let (hurry, loading) =
             (self.hurry.clone(), partition.holds_executions().then(|| env.read_order.begin_loading()));
+        let dispatcher = self.dispatcher.clone();
+        dispatcher.forget_rounds(partition);
         tokio::spawn(async move {
             let result = loop {
                 let Err(error) = head.read(&env, &hurry).await else { break Ok(head.finish(&env)) };
@@ -50,7 +56,18 @@ impl State {
                     return;
                 }
             };
+            let fair = result.as_ref().ok().filter(|head| head.shares.iter().any(|shares| !shares.fairness.is_off));
+            if let Some(head) = fair {
+                read_presents(&env, &dispatcher, partition, head).await;
+            }
             drop(loading);
+            if fair.is_some() && life == 1 {
+                tokio::select! {
+                    biased;
+                    () = env.read_order.all_loaded() => {}
+                    () = env.clock.sleep(PRESENT_WAIT) => {}
+                }
+            }
             if myself.cast(PartitionMsg::Recovered { result, life }).is_err() {
                 tracing::debug!(%partition, "a partition was loaded after its actor had gone");
             }
@@ -79,6 +96,8 @@ impl State {
         self.recover_lanes(recovered.empty);
         self.env.tails.reload(self.partition);
         self.ready.recover(recovered.groups);
+        self.loaded_epoch = self.slot.epoch();
+        recovered.shares.into_iter().for_each(|shares| self.note_shares(shares));
         self.open_wanted();
         for ticket in std::mem::take(&mut self.tickets).into_values() {
             // Leases to reclaim are offered only at the end of this turn.
@@ -125,7 +144,7 @@ impl State {
             self.slot.reset(epoch);
         }
         self.unannounced = None;
-        self.hot = Hot::new(CachePart::new(self.env.cache.clone()));
+        self.hot = Hot::new(CachePart::new(self.env.cache.clone())).in_store(self.env.options.partitions);
         self.loads.restart();
         self.ready.restart();
         self.crowded_commit = None;

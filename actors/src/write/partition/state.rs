@@ -53,6 +53,8 @@ pub struct State {
     /// The turn of a slot that has something, until the committer is told.
     pub(super) unannounced: Option<u64>,
     pub(super) life: u64,
+    /// The epoch with which this life began.
+    pub(super) loaded_epoch: u64,
     pub(super) recovered: bool,
     pub(super) lost: bool,
     pub(super) reload_asked: bool,
@@ -98,7 +100,10 @@ impl State {
     pub(super) fn new(myself: ActorRef<PartitionMsg>, args: PartitionArgs) -> Self {
         let cache = CachePart::new(args.env.cache.clone());
         let partition = args.taken.partition;
+        let hot = if args.taken.previous_owner.is_none() { Hot::of_nothing(cache) } else { Hot::new(cache) };
         Self {
+            hot: hot.in_store(args.env.options.partitions),
+            loaded_epoch: args.taken.epoch,
             slot: Arc::new(Slot::new(partition, args.taken.epoch, args.nonce)),
             unreported: Unreported::new(&args.env, partition, args.taken.previous_owner.is_some()),
             unannounced: None,
@@ -132,7 +137,6 @@ impl State {
             crowded_commit: None,
             hurry: CancellationToken::new(),
             rebasing: Rebasing::default(),
-            hot: if args.taken.previous_owner.is_none() { Hot::of_nothing(cache) } else { Hot::new(cache) },
             waiting: Waiting::default(),
             parked: VecDeque::new(),
             loads: Loads::default(),
@@ -181,6 +185,7 @@ impl State {
             PartitionMsg::Stuck(port) => port.send(self.stuck()).unwrap_or_default(),
             PartitionMsg::Outlook(port) => drop(port.send(self.outlook())),
             PartitionMsg::Errand { news, life } => self.request_ended(*news, life),
+            PartitionMsg::SetAside(full) => self.set_aside(&full),
             PartitionMsg::Tick => self.tick(),
             PartitionMsg::Advance => self.flows.turn_came(),
             // Whoever asked may have gone.
@@ -233,12 +238,14 @@ impl State {
     /// Stages changes and brings everything derived from records up to date.
     /// Returns the commit they go out with.
     pub(super) fn stage(&mut self, mut changes: ChangeSet, time: TimestampMs) -> u64 {
+        self.give_rounds(&mut changes, time);
         let records = changes.changes.clone();
         let blobs = changes.blobs.clone();
         let heard = self.events.is_heard();
         let told = changes.events.iter().filter(|entry| heard && !entry.facts.is_empty());
         let events: Vec<_> = told.map(|entry| entry.event.clone()).collect();
         self.outbound.outbox.pack(&mut changes, &self.slot, &self.env.options.partitions);
+        leasehold_core::mailbox::thin_events(&mut changes);
         let staged = self.slot.stage(changes, time);
         let derived = ChangeSet { changes: records, blobs, ..ChangeSet::default() };
         if std::mem::replace(&mut self.last_staged, staged.commit) != staged.commit {

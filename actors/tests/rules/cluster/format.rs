@@ -239,3 +239,20 @@ async fn a_member_goes_on_once_an_older_node_has_repeated_a_lost_switch_to_forma
     cluster.pass(LEASE_MS).await;
     assert_eq!((members().await, view.format().await.unwrap()), (2, 4));
 }
+
+#[tokio::test]
+async fn fair_turns_wait_for_format_5() {
+    use leasehold_contract::{Controls, Executions, SetLaneShares};
+    for (format, refusal) in [(4, Some("unavailable")), (5, None)] {
+        let cluster = of_format(format, 1).await;
+        let (engine, mut create) = (cluster.engine(0), cluster.nodes[0].create_args(cluster.id_at(0)));
+        create.policy_json = Some(r#"{"fair_key": "a"}"#.into());
+        let schedule = r#"{"name": "s", "every_ms": 9000, "execution": {"kind": "k", "policy": {"fair_key": "a"}}}"#;
+        let errors = [
+            engine.set_lane_shares(SetLaneShares::new(create.lane_id.clone())).await.err(),
+            engine.create_execution(create).await.err(),
+            engine.put_schedule(serde_json::from_str(schedule).unwrap()).await.err(),
+        ];
+        assert_eq!(errors.map(|error| error.map(|error| error.code())), [refusal; 3]);
+    }
+}

@@ -72,3 +72,22 @@ async fn the_work_of_all_nodes_shares_the_room_of_a_quota_in_the_demand() {
     let lane = cluster.time(cluster.engine(0).read_lane_demand(asked)).await.0.unwrap();
     assert_eq!((lane.waiting, lane.demand), (8, 3));
 }
+
+#[tokio::test]
+async fn a_fair_key_or_a_plain_lane_on_a_node_without_workers_gets_its_turns_beside_a_fair_flood() {
+    for lane in ["lane", "other"] {
+        let cluster = Cluster::of(2).await;
+        let flood = || CreateExecution { policy_json: Some(r#"{"fair_key": "a"}"#.into()), ..cluster.job(0, 0) };
+        create(&cluster.nodes[0], std::iter::repeat_with(flood).take(30)).await;
+        cluster.pass(500).await;
+        let late = || CreateExecution { lane_id: LaneId::new(lane), execution_kind: "b".into(), ..cluster.job(1, 0) };
+        create(&cluster.nodes[0], std::iter::repeat_with(late).take(10)).await;
+        let mut share = 0;
+        for _ in 0..12 {
+            let poll = PollTasks { lanes: ["lane", "other"].map(LaneId::new).into(), ..cluster.nodes[0].poll(1, 0) };
+            share += usize::from(&*cluster.engine(0).poll_tasks(poll).await.unwrap()[0].execution_kind == "b");
+            crate::fixture::settle().await;
+        }
+        assert!((5..=6).contains(&share), "{lane}: {share}");
+    }
+}

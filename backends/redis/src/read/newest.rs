@@ -22,6 +22,9 @@ use uuid::Uuid;
 
 type At = (TimestampMs, ExecutionId);
 
+/// The most places that are read beyond a page, to make up for false ones.
+const FURTHER_MAX: usize = 4096;
+
 pub(super) async fn list(
     store: &RedisBackend,
     ended: bool,
@@ -29,10 +32,12 @@ pub(super) async fn list(
     limit: usize,
 ) -> StoreResult<Vec<Arc<Execution>>> {
     let mut before = before.unwrap_or((TimestampMs(i64::MAX), ExecutionId::from_parts(u16::MAX, Uuid::max())));
-    let mut found = Vec::new();
+    let (mut found, mut read) = (Vec::new(), 0_usize);
     while found.len() < limit {
-        let wanted = limit - found.len();
+        // A rank that is no time of creation yields a false place. A fair lane has many in a row.
+        let wanted = limit - found.len() + (read - found.len()).min(FURTHER_MAX);
         let places = merge(store, ended, before, wanted).await?;
+        read += places.len();
         let calls = places.iter().map(|(_, id)| {
             let mut get = redis::cmd("HGET");
             get.arg(store.keys.of(id.home(), Kind::Execution)).arg(id.uuid().as_bytes());
@@ -52,6 +57,7 @@ pub(super) async fn list(
             break;
         }
     }
+    found.truncate(limit);
     Ok(found)
 }
 

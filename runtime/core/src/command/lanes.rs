@@ -10,7 +10,7 @@ use crate::error::ContentionKind;
 use crate::ids::LaneId;
 use crate::log::Notice;
 use crate::partition::Partition;
-use crate::record::{Execution, Lane, LaneOrder, LaneVersion, Record, RecordKey};
+use crate::record::{Execution, Extensions, Lane, LaneOrder, LaneShares, LaneVersion, OwesRounds, Record, RecordKey};
 use crate::state::LaneState;
 use crate::view::View;
 use serde::{Deserialize, Serialize};
@@ -76,13 +76,10 @@ impl Step for SetLaneState {
                 LaneOrder { reason: self.reason.clone().or_else(|| old.reason.clone()), ..old.clone() }
             }
             _ => LaneOrder {
-                lane_id: self.lane_id.clone(),
                 state: self.state,
                 reason: self.reason.clone(),
                 set_at: on.context.now,
-                // The time keeps versions rising where a store has lost its last order.
-                version: old.map_or(0, |old| old.version).max(on.context.now.0.unsigned_abs()) + 1,
-                settled: false,
+                ..LaneOrder::after(old, &self.lane_id, on.context.now)
             },
         };
         if old != Some(&order) {
@@ -124,6 +121,10 @@ impl Step for ApplyLaneOrder {
         let registered_at = view.lane(lane_id).map_or(on.context.now, |lane| lane.registered_at);
         view.put(Record::Lane(Arc::new(Lane { lane_id: lane_id.clone(), state, registered_at })));
         view.put_named(LaneVersion { lane_id: lane_id.clone(), version });
+        if let Some(fairness) = self.order.extensions.get()? {
+            let extensions = Extensions::default();
+            view.put_named(LaneShares { lane_id: lane_id.clone(), version, fairness, extensions });
+        }
         Ok(true)
     }
 }
@@ -141,7 +142,9 @@ impl Step for SettleLaneOrder {
         let stored = view.view.named::<LaneOrder>(&LaneOrder::key_of(&self.0.lane_id));
         let Some(order) = stored.filter(|order| order.version == self.0.version) else { return Ok(false) };
         if !order.settled {
-            view.view.put_named(LaneOrder { settled: true, ..(*order).clone() });
+            let mut settled = LaneOrder { settled: true, ..(*order).clone() };
+            settled.extensions.remove::<OwesRounds>();
+            view.view.put_named(settled);
         }
         Ok(true)
     }

@@ -209,7 +209,20 @@ impl Execution {
     /// keeps the number exact. An aged execution ranks before every priority.
     pub fn rank(&self) -> i64 {
         let priority = if self.is_aged() { AGED_PRIORITY } else { self.priority };
-        self.spec.created_at.0 - i64::from(priority) * RANK_PER_PRIORITY
+        self.ranked_at().0 - i64::from(priority) * RANK_PER_PRIORITY
+    }
+
+    /// Returns the time in its rank: its round in a fair lane, or else a time that was set, or else its creation.
+    pub fn ranked_at(&self) -> TimestampMs {
+        // A rank cannot fail, and an unreadable tag costs only the place in the queue.
+        let set = || self.extension::<RanksFrom>().ok().flatten().map(|from| from.0);
+        self.round().map(|round| TimestampMs(round.number)).or_else(set).unwrap_or(self.spec.created_at)
+    }
+
+    /// Makes it rank as if it had been created at this time.
+    pub(crate) fn rank_from(&mut self, at: TimestampMs) -> Result<(), EngineError> {
+        self.remove_extension::<RanksFrom>();
+        if at == self.spec.created_at { Ok(()) } else { self.set_extension(&RanksFrom(at)) }
     }
 
     /// Returns true once it has had a waitpoint or a suspension.
@@ -297,6 +310,14 @@ impl Execution {
     }
 }
 
+/// The time that takes the place of the creation in a rank.
+#[derive(bincode::Encode, bincode::Decode)]
+struct RanksFrom(TimestampMs);
+
+impl Extension for RanksFrom {
+    const TAG: u16 = 141;
+}
+
 /// The highest priority; the lowest is 0.
 pub const PRIORITY_MAX: i32 = 9000;
 
@@ -306,6 +327,11 @@ pub const RANK_PER_PRIORITY: i64 = 1_000_000_000_000;
 /// Returns the band of a rank. Ranks of one priority share a band, and a lower band goes first.
 pub const fn band(rank: i64) -> i64 {
     rank.saturating_add(RANK_PER_PRIORITY / 2).div_euclid(RANK_PER_PRIORITY)
+}
+
+/// Returns the last rank in the band of a rank.
+pub const fn last_of_band(rank: i64) -> i64 {
+    band(rank) * RANK_PER_PRIORITY + RANK_PER_PRIORITY / 2 - 1
 }
 
 /// One above the highest priority.

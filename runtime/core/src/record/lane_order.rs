@@ -1,6 +1,6 @@
 //! Defines the records that carry an operator's lane state to every partition.
 
-use super::{KeptKind, Named, RecordKey};
+use super::{Extension, Extensions, KeptKind, Named, RecordKey};
 use crate::ids::LaneId;
 use crate::state::LaneState;
 use crate::time::TimestampMs;
@@ -16,13 +16,42 @@ pub struct LaneOrder {
     pub reason: Option<String>,
     /// The time at which the state was ordered.
     pub set_at: TimestampMs,
-    /// Rises with each change of the state.
+    /// Rises with each change of the state or of the fair turns.
     pub version: u64,
     /// True once every partition has stored this version.
     pub settled: bool,
+    /// Its tagged fields. It stays the last field.
+    pub extensions: Extensions,
+}
+
+/// Marks the order of a lane that has become fair, until its earlier work has rounds.
+#[derive(bincode::Encode, bincode::Decode)]
+pub(crate) struct OwesRounds;
+
+impl Extension for OwesRounds {
+    const TAG: u16 = 144;
 }
 
 impl LaneOrder {
+    /// Returns the order that follows a lane's last one, with the same content.
+    pub(crate) fn after(old: Option<&Self>, lane: &LaneId, now: TimestampMs) -> Self {
+        Self {
+            lane_id: lane.clone(),
+            state: old.map_or(LaneState::Active, |old| old.state),
+            reason: old.and_then(|old| old.reason.clone()),
+            set_at: old.map_or(now, |old| old.set_at),
+            // The time keeps versions rising where a store has lost its last order.
+            version: old.map_or(0, |old| old.version).max(now.0.unsigned_abs()) + 1,
+            settled: false,
+            extensions: old.map(|old| old.extensions.clone()).unwrap_or_default(),
+        }
+    }
+
+    /// Returns true if ready work from before the lane became fair may lack rounds.
+    pub fn owes_rounds(&self) -> bool {
+        self.extensions.contains::<OwesRounds>()
+    }
+
     /// Returns the key of a lane's order.
     pub fn key_of(lane: &LaneId) -> RecordKey {
         KeptKind::LaneOrder.key(&[lane.as_str().as_bytes()])

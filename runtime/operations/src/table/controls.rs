@@ -40,12 +40,20 @@ macro_rules! rows_of_controls {
                     PUT "/v1/lanes/{lane_id}/state" [
                         needs(Operate, Lane), everyday, holder, repeatable, cli("lane pause")
                     ];
+                /// Let the keys of a lane take turns, set their weights, or end the turns.
+                ///
+                /// An execution's key is its policy's `fair_key`, or else its namespace.
+                call set_lane_shares(SetLaneShares) -> LaneSharesSet:
+                    PUT "/v1/lanes/{lane_id}/shares" [
+                        needs(Operate, Lane), added, holder, body_kib(512), repeatable, cli("lane fair")
+                    ];
                 /// Create a schedule, or replace its definition.
                 ///
                 /// A pause stays. A new timing keeps those due times that it has too.
                 call put_schedule(PutSchedule) -> ScheduleAnswer:
                     PUT "/v1/schedules/{name}" [
-                        needs(Submit, New), redacts, topic(schedules), added, in_namespace, verbatim, body_kib(256),
+                        needs(Submit, New), declares, redacts, topic(schedules), added, in_namespace, verbatim,
+                        body_kib(256),
                         grows, repeatable, cli("schedule set")
                     ];
                 /// Show a schedule with its next times and its last runs.
@@ -61,20 +69,21 @@ macro_rules! rows_of_controls {
                 /// Its runs go on. A declared schedule must be retired first.
                 call delete_schedule(DeleteSchedule) -> ScheduleAnswer:
                     DELETE "/v1/schedules/{name}" [
-                        needs(Submit, Filter), redacts, topic(schedules), added, repeatable, cli("schedule delete")
+                        needs(Submit, Filter), audited, redacts, topic(schedules), added, repeatable,
+                        cli("schedule delete")
                     ];
                 /// Drop the times of a schedule until it is resumed.
                 ///
                 /// Its runs go on.
                 call pause_schedule(PauseSchedule) -> ScheduleAnswer:
                     POST "/v1/schedules/{name}/pause" [
-                        needs(Submit, Filter), redacts, topic(schedules), added, in_namespace, repeatable,
+                        needs(Submit, Filter), audited, redacts, topic(schedules), added, in_namespace, repeatable,
                         cli("schedule pause")
                     ];
                 /// Let a schedule run again, after a pause or a step of the clock backwards.
                 call resume_schedule(ResumeSchedule) -> ScheduleAnswer:
                     POST "/v1/schedules/{name}/resume" [
-                        needs(Submit, Filter), redacts, topic(schedules), added, in_namespace, repeatable,
+                        needs(Submit, Filter), audited, redacts, topic(schedules), added, in_namespace, repeatable,
                         cli("schedule resume")
                     ];
                 /// Create one run of a schedule now.
@@ -82,7 +91,7 @@ macro_rules! rows_of_controls {
                 /// It ignores a pause and an open run.
                 call trigger_schedule(TriggerSchedule) -> ScheduleTriggered:
                     POST "/v1/schedules/{name}/trigger" [
-                        needs(Submit, Filter), topic(schedules), added, in_namespace, grows, touches_flow,
+                        needs(Submit, Filter), audited, topic(schedules), added, in_namespace, grows, touches_flow,
                         cli("schedule trigger")
                     ];
                 /// Create the runs of a schedule's past times that have none.
@@ -90,7 +99,8 @@ macro_rules! rows_of_controls {
                 /// It ignores a pause and an open run. A call deals with 1,000 times; repeat it from `next`.
                 call backfill_schedule(BackfillSchedule) -> ScheduleBackfilled:
                     POST "/v1/schedules/{name}/backfill" [
-                        needs(Submit, Filter), topic(schedules), added, in_namespace, grows, touches_flow, repeatable,
+                        needs(Submit, Filter), audited, topic(schedules), added, in_namespace, grows, touches_flow,
+                        repeatable,
                         cli("schedule backfill")
                     ];
                 /// Declare all schedules of an owner, and retire its others.
@@ -98,7 +108,8 @@ macro_rules! rows_of_controls {
                 /// One of the last eight sets wins only once nobody has declared the present set for three minutes.
                 call declare_schedules(DeclareSchedules) -> SchedulesDeclared:
                     PUT "/v1/schedule-sets/{owner}" [
-                        needs(Submit, New), topic(schedules), added, in_namespace, verbatim, body_kib(2048), grows,
+                        needs(Submit, New), declares, topic(schedules), added, in_namespace, verbatim, body_kib(2048),
+                        grows,
                         repeatable, cli("schedule apply")
                     ];
             }

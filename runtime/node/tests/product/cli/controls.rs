@@ -65,3 +65,13 @@ async fn a_slot_that_a_cancelled_handler_keeps_needs_no_higher_limit() {
     assert_eq!((&blocker["cause"], &blocker["command"]), (&json!("concurrency_limit"), &json!(null)));
     assert!(blocker["changes_at"].is_string() && blocker.to_string().contains("handlers stop: 1"), "{blocker}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lane_gets_weights_and_loses_its_turns() {
+    let server = Server::start().await;
+    server.run(&["lane", "fair", "mail", "--weight", "acme"]).await.says(2, "such as acme=5");
+    server.run(&["lane", "fair", "mail", "--weight", "acme=0"]).await.says(1, "give 1 to 100");
+    assert_eq!(server.json(&["lane", "fair", "mail", "--weight", "a=b=5"]).await["weights"]["a=b"], 5);
+    assert_eq!(server.json(&["describe-lane", "mail"]).await["fair"], true);
+    assert_eq!(server.json(&["lane", "fair", "mail", "--off"]).await["fair"], false);
+}

@@ -1,0 +1,133 @@
+//! Tests the matching of heads and credits.
+
+use super::*;
+use crate::shared::watched::Changes;
+use crate::write::dispatcher::needs::{Need, Needs};
+use leasehold_core::capability::CapabilitySet;
+use leasehold_core::ids::{NodeId, WorkerId, WorkerInstanceId};
+use leasehold_core::record::{Holder, RANK_PER_PRIORITY};
+use uuid::Uuid;
+
+type Sink = mpsc::Receiver<Vec<Assignment>>;
+
+fn group() -> ReadyGroup {
+    ReadyGroup { lane_id: LaneId::new("lane"), requirements: CapabilitySet::EMPTY }
+}
+
+pub(in super::super) fn worker() -> WorkerSpec {
+    WorkerSpec {
+        lanes: vec![LaneId::new("lane")],
+        worker_id: WorkerId::try_new("worker").unwrap(),
+        worker_instance_id: WorkerInstanceId::try_new("worker-1").unwrap(),
+        holder: Holder::Node(NodeId::from_uuid(Uuid::nil())),
+        capabilities: CapabilitySet::EMPTY,
+        lease_ttl_ms: 1000,
+        request_id: None,
+    }
+}
+
+fn open(board: &mut Board, key: u64, credits: u32) -> Sink {
+    let (sender, receiver) = mpsc::channel(1);
+    board.open(WorkerKey(key), Box::new(worker()), sender, credits);
+    receiver
+}
+
+/// Returns the worker, partition and task count of each match.
+fn matched(board: &mut Board, claim_batch: u32) -> Vec<(u64, u16, u32)> {
+    let matches = board.match_all(claim_batch);
+    matches.iter().map(|found| (found.worker.0, found.partition.index, found.request.max)).collect()
+}
+
+#[test]
+fn a_lower_priority_joins_a_claim_elsewhere_only_if_no_other_claim_races_that_one() {
+    let node = |number| NodeId::from_uuid(Uuid::from_u128(number));
+    let need = |priority: i64| Need {
+        lane_id: LaneId::new("lane"),
+        requirements: CapabilitySet::EMPTY,
+        rank: -priority * RANK_PER_PRIORITY,
+        count: 1,
+        has_limit: true,
+    };
+    for (of_first, expected) in [(vec![need(9)], vec![(1, 1), (2, 1), (2, 1)]), (vec![], vec![(2, 2)])] {
+        let (fetches, mut sent) = mpsc::unbounded_channel();
+        let mut away = Away { needs: BTreeMap::new(), serial: 0, fetches, news: Changes::default() };
+        away.set(node(1), Needs { serial: 1, groups: of_first }, false);
+        away.set(node(2), Needs { serial: 1, groups: vec![need(9), need(0)] }, false);
+        let mut board = Board { away: Some(away), ..Board::default() };
+        let _sink = open(&mut board, 1, 3);
+        assert_eq!(matched(&mut board, 16), []);
+        let claims = std::iter::from_fn(|| sent.try_recv().ok());
+        let claims: Vec<_> = claims.map(|fetch| (fetch.node.as_uuid().as_u128(), fetch.credits)).collect();
+        assert_eq!(claims, expected);
+    }
+}
+
+#[test]
+fn credits_that_have_gathered_become_few_claims() {
+    let mut board = Board::default();
+    let _sink = open(&mut board, 1, 0);
+    board.set_head(Partition::flow(3), group(), Some(Head::of(0, 20)));
+    assert!(!board.is_open());
+    for _ in 0..18 {
+        board.credit(WorkerKey(1), 1);
+    }
+    assert!(board.is_open());
+    assert_eq!(matched(&mut board, 16), [(1, 3, 16), (1, 3, 2)]);
+    assert!(!board.is_open(), "the credits are spent");
+    board.credit(WorkerKey(1), 5);
+    assert_eq!(matched(&mut board, 16), [(1, 3, 2)], "what was asked for is not offered again");
+    assert!(!board.is_open(), "nobody has anything");
+}
+
+#[test]
+fn a_lane_is_open_while_one_of_its_workers_can_take_more() {
+    let mut board = Board::default();
+    let _sinks = [open(&mut board, 1, 1), open(&mut board, 2, 1), open(&mut board, 3, 0)];
+    let is_open = |board: &Board| board.is_lane_open(&LaneId::new("lane"));
+    assert!(is_open(&board) && !board.is_lane_open(&LaneId::new("other")));
+    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 1)));
+    assert_eq!(matched(&mut board, 16).len(), 1);
+    assert!(is_open(&board), "the second still waits");
+    board.close(WorkerKey(2));
+    assert!(!is_open(&board));
+    board.credit(WorkerKey(3), 2);
+    board.credit(WorkerKey(3), 2);
+    assert!(is_open(&board));
+    board.close(WorkerKey(3));
+    assert!(!is_open(&board) && !board.is_open());
+}
+
+#[test]
+fn no_worker_is_always_first() {
+    let mut board = Board::default();
+    let _sinks = [open(&mut board, 1, 2), open(&mut board, 2, 2)];
+    let mut first = Vec::new();
+    for _ in 0..2 {
+        board.set_head(Partition::flow(0), group(), Some(Head::of(0, 1)));
+        first.extend(matched(&mut board, 16));
+    }
+    assert_eq!(first, [(1, 0, 1), (2, 0, 1)]);
+}
+
+#[test]
+fn a_worker_that_has_gone_takes_its_credits_along() {
+    let mut board = Board::default();
+    drop(open(&mut board, 1, 4));
+    let _sink = open(&mut board, 2, 4);
+    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 9)));
+    assert_eq!(matched(&mut board, 16), [(2, 0, 4)]);
+    board.credit(WorkerKey(1), 4);
+    assert!(!board.is_open());
+}
+
+#[test]
+fn a_board_that_is_over_lets_everybody_go_and_takes_nobody() {
+    let mut board = Board::default();
+    let mut before = open(&mut board, 1, 1);
+    board.end();
+    let mut after = open(&mut board, 2, 1);
+    board.set_head(Partition::flow(0), group(), Some(Head::of(0, 1)));
+    assert_eq!(matched(&mut board, 16), []);
+    let gone = mpsc::error::TryRecvError::Disconnected;
+    assert_eq!([before.try_recv().unwrap_err(), after.try_recv().unwrap_err()], [gone, gone]);
+}

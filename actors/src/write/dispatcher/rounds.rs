@@ -1,0 +1,177 @@
+//! Numbers the rounds of fair lanes, over all partitions of a node.
+//!
+//! Each key puts as many executions into a round as it has weight, and claims take the lowest rounds. A flood thus
+//! fills rounds far ahead, while a newcomer enters the round after the *present* one.
+//!
+//! Only the rounds are stored. A key is known for as long as work waits that got its round here.
+
+use super::away::Away;
+use super::heads::Heads;
+use leasehold_backend::ReadyGroup;
+use leasehold_core::capability::CapabilitySet;
+use leasehold_core::ids::LaneId;
+use leasehold_core::partition::Partition;
+use leasehold_core::record::{Execution, FairRound, LaneShares, RANK_PER_PRIORITY, last_of_band};
+use leasehold_core::time::TimestampMs;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A lane, a priority and the requirements of a group.
+type QueueId = (LaneId, i32, CapabilitySet);
+
+/// A fair key, and true for its late work. That has turns of its own, because a limit keeps room for it meanwhile.
+type KeyId = (Arc<str>, bool);
+
+#[derive(Default)]
+struct Key {
+    /// Its last round, and the number of its executions in that.
+    last: (i64, u32),
+    waiting: BTreeMap<Partition, u64>,
+}
+
+#[derive(Default)]
+struct Queue {
+    /// The lowest round at the last claim.
+    present: i64,
+    /// The number of that claim.
+    claim: u64,
+    /// True if it may have work that no key counts.
+    has_backlog: bool,
+    keys: BTreeMap<KeyId, Key>,
+}
+
+/// The fair lanes of a node.
+#[derive(Default)]
+pub(super) struct FairLanes {
+    shares: BTreeMap<LaneId, Arc<LaneShares>>,
+    queues: BTreeMap<QueueId, Queue>,
+    claims: u64,
+}
+
+impl FairLanes {
+    pub fn contains(&self, lane: &LaneId) -> bool {
+        self.shares.get(lane).is_some_and(|shares| !shares.fairness.is_off)
+    }
+
+    /// Stops counting the work of a partition.
+    pub fn forget(&mut self, partition: Partition) {
+        for queue in self.queues.values_mut() {
+            queue.keys.retain(|_, key| {
+                queue.has_backlog |= key.waiting.remove(&partition).is_some();
+                !key.waiting.is_empty()
+            });
+        }
+    }
+}
+
+fn queue_id(execution: &Execution, round: FairRound) -> QueueId {
+    (execution.lane_id.clone(), round.priority, execution.spec.requirements.clone())
+}
+
+fn key_id(execution: &Execution, round: FairRound) -> KeyId {
+    // An unreadable key must not keep its execution from running.
+    let named = execution.fair_key().ok().flatten();
+    (named.unwrap_or_else(|| execution.spec.namespace.as_str().into()), round.is_late)
+}
+
+/// Converts a search among the ranks of a queue into one among its rounds.
+fn lowest(id: &QueueId, near: i64, search: impl FnOnce(&ReadyGroup, i64) -> Option<i64>) -> Option<i64> {
+    let group = ReadyGroup { lane_id: id.0.clone(), requirements: id.2.clone() };
+    let offset = i64::from(id.1) * RANK_PER_PRIORITY;
+    search(&group, near - offset).map(|rank| rank + offset)
+}
+
+/// One partition's access to the rounds, while the board is locked.
+pub(crate) struct Rounds<'a> {
+    pub(super) lanes: &'a mut FairLanes,
+    pub(super) heads: &'a Heads,
+    pub(super) away: Option<&'a Away>,
+    pub(super) partition: Partition,
+}
+
+impl Rounds<'_> {
+    /// Takes in the settings of a lane, unless newer ones are known.
+    pub fn configure(&mut self, shares: Arc<LaneShares>) {
+        if self.lanes.shares.get(&shares.lane_id).is_none_or(|known| known.version < shares.version) {
+            self.lanes.shares.insert(shares.lane_id.clone(), shares);
+        }
+    }
+
+    /// Takes in the first stored execution of one of the partition's queues.
+    pub fn inherit(&mut self, execution: &Execution, round: FairRound) {
+        let queue = self.open(execution, round);
+        (queue.present, queue.has_backlog) = (queue.present.min(round.number), true);
+    }
+
+    /// Returns the queue of a round. An unknown one begins there.
+    fn open(&mut self, execution: &Execution, round: FairRound) -> &mut Queue {
+        let first = || Queue { present: round.number, ..Queue::default() };
+        self.lanes.queues.entry(queue_id(execution, round)).or_insert_with(first)
+    }
+
+    /// Returns true if claims have gone beyond a round.
+    pub fn has_passed(&self, execution: &Execution, round: FairRound) -> bool {
+        self.lanes.queues.get(&queue_id(execution, round)).is_some_and(|queue| round.number < queue.present)
+    }
+
+    /// Returns the present of a queue. An empty one joins the other nodes, or else its lane, or else the clock.
+    fn present(&self, id: &QueueId, now: TimestampMs) -> i64 {
+        let is_offered = || lowest(id, now.0, |group, near| self.heads.lowest(group, near)).is_some();
+        if let Some(queue) = self.lanes.queues.get(id).filter(|queue| !queue.keys.is_empty() || is_offered()) {
+            return queue.present;
+        }
+        let from_lane = self.lanes.queues.range((id.0.clone(), id.1, CapabilitySet::EMPTY)..);
+        let siblings = from_lane.take_while(|(other, _)| (&other.0, other.1) == (&id.0, id.1));
+        let last_claimed = siblings.map(|(_, queue)| (queue.claim, queue.present)).max().map(|(_, present)| present);
+        lowest(id, now.0, |group, near| self.away?.lowest(group, near)).or(last_claimed).unwrap_or(now.0)
+    }
+
+    /// Returns the number of the first round after the present in which an execution's key has room, and takes that.
+    pub fn take(&mut self, execution: &Execution, round: FairRound, now: TimestampMs) -> i64 {
+        let (id, key) = (queue_id(execution, round), key_id(execution, round));
+        let weight = self.lanes.shares.get(&id.0).and_then(|shares| shares.fairness.weights.get(&*key.0).copied());
+        let present = self.present(&id, now);
+        let queue = self.lanes.queues.entry(id).or_default();
+        queue.present = present;
+        let key = queue.keys.entry(key).or_default();
+        key.last = match key.last {
+            (last, _) if last <= present => (present + 1, 1),
+            (last, count) if count < weight.unwrap_or(1) => (last, count + 1),
+            (last, _) => (last + 1, 1),
+        };
+        key.last.0.min(last_of_band(now.0))
+    }
+
+    /// Counts an execution as waiting.
+    pub fn enter(&mut self, execution: &Execution, round: FairRound) {
+        let partition = self.partition;
+        let key = self.open(execution, round).keys.entry(key_id(execution, round)).or_default();
+        key.last = key.last.max((round.number, 1));
+        *key.waiting.entry(partition).or_default() += 1;
+    }
+
+    /// Moves the present to a claimed round. A claim by id may have passed lower ones.
+    pub fn advance(&mut self, execution: &Execution, round: FairRound, is_counted: bool) {
+        let offered = lowest(&queue_id(execution, round), round.number, |group, near| self.heads.lowest(group, near));
+        self.lanes.claims += 1;
+        let (claim, queue) = (self.lanes.claims, self.open(execution, round));
+        (queue.claim, queue.present) = (claim, offered.map_or(round.number, |offered| offered.min(round.number)));
+        queue.has_backlog = !is_counted || queue.has_backlog && offered.is_some();
+    }
+
+    /// Stops counting an execution. A key without work is forgotten, so rest earns nothing.
+    pub fn leave(&mut self, execution: &Execution, round: FairRound) {
+        let (id, key) = (queue_id(execution, round), key_id(execution, round));
+        let Some(queue) = self.lanes.queues.get_mut(&id) else { return };
+        if let Some(Key { waiting, .. }) = queue.keys.get_mut(&key) {
+            let left = waiting.remove(&self.partition).filter(|count| *count > 1);
+            waiting.extend(left.map(|count| (self.partition, count - 1)));
+            if waiting.is_empty() {
+                queue.keys.remove(&key);
+            }
+        }
+        if queue.keys.is_empty() && !queue.has_backlog {
+            self.lanes.queues.remove(&id);
+        }
+    }
+}

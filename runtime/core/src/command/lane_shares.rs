@@ -1,0 +1,91 @@
+//! `set_lane_shares`: starts or ends the fair turns of a lane. The settings travel in the lane's order.
+
+use super::flow::{FlowView, Halt, On};
+use super::{Step, Subject, text};
+use crate::error::EngineError;
+use crate::ids::{ExecutionId, LaneId};
+use crate::partition::Partition;
+use crate::record::{Fairness, LaneOrder, OwesRounds, RecordKey};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+const WEIGHT_MAX: u32 = 100;
+
+/// The most keys of a lane with a weight above 1.
+const KEYS_MAX: usize = 1000;
+
+/// Changes the fair turns of a lane, and answers its order.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct OrderShares {
+    /// The lane.
+    pub lane_id: LaneId,
+    /// The operator's choice. Without one, an earlier choice stays.
+    pub off: Option<bool>,
+    /// The weights to change.
+    pub weights: BTreeMap<String, u32>,
+}
+
+impl OrderShares {
+    fn change(&self, mut fairness: Fairness) -> Result<Fairness, EngineError> {
+        fairness.is_off = self.off.unwrap_or(fairness.is_off);
+        for (key, &weight) in &self.weights {
+            text::name("weights", key)?;
+            if !(1..=WEIGHT_MAX).contains(&weight) {
+                return Err(EngineError::invalid_input(format!(
+                    "weights: {key:?} has {weight}, give 1 to {WEIGHT_MAX}"
+                )));
+            }
+            fairness.weights.insert(key.clone(), weight);
+        }
+        fairness.weights.retain(|_, weight| *weight > 1);
+        let count = fairness.weights.len();
+        if count > KEYS_MAX {
+            let detail = format!("weights: {count} keys, at most {KEYS_MAX}; set some back to 1");
+            return Err(EngineError::invalid_input(detail));
+        }
+        Ok(fairness)
+    }
+}
+
+impl Step for OrderShares {
+    fn subject(&self) -> Subject {
+        Subject::Partition(Partition::SYSTEM)
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Arc<LaneOrder>, Halt> {
+        let old = view.view.named::<LaneOrder>(&LaneOrder::key_of(&self.lane_id));
+        let mut order = LaneOrder::after(old.as_deref(), &self.lane_id, on.context.now);
+        let before = order.extensions.get::<Fairness>()?;
+        let fairness = self.change(before.clone().unwrap_or_default())?;
+        if let Some(old) = old.filter(|_| before.as_ref() == Some(&fairness)) {
+            return Ok(old);
+        }
+        let owes_rounds = !fairness.is_off && (order.owes_rounds() || before.is_none_or(|before| before.is_off));
+        order.extensions.keep(owes_rounds.then_some(&OwesRounds))?;
+        order.extensions.set(&fairness)?;
+        view.view.put_named(order.clone());
+        Ok(Arc::new(order))
+    }
+}
+
+/// Writes a ready execution without a round again. Its partition gives it one, as to all ready work that it stages.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct GiveRound(pub ExecutionId);
+
+impl Step for GiveRound {
+    fn subject(&self) -> Subject {
+        Subject::Execution(self.0)
+    }
+
+    fn keys(&self) -> Vec<RecordKey> {
+        vec![RecordKey::Execution(self.0.uuid())]
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, _: &On<'_>) -> Result<(), Halt> {
+        let found = view.view.find_execution(self.0);
+        if let Some(execution) = found.filter(|found| found.vector().is_eligible() && !found.is_fair()) {
+            view.view.put_execution(execution);
+        }
+        Ok(())
+    }
+}

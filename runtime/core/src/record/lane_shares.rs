@@ -1,0 +1,109 @@
+//! Defines the settings of a fair lane, and an execution's key and round in it.
+
+use super::{Execution, Extension, Extensions, Extras, KeptKind, Named, RecordKey};
+use crate::error::EngineError;
+use crate::ids::LaneId;
+use bincode::{Decode, Encode};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The settings of a lane's fair turns. They are a tag of its order.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub struct Fairness {
+    /// True if an operator has ended the turns.
+    pub is_off: bool,
+    /// The weights above 1.
+    pub weights: BTreeMap<String, u32>,
+}
+
+impl Extension for Fairness {
+    const TAG: u16 = 143;
+}
+
+/// A partition's copy of a lane's [`Fairness`].
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct LaneShares {
+    /// The lane.
+    pub lane_id: LaneId,
+    /// The version of the order that it came with.
+    pub version: u64,
+    /// The settings.
+    pub fairness: Fairness,
+    /// Its tagged fields. It stays the last field.
+    pub extensions: Extensions,
+}
+
+impl Named for LaneShares {
+    fn key(&self) -> RecordKey {
+        KeptKind::LaneShares.key(&[self.lane_id.as_str().as_bytes()])
+    }
+
+    fn weight(&self) -> usize {
+        300 + self.fairness.weights.keys().map(|key| 64 + key.len()).sum::<usize>()
+    }
+}
+
+#[derive(Encode, Decode)]
+struct FairKey(Arc<str>);
+
+impl Extension for FairKey {
+    const TAG: u16 = 140;
+}
+
+/// The place of an execution in a fair lane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct FairRound {
+    /// Takes the place of the time in its rank.
+    pub number: i64,
+    /// The priority whose rounds these are.
+    pub priority: i32,
+    /// The epoch at which its partition was loaded. A node counts only the rounds that it has given since.
+    pub epoch: u64,
+    /// True if its first round passed while it waited for a limit.
+    pub is_late: bool,
+}
+
+impl Extension for FairRound {
+    const TAG: u16 = 142;
+}
+
+impl Extras {
+    pub(super) fn set_fair_key(&mut self, key: &str) -> Result<(), EngineError> {
+        crate::text::name("fair_key", key)?;
+        self.extensions.set(&FairKey(key.into()))
+    }
+}
+
+impl Execution {
+    /// Returns the `fair_key` of its policy.
+    ///
+    /// # Errors
+    ///
+    /// `corruption`.
+    pub fn fair_key(&self) -> Result<Option<Arc<str>>, EngineError> {
+        Ok(self.extension::<FairKey>()?.map(|key| key.0))
+    }
+
+    /// Returns true if its policy has a `fair_key`.
+    pub fn has_fair_key(&self) -> bool {
+        self.has_extension::<FairKey>()
+    }
+
+    /// Returns true if its lane was fair when it last became ready.
+    pub fn is_fair(&self) -> bool {
+        self.has_extension::<FairRound>()
+    }
+
+    /// Returns its round. An unreadable one counts as none, and is replaced.
+    #[doc(hidden)]
+    pub fn round(&self) -> Option<FairRound> {
+        self.extension().ok().flatten()
+    }
+
+    /// Sets or removes its round.
+    #[doc(hidden)]
+    pub fn set_round(&mut self, round: Option<FairRound>) -> Result<(), EngineError> {
+        self.remove_extension::<FairRound>();
+        round.map_or(Ok(()), |round| self.set_extension(&round))
+    }
+}
