@@ -17,7 +17,7 @@
 //! With a token, people log in with it or with an API key. **Without one, whoever reaches the pages may do everything.**
 //! An application with a login of its own puts a [`Caller`] into the extensions of each request instead.
 
-pub use leasehold_access::{AccessOptions, Caller, Grant, Proxy};
+pub use leasehold_access::{AccessOptions, Caller, Grant, GrantTerms, Proxy};
 pub use leasehold_dashboard::Options;
 
 use crate::health::with_keys;

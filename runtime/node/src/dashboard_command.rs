@@ -34,6 +34,9 @@ async fn serve(mut args: DashboardArgs) -> Result<ExitCode, String> {
     options.server = Some(args.connection.url.clone());
     let me = engine.whoami().await.map_err(|error| detail(&error))?;
     let mut caller = Caller::remote(&me.name, &me.scopes, me.namespace.as_deref()).map_err(|error| detail(&error))?;
+    if let Some(groups) = me.groups.clone() {
+        caller = caller.personal(groups);
+    }
     if args.read_only || me.read_only {
         caller = caller.read_only();
     }

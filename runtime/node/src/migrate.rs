@@ -123,6 +123,9 @@ async fn migrate(args: &MigrateArgs) -> Result<Plan, MigrateError> {
             // The upgrade reports its progress through the log.
             crate::log::init(&config.log).map_err(MigrateError::Log)?;
         }
+        if matches!(&target, Target::Sqlite(options) if leasehold_sqlite::is_backup(&options.path)) {
+            output::note("warning: this is a backup, in which revoked keys work again; see `leasehold api-key list`");
+        }
         let store = target.open().await?;
         let older = plan.upgrade.as_ref().map_or(&[][..], |upgrade| &upgrade.nodes);
         let updated = update(&*store, &counts, older).await;

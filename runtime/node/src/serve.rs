@@ -2,6 +2,7 @@
 //! stop, the same in reverse order. Told a second time, it ends at once.
 
 mod cluster;
+mod keys;
 pub(crate) mod process;
 
 use crate::config::{Config, ConfigError, StoreKind};
@@ -85,7 +86,9 @@ async fn serve(args: &ServeArgs) -> Result<(), ServeError> {
     let file_handles = process::raise_handle_limit();
     // A signal that comes while the store is opened is not lost.
     let mut stop = Stop::new().map_err(ServeError::Signals)?;
+    let is_restored = config.store.kind == StoreKind::Sqlite && leasehold_sqlite::is_backup(&config.store.path);
     let Some((listener, node)) = open(&config, &mut stop).await? else { return Ok(()) };
+    keys::review(node.engine(), &config.access, is_restored).await;
     let address = listener.local_addr().map_err(|error| ServeError::Listen(config.http.listen, error))?;
     let http = HttpOptions {
         token: edge.token.clone(),

@@ -1,5 +1,6 @@
 //! The sections `[access]` and `[dashboard]`.
 
+use leasehold_core::ids::{BudgetId, LaneId, QuotaPolicyId};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -23,6 +24,13 @@ pub struct Grant {
     pub group: String,
     pub role: String,
     pub namespace: Option<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lanes: Vec<LaneId>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub budget_ids: Vec<BudgetId>,
+    pub quota_policy_id: Option<QuotaPolicyId>,
+    pub max_priority: Option<i32>,
+    pub max_retention_ms: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -1,7 +1,7 @@
 //! Reads the settings that decide who may call the server, and how.
 
 use crate::config::{Access, Config, Dashboard, Http};
-use leasehold_access::{AccessOptions, Grant, Proxy};
+use leasehold_access::{AccessOptions, Grant, GrantTerms, Proxy};
 use leasehold_contract::EngineError;
 use leasehold_http::{Cors, Extras, Hosts, Pages, Secret, Tls};
 
@@ -72,7 +72,12 @@ fn access(Access { proxy, grant }: &Access, http: &Http) -> Result<AccessOptions
     let mut options = AccessOptions::default();
     options.read_only = http.read_only;
     for (grant, number) in grant.iter().zip(1..) {
+        let mut terms = GrantTerms::default();
+        (terms.lanes, terms.budget_ids) = (grant.lanes.clone(), grant.budget_ids.clone());
+        (terms.max_priority, terms.max_retention_ms) = (grant.max_priority, grant.max_retention_ms);
+        terms.quota_policy_id = grant.quota_policy_id;
         let grant = Grant::new(&grant.group, &grant.role, grant.namespace.as_deref());
+        let grant = grant.and_then(|grant| grant.with_terms(terms));
         options.grants.push(grant.map_err(|error| format!("access.grant, number {number}: {}", detail(&error)))?);
     }
     let mistake = match (proxy.from.is_empty(), grant.is_empty()) {

@@ -1,0 +1,51 @@
+//! Warns at the start of keys that a restore has brought back, and of grants that escape a tenant's limits.
+
+use crate::config::Access;
+use leasehold_contract::{ApiKeyView, Engine, EngineResult, ListApiKeys, Role};
+use leasehold_core::access::Scope;
+
+async fn live_keys(engine: &dyn Engine) -> EngineResult<Vec<ApiKeyView>> {
+    let (mut keys, mut args) = (Vec::new(), ListApiKeys::default());
+    args.limit = Some(1000);
+    loop {
+        let page = engine.list_api_keys(args.clone()).await?;
+        keys.extend(page.items.into_iter().filter(|key| !key.is_expired));
+        args.cursor = page.next;
+        if args.cursor.is_none() {
+            return Ok(keys);
+        }
+    }
+}
+
+fn submits(role: &str) -> bool {
+    Role::ALL.iter().any(|one| one.name().eq_ignore_ascii_case(role.trim()) && one.scopes().contains(Scope::Submit))
+}
+
+/// Reads the keys only if one of the two warnings is possible.
+pub(super) async fn review(engine: &dyn Engine, access: &Access, is_restored: bool) {
+    let confined = access.grant.iter().filter(|grant| grant.namespace.is_some() && submits(&grant.role));
+    let free: Vec<_> = confined.filter(|one| one.budget_ids.is_empty() && one.quota_policy_id.is_none()).collect();
+    if !is_restored && free.is_empty() {
+        return;
+    }
+    let keys = match live_keys(engine).await {
+        Ok(keys) => keys,
+        Err(error) => return tracing::warn!(%error, is_restored, "the API keys cannot be reviewed"),
+    };
+    if is_restored && !keys.is_empty() {
+        tracing::warn!(
+            keys = keys.iter().map(|key| key.name.as_str()).collect::<Vec<_>>().join(", "),
+            "this store is a restored backup, in which these keys work; revoke or rotate again those that ended later"
+        );
+    }
+    for grant in free {
+        let mut own = keys.iter().filter(|key| key.namespace.as_ref().map(ToString::to_string) == grant.namespace);
+        if let Some(key) = own.find(|key| !key.budget_ids.is_empty() || key.quota_policy_id.is_some()) {
+            tracing::warn!(
+                group = grant.group,
+                key = key.name,
+                "this group's work escapes the limits of its tenant's key; give its grant budget_ids or quota_policy_id"
+            );
+        }
+    }
+}
