@@ -20,6 +20,9 @@ use std::path::{Path, PathBuf};
 /// The first bytes of every SQLite database.
 const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 
+/// Offset of the kind of journal in the database header.
+const JOURNAL_AT: usize = 18;
+
 /// Offset of the user version in the database header.
 const VERSION_AT: usize = 60;
 
@@ -127,6 +130,14 @@ pub async fn inspect(path: &Path) -> StoreResult<FileReport> {
 /// Classifies a file by its first bytes, which date from the last checkpoint.
 pub(crate) fn header(path: &Path) -> io::Result<FileKind> {
     Descriptor::reading(path)?.head(&mut [0; SCHEMA_AT + EMPTY_SCHEMA.len()]).map(kind)
+}
+
+/// Returns true for a backup that has not been opened as a store. A file that cannot be read is none.
+///
+/// The header of a backup names the rollback journal. Opening it changes that to the write-ahead log for good.
+pub fn is_backup(path: &Path) -> bool {
+    let is_marked = |header: &[u8]| matches!(kind(header), FileKind::Store(_)) && header[JOURNAL_AT] == 1;
+    Descriptor::reading(path).and_then(|file| file.head(&mut [0; SCHEMA_AT]).map(is_marked)).unwrap_or(false)
 }
 
 fn kind(header: &[u8]) -> FileKind {

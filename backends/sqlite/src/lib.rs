@@ -60,7 +60,7 @@ mod wal;
 mod write;
 mod writer;
 
-pub use inspect::{FileKind, FileReport, inspect};
+pub use inspect::{FileKind, FileReport, inspect, is_backup};
 pub use options::{SqliteOptions, Synchronous};
 pub use place::{PlaceReport, inspect_place};
 pub use stats::{RecordedTransaction, RecordedValue, Stats};

@@ -1,25 +1,27 @@
-//! Turns the credentials of a request into its caller, issues cookies and read tokens, and keeps the audit.
+//! Turns the credentials of a request into its caller, and keeps the audit.
 
-use crate::caller::{Caller, CallerKind, Credential, beyond_token};
+mod issue;
+
+use crate::caller::{Caller, CallerKind, Credential};
 use crate::denial::{Denial, Tallies, unauthorized};
 use crate::keys::{Keys, READ_MAX, TRUST, undecided};
 use crate::leases::KnownLeases;
+use crate::logouts::Logouts;
 use crate::proxy::{Grant, Proxy};
-use crate::signed::{COOKIE, Claims, LOGIN_TTL, READ_TOKEN, READ_TOKEN_TTL, READ_TOKEN_TTL_MAX, Signed};
+use crate::signed::{COOKIE, Claims, READ_TOKEN};
 use futures::future::BoxFuture;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_contract::{Engine, EngineError, EngineResult, Keystore};
 use leasehold_core::access::{ApiKey, ApiKeySecret, AuditCall, AuditId, SigningSecret};
-use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
-use leasehold_operations::{Operation, Scope};
+use leasehold_operations::Operation;
 use sha2::{Digest, Sha256};
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use subtle::ConstantTimeEq;
-use tokio::sync::{Mutex, OnceCell};
+use tokio::sync::OnceCell;
 
 /// The settings of an [`Access`]. By default anybody may do everything.
 #[derive(Clone, Default)]
@@ -49,8 +51,7 @@ pub(crate) struct State {
     /// Draws ids that nobody can predict, so it is never a seeded source.
     pub entropy: SystemEntropy,
     pub leases: KnownLeases,
-    /// Locked from the count of a person's votes until the new one is stored.
-    pub voting: Mutex<()>,
+    logouts: Logouts,
     token_digest: Option<[u8; 32]>,
     root: Caller,
     everybody: Caller,
@@ -95,7 +96,7 @@ impl Access {
         Self(Arc::new(State {
             engine,
             leases: KnownLeases::default(),
-            voting: Mutex::new(()),
+            logouts: Logouts::new(keystore.clone(), clock.clone()),
             token_digest: token.map(|token| Sha256::digest(token).into()),
             root: Caller::root(),
             everybody: everybody.unwrap_or_else(Caller::anybody),
@@ -180,37 +181,6 @@ impl Access {
         found.map(|found| self.arrived(found, peer)).transpose()
     }
 
-    /// Checks the root key or an API key, and returns the value of a cookie that stands for it.
-    pub async fn login(&self, key: &str, peer: Option<IpAddr>) -> EngineResult<Signed> {
-        // A pasted key may bring space or a byte order mark.
-        let trimmed = key.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
-        let is_root = self.is_root(key.as_bytes()) || self.is_root(trimmed.as_bytes());
-        let found = if is_root { Ok(self.0.root.clone()) } else { self.key_holder(trimmed).await };
-        let caller = self.arrived(found, peer)?;
-        let cookie = async { Ok(self.sign(&caller, LOGIN_TTL, None, &self.any_secret().await?)) };
-        self.audited(&caller, "login", String::new(), Box::pin(cookie)).await
-    }
-
-    /// Returns a token that opens the output, the state and the result of one execution. It ends with its key.
-    pub async fn read_token(&self, caller: &Caller, id: ExecutionId, ttl: Option<Duration>) -> EngineResult<Signed> {
-        const NAME: &str = "read_token";
-        let allowed = match caller.kind() {
-            CallerKind::Root | CallerKind::Anybody | CallerKind::Key => caller.require(Scope::Payloads, NAME),
-            CallerKind::ReadToken => Err(beyond_token()),
-            _ => Err(Denial::ScopeMissing.error("a read token ends with its key, so only a key gets one")),
-        };
-        allowed.inspect_err(|error| self.note(error, caller, NAME))?;
-        let ttl = ttl.unwrap_or(READ_TOKEN_TTL);
-        if !(Duration::from_secs(1)..=READ_TOKEN_TTL_MAX).contains(&ttl) {
-            let (given, most) = (ttl.as_millis(), READ_TOKEN_TTL_MAX.as_millis());
-            return Err(EngineError::invalid_input(format!("ttl_ms: {given}, from 1000 to {most}")));
-        }
-        let execution = self.0.engine.read_execution_info(id).await?.filter(|execution| caller.sees(execution));
-        let text = execution.ok_or_else(EngineError::execution_not_found)?.created_at;
-        let created_at = text.parse().map_err(|_| EngineError::corruption("execution", "created_at", &text))?;
-        Ok(self.sign(caller, ttl, Some((id, TimestampMs(created_at))), &self.secret().await?))
-    }
-
     /// Refuses a caller who may call none of the rows of a route. It needs no body and no read.
     pub fn admit(&self, caller: &Caller, rows: &[&Operation]) -> EngineResult<()> {
         if rows.iter().any(|row| caller.may(row)) {
@@ -233,7 +203,7 @@ impl Access {
         target: String,
         action: BoxFuture<'_, EngineResult<T>>,
     ) -> EngineResult<T> {
-        let begun = self.begin_audit(caller, operation, Some(target).filter(|target| !target.is_empty())).await?;
+        let begun = self.begin_audit(caller, operation, target, "").await?;
         let answer = action.await;
         if let Some(begun) = begun {
             begun.end(answer.as_ref().err()).await;
@@ -241,18 +211,24 @@ impl Access {
         answer
     }
 
+    /// Returns true if the audit records the calls of this caller.
+    pub(crate) fn audits(&self, caller: &Caller) -> bool {
+        self.0.audit.is_some() && !matches!(caller.kind(), CallerKind::Anybody | CallerKind::Remote)
+    }
+
     pub(crate) async fn begin_audit(
         &self,
         caller: &Caller,
         operation: &str,
-        target: Option<String>,
+        target: String,
+        detail: &str,
     ) -> EngineResult<Option<Begun>> {
-        let is_known = !matches!(caller.kind(), CallerKind::Anybody | CallerKind::Remote);
-        let Some(store) = self.0.audit.clone().filter(|_| is_known) else { return Ok(None) };
+        let Some(store) = self.0.audit.clone().filter(|_| self.audits(caller)) else { return Ok(None) };
         let mut call = AuditCall::new(caller.name(), operation);
         call.key_id = caller.credential().map(|key| key.id);
-        (call.address, call.target) = (caller.address().map(|address| address.to_string()), target);
-        let id = store.begin_audit(&call).await?;
+        call.address = caller.address().map(|address| address.to_string());
+        call.target = Some(target).filter(|target| !target.is_empty());
+        let id = store.begin_audit_with(&call, Some(detail).filter(|detail| !detail.is_empty())).await?;
         Ok(Some(Begun(store, id, call)))
     }
 
@@ -273,10 +249,17 @@ impl Access {
 
     /// Refuses a caller whose credentials have ended. Returns the time of the next check, if they can end.
     pub(crate) async fn recheck(&self, caller: &Caller) -> EngineResult<Option<Duration>> {
-        let trusted_until = match caller.credential() {
+        let mut trusted_until = match caller.credential() {
             Some(credential) => Some(self.key(credential).await?.1),
             None => None,
         };
+        if let Some(login) = caller.login() {
+            let (ended, until) = self.0.logouts.of(caller.credential().map(|key| key.id)).await?;
+            if ended.contains(login) {
+                return Err(unauthorized());
+            }
+            trusted_until = Some(trusted_until.map_or(until, |key| key.min(until)));
+        }
         let Some(end) = caller.expires_at() else { return Ok(trusted_until) };
         let checked_at = self.0.clock.monotonic();
         match end.since(self.now()) {
@@ -319,7 +302,7 @@ impl Access {
         let (key, now) = (key.ok_or_else(unauthorized)?, self.now());
         let generation = key.verify(&digest, now).ok_or_else(unauthorized)?;
         keys.note_use(&key, now);
-        Ok(Caller::of_key(&key, generation))
+        Caller::of_key(&key, generation)
     }
 
     /// Returns a key that still accepts a secret, and the time until which it is trusted.
@@ -338,24 +321,12 @@ impl Access {
             Some(credential) => {
                 let (key, _) = self.key(credential).await?;
                 self.keys()?.note_use(&key, self.now());
-                Caller::of_key(&key, credential.generation)
+                Caller::of_key(&key, credential.generation)?
             }
             None => self.0.root.clone(),
         };
-        let caller = issuer.narrowed(claims.expires_at, claims.execution);
+        let caller = issuer.narrowed(claims.expires_at, claims.opened);
         self.recheck(&caller).await.map(|_| caller)
-    }
-
-    fn sign(
-        &self,
-        caller: &Caller,
-        ttl: Duration,
-        execution: Option<(ExecutionId, TimestampMs)>,
-        secret: &SigningSecret,
-    ) -> Signed {
-        let end = self.now().plus(ttl.as_millis() as u64);
-        let expires_at = caller.expires_at().map_or(end, |own| own.min(end));
-        Claims { issuer: caller.credential(), expires_at, execution }.sign(secret, self.0.token_digest.as_ref())
     }
 
     /// Returns the secret that all nodes share. A store of format 3 answers `unavailable`.

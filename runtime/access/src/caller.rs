@@ -1,11 +1,15 @@
 //! Describes who calls, and answers what that caller may do without asking the store.
 
-use crate::denial::Denial;
-use leasehold_contract::{EngineError, EngineResult, ExecutionInfo};
-use leasehold_core::access::{ApiKey, ApiKeyId, Role, Scopes, lane_owner};
+mod checks;
+
+pub(crate) use checks::beyond_token;
+
+use leasehold_contract::{EngineError, EngineResult, ExecutionInfo, MailboxAddress};
+use leasehold_core::access::{ApiKey, ApiKeyId, Ceilings, Role, Scopes, lane_owner};
 use leasehold_core::ids::{BudgetId, ExecutionId, LaneId, Namespace, QuotaPolicyId};
 use leasehold_core::time::TimestampMs;
-use leasehold_operations::{OF_READ_TOKEN, Operation, Scope, Subject};
+use leasehold_operations::{Operation, Scope};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -38,8 +42,17 @@ pub(crate) struct Terms {
     pub lanes: Vec<LaneId>,
     pub budget_ids: Vec<BudgetId>,
     pub quota_policy_id: Option<QuotaPolicyId>,
-    /// The execution of a read token, with the time of its creation.
-    pub execution: Option<(ExecutionId, TimestampMs)>,
+    pub ceilings: Ceilings,
+    pub opened: Option<Opened>,
+}
+
+/// The one thing that a read token opens.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) enum Opened {
+    /// An execution, with the time of its creation, because an id may return.
+    Execution(ExecutionId, TimestampMs),
+    /// These members of an actor's state, or `*`.
+    Actor(MailboxAddress, Vec<String>),
 }
 
 /// A value that is equal for callers with equal access. It is the key of caches that callers share.
@@ -63,7 +76,12 @@ struct Identity {
     groups: Vec<String>,
     key: Option<(Credential, String)>,
     expires_at: Option<TimestampMs>,
+    /// The expiry of its cookie, which tells the logins of one key apart.
+    login: Option<TimestampMs>,
+    is_personal: bool,
     terms: Terms,
+    /// The terms of a person in each granted namespace.
+    granted: Vec<Terms>,
 }
 
 /// The sender of a request. It holds no secret, and clones are cheap.
@@ -93,7 +111,17 @@ pub(crate) fn confinable(name: &str) -> EngineResult<Namespace> {
 impl Caller {
     fn new(kind: CallerKind, name: &str, scopes: Scopes, namespace: Option<Namespace>) -> Self {
         let terms = Terms { scopes: scopes.iter().collect(), namespace, ..Terms::default() };
-        let identity = Identity { kind, name: name.to_owned(), groups: Vec::new(), key: None, expires_at: None, terms };
+        let identity = Identity {
+            kind,
+            name: name.to_owned(),
+            groups: Vec::new(),
+            key: None,
+            expires_at: None,
+            login: None,
+            is_personal: kind == CallerKind::Person,
+            terms,
+            granted: Vec::new(),
+        };
         Self { identity: Arc::new(identity), address: None, is_read_only: false }
     }
 
@@ -137,24 +165,54 @@ impl Caller {
         Ok(Self::new(CallerKind::Remote, name, scopes, namespace.map(confinable).transpose()?))
     }
 
-    pub(crate) fn of_key(key: &ApiKey, generation: u32) -> Self {
-        Self::new(CallerKind::Key, &key.name, key.scopes, key.namespace.clone()).with(|own| {
+    /// Returns the same caller as one person in these groups.
+    #[must_use]
+    pub fn personal(self, groups: Vec<String>) -> Self {
+        self.with(|own| (own.is_personal, own.groups) = (true, groups))
+    }
+
+    /// Gives a person the terms of each granted namespace. The first are in force.
+    pub(crate) fn granted(self, all: Vec<Terms>) -> Self {
+        self.with(|own| (own.terms, own.granted) = (all.first().cloned().unwrap_or_default(), all))
+    }
+
+    /// Returns the namespaces that its key or its grants name.
+    pub fn namespaces(&self) -> Vec<Namespace> {
+        let all = self.identity.granted.iter().chain([self.terms()]).filter_map(|terms| terms.namespace.clone());
+        all.collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// Returns the caller with the rights that it has in a namespace, if it has any.
+    pub fn within(&self, namespace: &Namespace) -> Option<Self> {
+        let find =
+            |wanted| self.identity.granted.iter().chain([self.terms()]).find(|one| one.namespace.as_ref() == wanted);
+        // A grant for one namespace confines a person of all namespaces only where it gives more.
+        let all = find(None);
+        let terms = find(Some(namespace)).filter(|own| all.is_none_or(|all| all.scopes != own.scopes)).or(all)?;
+        Some(self.clone().with(|own| own.terms = terms.clone()))
+    }
+
+    pub(crate) fn of_key(key: &ApiKey, generation: u32) -> EngineResult<Self> {
+        let tagged = key.terms()?;
+        Ok(Self::new(CallerKind::Key, &key.name, key.scopes, key.namespace.clone()).with(|own| {
             own.key = Some((Credential { id: key.id, generation }, key.id.to_string()));
             own.expires_at = key.expires_at;
             own.terms.lanes.clone_from(&key.lanes);
             own.terms.budget_ids.clone_from(&key.budget_ids);
             own.terms.quota_policy_id = key.quota_policy_id;
-        })
+            (own.is_personal, own.groups, own.terms.ceilings) = (tagged.is_personal, tagged.groups, tagged.ceilings);
+        }))
     }
 
-    /// Returns the holder of a cookie or, with an execution, of a read token that was issued to this caller.
-    pub(crate) fn narrowed(self, until: TimestampMs, execution: Option<(ExecutionId, TimestampMs)>) -> Self {
+    /// Returns the holder of a cookie or of a read token that was issued to this caller.
+    pub(crate) fn narrowed(self, until: TimestampMs, opened: Option<Opened>) -> Self {
         self.with(|own| {
             own.expires_at = Some(own.expires_at.map_or(until, |end| end.min(until)));
-            if execution.is_some() {
+            own.login = opened.is_none().then_some(until);
+            if opened.is_some() {
                 own.kind = CallerKind::ReadToken;
                 own.terms.scopes = vec![Scope::Read, Scope::Payloads];
-                own.terms.execution = execution;
+                own.terms.opened = opened;
             }
         })
     }
@@ -182,6 +240,21 @@ impl Caller {
     /// Returns the groups of a person.
     pub fn groups(&self) -> &[String] {
         &self.identity.groups
+    }
+
+    /// Returns true if it stands for one person, and so votes only under its own name.
+    pub fn is_personal(&self) -> bool {
+        self.identity.is_personal
+    }
+
+    /// Returns the highest priority that it may give its work.
+    pub fn max_priority(&self) -> Option<i32> {
+        self.terms().ceilings.priority
+    }
+
+    /// Returns the longest retention that it may give its work.
+    pub fn max_retention_ms(&self) -> Option<u64> {
+        self.terms().ceilings.retention_ms
     }
 
     /// Returns the id of its API key.
@@ -260,6 +333,10 @@ impl Caller {
         self.name() == ANYBODY
     }
 
+    pub(crate) fn login(&self) -> Option<TimestampMs> {
+        self.identity.login
+    }
+
     pub(crate) fn terms(&self) -> &Terms {
         &self.identity.terms
     }
@@ -275,54 +352,18 @@ impl Caller {
 
     /// Returns true if some executions are foreign to it.
     pub(crate) fn is_restricted(&self) -> bool {
-        self.confinement().is_some() || self.terms().execution.is_some()
+        self.confinement().is_some() || self.terms().opened.is_some()
     }
 
-    /// Returns true unless the execution is foreign. An id may return, so a read token also names its creation.
+    /// Returns true unless the execution is foreign.
     pub(crate) fn sees(&self, execution: &ExecutionInfo) -> bool {
-        let is_named =
-            |(id, at): (_, TimestampMs)| id == execution.execution_id && execution.created_at.parse() == Ok(at.0);
-        self.confinement().is_none_or(|own| *own == execution.namespace) && self.terms().execution.is_none_or(is_named)
+        let is_named = |opened: &Opened| {
+            execution
+                .created_at
+                .parse()
+                .is_ok_and(|at| *opened == Opened::Execution(execution.execution_id, TimestampMs(at)))
+        };
+        self.confinement().is_none_or(|own| *own == execution.namespace)
+            && self.terms().opened.as_ref().is_none_or(is_named)
     }
-
-    /// Refuses a caller who lacks the scope.
-    pub(crate) fn require(&self, scope: Scope, what: &str) -> EngineResult<()> {
-        if self.has(scope) {
-            return Ok(());
-        }
-        Err(Denial::ScopeMissing.error(format!("{what} needs the scope {scope}, which {} lacks", self.name())))
-    }
-
-    /// Refuses a confined caller.
-    pub(crate) fn require_all_namespaces(&self, what: &str) -> EngineResult<()> {
-        self.namespace().map_or(Ok(()), |own| {
-            let detail = format!("{what} concerns all namespaces, and {} is confined to {own}", self.name());
-            Err(Denial::NamespaceRefused.error(detail))
-        })
-    }
-
-    /// Makes the checks of a row that need no subject. `scope` is the one that the arguments ask for.
-    pub(crate) fn check(&self, row: &Operation, scope: Scope) -> EngineResult<()> {
-        if self.kind() == CallerKind::ReadToken && !OF_READ_TOKEN.contains(&row.name) {
-            return Err(beyond_token());
-        }
-        self.require(scope, row.name)?;
-        self.require(row.and_scope.unwrap_or(Scope::Any), row.name)?;
-        if row.subject == Subject::Server {
-            self.require_all_namespaces(row.name)?;
-        }
-        if self.is_read_only && !row.reads {
-            return Err(Denial::ReadOnly.error(format!("{} is a change, and this server is read-only", row.name)));
-        }
-        // Such a key would outlast the setting of a token, and let its maker in.
-        if self.kind() == CallerKind::Anybody && matches!(row.name, "create_api_key" | "rotate_api_key") {
-            return Err(EngineError::invalid_input("a server without a token issues no key; set http.token first"));
-        }
-        Ok(())
-    }
-}
-
-/// Returns the refusal of all that a read token does not open.
-pub(crate) fn beyond_token() -> EngineError {
-    Denial::ScopeMissing.error("a read token opens only the output, the state and the result of its own execution")
 }

@@ -27,7 +27,7 @@ pub enum Denial {
     NamespaceRefused,
     /// The call names a lane that the caller may not use in this way.
     LaneRefused,
-    /// The call names a budget, a quota policy or a quota key that the caller does not have.
+    /// The call names a limit that the caller does not have, or would escape one of its limits or ceilings.
     LimitRefused,
     /// The caller may not vote at this waitpoint, or has voted.
     VoteRefused,
@@ -76,10 +76,7 @@ impl Denial {
 
     /// Returns it as an error.
     pub fn error(self, detail: impl Into<String>) -> EngineError {
-        EngineError::Contextual {
-            source: Box::new(EngineError::invalid_input(detail)),
-            context: self.code().to_owned(),
-        }
+        leasehold_core::access::denial(self.code(), detail)
     }
 }
 

@@ -23,8 +23,11 @@ const GRACE: Duration = Duration::from_secs(60);
 /// The least time between two reads of one key.
 const RETRY: Duration = Duration::from_secs(1);
 
+/// The same for a secret that does not fit its key.
+const REREAD: Duration = Duration::from_millis(100);
+
 /// The longest wait for a read while the last one still counts.
-const PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 
 /// The time after which a read has failed.
 pub(crate) const READ_MAX: Duration = Duration::from_secs(10);
@@ -144,7 +147,7 @@ impl Keys {
 
     /// Returns a key like [`Self::get`], but reads it again unless it `fits`, because it may just have been rotated.
     ///
-    /// Such reads count as those of unknown ids.
+    /// Its callers wait for the key's next turn and share that read, so a wrong secret delays no other key.
     pub async fn get_fitting(
         self: &Arc<Self>,
         id: ApiKeyId,
@@ -163,12 +166,8 @@ impl Keys {
                     _ if entry.read_at >= Some(asked) => return Ok((entry.key.clone(), found.1)),
                     Some(load) if !load.has_ended => load.end.clone(),
                     Some(load) if load.began >= asked => return Err(undecided(STORE_AWAY)),
-                    _ => {
-                        if !table.admit_unknown(id, now) {
-                            return Err(undecided(CROWDED));
-                        }
-                        self.begin_load(&mut table, id, now)
-                    }
+                    Some(load) if now < load.began + REREAD => self.clock.sleep_until(load.began + REREAD).shared(),
+                    _ => self.begin_load(&mut table, id, now),
                 }
             };
             end.await;

@@ -1,11 +1,12 @@
 //! Accepts the people whom a trusted proxy names, and gives them the roles of their groups.
 
-use crate::caller::{self, Caller};
+use crate::caller::{self, Caller, Terms};
 use crate::denial::Denial;
 use ipnet::IpNet;
 use leasehold_contract::{EngineError, EngineResult};
-use leasehold_core::access::Role;
-use leasehold_core::ids::Namespace;
+use leasehold_core::access::{CreateApiKey, Role, Scopes};
+use leasehold_core::ids::{BudgetId, LaneId, Namespace, QuotaPolicyId};
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 /// A proxy that authenticates people, and names them in two headers.
@@ -22,6 +23,23 @@ pub struct Grant {
     group: String,
     role: Role,
     namespace: Option<Namespace>,
+    terms: GrantTerms,
+}
+
+/// The lanes, limits and ceilings of a grant for one namespace. They work as those of a confined key.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct GrantTerms {
+    /// The shared lanes to which its people may submit.
+    pub lanes: Vec<LaneId>,
+    /// The budgets that all their work draws on.
+    pub budget_ids: Vec<BudgetId>,
+    /// The quota policy that admits all their work.
+    pub quota_policy_id: Option<QuotaPolicyId>,
+    /// The highest priority that they may give.
+    pub max_priority: Option<i32>,
+    /// The longest `retention_ms` that they may give.
+    pub max_retention_ms: Option<u64>,
 }
 
 impl Grant {
@@ -31,8 +49,40 @@ impl Grant {
         if group.is_empty() || group.contains(',') {
             return Err(EngineError::invalid_input("group: give one name; a further group needs a further grant"));
         }
-        Ok(Self { group, role: caller::role(role)?, namespace: namespace.map(caller::confinable).transpose()? })
+        Ok(Self {
+            group,
+            role: caller::role(role)?,
+            namespace: namespace.map(caller::confinable).transpose()?,
+            terms: GrantTerms::default(),
+        })
     }
+
+    /// Checks and sets its lanes, limits and ceilings.
+    pub fn with_terms(self, terms: GrantTerms) -> EngineResult<Self> {
+        let mut key = CreateApiKey::default();
+        (key.namespace, key.lanes, key.budget_ids) =
+            (self.namespace.clone(), terms.lanes.clone(), terms.budget_ids.clone());
+        (key.quota_policy_id, key.max_priority, key.max_retention_ms) =
+            (terms.quota_policy_id, terms.max_priority, terms.max_retention_ms);
+        key.check_confinement().map(|()| Self { terms, ..self })
+    }
+}
+
+/// Adds up the grants that cover a namespace. All their budgets apply, the first quota and the lowest ceilings.
+fn terms_in(namespace: Option<&Namespace>, grants: &[&Grant]) -> Terms {
+    let covering = grants.iter().filter(|grant| grant.namespace.is_none() || grant.namespace.as_ref() == namespace);
+    let all: Vec<_> = covering.clone().map(|grant| &grant.terms).collect();
+    let mut terms = Terms {
+        scopes: covering.flat_map(|grant| grant.role.scopes().iter()).collect::<Scopes>().iter().collect(),
+        namespace: namespace.cloned(),
+        lanes: all.iter().flat_map(|one| &one.lanes).collect::<BTreeSet<_>>().into_iter().cloned().collect(),
+        budget_ids: all.iter().flat_map(|one| &one.budget_ids).collect::<BTreeSet<_>>().into_iter().copied().collect(),
+        quota_policy_id: all.iter().find_map(|one| one.quota_policy_id),
+        ..Terms::default()
+    };
+    terms.ceilings.priority = all.iter().filter_map(|one| one.max_priority).min();
+    terms.ceilings.retention_ms = all.iter().filter_map(|one| one.max_retention_ms).min();
+    terms
 }
 
 fn range(text: &str) -> EngineResult<IpNet> {
@@ -83,7 +133,7 @@ impl Proxy {
 
     /// Returns the person of a request that came through this proxy.
     ///
-    /// The first grant that fits decides the namespace. The roles of all grants that cover that namespace add up.
+    /// The first grant that fits decides the namespace, until [`Caller::within`] chooses another.
     pub(crate) fn person(
         &self,
         grants: &[Grant],
@@ -100,12 +150,11 @@ impl Proxy {
         }
         let groups: Vec<_> = groups.split(',').map(str::trim).filter(|one| !one.is_empty()).map(String::from).collect();
         let own: Vec<_> = grants.iter().filter(|grant| groups.contains(&grant.group)).collect();
-        let Some(Grant { namespace, .. }) = own.first() else {
+        if own.is_empty() {
             return Err(Denial::NoGrant.error("none of your groups has a grant; an administrator can add one"));
-        };
-        let covering = own.iter().filter(|grant| grant.namespace.is_none() || grant.namespace == *namespace);
-        let scopes = covering.flat_map(|grant| grant.role.scopes().iter()).collect();
-        let person = Caller::named(name, groups, scopes, namespace.clone());
+        }
+        let granted = own.iter().map(|grant| terms_in(grant.namespace.as_ref(), &own)).collect();
+        let person = Caller::named(name, groups, Scopes::default(), None).map(|person| person.granted(granted));
         person.map(Some).map_err(|error| Denial::Unauthorized.error(error.to_string()))
     }
 }

@@ -3,16 +3,17 @@
 //! ```text
 //! lhc_ISSUER.GENERATION.EXPIRY.SIGNATURE
 //! lhr_ISSUER.GENERATION.EXPIRY.EXECUTION.CREATION.SIGNATURE
+//! lhr_ISSUER.GENERATION.EXPIRY.actor.ADDRESS_AND_FIELDS.SIGNATURE
 //! ```
 //!
 //! The issuer is the id of a key, or `root`. The signature is an HMAC-SHA256 of all before it.
 
-use crate::caller::Credential;
+use crate::caller::{Credential, Opened};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit, Mac};
 use leasehold_core::access::SigningSecret;
-use leasehold_core::ids::ExecutionId;
+use leasehold_core::mailbox::MailboxAddress;
 use leasehold_core::time::TimestampMs;
 use sha2::Sha256;
 use std::fmt;
@@ -57,8 +58,8 @@ pub(crate) struct Claims {
     /// The key, or none for the root key.
     pub issuer: Option<Credential>,
     pub expires_at: TimestampMs,
-    /// The execution of a read token, with the time of its creation.
-    pub execution: Option<(ExecutionId, TimestampMs)>,
+    /// The subject of a read token.
+    pub opened: Option<Opened>,
 }
 
 fn keyed(secret: &SigningSecret) -> Hmac<Sha256> {
@@ -74,9 +75,15 @@ impl Claims {
     /// Signs them. `root` is the digest of the server's token: what that token has issued ends when it changes.
     pub fn sign(&self, secret: &SigningSecret, root: Option<&[u8; 32]>) -> Signed {
         let issuer = self.issuer.map_or_else(|| "root.0".to_owned(), |key| format!("{}.{}", key.id, key.generation));
-        let mut text = match self.execution {
+        let mut text = match &self.opened {
             None => format!("{COOKIE}{issuer}.{}.", self.expires_at.0),
-            Some((id, at)) => format!("{READ_TOKEN}{issuer}.{}.{}.{}.", self.expires_at.0, id.plain(), at.0),
+            Some(Opened::Execution(id, at)) => {
+                format!("{READ_TOKEN}{issuer}.{}.{}.{}.", self.expires_at.0, id.plain(), at.0)
+            }
+            Some(Opened::Actor(to, fields)) => {
+                let json = serde_json::json!([to.namespace, to.name, to.key, fields]).to_string();
+                format!("{READ_TOKEN}{issuer}.{}.actor.{}.", self.expires_at.0, URL_SAFE_NO_PAD.encode(json))
+            }
         };
         let mut mac = keyed(secret);
         mac.update(text.as_bytes());
@@ -96,11 +103,16 @@ impl Claims {
             (id, generation) => Some(Credential { id: id.parse().ok()?, generation: generation.parse().ok()? }),
         };
         let expires_at = time(parts.next()?)?;
-        let execution = match prefix {
-            READ_TOKEN => Some((parts.next()?.parse().ok()?, time(parts.next()?)?)),
+        let opened = match (prefix, parts.next()?) {
+            (READ_TOKEN, "actor") => {
+                let json = URL_SAFE_NO_PAD.decode(parts.next()?).ok()?;
+                let (namespace, name, key, fields): (_, String, String, _) = serde_json::from_slice(&json).ok()?;
+                Some(Opened::Actor(MailboxAddress::new(namespace, name, key).ok()?, fields))
+            }
+            (READ_TOKEN, id) => Some(Opened::Execution(id.parse().ok()?, time(parts.next()?)?)),
             _ => None,
         };
-        Some(Self { issuer, expires_at, execution })
+        Some(Self { issuer, expires_at, opened })
     }
 
     /// Returns true if signing them gives exactly this text.

@@ -7,11 +7,11 @@ use crate::server::Server;
 use crate::table::Table;
 use crate::{output, render, time};
 use clap::builder::{PossibleValuesParser, TypedValueParser};
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use leasehold_client::wire::millis;
 use leasehold_contract::{
-    ApiKeyIssued, ApiKeyView, Budgets, CreateApiKey, GetApiKey, GetBudgetStatus, ListApiKeys, ListAudit, Quotas,
-    ReadQuotaPolicyLimits, RevokeApiKey, Role, RotateApiKey, Upkeep,
+    ApiKeyIssued, ApiKeyView, Budgets, CreateApiKey, GetApiKey, GetBudgetStatus, KeyTerm, ListApiKeys, ListAudit,
+    Quotas, ReadQuotaPolicyLimits, RevokeApiKey, Role, RotateApiKey, UpdateApiKey, Upkeep,
 };
 use leasehold_core::explain::quoted;
 use leasehold_core::ids::{BudgetId, ExecutionId, LaneId, Namespace, QuotaPolicyId};
@@ -22,9 +22,10 @@ use std::time::Duration;
 
 const EXAMPLES: &str = "Examples:
   leasehold api-key create prometheus --role viewer
+  leasehold api-key create ann --role approver --personal --group finance
   leasehold api-key create checkout --role producer --namespace shop --lane mail --expires 90d";
 
-/// Create, list, rotate and revoke the keys of callers.
+/// Create, list, change, rotate and revoke the keys of callers.
 #[derive(Args, Debug)]
 pub struct ApiKeyArgs {
     #[command(subcommand)]
@@ -46,6 +47,16 @@ enum Verb {
     },
     /// Show a key, without its secret.
     Show(Named),
+    /// Replace the lanes, limits, ceilings, groups or expiry of a key. Its secret stays.
+    Update {
+        #[command(flatten)]
+        terms: Terms,
+        /// Remove what this flag has set. May be repeated.
+        #[arg(long, value_delimiter = ',', value_name = "FLAG")]
+        unset: Vec<Term>,
+        #[command(flatten)]
+        named: Named,
+    },
     /// Give a key a new secret, and print it once.
     Rotate {
         #[command(flatten)]
@@ -82,17 +93,46 @@ struct Create {
     /// Confine it to this namespace, and to the lanes whose names begin with it and a colon.
     #[arg(long, value_parser = |text: &str| Namespace::try_new(text.trim()))]
     namespace: Option<Namespace>,
-    /// A shared lane to which it may submit too. May be repeated.
-    #[arg(long, requires = "namespace", value_delimiter = ',', value_parser = |text: &str| LaneId::try_new(text.trim()))]
-    lane: Vec<LaneId>,
-    /// A budget or a quota policy that all its work gets. May be repeated.
-    #[arg(long, requires = "namespace", value_delimiter = ',', value_name = "ID", aliases = ["budget", "quota"])]
-    limit: Vec<String>,
-    /// Its life, such as 90d. Without one it does not expire.
-    #[arg(long, alias = "expires-in", value_name = "DURATION", value_parser = leasehold_input::duration)]
-    expires: Option<Duration>,
+    #[command(flatten)]
+    terms: Terms,
     #[command(flatten)]
     connection: Connection,
+}
+
+/// The terms that `create` gives and `update` replaces.
+#[derive(Args, Debug)]
+struct Terms {
+    /// A shared lane to which a confined key may submit too. May be repeated.
+    #[arg(long, value_delimiter = ',', value_parser = |text: &str| LaneId::try_new(text.trim()))]
+    lane: Vec<LaneId>,
+    /// A budget or a quota policy that all work of a confined key gets. May be repeated.
+    #[arg(long, value_delimiter = ',', value_name = "ID", aliases = ["budget", "quota"])]
+    limit: Vec<String>,
+    /// The highest priority that a confined key may give.
+    #[arg(long, value_name = "PRIORITY")]
+    max_priority: Option<i32>,
+    /// The longest retention that a confined key may give, such as 30d.
+    #[arg(long, value_name = "DURATION", value_parser = leasehold_input::duration)]
+    max_retention: Option<Duration>,
+    /// It stands for one person: it votes only under its name, and counts once.
+    #[arg(long)]
+    personal: bool,
+    /// A group for which that person may vote. Implies --personal. May be repeated.
+    #[arg(long, value_delimiter = ',')]
+    group: Vec<String>,
+    /// Its life from now, such as 90d. A new key without one does not expire.
+    #[arg(long, alias = "expires-in", value_name = "DURATION", value_parser = leasehold_input::duration)]
+    expires: Option<Duration>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
+enum Term {
+    Lane,
+    Limit,
+    MaxPriority,
+    MaxRetention,
+    Personal,
+    Group,
 }
 
 fn roles() -> impl TypedValueParser<Value = Role> {
@@ -109,7 +149,9 @@ impl ApiKeyArgs {
     pub(crate) const fn connection(&mut self) -> &mut Connection {
         match &mut self.verb {
             Verb::Create(Create { connection, .. }) | Verb::List { connection, .. } => connection,
-            Verb::Show(named) | Verb::Revoke(named) | Verb::Rotate { named, .. } => &mut named.connection,
+            Verb::Show(named) | Verb::Revoke(named) | Verb::Rotate { named, .. } | Verb::Update { named, .. } => {
+                &mut named.connection
+            }
         }
     }
 
@@ -118,7 +160,14 @@ impl ApiKeyArgs {
         let engine = &server.engine;
         match &self.verb {
             Verb::Create(create) => {
-                show_issued(&server.ask(engine.create_api_key(create.args(&server).await?)).await?, as_json);
+                let mut args = create.terms.args(&server).await?;
+                (args.name, args.role) = (create.name.trim().to_owned(), create.role);
+                (args.scopes, args.namespace) = (create.scope.iter().copied().collect(), create.namespace.clone());
+                show_issued(&server.ask(engine.create_api_key(args)).await?, as_json);
+            }
+            Verb::Update { named, terms, unset } => {
+                let args = terms.changes(&server, &named.key, unset).await?;
+                render::show(&server.ask(engine.update_api_key(args)).await?, as_json);
             }
             Verb::List { namespace, .. } => list(&all(&server, namespace.clone()).await?, as_json),
             Verb::Show(named) => {
@@ -138,13 +187,33 @@ impl ApiKeyArgs {
     }
 }
 
-impl Create {
+impl Terms {
+    async fn changes(&self, server: &Server, key: &str, unset: &[Term]) -> Result<UpdateApiKey, CliError> {
+        let (given, mut args) = (self.args(server).await?, UpdateApiKey::new(key.trim()));
+        let changes = |term, is_given: bool| is_given || unset.contains(&term);
+        args.lanes = changes(Term::Lane, !self.lane.is_empty()).then_some(given.lanes);
+        args.groups = changes(Term::Group, !self.group.is_empty()).then_some(given.groups);
+        args.personal = changes(Term::Personal, given.personal).then_some(given.personal);
+        // A new budget must not drop the quota policy, nor the other way round.
+        args.budget_ids = changes(Term::Limit, !given.budget_ids.is_empty()).then_some(given.budget_ids);
+        (args.quota_policy_id, args.expires_in_ms) = (given.quota_policy_id, given.expires_in_ms);
+        (args.max_priority, args.max_retention_ms) = (given.max_priority, given.max_retention_ms);
+        args.unset.extend(unset.iter().filter_map(|term| match term {
+            Term::Limit => Some(KeyTerm::QuotaPolicyId),
+            Term::MaxPriority => Some(KeyTerm::MaxPriority),
+            Term::MaxRetention => Some(KeyTerm::MaxRetentionMs),
+            Term::Lane | Term::Personal | Term::Group => None,
+        }));
+        Ok(args)
+    }
+
     /// Asks the server whether each limit is a budget or a quota policy.
     async fn args(&self, server: &Server) -> Result<CreateApiKey, CliError> {
         let mut args = CreateApiKey::default();
-        (args.name, args.role) = (self.name.trim().to_owned(), self.role);
-        (args.scopes, args.expires_in_ms) = (self.scope.iter().copied().collect(), self.expires.map(millis));
-        (args.namespace, args.lanes) = (self.namespace.clone(), self.lane.clone());
+        (args.lanes, args.expires_in_ms) = (self.lane.clone(), self.expires.map(millis));
+        (args.max_priority, args.max_retention_ms) = (self.max_priority, self.max_retention.map(millis));
+        args.groups = self.group.iter().map(|group| group.trim().to_owned()).collect();
+        args.personal = self.personal || !self.group.is_empty();
         for id in self.limit.iter().map(|id| id.trim()) {
             let budget_id: BudgetId = id.parse().map_err(|error| invalid("limit", error))?;
             let quota_policy_id: QuotaPolicyId = id.parse().map_err(|error| invalid("limit", error))?;
@@ -181,6 +250,9 @@ fn show_issued(issued: &ApiKeyIssued, as_json: bool) {
     let end = key.expires_at.map(|at| format!(", until {at}")).unwrap_or_default();
     note(format!("{} has {} in {place}{end}", key.name, key.scopes));
     note("keep the secret now; it is not shown again".to_owned());
+    if key.scopes.contains(Scope::Approve) && !key.personal {
+        note("it may vote under any name; give a person's key --personal".to_owned());
+    }
     if let Some(at) = key.old_secret_expires_at {
         note(format!("the old secret works until {at}"));
     }
@@ -238,7 +310,7 @@ pub(crate) async fn audit(server: Server, fields: Value, as_json: bool) -> Resul
         render::show(&page, true);
         return Ok(());
     }
-    let mut table = Table::new(["AT", "CALLER", "FROM", "OPERATION", "TARGET", "OUTCOME"]);
+    let mut table = Table::new(["AT", "CALLER", "FROM", "OPERATION", "TARGET", "OUTCOME", "CHANGE"]);
     for entry in &page.items {
         table.row([
             time::utc(entry.began_at.0).as_str(),
@@ -247,6 +319,7 @@ pub(crate) async fn audit(server: Server, fields: Value, as_json: bool) -> Resul
             &entry.call.operation,
             entry.call.target.as_deref().unwrap_or("-"),
             entry.outcome.as_deref().unwrap_or("unknown"),
+            entry.detail.as_deref().unwrap_or_default(),
         ]);
     }
     if page.items.is_empty() {

@@ -20,7 +20,7 @@ pub struct ApproveArgs {
     /// Which of its waitpoints, by id or by key; the only one unless named.
     pub waitpoint: Option<String>,
     /// The person who answers. A repeat of their answer counts once, and conditions that count sources count them as
-    /// one.
+    /// one. A personal key answers under its own name.
     #[arg(long, default_value = "cli")]
     pub by: String,
     /// The server.
@@ -45,11 +45,19 @@ impl ApproveArgs {
                 open[pick(&keys, named.as_deref())?].waitpoint_id.to_string()
             }
         };
+        let by = match server.ask(Box::pin(server.engine.whoami())).await {
+            Ok(caller) if caller.groups.is_some() => caller.name,
+            // A server from before API keys lacks the route.
+            Err(error) if error.refusal().is_none_or(|refusal| ![404, 501].contains(&refusal.status.as_u16())) => {
+                return Err(error);
+            }
+            _ => self.by.clone(),
+        };
         let request = DeliverApprovalSignalRequest {
             waitpoint_id,
             signal_name: signal_name.to_owned(),
-            idempotency_suffix: self.by.clone(),
-            source_identity: self.by.clone(),
+            idempotency_suffix: by.clone(),
+            source_identity: by.clone(),
             ..DeliverApprovalSignalRequest::default()
         };
         let answer = server.ask(server.routes().deliver_approval_signal(&id, &request)).await?;
@@ -58,7 +66,7 @@ impl ApproveArgs {
             output::delivered(&answer, self.connection.json);
         }
         if !self.connection.json {
-            output::note(&output::printable(&format!("{signal_name} by {}; {}", self.by, effect(&answer))));
+            output::note(&output::printable(&format!("{signal_name} by {by}; {}", effect(&answer))));
         }
         Ok(())
     }

@@ -25,6 +25,7 @@ impl WhoamiArgs {
         let name = match caller.kind.as_str() {
             "root" => "root, by the server's token".to_owned(),
             "anonymous" => "anonymous; the server asks for no token".to_owned(),
+            _ if caller.groups.is_some() => format!("{}, in person", caller.name),
             _ => caller.name,
         };
         let facts = [
@@ -35,6 +36,9 @@ impl WhoamiArgs {
             ("namespace", caller.namespace.unwrap_or_else(|| "(all)".to_owned())),
             ("shared lanes", caller.lanes.join(", ")),
             ("limits", caller.limits.join(", ")),
+            ("groups", caller.groups.unwrap_or_default().join(", ")),
+            ("max priority", caller.max_priority.map(|most| most.to_string()).unwrap_or_default()),
+            ("max retention", caller.max_retention_ms.map(|most| format!("{most} ms")).unwrap_or_default()),
             ("expires", caller.expires_at.map(|at| at.to_string()).unwrap_or_default()),
             ("read-only", if caller.read_only { "the server refuses all changes" } else { "" }.to_owned()),
         ];

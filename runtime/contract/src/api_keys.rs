@@ -1,8 +1,9 @@
 //! The types of the operations on API keys.
 
-pub use leasehold_core::access::{ApiKeyId, ApiKeySecret, CreateApiKey, Role, Scopes};
+pub use leasehold_core::access::{ApiKeyId, ApiKeySecret, CreateApiKey, KeyTerm, Role, Scopes, UpdateApiKey};
 
-use leasehold_core::access::ApiKey;
+use crate::EngineResult;
+use leasehold_core::access::{ApiKey, KeyTerms};
 use leasehold_core::ids::{BudgetId, LaneId, Namespace, QuotaPolicyId};
 use leasehold_core::time::{Rfc3339, TimestampMs};
 use serde::{Deserialize, Serialize};
@@ -46,10 +47,27 @@ pub struct ApiKeyView {
     pub old_secret_expires_at: Option<Rfc3339>,
     /// The start of the last hour in which it was used.
     pub last_used_at: Option<Rfc3339>,
+    /// The highest priority that it may give its work.
+    pub max_priority: Option<i32>,
+    /// The longest `retention_ms` that it may give its work.
+    pub max_retention_ms: Option<u64>,
+    /// True if it stands for one person, and votes only under its name.
+    #[serde(default)]
+    pub personal: bool,
+    /// The groups for which that person may vote.
+    #[serde(default)]
+    pub groups: Vec<String>,
 }
 
 impl ApiKeyView {
-    /// Describes a key.
+    /// Describes a key, or returns `corruption`.
+    pub fn of(key: &ApiKey, now: TimestampMs) -> EngineResult<Self> {
+        let KeyTerms { is_personal: personal, groups, ceilings, .. } = key.terms()?;
+        let (max_priority, max_retention_ms) = (ceilings.priority, ceilings.retention_ms);
+        Ok(Self { max_priority, max_retention_ms, personal, groups, ..Self::new(key, now) })
+    }
+
+    /// Describes a key without its ceilings and its person.
     pub fn new(key: &ApiKey, now: TimestampMs) -> Self {
         Self {
             key_id: key.id,
@@ -66,6 +84,10 @@ impl ApiKeyView {
             rotated_at: key.rotated_at.map(Rfc3339),
             old_secret_expires_at: key.former.map(|former| former.until).filter(|until| now < *until).map(Rfc3339),
             last_used_at: key.used_at.map(Rfc3339),
+            max_priority: None,
+            max_retention_ms: None,
+            personal: false,
+            groups: Vec::new(),
         }
     }
 }

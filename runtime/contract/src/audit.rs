@@ -2,7 +2,7 @@
 
 pub use leasehold_core::access::{AuditCall, AuditId, AuditNotice};
 
-use leasehold_core::access::AuditEntry;
+use leasehold_core::access::{AuditDetail, AuditEntry};
 use leasehold_core::time::Rfc3339;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -17,6 +17,12 @@ pub struct ListAudit {
     pub operation: Option<String>,
     /// Lists only the calls about this id or name.
     pub target: Option<String>,
+    /// Lists only the calls that began at this time or later.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since: Option<Rfc3339>,
+    /// Lists only the calls that began before this time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until: Option<Rfc3339>,
     /// The `next` of the previous page.
     pub cursor: Option<String>,
     /// The most entries in the page, from 1 to 1,000; by default 100.
@@ -43,6 +49,8 @@ pub struct AuditView {
     pub began_at: Rfc3339,
     /// The call.
     pub call: AuditCall,
+    /// The change that it asked for, such as a lane's new state, a vote or the filter of a bulk job.
+    pub detail: Option<String>,
     /// `ok` or the code of an error. Null while the call runs, and if its node could not store the outcome.
     pub outcome: Option<String>,
     /// The time of the outcome.
@@ -52,6 +60,8 @@ pub struct AuditView {
 impl From<&AuditEntry> for AuditView {
     fn from(entry: &AuditEntry) -> Self {
         let (ended_at, outcome) = entry.end.clone().map(|(at, outcome)| (Rfc3339(at), outcome)).unzip();
-        Self { audit_id: entry.id, began_at: Rfc3339(entry.at), call: entry.call.clone(), outcome, ended_at }
+        let detail = entry.extensions.get::<AuditDetail>().transpose();
+        let detail = detail.map(|stored| stored.map_or_else(|error| error.to_string(), |detail| detail.text));
+        Self { audit_id: entry.id, began_at: Rfc3339(entry.at), call: entry.call.clone(), detail, outcome, ended_at }
     }
 }

@@ -1,9 +1,9 @@
 //! Defines what a node's gate needs from its own engine to check and record callers.
 
-use crate::EngineResult;
+use crate::{EngineError, EngineResult};
 use async_trait::async_trait;
 pub use leasehold_core::access::{ApiKey, SecretDigest, SigningSecret};
-use leasehold_core::access::{ApiKeyId, AuditCall, AuditId};
+use leasehold_core::access::{ApiKeyId, AuditCall, AuditId, EndedLogins};
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 
@@ -30,8 +30,23 @@ pub trait Keystore: Send + Sync {
     /// A full store, and one of format 3, take no entry. The program's log then gets it, and the answer is `None`.
     async fn begin_audit(&self, call: &AuditCall) -> EngineResult<Option<AuditId>>;
 
+    /// Like [`Self::begin_audit`], with the change that the call asks for. A store before format 5 drops that.
+    async fn begin_audit_with(&self, call: &AuditCall, _detail: Option<&str>) -> EngineResult<Option<AuditId>> {
+        self.begin_audit(call).await
+    }
+
     /// Commits the outcome of a call: `ok`, or the code of its error. `id` is the answer of `begin_audit`.
     ///
     /// If it cannot be stored, the program's log gets it.
     async fn end_audit(&self, id: Option<AuditId>, call: &AuditCall, outcome: &str);
+
+    /// Loads the logouts of an API key, or of the root key. A store before format 5 answers `unavailable`.
+    async fn load_ended_logins(&self, _issuer: Option<ApiKeyId>) -> EngineResult<EndedLogins> {
+        Err(EngineError::Unavailable { op: "load_ended_logins" })
+    }
+
+    /// Commits a logout. A store before format 5 answers `unavailable`.
+    async fn end_login(&self, _issuer: Option<ApiKeyId>, _expires_at: TimestampMs) -> EngineResult<()> {
+        Err(EngineError::Unavailable { op: "end_login" })
+    }
 }

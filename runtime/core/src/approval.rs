@@ -1,5 +1,6 @@
 //! Shows suspensions that wait for people, most urgent first.
 
+use crate::error::EngineError;
 use crate::ids::{ExecutionId, LaneId, Namespace};
 use crate::record::{BoundWaitpoint, Execution, Signal, Suspension, SuspensionReason, TimeoutBehavior};
 use crate::search::Place;
@@ -7,6 +8,8 @@ use crate::time::{Rfc3339, TimestampMs};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use utoipa::ToSchema;
+
+pub use crate::suspension::note::SUBJECT_BYTES_MAX;
 
 /// The most votes that an approval shows.
 pub const VOTES_MAX: usize = 100;
@@ -23,6 +26,9 @@ pub struct PendingApproval {
     pub lane_id: LaneId,
     /// Its namespace.
     pub namespace: Namespace,
+    /// The matter to decide, in its handler's words. Reading it needs the scope `payloads`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
     /// The start of the wait.
     pub suspended_at: Rfc3339,
     /// The time at which the wait runs out.
@@ -53,6 +59,16 @@ pub struct ApprovalVote {
     pub counted: bool,
     /// The time of its arrival.
     pub voted_at: Rfc3339,
+}
+
+/// Returns the idempotency key that marks a vote as one person's own. The partition counts such a person once.
+pub fn personal_key(name: &str) -> String {
+    format!("leasehold.person:{}", crate::mailbox::digest(&[name.as_bytes()]))
+}
+
+/// Returns the refusal of a person's second vote.
+pub fn voted_already(name: &str) -> EngineError {
+    crate::access::denial("vote_refused", format!("{name} has voted already, and counts once"))
 }
 
 /// Returns true if a suspension for this reason is listed.
@@ -100,6 +116,7 @@ impl PendingApproval {
             kind: execution.spec.kind.to_string(),
             lane_id: execution.lane_id.clone(),
             namespace: execution.spec.namespace.clone(),
+            subject: suspension.note().subject.map(str::to_owned),
             suspended_at: Rfc3339(suspension.created_at),
             deadline_at: suspension.timeout.map(|timeout| Rfc3339(timeout.at)),
             on_deadline: suspension.timeout.map(|timeout| timeout.behavior),

@@ -1,13 +1,15 @@
-//! Exchanges a key for a signed cookie, and drops that cookie.
+//! Exchanges a key for a signed cookie, and ends that login.
 
-use crate::cookies::session_names;
+use crate::cookies::{self, session_names};
 use crate::fields::Fields;
+use crate::gate;
 use crate::layout::{self, Visit};
 use crate::links::Link;
 use crate::parts::controls::{command, shell};
 use crate::parts::mark::Tone;
 use crate::parts::refusal::{notice, sentence, status};
 use axum::http::StatusCode;
+use axum::http::request::Parts;
 use axum::response::{IntoResponse, Redirect, Response};
 use leasehold_access::{Access, LOGIN_TTL};
 use maud::html;
@@ -58,12 +60,18 @@ pub(crate) async fn enter(
     }
 }
 
-pub(crate) async fn leave(visit: &Visit, access: &Access) -> Response {
+pub(crate) async fn leave(visit: &Visit, access: &Access, request: &Parts) -> Response {
     let names = match session_names(access).await {
         Ok(names) => names,
         Err(error) => return layout::refusal(visit, status(&error), &sentence(&error)),
     };
     let mut response = Redirect::to(&visit.links.bare("/login").to_string()).into_response();
+    if let Some(cookie) = names.iter().find_map(|name| cookies::get(&request.headers, name))
+        && let Err(error) = access.logout(&cookie, gate::peer(request)).await
+    {
+        let text = format!("This browser is logged out, but a copy of its cookie may still work. {}", sentence(&error));
+        response = layout::refusal(visit, status(&error), &text);
+    }
     for name in names {
         visit.jar.remove(&mut response, &name);
     }

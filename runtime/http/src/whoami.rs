@@ -26,5 +26,7 @@ pub(crate) async fn handle(State(Api { caller, .. }): State<Api>) -> Result<Json
     answer.limits = caller.limits();
     answer.expires_at = caller.expires_at().map(Rfc3339);
     answer.read_only = caller.is_read_only();
+    answer.groups = caller.is_personal().then(|| caller.groups().to_vec());
+    (answer.max_priority, answer.max_retention_ms) = (caller.max_priority(), caller.max_retention_ms());
     Ok(Json(answer))
 }

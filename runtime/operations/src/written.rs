@@ -10,17 +10,20 @@ macro_rules! operations {
     ($then:ident) => {
         $then! {
             executions {
-                create_execution: POST "/v1/executions" [needs(Submit, New), everyday, grows, repeatable, cli("submit"),
+                create_execution: POST "/v1/executions" [
+                    needs(Submit, New), unaudited, everyday, grows, repeatable, cli("submit"),
                     summary("Create an execution, or find the one that its idempotency key or id names.")];
-                create_executions: POST "/v1/executions/bulk" [needs(Submit, New), everyday, grows, repeatable,
+                create_executions: POST "/v1/executions/bulk" [
+                    needs(Submit, New), unaudited, everyday, grows, repeatable,
                     summary("Create many executions, with an outcome for each.")];
                 cancel_execution: POST "/v1/executions/{execution_id}/cancel" [
-                    needs(Submit, Execution), everyday, touches_flow, cli("cancel"),
+                    needs(Submit, Execution), audited, everyday, touches_flow, cli("cancel"),
                     summary("Cancel an execution, whatever its state.")];
                 cancel: POST "/v1/executions/{execution_id}/cancel" [needs(Work, Lease), holder, touches_flow,
                     summary("Cancel an execution as the holder of its lease.")];
                 replay_execution_with_warnings: POST "/v1/executions/{execution_id}/replay" [
-                    needs(Operate, Execution), extends(replay_execution), everyday, touches_flow, cli("replay"),
+                    needs(Operate, Execution), released_name, extends(replay_execution), everyday, touches_flow,
+                    cli("replay"),
                     summary("Run an ended execution once more.")];
                 replay_execution: POST "/v1/executions/{execution_id}/replay" [needs(Operate, Execution), touches_flow,
                     summary("Run an ended execution once more, and return no warnings.")];
@@ -36,7 +39,8 @@ macro_rules! operations {
                 promote_delayed: POST "/v1/executions/{execution_id}/promote" [
                     needs(Operate, Execution), repeatable, cli("promote"),
                     summary("Make a delayed execution ready, if its time has come or at once.")];
-                set_execution_tag: PUT "/v1/executions/{execution_id}/tags/{key}" [needs(Submit, Execution), repeatable,
+                set_execution_tag: PUT "/v1/executions/{execution_id}/tags/{key}" [
+                    needs(Submit, Execution), unaudited, repeatable,
                     summary("Set one tag of an execution.")];
                 get_execution_tag: GET "/v1/executions/{execution_id}/tags/{key}" [needs(Read, Execution),
                     summary("Show one tag of an execution.")];
@@ -113,7 +117,8 @@ macro_rules! operations {
                 observe_signals: POST "/v1/executions/{execution_id}/observe-signals" [
                     needs(Work, Lease), and(Payloads), reads,
                     summary("List the signals that resumed the running attempt.")];
-                read_suspension: GET "/v1/executions/{execution_id}/suspension" [needs(Read, Execution), redacts,
+                read_suspension: GET "/v1/executions/{execution_id}/suspension" [
+                    needs(Read, Execution), further_read, redacts,
                     summary("Show the current or the last suspension of an execution.")];
                 deliver_signal: POST "/v1/executions/{execution_id}/signal" [
                     needs(Signal, Execution), everyday, holder, cli("signal"),
@@ -127,7 +132,7 @@ macro_rules! operations {
                 resume_execution: POST "/v1/executions/{execution_id}/resume" [needs(Operate, Execution), cli("resume"),
                     summary("Resume a suspended execution, whatever its condition.")];
                 read_waitpoint_token: GET "/v1/partitions/{partition}/waitpoints/{waitpoint_id}/token" [
-                    needs(Operate, Execution), cli("waitpoint-token"),
+                    needs(Operate, Execution), audited, cli("waitpoint-token"),
                     summary("Show the token of a waitpoint.")];
                 list_pending_waitpoints: GET "/v1/executions/{execution_id}/pending-waitpoints" [
                     needs(Read, Execution), cli("waitpoints"),
@@ -151,22 +156,22 @@ macro_rules! operations {
             }
             flows {
                 create_flow: POST "/v1/flows" [
-                    needs(Submit, New), manual, grows, repeatable, touches_flow, cli("flow create"),
+                    needs(Submit, New), unaudited, manual, grows, repeatable, touches_flow, cli("flow create"),
                     summary("Create an empty flow.")];
                 submit_flow: POST "/v1/flows" [
-                    needs(Submit, New), everyday, grows, repeatable, touches_flow, cli("flow submit"),
+                    needs(Submit, New), unaudited, everyday, grows, repeatable, touches_flow, cli("flow submit"),
                     summary("Create a flow with its members and their dependencies.")];
                 add_execution_to_flow: POST "/v1/flows/{flow_id}/members" [
-                    needs(Submit, Flow), manual, grows, repeatable, touches_flow, cli("flow add"),
+                    needs(Submit, Flow), unaudited, manual, grows, repeatable, touches_flow, cli("flow add"),
                     summary("Add an execution to a flow.")];
                 stage_dependency_edge: POST "/v1/flows/{flow_id}/edges" [
-                    needs(Submit, Flow), manual, grows, touches_flow, cli("flow stage"),
+                    needs(Submit, Flow), unaudited, manual, grows, touches_flow, cli("flow stage"),
                     summary("Add a dependency to a flow's graph, without effect until it is applied.")];
                 apply_dependency_to_child: POST "/v1/flows/{flow_id}/edges/apply" [
-                    needs(Submit, Flow), manual, grows, repeatable, touches_flow, cli("flow apply"),
+                    needs(Submit, Flow), unaudited, manual, grows, repeatable, touches_flow, cli("flow apply"),
                     summary("Make a member wait for a staged dependency.")];
                 set_edge_group_policy: PUT "/v1/flows/{flow_id}/members/{execution_id}/policy" [
-                    needs(Submit, Flow), manual, repeatable, touches_flow, cli("flow policy"),
+                    needs(Submit, Flow), unaudited, manual, repeatable, touches_flow, cli("flow policy"),
                     summary("Set how many of a member's dependencies must succeed.")];
                 resolve_dependency: POST "/v1/flows/{flow_id}/edges/{edge_id}/resolve" [
                     needs(Operate, Flow), manual, repeatable, touches_flow, cli("flow resolve"),
@@ -178,13 +183,13 @@ macro_rules! operations {
                     needs(Read, Execution), manual, cli("flow eligibility"),
                     summary("Check whether a member's dependencies allow it to run.")];
                 cancel_flow: POST "/v1/flows/{flow_id}/cancel" [
-                    needs(Submit, Flow), everyday, repeatable, touches_flow, cli("flow cancel"),
+                    needs(Submit, Flow), audited, everyday, repeatable, touches_flow, cli("flow cancel"),
                     summary("Cancel a flow and its members.")];
                 cancel_flow_header: POST "/v1/flows/{flow_id}/cancel-header" [
-                    needs(Submit, Flow), manual, repeatable, touches_flow, cli("flow cancel-header"),
+                    needs(Submit, Flow), audited, manual, repeatable, touches_flow, cli("flow cancel-header"),
                     summary("Mark a flow as cancelled, and list the members to end.")];
                 ack_cancel_member: POST "/v1/flows/{flow_id}/members/{execution_id}/ack-cancel" [
-                    needs(Submit, Flow), manual, repeatable, touches_flow, cli("flow ack-cancel"),
+                    needs(Submit, Flow), unaudited, manual, repeatable, touches_flow, cli("flow ack-cancel"),
                     summary("Record that a member of a cancelled flow has been ended.")];
                 drain_sibling_cancel_group: POST "/v1/flows/{flow_id}/members/{execution_id}/drain-siblings" [
                     needs(Operate, Flow), manual, repeatable, touches_flow, cli("flow drain-siblings"),
@@ -206,10 +211,10 @@ macro_rules! operations {
                 list_flow_members: GET "/v1/flows/{flow_id}/members" [needs(Read, Flow),
                     summary("List the members of a flow with their dependencies.")];
                 resolve_execution_flow_id: GET "/v1/executions/{execution_id}/flow" [
-                    needs(Read, Execution), cli("flow of"),
+                    needs(Read, Execution), further_read, cli("flow of"),
                     summary("Show the flow of an execution.")];
                 set_flow_tag: PUT "/v1/flows/{flow_id}/tags/{key}" [
-                    needs(Submit, Flow), repeatable, touches_flow, cli("flow tag"),
+                    needs(Submit, Flow), unaudited, repeatable, touches_flow, cli("flow tag"),
                     summary("Set one tag of a flow.")];
                 get_flow_tag: GET "/v1/flows/{flow_id}/tags/{key}" [needs(Read, Flow), cli("flow tag"),
                     summary("Show one tag of a flow.")];
@@ -219,7 +224,7 @@ macro_rules! operations {
                     summary("Show an execution with its current attempt, lease and tags.")];
                 read_execution_context: GET "/v1/executions/{execution_id}/context" [needs(Payloads, Execution),
                     summary("Show the payload, kind and tags of an execution.")];
-                read_execution_info: GET "/v1/executions/{execution_id}" [needs(Read, Execution),
+                read_execution_info: GET "/v1/executions/{execution_id}" [needs(Read, Execution), further_read,
                     summary("Show every dimension of an execution's state.")];
                 read_execution_state: GET "/v1/executions/{execution_id}/state" [needs(Read, Execution),
                     summary("Show only the state of an execution.")];
@@ -230,7 +235,7 @@ macro_rules! operations {
                 read_exec_core_fields: GET "/v1/executions/{execution_id}/fields" [needs(Read, Execution),
                     summary("Show named fields of an execution as text.")];
                 read_current_attempt_index: GET "/v1/executions/{execution_id}/current-attempt-index" [
-                    needs(Read, Execution),
+                    needs(Read, Execution), further_read,
                     summary("Show the index of the running or the last attempt.")];
                 read_total_attempt_count: GET "/v1/executions/{execution_id}/total-attempt-count" [
                     needs(Read, Execution),
@@ -249,7 +254,8 @@ macro_rules! operations {
                 read_execution_status: GET "/v1/executions/{execution_id}" [
                     needs(Read, Execution), everyday, cli("inspect"),
                     summary("Show an execution with its state, reason and progress.")];
-                compare_execution: POST "/v1/executions/{execution_id}/compare" [needs(Payloads, Execution), reads,
+                compare_execution: POST "/v1/executions/{execution_id}/compare" [
+                    needs(Payloads, Execution), further_read, reads,
                     summary("Show how a repeated create differs from the stored execution.")];
                 replay_flow: POST "/v1/flows/{flow_id}/replay" [needs(Operate, Flow), touches_flow, cli("flow replay"),
                     summary("Run a flow again from where it failed.")];

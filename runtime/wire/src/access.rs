@@ -34,6 +34,15 @@ pub struct WhoamiAnswer {
     pub expires_at: Option<Rfc3339>,
     /// True if the server refuses all changes.
     pub read_only: bool,
+    /// The groups of a personal key, which votes only under its own name. Absent for any other caller.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub groups: Option<Vec<String>>,
+    /// The highest priority that the caller may give.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_priority: Option<i32>,
+    /// The longest `retention_ms` that the caller may give.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_retention_ms: Option<u64>,
 }
 
 /// The request for a read token.

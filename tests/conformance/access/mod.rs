@@ -6,3 +6,4 @@ pub mod list_api_keys;
 pub mod list_audit;
 pub mod revoke_api_key;
 pub mod rotate_api_key;
+pub mod update_api_key;

@@ -1,14 +1,15 @@
-//! Creates, shows, rotates and revokes API keys. A secret stays in this node; commands carry only its digest.
+//! Creates, shows, changes and revokes API keys. A secret stays in this node; commands carry only its digest.
 
 use super::random_secret;
 use crate::engine::EngineHandle;
 use crate::services::limits::{budgets, quota_record};
 use leasehold_contract::{
     ApiKeyIssued, ApiKeyView, BudgetStatus, CreateApiKey, EngineError, EngineResult, GetApiKey, KEY_GRACE_MS,
-    KEY_GRACE_MS_MAX, QuotaStatus, RevokeApiKey, RotateApiKey,
+    KEY_GRACE_MS_MAX, QuotaStatus, RevokeApiKey, RotateApiKey, UpdateApiKey,
 };
 use leasehold_core::access::{ApiKey, ApiKeyId, ApiKeyName, ApiKeySecret, Scope, lane_owner};
 use leasehold_core::command::{ApiKeyChange, ChangeApiKey, StoreApiKey};
+use leasehold_core::format::Format;
 use leasehold_core::ids::{LANE_BYTES_MAX, LaneId, Namespace};
 use leasehold_core::partition::Partition;
 use std::sync::Arc;
@@ -16,12 +17,16 @@ use std::sync::Arc;
 /// The most private lanes that the answer of a create names.
 const LANES_SHOWN: usize = 100;
 
+/// A rotation warns if it keeps an expiry that is nearer than this.
+const SOON_MS: u64 = 7 * 86_400_000;
+
 pub(crate) async fn create_api_key(engine: &EngineHandle, args: CreateApiKey) -> EngineResult<ApiKeyIssued> {
     engine.env.format.in_force().require_four("create_api_key")?;
     let (id, now) = (ApiKeyId(engine.env.entropy.next_u64()), engine.env.time.now());
     let secret = ApiKeySecret::new(id, random_secret(engine));
     let key = args.record(id, secret.digest(), now)?;
-    let mut issued = ApiKeyIssued::new(secret, ApiKeyView::new(&key, now));
+    engine.env.format.in_force().require(key.extensions.first_format(), "create_api_key")?;
+    let mut issued = ApiKeyIssued::new(secret, ApiKeyView::of(&key, now)?);
     // All reads come first. A failure after the commit would lose the secret.
     if let Some(namespace) = &key.namespace {
         issued.private_lanes = private_lanes(engine, namespace).await?;
@@ -80,7 +85,19 @@ pub(crate) async fn rotate_api_key(engine: &EngineHandle, args: RotateApiKey) ->
     let id = id_of(engine, "rotate_api_key", &args.key).await?;
     let secret = ApiKeySecret::new(id, random_secret(engine));
     let change = ApiKeyChange::Rotate { digest: secret.digest(), grace_ms, expires_at };
-    Ok(ApiKeyIssued::new(secret, view(engine, engine.router.submit(ChangeApiKey { id, change }).await?)?))
+    let mut issued = ApiKeyIssued::new(secret, view(engine, engine.router.submit(ChangeApiKey { id, change }).await?)?);
+    let kept = issued.key.expires_at.filter(|end| expires_at.is_none() && end.0.since(engine.env.time.now()) < SOON_MS);
+    let warning =
+        |end| format!("the key still expires at {end}; `leasehold api-key update --expires` gives it a new life");
+    issued.warnings.extend(kept.map(warning));
+    Ok(issued)
+}
+
+pub(crate) async fn update_api_key(engine: &EngineHandle, args: UpdateApiKey) -> EngineResult<ApiKeyView> {
+    const OP: &str = "update_api_key";
+    engine.env.format.in_force().require(Format::FIVE, OP)?;
+    let id = id_of(engine, OP, &args.key).await?;
+    view(engine, engine.router.submit(ChangeApiKey { id, change: ApiKeyChange::Update(Box::new(args)) }).await?)
 }
 
 /// Reads an id, or looks a name up.
@@ -98,7 +115,7 @@ async fn id_of(engine: &EngineHandle, op: &'static str, key: &str) -> EngineResu
 }
 
 fn view(engine: &EngineHandle, key: Option<Arc<ApiKey>>) -> EngineResult<ApiKeyView> {
-    key.map(|key| ApiKeyView::new(&key, engine.env.time.now())).ok_or_else(unknown)
+    ApiKeyView::of(&*key.ok_or_else(unknown)?, engine.env.time.now())
 }
 
 fn unknown() -> EngineError {

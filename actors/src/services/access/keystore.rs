@@ -3,10 +3,11 @@
 use super::random_secret;
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineError, EngineResult, Keystore};
-use leasehold_core::access::{ApiKey, ApiKeyId, AuditCall, AuditId, SigningSecret};
-use leasehold_core::command::{ApiKeyChange, BeginAudit, ChangeApiKey, EndAudit, SeedSigningSecret};
+use leasehold_core::access::{ApiKey, ApiKeyId, AuditCall, AuditDetail, AuditId, EndedLogins, SigningSecret};
+use leasehold_core::command::{ApiKeyChange, BeginAudit, ChangeApiKey, EndAudit, EndLogin, SeedSigningSecret};
 use leasehold_core::format::Format;
 use leasehold_core::partition::Partition;
+use leasehold_core::record::Named;
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 
@@ -33,8 +34,14 @@ impl Keystore for EngineHandle {
     }
 
     async fn begin_audit(&self, call: &AuditCall) -> EngineResult<Option<AuditId>> {
-        if self.env.format.in_force() >= Format::FOUR {
-            match self.router.submit(BeginAudit { call: call.cleaned() }).await {
+        self.begin_audit_with(call, None).await
+    }
+
+    async fn begin_audit_with(&self, call: &AuditCall, detail: Option<&str>) -> EngineResult<Option<AuditId>> {
+        let (format, detail) = (self.env.format.in_force(), detail.map(AuditDetail::clean));
+        if format >= Format::FOUR {
+            let detail = detail.clone().filter(|_| format >= Format::FIVE);
+            match self.router.submit(BeginAudit { call: call.cleaned(), detail }).await {
                 // Cancels and trims are what frees a full store.
                 Err(error) if matches!(error.root(), EngineError::ResourceExhausted { pool: "store", .. }) => {}
                 // The call itself is certainly not made, so its caller may repeat it.
@@ -44,8 +51,19 @@ impl Keystore for EngineHandle {
                 stored => return stored.map(Some),
             }
         }
-        log(None, call, None);
+        log(None, call, detail.as_deref(), None);
         Ok(None)
+    }
+
+    async fn load_ended_logins(&self, issuer: Option<ApiKeyId>) -> EngineResult<EndedLogins> {
+        const OP: &str = "load_ended_logins";
+        self.env.format.in_force().require(Format::FIVE, OP)?;
+        let none = EndedLogins::new(issuer);
+        Ok(self.load_named(OP, Partition::SYSTEM, none.key()).await?.map_or(none, Arc::unwrap_or_clone))
+    }
+
+    async fn end_login(&self, issuer: Option<ApiKeyId>, expires_at: TimestampMs) -> EngineResult<()> {
+        self.router.submit(EndLogin { issuer, expires_at }).await
     }
 
     async fn end_audit(&self, id: Option<AuditId>, call: &AuditCall, outcome: &str) {
@@ -55,14 +73,24 @@ impl Keystore for EngineHandle {
                 Err(error) => tracing::warn!(audit_id = id.0, %error, "the outcome of an audited call is not stored"),
             }
         }
-        log(id, call, Some(outcome));
+        log(id, call, None, Some(outcome));
     }
 }
 
 /// Writes to the program's log what the store has not taken.
-fn log(id: Option<AuditId>, call: &AuditCall, outcome: Option<&str>) {
+fn log(id: Option<AuditId>, call: &AuditCall, detail: Option<&str>, outcome: Option<&str>) {
     let AuditCall { caller, key_id, address, operation, target, .. } = call.cleaned();
     let (audit_id, key_id) = (id.map(|id| id.0), key_id.map(tracing::field::display));
     let step = if outcome.is_some() { "has ended" } else { "begins" };
-    tracing::warn!(audit_id, caller, key_id, address, operation, about = target, outcome, "an audited call {step}");
+    tracing::warn!(
+        audit_id,
+        caller,
+        key_id,
+        address,
+        operation,
+        about = target,
+        detail,
+        outcome,
+        "an audited call {step}"
+    );
 }

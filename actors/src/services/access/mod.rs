@@ -6,7 +6,7 @@ mod keys;
 mod keystore;
 mod pages;
 
-pub(crate) use keys::{create_api_key, get_api_key, revoke_api_key, rotate_api_key};
+pub(crate) use keys::{create_api_key, get_api_key, revoke_api_key, rotate_api_key, update_api_key};
 pub(crate) use pages::{list_api_keys, list_audit};
 
 use crate::engine::EngineHandle;

@@ -4,9 +4,10 @@ use crate::engine::EngineHandle;
 use crate::services::limits::pages::page_limit;
 use leasehold_backend::PAGE_MAX;
 use leasehold_contract::{ApiKeyPage, ApiKeyView, AuditPage, EngineError, EngineResult, ListApiKeys, ListAudit};
-use leasehold_core::access::{ApiKey, ApiKeyName, AuditEntry, AuditId};
+use leasehold_core::access::{ApiKey, ApiKeyName, AuditEntry, AuditId, AuditRange};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{KeptKind, Record, RecordKey};
+use leasehold_core::time::TimestampMs;
 
 /// The most records that one call examines.
 const EXAMINED_MAX: usize = 10_000;
@@ -18,13 +19,14 @@ struct Page {
     last: Option<Record>,
 }
 
+/// Reads a page. The list ends at a record for which `is_wanted` returns `None`.
 async fn page(
     engine: &EngineHandle,
     op: &'static str,
     kind: KeptKind,
     after: Option<RecordKey>,
     limit: Option<u32>,
-    is_wanted: &(dyn Fn(&Record) -> bool + Sync),
+    is_wanted: &(dyn Fn(&Record) -> Option<bool> + Sync),
 ) -> EngineResult<Page> {
     engine.env.format.in_force().require_four(op)?;
     let (limit, mut page) = (page_limit(limit)? as usize, Page { wanted: Vec::new(), last: None });
@@ -36,7 +38,8 @@ async fn page(
         let records = records.map_err(engine.store_failed(op))?;
         let is_end = records.len() < size;
         for record in records {
-            if is_wanted(&record) {
+            let Some(is_wanted) = is_wanted(&record) else { return Ok(Page { last: None, ..page }) };
+            if is_wanted {
                 if page.wanted.len() == limit {
                     return Ok(page);
                 }
@@ -62,7 +65,7 @@ pub(crate) async fn list_api_keys(engine: &EngineHandle, args: ListApiKeys) -> E
     let after = args.cursor.as_deref().map(|name| ApiKeyName::check("cursor", name).map(|()| ApiKeyName::key_of(name)));
     let after = after.transpose().map_err(|_| malformed())?;
     let is_wanted = |record: &Record| {
-        args.namespace.is_none() || record.named::<ApiKeyName>().is_some_and(|name| name.namespace == args.namespace)
+        record.named::<ApiKeyName>().map(|name| args.namespace.is_none() || name.namespace == args.namespace)
     };
     let Page { wanted, last } = page(engine, OP, KeptKind::ApiKeyName, after, args.limit, &is_wanted).await?;
     let ids: Vec<_> =
@@ -70,24 +73,40 @@ pub(crate) async fn list_api_keys(engine: &EngineHandle, args: ListApiKeys) -> E
     // A key that was revoked between the two reads is left out.
     let keys = engine.read(OP, Partition::SYSTEM, &ids).await?;
     let (mut answer, now) = (ApiKeyPage::default(), engine.env.time.now());
-    answer
-        .items
-        .extend(keys.iter().flatten().filter_map(Record::named::<ApiKey>).map(|key| ApiKeyView::new(&key, now)));
+    let keys = keys.iter().flatten().filter_map(Record::named::<ApiKey>);
+    answer.items = keys.map(|key| ApiKeyView::of(&key, now)).collect::<Result<_, _>>()?;
     answer.next = last.and_then(|last| last.named::<ApiKeyName>()).map(|last| last.name.clone());
     Ok(answer)
 }
 
+/// Returns the number of the first entry from a time on. Numbers have no gaps, so it bisects them.
+async fn first_from(engine: &EngineHandle, at: TimestampMs) -> EngineResult<u64> {
+    const OP: &str = "list_audit";
+    let range =
+        engine.load_named::<AuditRange>(OP, Partition::SYSTEM, AuditRange::only_key()).await?.unwrap_or_default();
+    let (mut low, mut high) = (range.removed + 1, range.last + 1);
+    while low < high {
+        let middle = low.midpoint(high);
+        let entry = engine.load_named::<AuditEntry>(OP, Partition::SYSTEM, AuditEntry::key_of(AuditId(middle))).await?;
+        (low, high) = if entry.is_none_or(|entry| entry.at < at) { (middle + 1, high) } else { (low, middle) };
+    }
+    Ok(low)
+}
+
 pub(crate) async fn list_audit(engine: &EngineHandle, args: ListAudit) -> EngineResult<AuditPage> {
-    let after = args.cursor.as_deref().map(str::parse).transpose().map_err(|_| malformed())?;
-    let after = after.map(|number| AuditEntry::key_of(AuditId(number)));
-    let fits = |wanted: Option<&str>, found: Option<&str>| {
-        wanted.is_none_or(|wanted| found.is_some_and(|found| found.eq_ignore_ascii_case(wanted)))
+    let after = match (&args.cursor, args.until) {
+        (Some(cursor), _) => Some(cursor.parse().map_err(|_| malformed())?),
+        (None, Some(until)) => Some(first_from(engine, until.0).await?),
+        (None, None) => None,
     };
+    let after = after.map(|number| AuditEntry::key_of(AuditId(number)));
+    let fits = |wanted: Option<&str>, found: &str| wanted.is_none_or(|wanted| found.eq_ignore_ascii_case(wanted));
     let is_wanted = |record: &Record| {
-        record.named::<AuditEntry>().is_some_and(|entry| {
-            fits(args.caller.as_deref(), Some(&entry.call.caller))
-                && fits(args.operation.as_deref(), Some(&entry.call.operation))
-                && fits(args.target.as_deref(), entry.call.target.as_deref())
+        record.named::<AuditEntry>().filter(|entry| args.since.is_none_or(|since| since.0 <= entry.at)).map(|entry| {
+            let target = entry.call.target.as_deref().unwrap_or_default();
+            fits(args.caller.as_deref(), &entry.call.caller)
+                && fits(args.operation.as_deref(), &entry.call.operation)
+                && target.split(' ').chain([target]).any(|part| fits(args.target.as_deref(), part))
         })
     };
     let Page { wanted, last } = page(engine, "list_audit", KeptKind::AuditEntry, after, args.limit, &is_wanted).await?;

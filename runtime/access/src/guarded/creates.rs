@@ -1,16 +1,14 @@
-//! Confines all that creates work: executions, flows, children, undos and schedules.
+//! Confines the creates of executions, flows, children and undos.
 
 use super::Checked;
+use super::work::{Work, actor_of};
 use crate::denial::Denial;
 use leasehold_contract::{
-    BULK_MAX, CreateExecution, CreateFlowOutcome, CreateOutcome, DeclareSchedules, EngineError, EngineResult, FlowSpec,
-    JsonText, PutSchedule, ReadExecutionPolicy, ScheduleAnswer, SchedulesDeclared, StepsWritten, SubmitFlowOutcome,
-    WriteSteps,
+    BULK_MAX, ChildRequest, CreateExecution, CreateFlowOutcome, CreateOutcome, EngineError, EngineResult,
+    ExecutionInfo, FlowSpec, MailboxAddress, ReadExecutionPolicy, StepsWritten, SubmitFlowOutcome, WriteSteps,
 };
-use leasehold_core::error::ValidationKind;
-use leasehold_core::ids::{ExecutionId, FlowId, LaneId, Namespace};
+use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
 use leasehold_operations::Scope;
-use serde_json::value::RawValue;
 use std::fmt::Display;
 
 /// Returns the refusal of a chosen id that is foreign. It says nothing else about its owner.
@@ -19,27 +17,14 @@ pub(super) fn taken(field: &str, id: &dyn Display) -> EngineError {
 }
 
 impl Checked {
-    fn check_lane(&self, lane: &LaneId) -> EngineResult<()> {
-        match self.caller.confinement() {
-            Some(own) if !self.caller.may_use_lane(lane) => Err(Denial::LaneRefused.error(format!(
-                "{} cannot submit to the lane {lane}; use a lane named {own}:NAME, or one that the key got by --lane",
-                self.caller.name()
-            ))),
-            _ => Ok(()),
-        }
-    }
-
-    fn attach_limits(&self, args: &mut CreateExecution) -> EngineResult<()> {
-        if let Some(policy) = self.limited(args.policy_json.as_deref(), &[])? {
+    fn confine_create(&self, args: &mut CreateExecution) -> EngineResult<()> {
+        self.caller.check_namespace(&args.namespace)?;
+        let actor = actor_of(args.policy_json.as_deref())?;
+        let work = Work { lane: Some(&args.lane_id), priority: args.priority, actor: actor.as_deref(), inherited: &[] };
+        if let Some(policy) = self.admitted(work, args.policy_json.as_deref())? {
             args.policy_json = Some(policy.into());
         }
         Ok(())
-    }
-
-    fn confine_create(&self, args: &mut CreateExecution) -> EngineResult<()> {
-        self.check_namespace(&args.namespace)?;
-        self.check_lane(&args.lane_id)?;
-        self.attach_limits(args)
     }
 
     /// A create changes nothing that has its id. So only a duplicate costs a read.
@@ -101,9 +86,8 @@ impl Checked {
         if self.caller.limits().is_empty() {
             return self.engine().compare_execution(existing, request).await;
         }
-        let mut request = request.clone();
-        self.attach_limits(&mut request)?;
-        self.engine().compare_execution(existing, &request).await
+        let policy_json = self.limited(request.policy_json.as_deref(), &[])?.map(Into::into);
+        self.engine().compare_execution(existing, &CreateExecution { policy_json, ..request.clone() }).await
     }
 
     pub(super) async fn create_flow(
@@ -112,7 +96,7 @@ impl Checked {
         kind: String,
         namespace: Namespace,
     ) -> EngineResult<CreateFlowOutcome> {
-        self.check_namespace(&namespace)?;
+        self.caller.check_namespace(&namespace)?;
         let outcome = self.engine().create_flow(flow_id, kind, namespace).await?;
         let is_new = matches!(outcome, CreateFlowOutcome::Created { .. });
         if !is_new && self.caller.confinement().is_some() && self.sees_flow(flow_id).await? == Some(false) {
@@ -125,7 +109,7 @@ impl Checked {
         if self.caller.confinement().is_none() {
             return self.engine().submit_flow(spec).await;
         }
-        self.check_namespace(&spec.namespace)?;
+        self.caller.check_namespace(&spec.namespace)?;
         spec.nodes.iter_mut().try_for_each(|node| self.confine_create(&mut node.execution))?;
         // A repeat is known by a digest that a caller could match. So the owner is read first.
         if self.sees_flow(spec.flow_id).await? == Some(false) {
@@ -153,57 +137,39 @@ impl Checked {
         self.engine().write_steps(args).await
     }
 
-    /// A child inherits its parent's namespace. Its parent's lane is private, as the lease has shown.
     async fn confine_children(&self, args: &mut WriteSteps) -> EngineResult<()> {
-        let parent = args.execution_id;
-        if !self.sees(parent, false).await?.ok_or_else(EngineError::execution_not_found)? {
+        let parent = self.engine().read_execution_info(args.execution_id).await?;
+        let parent = parent.ok_or_else(EngineError::execution_not_found)?;
+        let terms = self.engine().read_execution_policy(ReadExecutionPolicy::new(args.execution_id)).await?;
+        // A method passes its lane on to no child.
+        let of_actors = MailboxAddress::capability_of("");
+        let is_method = terms.required_capabilities.iter().any(|one| one.starts_with(&of_actors));
+        let lane = (!is_method).then_some(&parent.lane_id);
+        for entry in &mut args.entries {
+            for (child, inherited) in [(&mut entry.child, &terms.budget_ids[..]), (&mut entry.undo, &[][..])] {
+                let Some(child) = child else { continue };
+                self.confine_child(&parent, Work { lane, priority: parent.priority, actor: None, inherited }, child)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a child, an undo, a tell or a reminder. Unless it goes to an actor, it inherits from `default`.
+    pub(super) fn confine_child(
+        &self,
+        parent: &ExecutionInfo,
+        default: Work<'_>,
+        child: &mut ChildRequest,
+    ) -> EngineResult<()> {
+        if !self.caller.sees(parent) {
             let detail = "a child would get its parent's namespace, to which this key has no access";
             return Err(Denial::NamespaceRefused.error(detail));
         }
-        let mut inherited = Vec::new();
-        if !self.caller.terms().budget_ids.is_empty() {
-            inherited = self.engine().read_execution_policy(ReadExecutionPolicy::new(parent)).await?.budget_ids;
-        }
-        for entry in &mut args.entries {
-            for (child, inherited) in [(&mut entry.child, &inherited[..]), (&mut entry.undo, &[][..])] {
-                let Some(child) = child else { continue };
-                child.lane_id.iter().try_for_each(|lane| self.check_lane(lane))?;
-                if let Some(policy) = self.limited(child.policy.as_ref().map(|json| &json.bytes()[..]), inherited)? {
-                    child.policy = Some(JsonText::new(policy).ok_or_else(|| unwritable("it is no JSON"))?);
-                }
-            }
-        }
-        Ok(())
+        let actor = actor_of(child.policy.as_ref().map(|json| &json.bytes()[..]))?;
+        let default = if actor.is_some() { Work { actor: actor.as_deref(), ..Work::default() } } else { default };
+        // The worker has not chosen an inherited priority, so that is lowered and not refused.
+        child.priority = child.priority.or(self.caller.max_priority().filter(|most| default.priority > *most));
+        let (lane, priority) = (child.lane_id.as_ref().or(default.lane), child.priority.unwrap_or(default.priority));
+        self.admit(Work { lane, priority, ..default }, &mut child.policy)
     }
-
-    fn confine_schedule(&self, schedule: &mut PutSchedule) -> EngineResult<()> {
-        schedule.namespace.iter().try_for_each(|given| self.check_namespace(given))?;
-        let execution = schedule.execution.iter_mut().map(|one| (&one.lane_id, &mut one.policy));
-        let members = schedule.flow.iter_mut().flat_map(|flow| &mut flow.members);
-        for (lane, policy) in execution.chain(members.map(|one| (&one.lane_id, &mut one.policy))) {
-            self.check_lane(lane.as_ref().unwrap_or(&LaneId::new("default")))?;
-            if let Some(json) = self.limited(policy.as_ref().map(|json| json.get().as_bytes()), &[])? {
-                *policy = Some(RawValue::from_string(json).map_err(|error| unwritable(&error.to_string()))?);
-            }
-        }
-        Ok(())
-    }
-
-    pub(super) async fn put_schedule(&self, mut args: PutSchedule) -> EngineResult<ScheduleAnswer> {
-        if self.caller.confinement().is_some() {
-            self.confine_schedule(&mut args)?;
-        }
-        Ok(self.shown_schedule(self.engine().put_schedule(args).await?))
-    }
-
-    pub(super) async fn declare_schedules(&self, mut args: DeclareSchedules) -> EngineResult<SchedulesDeclared> {
-        if self.caller.confinement().is_some() {
-            args.schedules.iter_mut().try_for_each(|schedule| self.confine_schedule(schedule))?;
-        }
-        self.engine().declare_schedules(args).await
-    }
-}
-
-fn unwritable(cause: &str) -> EngineError {
-    EngineError::validation(ValidationKind::InvalidPolicyJson, format!("it cannot take the key's limits: {cause}"))
 }

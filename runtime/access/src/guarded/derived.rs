@@ -1,9 +1,12 @@
 //! Guards the derived operations, from their rows and the names in their arguments.
 
-use super::subject::Name::{self, Budget, Execution, Flow, Label, Lane, Lease, Namespace, Quota, Task};
+use super::subject::Name::{
+    self, Budget, Change, Execution, Flow, Label, Lane, Lease, Mailbox, Namespace, Quota, State, Task,
+};
 use leasehold_contract as contract;
 use leasehold_core::ids::{BudgetId, ExecutionId};
 use leasehold_operations::Scope;
+use serde_json::{json, to_value};
 
 /// Arguments that list what decides about access to them.
 trait Names {
@@ -26,6 +29,19 @@ fn spending(budget_id: BudgetId, execution_id: Option<ExecutionId>) -> Vec<Name<
     [Budget(budget_id)].into_iter().chain(execution_id.map(|id| Lease(id, None))).collect()
 }
 
+/// Gives the audit all arguments as the change.
+macro_rules! whole {
+    ($args:ident) => {
+        Change(to_value(&*$args))
+    };
+}
+
+macro_rules! mailbox {
+    ($args:ident) => {
+        Mailbox(&$args.name, &$args.key, &mut $args.namespace)
+    };
+}
+
 macro_rules! with_warnings {
     ($args:ident as $released:ident) => {
         contract::$released::from($args.clone())
@@ -33,19 +49,37 @@ macro_rules! with_warnings {
 }
 
 names! {
-    HoldExecution ReleaseHold ReadStream TailStream ReadSummary FollowExecution SendMessage ReplaySteps
-    ExplainExecution ReadExecutionPolicy ListExecutionEvents
+    HoldExecution => |args| vec![Execution(&mut args.execution_id), Change(Ok(json!({"reason": args.reason})))];
+    ReplaySteps => |args| vec![whole!(args), Execution(&mut args.execution_id)];
+    ReleaseHold ReadStream TailStream ReadSummary FollowExecution SendMessage
+    ExplainExecution ReadExecutionPolicy ListExecutionEvents ReplayKeepingSteps
         => |args| vec![Execution(&mut args.execution_id)];
     ListSteps => |args| vec![Task(&mut args.execution_id)];
-    GiveBack DeclineTask AppendFrame WriteSteps => |args| vec![Lease(args.execution_id, Some(args.fence.lease_id))];
-    SetFlowRetention => |args| vec![Flow(&mut args.flow_id)];
-    WatchLane DescribeLane SetLaneState ReadLaneDemand => |args| vec![Lane(args.lane_id.clone())];
+    GiveBack DeclineTask AppendFrame WriteSteps FinishMessages
+        => |args| vec![Lease(args.execution_id, Some(args.fence.lease_id))];
+    SetFlowRetention => |args| {
+        let kept_ms = args.max_age_ms.unwrap_or(if args.inherit { 0 } else { u64::MAX });
+        vec![whole!(args), Flow(&mut args.flow_id), Name::Retention(kept_ms)]
+    };
+    SetLaneState SetLaneShares => |args| vec![whole!(args), Lane(args.lane_id.clone())];
+    WatchLane DescribeLane ReadLaneDemand => |args| vec![Lane(args.lane_id.clone())];
     ReadStats => |args| args.lane_id.clone().map(Lane).into_iter().collect();
     ReadThroughput => |args| args.lane_id.clone().map(Lane).into_iter().chain([Namespace(&mut args.namespace)]).collect();
 
-    PutSchedule GetSchedule ListSchedules DeleteSchedule PauseSchedule ResumeSchedule TriggerSchedule BackfillSchedule
+    SendToActor ReadActor WatchActor DescribeMailbox => |args| vec![mailbox!(args)];
+    PauseMailbox => |args| vec![mailbox!(args), Change(Ok(json!({"reason": args.reason})))];
+    ResumeMailbox => |args| vec![mailbox!(args), Change(Ok(json!({"poison": args.poison})))];
+    DeleteActor => |args| vec![mailbox!(args), State(&args.name), Change(Ok(json!({"if_version": args.if_version})))];
+    PutActor => |args| {
+        let change = json!({"if_version": args.if_version, "schema": args.schema, "force": args.force});
+        vec![mailbox!(args), State(&args.name), Change(Ok(change))]
+    };
+
+    PutSchedule GetSchedule DeleteSchedule PauseSchedule ResumeSchedule TriggerSchedule
+        => |args| vec![Label(&args.name), Namespace(&mut args.namespace)];
+    BackfillSchedule => |args| vec![whole!(args), Label(&args.name), Namespace(&mut args.namespace)];
     DeclareSchedules HeartbeatWorker MarkWorkerDead ListWorkers FindExecutions SearchExecutions FindExecution
-    ListApprovals ListErrors ListTasks
+    ListApprovals ListErrors ListTasks ListFindings ListKinds ListActors ListSchedules
         => |args| vec![Namespace(&mut args.namespace)];
     RegisterWorker => |args| args.lanes.iter().cloned().map(Lane).chain([Namespace(&mut args.namespace)]).collect();
     DeclareTasks => |args| {
@@ -82,26 +116,29 @@ names! {
 
     // Their methods of `Checked` confine these.
     StartBulk => |args| {
-        let job = args.bulk_id.as_ref().map(|id| Label(id));
-        [Label(if args.dry_run { &"preview" } else { &args.action })].into_iter().chain(job).collect()
+        let (change, priority) = (whole!(args), Name::Priority(args.priority.unwrap_or(0)));
+        let job = (!args.dry_run || args.bulk_id.is_some()).then_some(Name::Job(&mut args.bulk_id));
+        [change, priority, Label(if args.dry_run { &"preview" } else { &args.action })].into_iter().chain(job).collect()
     };
     DescribeBulk CancelBulk => |args| vec![Label(&args.bulk_id)];
     ListBulks ListBudgets ListQuotaPolicies => |_| Vec::new();
 
-    // The rows refuse these to a confined caller. Their names are only the target in the audit.
+    // The rows refuse these to a confined caller. Their names are only for the audit.
     CreateBudgetWithWarnings CreateBudget UpdateBudgetWithCalendar UpdateBudget StopBudget ResumeBudget DeleteBudget
     ResetBudget ReleaseBudget
-        => |args| vec![Budget(args.budget_id)];
-    CreateQuotaPolicyWithWarnings => |args| vec![Quota(with_warnings!(args as CreateQuotaPolicy).quota_policy_id)];
-    CreateQuotaPolicy UpdateQuotaPolicy StopQuotaPolicy ResumeQuotaPolicy DeleteQuotaPolicy ListQuotaKeys
-    CheckAdmission ReleaseAdmission
-        => |args| vec![Quota(args.quota_policy_id)];
-    ReadQuotaKey SetQuotaKey UnsetQuotaKey => |args| vec![Quota(args.quota_policy_id), Label(&args.key)];
-    SetRetentionRule SetRetention => |args| args.lane_id.clone().map(Lane).into_iter().collect();
-    CreateApiKey => |args| vec![Label(&args.name)];
-    GetApiKey RotateApiKey RevokeApiKey => |args| vec![Label(&args.key)];
+        => |args| vec![whole!(args), Budget(args.budget_id)];
+    CreateQuotaPolicyWithWarnings
+        => |args| vec![whole!(args), Quota(with_warnings!(args as CreateQuotaPolicy).quota_policy_id)];
+    CreateQuotaPolicy UpdateQuotaPolicy StopQuotaPolicy ResumeQuotaPolicy DeleteQuotaPolicy
+        => |args| vec![whole!(args), Quota(args.quota_policy_id)];
+    ListQuotaKeys CheckAdmission ReleaseAdmission => |args| vec![Quota(args.quota_policy_id)];
+    ReadQuotaKey SetQuotaKey UnsetQuotaKey => |args| vec![whole!(args), Quota(args.quota_policy_id), Label(&args.key)];
+    SetRetentionRule SetRetention => |args| args.lane_id.clone().map(Lane).into_iter().chain([whole!(args)]).collect();
+    CreateApiKey => |args| vec![whole!(args), Label(&args.name)];
+    UpdateApiKey RotateApiKey => |args| vec![whole!(args), Label(&args.key)];
+    GetApiKey RevokeApiKey => |args| vec![Label(&args.key)];
     GetRetention TrimRetention ReadRemovalHorizon ReconcileIndex ReconcileFlowCounters ReconcileSchedules CheckJournals
-    ReconcileBudgetCounters ReconcileQuotaCounters DescribeCluster ListApiKeys ListAudit
+    ReconcileBudgetCounters ReconcileQuotaCounters DescribeCluster ListApiKeys ListAudit CheckMailboxes
         => |_| Vec::new();
 }
 

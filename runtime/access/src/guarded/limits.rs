@@ -1,7 +1,6 @@
-//! Attaches a confined caller's limits to its new work, keeps its spending apart, and lists only those limits.
+//! Keeps a confined caller's spending apart, and lists only its limits.
 
 use super::Checked;
-use crate::denial::Denial;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use leasehold_contract as c;
@@ -10,18 +9,7 @@ use leasehold_contract::{
     ReadQuotaPolicyLimits,
 };
 use leasehold_core::command::KIND_BYTES_MAX;
-use leasehold_core::error::ValidationKind;
-use leasehold_core::ids::{BudgetId, QuotaPolicyId};
-use leasehold_core::policy::ExecutionPolicy;
-use serde_json::{Map, Value};
 use sha2::{Digest, Sha256};
-
-const BUDGETS: &str = "budget_ids";
-const QUOTA: &str = "quota_policy_id";
-
-fn malformed(detail: String) -> EngineError {
-    EngineError::validation(ValidationKind::InvalidPolicyJson, detail)
-}
 
 /// Declares an operation that spends under a key, and its form with warnings.
 macro_rules! spending {
@@ -60,38 +48,6 @@ impl Checked {
         reserve_budget(ReserveBudget) reserve_budget_with_warnings(ReserveBudgetWithWarnings)
             |args| Some(&mut args.key);
         settle_budget(SettleBudget) settle_budget_with_warnings(SettleBudgetWithWarnings) |args| Some(&mut args.key);
-    }
-
-    /// Checks the limits of a policy. Returns it with the caller's own, or none if it stays as it is.
-    ///
-    /// `inherited` holds the budgets that the work would get if its policy named none.
-    pub(super) fn limited(&self, policy: Option<&[u8]>, inherited: &[BudgetId]) -> EngineResult<Option<String>> {
-        let terms = self.caller.terms();
-        let json = policy.unwrap_or(b"{}");
-        let mut members: Map<String, Value> = serde_json::from_slice(json)
-            .map_err(|error| ExecutionPolicy::from_json(json).err().unwrap_or_else(|| malformed(error.to_string())))?;
-        let given = |name| members.get(name).filter(|value| !value.is_null()).cloned();
-        let named = given(BUDGETS).map(serde_json::from_value::<Vec<BudgetId>>).transpose();
-        let named = named.map_err(|error| malformed(format!("{BUDGETS}: {error}")))?;
-        for id in named.iter().flatten() {
-            self.check_limit("budget", id, terms.budget_ids.contains(id))?;
-        }
-        let quota = given(QUOTA).map(serde_json::from_value::<QuotaPolicyId>).transpose();
-        if let Some(id) = quota.map_err(|error| malformed(format!("{QUOTA}: {error}")))? {
-            self.check_limit("quota policy", &id, terms.quota_policy_id == Some(id))?;
-        }
-        if given("quota_key").is_some() {
-            let detail = "quota_key: each would get the whole quota, so a confined key names none; leave it out";
-            return Err(Denial::LimitRefused.error(detail));
-        }
-        if !terms.budget_ids.is_empty() {
-            let others = inherited.iter().filter(|id| named.is_none() && !terms.budget_ids.contains(id));
-            members
-                .insert(BUDGETS.to_owned(), terms.budget_ids.iter().chain(others).map(ToString::to_string).collect());
-        }
-        members.extend(terms.quota_policy_id.map(|id| (QUOTA.to_owned(), id.to_string().into())));
-        let has_limits = !terms.budget_ids.is_empty() || terms.quota_policy_id.is_some();
-        Ok(has_limits.then(|| Value::Object(members).to_string()))
     }
 
     pub(super) async fn list_budgets(&self, args: ListBudgets) -> EngineResult<BudgetPage> {

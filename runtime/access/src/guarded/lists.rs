@@ -4,21 +4,16 @@ use super::Checked;
 use super::creates::taken;
 use leasehold_contract::{
     BulkReport, BulkReports, CancelBulk, DescribeBulk, EngineError, EngineResult, EngineStats, ErrorPage,
-    ExecutionEvents, ExplainExecution, Explanation, LaneChange, LanePage, LaneStats, ListBulks, ListErrors,
-    ListExecutionEvents, ReadStats, ReadThroughput, RecentFlowPage, SetLaneState, StartBulk, ThroughputSeries,
+    ExecutionEvents, ExplainExecution, Explanation, LaneChange, LanePage, LaneSharesSet, LaneStats, ListBulks,
+    ListErrors, ListExecutionEvents, ReadStats, ReadThroughput, RecentFlowPage, SetLaneShares, SetLaneState, StartBulk,
+    ThroughputSeries,
 };
 use leasehold_core::bulk::{self, Order};
+use leasehold_core::explain::{Cause, Topic};
 use leasehold_core::ids::{BulkId, FlowId, LANE_BYTES_MAX, LaneId, Namespace};
 use leasehold_core::state::PublicState;
 
 const PAGE_MAX: u32 = 1000;
-
-/// The blockers that describe a lane's workers, a limit or a flow. Those of a lane's state begin with `lane_`.
-const OF_WORKERS: [&str; 6] =
-    ["no_worker", "capability_missing", "no_worker_for_kind", "workers_draining", "workers_busy", "handler_missing"];
-const OF_LIMITS: [&str; 6] =
-    ["limit_stopped", "budget_spent", "concurrency_limit", "rate_limit", "budget_reserved", "limit_queue"];
-const OF_FLOWS: [&str; 4] = ["dependency_open", "dependency_failed", "flow_incomplete", "flow_cancelled"];
 
 /// Checks the length of a page that the engine does not cut.
 pub(super) fn page_length(given: Option<u32>, default: u32) -> EngineResult<usize> {
@@ -113,13 +108,22 @@ impl Checked {
     }
 
     /// The warning about a new lane suggests a similar one, of any namespace.
-    pub(super) async fn set_lane_state(&self, args: SetLaneState) -> EngineResult<LaneChange> {
-        let lane = args.lane_id.clone();
-        let mut change = self.engine().set_lane_state(args).await?;
+    fn hide_similar(&self, lane: &LaneId, warnings: &mut [String]) {
         if self.caller.confinement().is_some() {
-            change.warnings.fill(format!("the lane {lane} is new; check its spelling"));
+            warnings.fill(format!("the lane {lane} is new; check its spelling"));
         }
+    }
+
+    pub(super) async fn set_lane_state(&self, args: SetLaneState) -> EngineResult<LaneChange> {
+        let (lane, mut change) = (args.lane_id.clone(), self.engine().set_lane_state(args).await?);
+        self.hide_similar(&lane, &mut change.warnings);
         Ok(change)
+    }
+
+    pub(super) async fn set_lane_shares(&self, args: SetLaneShares) -> EngineResult<LaneSharesSet> {
+        let (lane, mut set) = (args.lane_id.clone(), self.engine().set_lane_shares(args).await?);
+        self.hide_similar(&lane, &mut set.warnings);
+        Ok(set)
     }
 
     pub(super) async fn list_recent_flows(&self, cursor: Option<FlowId>, limit: usize) -> EngineResult<RecentFlowPage> {
@@ -132,6 +136,9 @@ impl Checked {
     /// Keeps the cause of a blocker that lies outside the namespace, and drops its detail.
     pub(super) async fn explain_execution(&self, args: ExplainExecution) -> EngineResult<Explanation> {
         let mut explanation = self.engine().explain_execution(args).await?;
+        if let Some(approval) = explanation.approval.as_mut().filter(|_| self.redacts()) {
+            approval.subject = None;
+        }
         if self.caller.confinement().is_none() {
             return Ok(explanation);
         }
@@ -142,18 +149,18 @@ impl Checked {
             None => true,
         };
         let limits = self.caller.limits();
-        for blocker in &mut explanation.blockers {
-            let is_own = match blocker.cause.as_str() {
-                cause if cause.starts_with("lane_") || OF_WORKERS.contains(&cause) => {
-                    self.caller.owns_lane(&execution.lane_id)
-                }
-                cause if OF_LIMITS.contains(&cause) => limits.iter().any(|id| blocker.detail.contains(id)),
-                cause => has_own_flow || !OF_FLOWS.contains(&cause),
+        for blocker in explanation.blockers.iter_mut().chain(&mut explanation.warnings) {
+            let is_own = match Cause::parse(&blocker.cause).map(Cause::topic) {
+                Some(Topic::Own) => true,
+                Some(Topic::Lane) => self.caller.owns_lane(&execution.lane_id),
+                Some(Topic::Limit) => blocker.limit_id.as_ref().is_some_and(|id| limits.contains(id)),
+                Some(Topic::Flow) => has_own_flow,
+                None => false,
             };
             if !is_own {
                 "the cause lies outside this namespace; an operator of the server sees more"
                     .clone_into(&mut blocker.detail);
-                (blocker.command, blocker.changes_at, blocker.ahead) = (None, None, None);
+                (blocker.command, blocker.changes_at, blocker.ahead, blocker.limit_id) = (None, None, None, None);
             }
         }
         Ok(explanation)

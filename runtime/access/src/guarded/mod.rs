@@ -17,7 +17,7 @@ macro_rules! guard {
         impl $trait for $crate::Guarded {
             $(async fn $name(&self $(, $arg: $type)*) -> leasehold_contract::EngineResult<$outcome> {
                 $(#[allow(unused_mut, reason = "only some names are changed")] let mut $arg = $arg;)*
-                let visit = self.enter(const { leasehold_operations::named(stringify!($name)) }, $names).await?;
+                let visit = self.enter(const { $crate::guarded::row(stringify!($name)) }, $names).await?;
                 let mut answer = self.0.$name($($arg),*).await;
                 visit.leave(answer.as_mut().err()).await;
                 answer
@@ -27,15 +27,19 @@ macro_rules! guard {
     };
 }
 
+mod actors;
+mod audit;
 mod creates;
 mod derived;
 mod limits;
 mod lists;
 mod payloads;
+mod schedules;
 mod subject;
 mod votes;
 mod waitpoints;
 mod waits;
+mod work;
 mod workers;
 mod written;
 
@@ -48,20 +52,15 @@ use std::fmt;
 use std::ops::Deref;
 use subject::{Name, Traces};
 
-/// The reads that handlers make on the way to another operation. They pass no user's value on.
-const FURTHER_READS: [&str; 5] = [
-    "compare_execution",
-    "read_current_attempt_index",
-    "read_execution_info",
-    "read_suspension",
-    "resolve_execution_flow_id",
-];
-
-/// The operations under `submit` that the audit records.
-const CANCELS: [&str; 3] = ["cancel_execution", "cancel_flow", "cancel_flow_header"];
-
-/// The operations that the audit and denials call by the name that they extend, because their routes had that name.
-const REPLAYS: [&str; 2] = ["replay_execution_with_warnings", "replay_steps_with_warnings"];
+/// Returns the row by which a call is checked. One that leaves its audit open does not compile.
+const fn row(name: &str) -> &'static Operation {
+    let row = leasehold_operations::named(name);
+    let _ = row.is_audited(row.scope);
+    match row.extends {
+        Some(released) if row.keeps_released_name => leasehold_operations::named(released),
+        _ => row,
+    }
+}
 
 /// An engine as one caller may use it. It is cheap to make and to clone.
 ///
@@ -139,7 +138,6 @@ impl Guarded {
         row: &'static Operation,
         names: Vec<Name<'n>>,
     ) -> BoxFuture<'n, EngineResult<Visit<'g>>> {
-        let row = row.extends.filter(|_| REPLAYS.contains(&row.name)).map_or(row, leasehold_operations::named);
         Box::pin(async move {
             let mut visit = Visit { checked: &self.0, row, audit: None, traces: Traces::default() };
             match visit.check(names).await {
@@ -154,21 +152,16 @@ impl Guarded {
 }
 
 impl<'g> Visit<'g> {
-    async fn check(&mut self, names: Vec<Name<'_>>) -> EngineResult<()> {
+    async fn check(&mut self, mut names: Vec<Name<'_>>) -> EngineResult<()> {
         let (Checked { access, caller, is_behind_route, .. }, row) = (self.checked, self.row);
         let scope = match names.first() {
             Some(Name::Scope(scope)) => *scope,
-            _ if *is_behind_route && FURTHER_READS.contains(&row.name) => Scope::Any,
+            _ if *is_behind_route && row.is_further_read => Scope::Any,
             _ => row.scope,
         };
         caller.check(row, scope)?;
-        let is_audited = match scope {
-            Scope::Approve | Scope::Operate | Scope::Admin => !row.reads,
-            Scope::Submit => CANCELS.contains(&row.name),
-            _ => false,
-        };
-        if is_audited {
-            self.audit = access.begin_audit(caller, row.name, subject::target(caller, &names)).await?;
+        if row.is_audited(scope) && access.audits(caller) {
+            self.audit = self.checked.begin_audit(row.name, &mut names).await?;
         }
         if caller.is_restricted() {
             for name in names {

@@ -2,14 +2,14 @@
 
 use super::Checked;
 use leasehold_contract::{
-    DeleteSchedule, EngineResult, GetSchedule, ListSteps, PauseSchedule, ResumeSchedule, ScheduleAnswer, StepPage,
-    SuspensionView,
+    ApprovalPage, DeleteSchedule, EngineResult, GetSchedule, ListApprovals, ListSteps, PauseSchedule, ScheduleAnswer,
+    StepPage, SuspensionView,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_operations::Scope;
 
 impl Checked {
-    fn redacts(&self) -> bool {
+    pub(super) fn redacts(&self) -> bool {
         !self.caller.has(Scope::Payloads)
     }
 
@@ -56,7 +56,11 @@ impl Checked {
         Ok(self.shown_schedule(self.engine().pause_schedule(args).await?))
     }
 
-    pub(super) async fn resume_schedule(&self, args: ResumeSchedule) -> EngineResult<ScheduleAnswer> {
-        Ok(self.shown_schedule(self.engine().resume_schedule(args).await?))
+    pub(super) async fn list_approvals(&self, args: ListApprovals) -> EngineResult<ApprovalPage> {
+        let mut page = self.engine().list_approvals(args).await?;
+        for approval in page.items.iter_mut().filter(|_| self.redacts()) {
+            approval.subject = None;
+        }
+        Ok(page)
     }
 }

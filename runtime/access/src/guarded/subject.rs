@@ -4,13 +4,13 @@
 //! So both are replaced by a *stand-in*, a random id that nothing has, and the engine answers for that.
 
 use super::Checked;
-use crate::caller::{Caller, beyond_token};
+use crate::caller::{Opened, beyond_token};
 use crate::denial::Denial;
 use leasehold_backend::Entropy;
 use leasehold_contract::{EngineError, EngineResult, FenceTriple, Handle};
 use leasehold_core::error::Entity;
 use leasehold_core::handle::{BackendTag, HandlePayload};
-use leasehold_core::ids::{BudgetId, ExecutionId, FlowId, LaneId, LeaseId, Namespace, QuotaPolicyId};
+use leasehold_core::ids::{BudgetId, BulkId, ExecutionId, FlowId, LaneId, LeaseId, Namespace, QuotaPolicyId};
 use leasehold_operations::Scope;
 use std::fmt::Display;
 use uuid::Uuid;
@@ -23,6 +23,18 @@ pub(super) enum Name<'a> {
     Execution(&'a mut ExecutionId),
     /// The same, or for a worker one that it may be given.
     Task(&'a mut ExecutionId),
+    /// An execution of its namespace whose input the call decides. The caller must be allowed to create it.
+    Input(&'a mut ExecutionId),
+    /// An execution of its namespace whose result the call decides. In a flow that is the input of others.
+    Output(&'a mut ExecutionId),
+    /// The name, the key and the namespace of a mailbox.
+    Mailbox(&'a str, &'a str, &'a mut Option<Namespace>),
+    /// The name of an actor whose state the call changes.
+    State(&'a str),
+    /// A priority within the caller's ceiling.
+    Priority(i32),
+    /// A time of retention within the caller's ceiling.
+    Retention(u64),
     /// A flow of the caller's namespace.
     Flow(&'a mut FlowId),
     /// The same, where the partition of a stand-in would show in the answer.
@@ -43,6 +55,10 @@ pub(super) enum Name<'a> {
     Everything(&'static str),
     /// A text for the audit, which is not checked.
     Label(&'a (dyn Display + Sync)),
+    /// The id of a new bulk job. The audit chooses one if it is absent.
+    Job(&'a mut Option<BulkId>),
+    /// A JSON object with the change, for the audit. It must hold no payload and no secret.
+    Change(serde_json::Result<serde_json::Value>),
 }
 
 impl Name<'_> {
@@ -50,22 +66,6 @@ impl Name<'_> {
     pub fn fenced(execution_id: ExecutionId, fence: FenceTriple) -> Self {
         Self::Lease(execution_id, fence.shape().ok().flatten().map(|fence| fence.lease_id))
     }
-}
-
-/// Returns the target of a call for the audit.
-pub(super) fn target(caller: &Caller, names: &[Name<'_>]) -> Option<String> {
-    let word = |name: &Name<'_>| match name {
-        Name::Execution(id) | Name::Task(id) => Some(id.plain()),
-        Name::Flow(id) => Some(id.to_string()),
-        Name::ExistingFlow(id) => Some(id.to_string()),
-        Name::Lane(lane) => Some(lane.to_string()),
-        Name::Namespace(given) => given.as_ref().or(caller.namespace()).map(|name| format!("in {name}")),
-        Name::Budget(id) => Some(id.to_string()),
-        Name::Quota(id) => Some(id.to_string()),
-        Name::Label(text) => Some(text.to_string()),
-        _ => None,
-    };
-    Some(names.iter().filter_map(word).collect::<Vec<_>>().join(" ")).filter(|words| !words.is_empty())
 }
 
 /// The facts that the checks of a call leave for its error.
@@ -87,10 +87,23 @@ impl Checked {
             other
         };
         let is_task = matches!(name, Name::Task(_));
+        let is_input = matches!(name, Name::Input(_));
         match name {
-            Name::Scope(_) | Name::Label(_) => {}
+            Name::Scope(_) | Name::Label(_) | Name::Job(_) | Name::Change(_) => {}
+            Name::Input(id) | Name::Output(id) => {
+                match self.engine().read_execution_info(*id).await?.filter(|found| self.caller.sees(found)) {
+                    Some(found) if is_input => self.check_stored(&found).await?,
+                    Some(found) if found.flow_id.is_some() => self.check_lane(&found.lane_id)?,
+                    Some(_) => {}
+                    None => *id = ExecutionId::from_parts(id.partition(), stand_in(id.uuid())),
+                }
+            }
+            Name::Mailbox(name, key, namespace) => self.confine_mailbox(name, key, namespace)?,
+            Name::State(name) => self.check_actor(name)?,
+            Name::Priority(priority) => self.check_priority(priority)?,
+            Name::Retention(ms) => self.check_retention(ms)?,
             Name::Execution(id) | Name::Task(id) => {
-                if terms.execution.is_some_and(|(own, _)| own != *id) {
+                if terms.opened.as_ref().is_some_and(|one| !matches!(one, Opened::Execution(own, _) if *own == *id)) {
                     return Err(beyond_token());
                 }
                 if self.sees(*id, is_task).await? != Some(true) {
@@ -187,26 +200,19 @@ impl Checked {
         }
     }
 
-    pub(super) fn check_namespace(&self, given: &Namespace) -> EngineResult<()> {
-        match self.caller.confinement() {
-            Some(own) if own != given => Err(Denial::NamespaceRefused.error(format!(
-                "namespace: {} is confined to {own}, and cannot use {given}; name {own}",
-                self.caller.name()
-            ))),
-            _ => Ok(()),
-        }
-    }
-
     pub(super) fn force_namespace(&self, given: &mut Option<Namespace>) -> EngineResult<()> {
         let Some(own) = self.caller.confinement() else { return Ok(()) };
-        self.check_namespace(given.get_or_insert_with(|| own.clone()))
+        self.caller.check_namespace(given.get_or_insert_with(|| own.clone()))
     }
 
     pub(super) fn check_limit(&self, kind: &str, id: &dyn Display, is_own: bool) -> EngineResult<()> {
         if is_own {
             return Ok(());
         }
-        let detail = format!("the {kind} {id} is no limit of {}; a key gets its limits by --limit", self.caller.name());
+        let detail = format!(
+            "the {kind} {id} is no limit of {}; a key gets limits by --limit, and a person by a grant",
+            self.caller.name()
+        );
         Err(Denial::LimitRefused.error(detail))
     }
 }

@@ -1,18 +1,18 @@
-//! Gives a vote from a page the name of its caller, and counts each caller once.
+//! Gives the vote of a person, or from a page, the name of its caller. The partition counts that name once.
 //!
 //! Elsewhere the holder of `approve` vouches for the names that it sends.
 
 use super::Checked;
-use crate::caller::CallerKind;
 use crate::denial::Denial;
 use leasehold_contract::{
-    DeliverApproval, DeliverApprovalSignal, EngineResult, ExplainExecution, ListPendingWaitpoints, SignalOutcome,
-    WaitpointName,
+    DeliverApproval, DeliverApprovalSignal, DeliverSignal, EngineResult, ExplainExecution, ListPendingWaitpoints,
+    SignalOutcome, WaitpointName,
 };
+use leasehold_core::approval::{personal_key, voted_already};
 
 impl Checked {
     fn votes_in_person(&self) -> bool {
-        (self.is_for_pages || self.caller.kind() == CallerKind::Person) && !self.caller.is_anonymous()
+        (self.is_for_pages || self.caller.is_personal()) && !self.caller.is_anonymous()
     }
 
     pub(super) async fn deliver_approval(&self, args: DeliverApproval) -> EngineResult<SignalOutcome> {
@@ -28,10 +28,20 @@ impl Checked {
         self.vote(DeliverApproval::new(execution_id, lane_id, waitpoint, signal_id, signal_name, "")).await
     }
 
+    /// With a waitpoint's token, a personal key could vote under any name.
+    pub(super) async fn deliver_signal(&self, args: DeliverSignal) -> EngineResult<SignalOutcome> {
+        if self.caller.is_personal()
+            && self.caller.credential().is_some()
+            && self.engine().explain_execution(ExplainExecution::new(args.execution_id)).await?.approval.is_some()
+        {
+            return Err(Denial::VoteRefused.error("a personal key answers an approval only by `approve` or `reject`"));
+        }
+        self.engine().deliver_signal(args).await
+    }
+
     async fn vote(&self, mut args: DeliverApproval) -> EngineResult<SignalOutcome> {
         let (execution_id, name) = (args.execution_id, self.caller.name());
         let refuse = |detail: String| Err(Denial::VoteRefused.error(detail));
-        let _alone = self.access.0.voting.lock().await;
         let list = ListPendingWaitpoints { execution_id, after: None, limit: Some(1000) };
         let mut open = self.engine().list_pending_waitpoints(list).await?.entries;
         open.retain(|waitpoint| waitpoint.activated_at.is_some());
@@ -46,11 +56,12 @@ impl Checked {
         if !self.caller.may_vote_at(key, open.len() == 1) {
             return refuse(format!("this vote is for {key}, which is neither the name nor a group of {name}"));
         }
+        // A partition on a node of 0.2.0 does not count people.
         if approval.votes.iter().any(|vote| vote.counted && vote.by == name) {
-            return refuse(format!("{name} has voted already, and counts once"));
+            return Err(voted_already(name));
         }
         args.waitpoint = WaitpointName::Id(chosen.waitpoint_id);
-        (args.source_identity, args.idempotency_key) = (name.to_owned(), name.to_owned());
+        (args.source_identity, args.idempotency_key) = (name.to_owned(), personal_key(name));
         self.engine().deliver_approval(args).await
     }
 }

@@ -25,7 +25,7 @@ macro_rules! subscriptions {
 }
 
 impl Checked {
-    fn watch(&self) -> Watch {
+    pub(super) fn watch(&self) -> Watch {
         Watch::new(&self.access, &self.caller)
     }
 

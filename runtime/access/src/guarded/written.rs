@@ -2,7 +2,7 @@
 //!
 //! An operation without names is refused to a confined caller by its row, or confined by its method of `Checked`.
 
-use super::subject::Name::{self, Execution, ExistingFlow, Flow, Lane, Lease, Task};
+use super::subject::Name::{self, Change, Execution, ExistingFlow, Flow, Input, Lane, Lease, Output, Task};
 use bytes::Bytes;
 use leasehold_contract as c;
 use leasehold_contract::{CancelExecution, EdgeDirection, FenceTriple, Handle};
@@ -16,6 +16,7 @@ use leasehold_core::time::TimestampMs;
 use leasehold_core::token::{Kids, Seeded};
 use leasehold_core::wait_lists::SuspendedCursor;
 use leasehold_operations::Scope;
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -37,7 +38,18 @@ fn cancelling(args: &mut CancelExecution) -> Vec<Name<'_>> {
     if args.source.is_worker() {
         return vec![Name::Scope(Scope::Work), Lease(args.execution_id, None)];
     }
-    vec![Execution(&mut args.execution_id)]
+    vec![Execution(&mut args.execution_id), Change(Ok(json!({"reason": args.reason})))]
+}
+
+fn completing(args: &mut c::CompleteExecution) -> Vec<Name<'_>> {
+    if args.fence == FenceTriple::NONE {
+        return vec![Name::Scope(Scope::Operate), Output(&mut args.execution_id)];
+    }
+    ending(&mut args.execution_id, args.fence)
+}
+
+fn voting<'a>(id: &'a mut ExecutionId, vote: &str, by: &str, at: &c::WaitpointName) -> Vec<Name<'a>> {
+    vec![Execution(id), Change(Ok(json!({"vote": vote, "sent_as": by, "at": at.key(), "waitpoint_id": at.id()})))]
 }
 
 fn member<'a>(flow: &'a mut FlowId, id: &'a mut ExecutionId) -> Vec<Name<'a>> {
@@ -54,7 +66,7 @@ macro_rules! edge {
         vec![
             ExistingFlow($args.flow_id),
             Execution(&mut $args.upstream_execution_id),
-            Execution(&mut $args.downstream_execution_id),
+            Input(&mut $args.downstream_execution_id),
         ]
     };
 }
@@ -72,7 +84,11 @@ guard! { c::Executions {
     cancel(handle: &Handle, reason: String) -> c::Cancelled = vec![Name::Handle(handle, false)];
     replay_execution(args: c::ReplayExecution) -> c::Replayed = execution!(args.execution_id);
     replay_execution_with_warnings(args: c::ReplayExecution) -> c::ReplayAnswer = execution!(args.execution_id);
-    change_priority(args: c::ChangePriority) -> c::Changed = execution!(args.execution_id);
+    change_priority(args: c::ChangePriority) -> c::Changed = vec![
+        Execution(&mut args.execution_id),
+        Name::Priority(args.new_priority),
+        Change(Ok(json!({"priority": args.new_priority}))),
+    ];
     progress(handle: &Handle, percent: Option<u8>, message: Option<String>) -> c::ProgressUpdated = held(handle);
     expire_execution(args: c::ExpireExecution) -> c::ExpireOutcome = execution!(args.execution_id);
     promote_delayed(args: c::PromoteDelayed) -> c::PromoteOutcome = execution!(args.execution_id);
@@ -93,7 +109,7 @@ guard! { c::Leases {
     renew(handle: &Handle) -> c::Renewed = held(handle);
     renew_lease(args: c::RenewLease) -> c::Renewed = vec![Name::fenced(args.execution_id, args.fence)];
     complete(handle: &Handle, result: Option<Bytes>) -> c::Completed = held(handle);
-    complete_execution(args: c::CompleteExecution) -> c::Completed = ending(&mut args.execution_id, args.fence);
+    complete_execution(args: c::CompleteExecution) -> c::Completed = completing(&mut args);
     fail(handle: &Handle, reason: c::FailureReason, class: FailureClass) -> c::FailOutcome = held(handle);
     fail_execution(args: c::FailExecution) -> c::FailOutcome = ending(&mut args.execution_id, args.fence);
     delay(handle: &Handle, until: TimestampMs) -> c::Delayed = held(handle);
@@ -117,10 +133,15 @@ guard! { c::Suspension {
     observe_signals(handle: &Handle) -> Vec<c::ResumeSignal> = vec![Name::Handle(handle, false)];
     read_suspension(id: ExecutionId) -> Option<c::SuspensionView> = vec![Task(&mut id)];
     deliver_signal(args: c::DeliverSignal) -> c::SignalOutcome = execution!(args.execution_id);
-    deliver_approval_signal(args: c::DeliverApprovalSignal) -> c::SignalOutcome = execution!(args.execution_id);
-    deliver_approval(args: c::DeliverApproval) -> c::SignalOutcome = execution!(args.execution_id);
+    deliver_approval_signal(args: c::DeliverApprovalSignal) -> c::SignalOutcome = {
+        let at = c::WaitpointName::Id(args.waitpoint_id);
+        voting(&mut args.execution_id, &args.signal_name, &args.source_identity, &at)
+    };
+    deliver_approval(args: c::DeliverApproval) -> c::SignalOutcome
+        = voting(&mut args.execution_id, &args.signal_name, &args.source_identity, &args.waitpoint);
     resume_execution(args: c::ResumeExecution) -> c::Resumed = execution!(args.execution_id);
-    read_waitpoint_token(partition: Partition, id: WaitpointId) -> Option<c::WaitpointTokenRead> = vec![];
+    read_waitpoint_token(partition: Partition, id: WaitpointId) -> Option<c::WaitpointTokenRead>
+        = vec![Name::Label(&id)];
     list_pending_waitpoints(args: c::ListPendingWaitpoints) -> c::PendingWaitpointPage = execution!(args.execution_id);
     list_suspended(partition: Partition, cursor: Option<SuspendedCursor>, limit: usize) -> c::SuspendedPage = vec![];
     close_waitpoint(args: c::CloseWaitpoint) -> c::CloseWaitpointOutcome = vec![Lease(args.execution_id, None)];
@@ -134,11 +155,11 @@ guard! { c::Suspension {
 guard! { c::Flows {
     create_flow(flow: FlowId, kind: String, namespace: Namespace) -> c::CreateFlowOutcome = vec![];
     submit_flow(spec: c::FlowSpec) -> c::SubmitFlowOutcome = vec![];
-    add_execution_to_flow(flow: FlowId, id: ExecutionId) -> c::AddOutcome = vec![ExistingFlow(flow), Execution(&mut id)];
+    add_execution_to_flow(flow: FlowId, id: ExecutionId) -> c::AddOutcome = vec![ExistingFlow(flow), Input(&mut id)];
     stage_dependency_edge(args: c::StageDependencyEdge) -> c::Staged = edge!(args);
     apply_dependency_to_child(args: c::ApplyDependencyToChild) -> c::ApplyOutcome = edge!(args);
     set_edge_group_policy(args: c::SetEdgeGroupPolicy) -> c::SetPolicyOutcome
-        = vec![ExistingFlow(args.flow_id), Execution(&mut args.downstream_execution_id)];
+        = vec![ExistingFlow(args.flow_id), Input(&mut args.downstream_execution_id)];
     resolve_dependency(args: c::ResolveDependency) -> Resolution = edge!(args);
     cascade_completion(id: ExecutionId, flow: Option<FlowId>) -> c::CascadeOutcome
         = [Execution(&mut id)].into_iter().chain(flow.as_mut().map(Flow)).collect();
@@ -177,7 +198,8 @@ guard! { c::Reads {
 } }
 
 guard! { c::Operator {
-    reschedule_execution(args: c::RescheduleExecution) -> c::Rescheduled = execution!(args.execution_id);
+    reschedule_execution(args: c::RescheduleExecution) -> c::Rescheduled
+        = vec![Execution(&mut args.execution_id), Change(Ok(json!({"delay_until": args.delay_until})))];
     read_execution_status(id: ExecutionId) -> Option<c::ExecutionStatus> = execution!(id);
     compare_execution(id: ExecutionId, request: &c::CreateExecution) -> Vec<&'static str> = execution!(id);
     replay_flow(args: c::ReplayFlow) -> Vec<c::ReplayedMember> = vec![Flow(&mut args.flow_id)];

@@ -68,7 +68,7 @@ async fn a_key_is_read_once_in_five_seconds_and_only_when_it_is_used() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_new_secret_works_at_once_and_wrong_ones_cost_twenty_reads_a_second() {
+async fn a_new_secret_works_at_once_and_a_wrong_one_costs_ten_reads_a_second_and_keeps_no_other_key_out() {
     let world = World::new().await;
     let (old, access) = (world.secret(confined("a")).await, &world.access);
     assert_eq!(resolved(access, &old).await, "ok");
@@ -80,11 +80,18 @@ async fn a_new_secret_works_at_once_and_wrong_ones_cost_twenty_reads_a_second() 
 
     world.advance(1000).await;
     let wrong = format!("{}{}", &old[..20], "0".repeat(64));
-    for number in 0..30 {
-        world.advance(1).await;
-        assert_eq!(resolved(access, &wrong).await, if number < 20 { "unauthorized" } else { "transport" });
+    let mut calls = Vec::new();
+    for number in 0..100 {
+        let (node, wrong) = (access.clone(), wrong.clone());
+        calls.push(tokio::spawn(async move { resolved(&node, &wrong).await }));
+        world.advance(10).await;
+        if number % 10 == 0 {
+            assert_eq!(resolved(access, &world.secret(confined(&format!("b{number}"))).await).await, "ok");
+        }
     }
-    assert_eq!((resolved(access, &old).await, world.keys.reads()), ("ok", 20));
+    world.advance(100).await;
+    assert_eq!(futures::future::try_join_all(calls).await.unwrap(), ["unauthorized"; 100]);
+    assert_eq!((resolved(access, &old).await, world.keys.reads()), ("ok", 11 + 10));
 }
 
 #[tokio::test(start_paused = true)]

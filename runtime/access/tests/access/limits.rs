@@ -58,13 +58,14 @@ async fn all_new_work_gets_the_limits_of_its_key() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_policy_names_no_other_limit_and_no_quota_key() {
+async fn a_policy_names_no_other_limit_and_no_key_of_a_quota_or_of_fair_turns() {
     let (world, a) = limited().await;
     let b = world.tenant("b").await;
     for (policy, expected) in [
         (format!(r#"{{"budget_ids":["{OTHER}"]}}"#), "limit_refused"),
         (format!(r#"{{"budget_ids":[],"budget\u005fids":["{OTHER}"]}}"#), "limit_refused"),
         (format!(r#"{{"quota_policy_id":"{OTHER_QUOTA}"}}"#), "limit_refused"),
+        (r#"{"fair_key":"another"}"#.to_owned(), "limit_refused"),
         (r#"{"quota_key":"another"}"#.to_owned(), "limit_refused"),
         (format!(r#"[null,"{OTHER_QUOTA}"]"#), "invalid_policy_json"),
         (r#"{"budget_ids":7}"#.to_owned(), "invalid_policy_json"),

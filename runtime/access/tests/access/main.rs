@@ -1,8 +1,12 @@
 //! Tests of access on a real engine with the memory store and injected time.
 
+mod actors;
+mod audit;
 mod credentials;
 mod foreign;
 mod limits;
+mod people;
+mod platform;
 mod program;
 mod scopes;
 mod secrets;

@@ -46,6 +46,12 @@ impl Program {
         calls
     }
 
+    /// Returns a step with one of these operations, or no call if none turns up.
+    pub fn draw_one_of(&mut self, wanted: &[&str], now: TimestampMs) -> Vec<Call> {
+        let mut steps = (0..if wanted.is_empty() { 0 } else { 500 }).map(|_| self.draw(now));
+        steps.find(|calls| calls.iter().any(|call| wanted.contains(&call.name()))).unwrap_or_default()
+    }
+
     fn namespace(&self) -> Namespace {
         if self.dice.one_in(25) { self.other.clone() } else { self.own.clone() }
     }
@@ -74,7 +80,22 @@ impl Program {
     }
 
     fn settle_in(&self, call: &mut Call) {
+        // The guard would draw the id of a job, and another one in each world.
+        if let Call::StartBulk(args) = call {
+            args.bulk_id.get_or_insert_with(|| self.dice.uuid().into());
+        }
         match call {
+            Call::SendToActor(SendToActor { name, namespace, .. })
+            | Call::PutActor(PutActor { name, namespace, .. })
+            | Call::ReadActor(ReadActor { name, namespace, .. })
+            | Call::WatchActor(WatchActor { name, namespace, .. })
+            | Call::DeleteActor(DeleteActor { name, namespace, .. })
+            | Call::DescribeMailbox(DescribeMailbox { name, namespace, .. })
+            | Call::PauseMailbox(PauseMailbox { name, namespace, .. })
+            | Call::ResumeMailbox(ResumeMailbox { name, namespace, .. }) => {
+                *name = format!("{}:{name}", self.namespace());
+                self.maybe_namespace(namespace);
+            }
             Call::CreateExecution(args) | Call::CompareExecution(_, args) => self.create(args),
             Call::CreateExecutions(all) => all.iter_mut().for_each(|args| self.create(args)),
             Call::CreateFlow(_, _, given) => *given = self.namespace(),
@@ -96,6 +117,7 @@ impl Program {
             Call::IssueGrantAndClaim(IssueGrantAndClaim { lane_id, .. })
             | Call::DeliverApprovalSignal(DeliverApprovalSignal { lane_id, .. })
             | Call::DescribeLane(DescribeLane { lane_id, .. })
+            | Call::SetLaneShares(SetLaneShares { lane_id, .. })
             | Call::SetLaneState(SetLaneState { lane_id, .. })
             | Call::ReadLaneDemand(ReadLaneDemand { lane_id }) => self.lane(lane_id),
             Call::RegisterWorker(args) => {
@@ -145,6 +167,8 @@ pub async fn answer(engine: &dyn Engine, call: &Call) -> Option<(EngineResult<Re
         Ok(Reply::ListSchedules(page)) => format!("{:?}", page.items),
         Ok(Reply::ListWorkers(page)) => format!("{:?}", page.items),
         Ok(Reply::ListExecutionEvents(page)) => format!("{:?}", page.items.iter().map(event).collect::<Vec<_>>()),
+        Ok(Reply::ListActors(page)) => format!("{:?}", page.items),
+        Ok(Reply::WatchActor(feed)) => format!("{:?}", drain(feed).await),
         Ok(Reply::FollowExecution(feed)) => format!("{:?}", drain(feed).await),
         Ok(
             Reply::Subscribe(feed)

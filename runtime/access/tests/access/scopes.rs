@@ -20,10 +20,16 @@ pub async fn wait_for(world: &World, handle: &Handle, keys: &[&str], n: u32) -> 
     let count = CompositeBody::Count { n, count_kind: CountKind::DistinctSignals, matcher: None, waitpoints };
     let (condition, reason) = (ResumeCondition::Composite(count), SuspensionReason::WaitingForApproval);
     let args = SuspendArgs::new(Uuid::from_u128(1).into(), bindings[0].clone(), condition, reason, world.now());
-    world.engine.suspend(handle, args.with_waitpoints(bindings)).await.unwrap().details().clone()
+    world
+        .engine
+        .suspend(handle, args.with_waitpoints(bindings).with_subject("MARKER-subject"))
+        .await
+        .unwrap()
+        .details()
+        .clone()
 }
 
-async fn with_scopes(world: &World, name: &str, scopes: &[Scope]) -> Guarded {
+pub async fn with_scopes(world: &World, name: &str, scopes: &[Scope]) -> Guarded {
     let mut key = CreateApiKey::default();
     (key.name, key.scopes) = (name.to_owned(), scopes.iter().copied().collect());
     world.key(key).await

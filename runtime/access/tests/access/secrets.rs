@@ -13,8 +13,10 @@ use std::io::Write;
 use std::sync::{Arc, Mutex};
 use tracing_subscriber::fmt::format::FmtSpan;
 
-const PLACES: [&str; 11] =
-    ["payload", "result", "frame", "summary", "step", "bytes", "undo", "child", "message", "signal", "schedule"];
+const PLACES: [&str; 13] = [
+    "payload", "result", "frame", "summary", "step", "bytes", "undo", "child", "message", "signal", "schedule",
+    "subject", "state",
+];
 
 fn marker(place: &str) -> String {
     format!("\"MARKER-{place}\"")
@@ -48,6 +50,11 @@ async fn mark(world: &World) -> (Vec<Call>, Held) {
     let resumed = engine.poll_tasks(poll("a:alpha")).await.unwrap().remove(0).claimed;
     let held = Held::read(resumed.handle(BackendTag::Memory), BackendTag::Memory);
 
+    world.clock.advance(1);
+    wait_for(world, &running(engine, marked(id(3))).await.1, &["only"], 1).await;
+    let state = args!(PutActor, {"name": "a:cart", "key": "ann", "namespace": "a", "state": {"is": "MARKER-state"}});
+    world.guard(ROOT).await.put_actor(state).await.unwrap();
+
     let mut timed = schedule("a:alpha");
     timed.namespace = Some(namespace("a"));
     timed.execution.as_mut().unwrap().payload = Some(RawValue::from_string(marker("schedule")).unwrap());
@@ -59,13 +66,17 @@ async fn mark(world: &World) -> (Vec<Call>, Held) {
     news.entries.push(NewEntry::new(EntryKind::Woke));
     let mut calls = vec![
         shown.into(),
+        ListApprovals::default().into(),
+        ListActors::default().into(),
+        ReadActor::new("a:cart", "ann").in_namespace(namespace("a")).into(),
+        WatchActor::new("a:cart", "ann").in_namespace(namespace("a")).into(),
         news.into(),
         Call::ObserveSignals(held.clone()),
         Call::PollAssignments(poll("a:beta")),
         FindExecutions::default().into(),
         Subscribe::after(EventCursor::START).into(),
     ];
-    for id in [id(1), id(2), child_id] {
+    for id in [id(1), id(2), id(3), child_id] {
         calls.extend([
             Call::ReadExecutionContext(id),
             Call::GetExecutionResult(id),

@@ -1,4 +1,4 @@
-//! An engine with its access. Time stands still, and no timer fires by itself.
+//! An engine with its access. Time stands still, and by default no timer fires by itself.
 //!
 //! The tests pause tokio's clock, which then moves only while every task waits. That shows when a call is stuck.
 
@@ -7,7 +7,7 @@ use leasehold_access::{Access, AccessOptions, Denial, Guarded};
 use leasehold_actors::{EngineHandle, EngineOptions, Env};
 use leasehold_backend::{Clock, Entropy, ManualClock, SeededEntropy};
 use leasehold_contract::*;
-use leasehold_core::access::{AuditCall, AuditId};
+use leasehold_core::access::{AuditCall, AuditId, EndedLogins};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::{ExecutionId, FlowId, LaneId, Namespace, WorkerId, WorkerInstanceId};
@@ -122,8 +122,21 @@ impl Keystore for Spy {
     }
 
     async fn begin_audit(&self, call: &AuditCall) -> EngineResult<Option<AuditId>> {
+        self.begin_audit_with(call, None).await
+    }
+
+    async fn begin_audit_with(&self, call: &AuditCall, detail: Option<&str>) -> EngineResult<Option<AuditId>> {
         self.answer().await?;
-        self.engine.begin_audit(call).await
+        self.engine.begin_audit_with(call, detail).await
+    }
+
+    async fn load_ended_logins(&self, issuer: Option<ApiKeyId>) -> EngineResult<EndedLogins> {
+        self.answer().await?;
+        self.engine.load_ended_logins(issuer).await
+    }
+
+    async fn end_login(&self, issuer: Option<ApiKeyId>, expires_at: TimestampMs) -> EngineResult<()> {
+        self.engine.end_login(issuer, expires_at).await
     }
 
     async fn end_audit(&self, id: Option<AuditId>, call: &AuditCall, outcome: &str) {
@@ -143,11 +156,15 @@ pub struct World {
 
 impl World {
     pub async fn new() -> Self {
+        Self::with_timers(false).await
+    }
+
+    pub async fn with_timers(automatic: bool) -> Self {
         let clock = Arc::new(ManualClock::new(TimestampMs(1_700_000_000_000)));
         let backend = Arc::new(MemoryBackend::with_faults(MemoryStore::new(), clock.clone(), FaultPlan::new()));
         let options = EngineOptions {
             partitions: partitions(),
-            automatic: false,
+            automatic,
             // The clock is moved in leaps, which must not cost the node its lease.
             node_lease: Duration::from_hours(240),
             heartbeat_every: Duration::from_hours(72),
@@ -209,6 +226,14 @@ impl World {
         assert_eq!(self.engine.read_execution_state(id).await, Ok(None));
     }
 }
+
+/// Reads arguments as a route would.
+macro_rules! args {
+    ($type:ty, $($json:tt)+) => {
+        serde_json::from_str::<$type>(&serde_json::json!($($json)+).to_string()).unwrap()
+    };
+}
+pub(crate) use args;
 
 pub fn confined(name: &str) -> CreateApiKey {
     let mut args = CreateApiKey::new(name, Role::Admin);

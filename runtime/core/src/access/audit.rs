@@ -1,7 +1,7 @@
 //! Defines the audit: who called which operation on what, and how the call ended.
 
 use super::{ApiKeyId, ApiKeySecret};
-use crate::record::{Extensions, KeptKind, Kinded, Named, Record, RecordKey};
+use crate::record::{Extension, Extensions, KeptKind, Kinded, Named, Record, RecordKey};
 use crate::text::{KIND_BYTES_MAX, fitted};
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
@@ -55,8 +55,31 @@ impl AuditCall {
     }
 
     pub(crate) fn clean(text: &str) -> String {
-        fitted(&ApiKeySecret::redact(text).replace(char::is_control, "\u{fffd}"), KIND_BYTES_MAX)
+        one_line(text, KIND_BYTES_MAX)
     }
+}
+
+fn one_line(text: &str, bytes_max: usize) -> String {
+    fitted(&ApiKeySecret::redact(text).replace(char::is_control, "\u{fffd}"), bytes_max)
+}
+
+/// The change that an audited call asks for, such as a lane's new state.
+#[derive(Clone, Debug, Encode, Decode)]
+#[non_exhaustive]
+pub struct AuditDetail {
+    /// The words.
+    pub text: String,
+}
+
+impl AuditDetail {
+    /// Returns the text on one line of at most 1,024 bytes, and without the secret of any key.
+    pub fn clean(text: &str) -> String {
+        one_line(text, 1024)
+    }
+}
+
+impl Extension for AuditDetail {
+    const TAG: u16 = 151;
 }
 
 /// An audited call in an event.

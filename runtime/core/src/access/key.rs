@@ -112,7 +112,7 @@ impl Named for ApiKey {
     }
 
     fn weight(&self) -> usize {
-        400 + 80 * (self.lanes.len() + self.budget_ids.len())
+        400 + 80 * (self.lanes.len() + self.budget_ids.len()) + self.extensions.weight()
     }
 }
 
@@ -167,12 +167,12 @@ pub fn lane_owner(lane: &LaneId) -> Option<&str> {
     lane.as_str().split_once(':').map(|(prefix, _)| prefix).filter(|prefix| can_confine(prefix))
 }
 
-fn can_confine(namespace: &str) -> bool {
+pub(super) fn can_confine(namespace: &str) -> bool {
     let is_allowed = |byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_' | b'-');
     (1..=32).contains(&namespace.len()) && namespace.bytes().all(is_allowed)
 }
 
-fn refuse<T>(detail: impl Into<String>) -> Result<T, EngineError> {
+pub(super) fn refuse<T>(detail: impl Into<String>) -> Result<T, EngineError> {
     Err(EngineError::invalid_input(detail.into()))
 }
 
@@ -199,6 +199,18 @@ pub struct CreateApiKey {
     pub quota_policy_id: Option<QuotaPolicyId>,
     /// Its life, from a second to 100 years. Without one it does not expire.
     pub expires_in_ms: Option<u64>,
+    /// The highest priority that a confined key may give its work.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_priority: Option<i32>,
+    /// The longest `retention_ms` that a confined key may give its work.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_retention_ms: Option<u64>,
+    /// True if it stands for one person. It then votes only under its name, and counts once in a quorum.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub personal: bool,
+    /// The groups for which that person may vote, at most 64.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<String>,
 }
 
 impl CreateApiKey {
@@ -218,52 +230,23 @@ impl CreateApiKey {
         if scopes.is_empty() {
             return refuse("role: give viewer, producer, worker, approver, operator or admin, or give scopes");
         }
-        self.check_confinement()?;
-        let Self { name, namespace, mut lanes, mut budget_ids, quota_policy_id, expires_in_ms, .. } = self;
-        lanes.sort();
-        lanes.dedup();
-        budget_ids.sort();
-        budget_ids.dedup();
-        Ok(ApiKey {
+        let mut key = ApiKey {
             id,
-            name,
+            name: self.name.clone(),
             scopes,
-            namespace,
-            lanes,
-            budget_ids,
-            quota_policy_id,
+            namespace: self.namespace.clone(),
+            lanes: Vec::new(),
+            budget_ids: Vec::new(),
+            quota_policy_id: None,
             digest,
             generation: 0,
             former: None,
             created_at: now,
             rotated_at: None,
-            expires_at: ApiKey::expiry(expires_in_ms, now)?,
+            expires_at: ApiKey::expiry(self.expires_in_ms, now)?,
             used_at: None,
             extensions: Extensions::default(),
-        })
-    }
-
-    fn check_confinement(&self) -> Result<(), EngineError> {
-        let quotas = usize::from(self.quota_policy_id.is_some());
-        for (field, count) in
-            [("lanes", self.lanes.len()), ("budget_ids", self.budget_ids.len()), ("quota_policy_id", quotas)]
-        {
-            if count > KEY_LISTS_MAX {
-                return refuse(format!("{field}: {count}, at most {KEY_LISTS_MAX}"));
-            }
-            if count > 0 && self.namespace.is_none() {
-                return refuse(format!("{field}: only a confined key obeys it; give a namespace, or leave it out"));
-            }
-        }
-        let Some(namespace) = self.namespace.as_ref().map(Namespace::as_str) else { return Ok(()) };
-        if !can_confine(namespace) {
-            return refuse("namespace: that of a key has 1 to 32 of a-z, 0-9, _ and -");
-        }
-        match self.lanes.iter().find_map(|lane| Some((lane, lane_owner(lane).filter(|owner| *owner != namespace)?))) {
-            Some((lane, owner)) => {
-                refuse(format!("lanes: {lane} is private to the namespace {owner}; name shared lanes"))
-            }
-            None => Ok(()),
-        }
+        };
+        self.give_terms(&mut key).map(|()| key)
     }
 }

@@ -2,11 +2,24 @@
 
 mod audit;
 mod key;
+mod logins;
 mod scopes;
 mod secret;
+mod terms;
 
-pub use audit::{AUDIT_ENTRIES_MAX, AUDIT_KEEP_MS, AuditCall, AuditEntry, AuditId, AuditNotice, AuditRange};
+pub use audit::{
+    AUDIT_ENTRIES_MAX, AUDIT_KEEP_MS, AuditCall, AuditDetail, AuditEntry, AuditId, AuditNotice, AuditRange,
+};
 pub use key::{ApiKey, ApiKeyName, CreateApiKey, FormerSecret, KEY_LIFE_MS_MAX, KEY_LISTS_MAX, lane_owner};
 pub use leasehold_operations::Scope;
+pub use logins::EndedLogins;
 pub use scopes::{Role, Scopes};
 pub use secret::{ApiKeyId, ApiKeySecret, SecretDigest, SigningSecret};
+pub use terms::{Ceilings, KeyTerm, KeyTerms, UpdateApiKey};
+
+use crate::error::EngineError;
+
+/// Returns a refusal of access. [`EngineError`] cannot grow, so it is `invalid_input` with its code as the context.
+pub fn denial(code: &str, detail: impl Into<String>) -> EngineError {
+    EngineError::Contextual { source: Box::new(EngineError::invalid_input(detail)), context: code.to_owned() }
+}

@@ -1,8 +1,10 @@
-//! Creates, rotates and revokes API keys, and stores the secret that signs tokens.
+//! Creates, changes and revokes API keys, and stores logouts and the secret that signs tokens.
 
 use super::flow::{FlowView, Halt, On};
 use super::{Step, Subject};
-use crate::access::{ApiKey, ApiKeyId, ApiKeyName, FormerSecret, SecretDigest, SigningSecret};
+use crate::access::{
+    ApiKey, ApiKeyId, ApiKeyName, EndedLogins, FormerSecret, SecretDigest, SigningSecret, UpdateApiKey,
+};
 use crate::error::EngineError;
 use crate::partition::Partition;
 use crate::record::{Named, RecordKey};
@@ -57,6 +59,8 @@ pub enum ApiKeyChange {
     Revoke,
     /// Notes the hour of a use.
     Use,
+    /// Changes its terms. Its sender checks for format 5.
+    Update(Box<UpdateApiKey>),
 }
 
 /// Changes a key. The outcome is the key after the change or before its deletion, and `None` for an unknown id.
@@ -85,8 +89,12 @@ impl Step for ChangeApiKey {
             ApiKeyChange::Revoke => {
                 view.set(ApiKeyName::key_of(&key.name), None);
                 view.set(key.key(), None);
+                if let Some(logins) = view.named::<EndedLogins>(&EndedLogins::new(Some(key.id)).key()) {
+                    view.set(logins.key(), None);
+                }
                 return Ok(Some(old));
             }
+            ApiKeyChange::Update(ref args) => args.clone().apply(&mut key, now)?,
             ApiKeyChange::Use => key.used_at = key.new_use(now).or(key.used_at),
             ApiKeyChange::Rotate { digest, grace_ms, expires_at } => {
                 // A new life is for the new secret. The replaced one never outlives the expiry that it had.
@@ -105,6 +113,29 @@ impl Step for ChangeApiKey {
             view.put_named(key.clone());
         }
         Ok(Some(Arc::new(key)))
+    }
+}
+
+/// Stores a logout.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct EndLogin {
+    /// The API key of the login, or none for the root key.
+    pub issuer: Option<ApiKeyId>,
+    /// The expiry of its cookie.
+    pub expires_at: TimestampMs,
+}
+
+impl Step for EndLogin {
+    fn subject(&self) -> Subject {
+        Subject::Partition(Partition::SYSTEM)
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
+        let none = EndedLogins::new(self.issuer);
+        let mut logins = view.view.named::<EndedLogins>(&none.key()).map_or(none, Arc::unwrap_or_clone);
+        logins.insert(self.expires_at, on.context.now);
+        view.view.put_named(logins);
+        Ok(())
     }
 }
 

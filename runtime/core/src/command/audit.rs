@@ -2,7 +2,7 @@
 
 use super::flow::{FlowView, Halt, On};
 use super::{Step, Subject};
-use crate::access::{AUDIT_ENTRIES_MAX, AUDIT_KEEP_MS, AuditCall, AuditEntry, AuditId, AuditRange};
+use crate::access::{AUDIT_ENTRIES_MAX, AUDIT_KEEP_MS, AuditCall, AuditDetail, AuditEntry, AuditId, AuditRange};
 use crate::error::EngineError;
 use crate::log::Notice;
 use crate::partition::Partition;
@@ -23,6 +23,9 @@ const TRIM_DELAY_MS: u64 = 3_600_000;
 pub struct BeginAudit {
     /// The call.
     pub call: AuditCall,
+    /// The change that it asks for. Its sender checks for format 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub detail: Option<String>,
 }
 
 impl Step for BeginAudit {
@@ -38,7 +41,10 @@ impl Step for BeginAudit {
         }
         range.last += 1;
         let (id, call) = (AuditId(range.last), self.call.cleaned());
-        let entry = AuditEntry { id, at, call, end: None, extensions: Extensions::default() };
+        let mut entry = AuditEntry { id, at, call, end: None, extensions: Extensions::default() };
+        if let Some(text) = &self.detail {
+            entry.extensions.set(&AuditDetail { text: AuditDetail::clean(text) })?;
+        }
         if range.last - range.removed > AUDIT_ENTRIES_MAX {
             range.removed += 1;
             view.delete_unread(AuditEntry::hollow(AuditId(range.removed)));

@@ -4,10 +4,11 @@
 
 use super::deliver_signal::{DEFAULT_SIGNAL_ENCODING, DeliverSignal, SignalOutcome};
 use super::{Decide, text};
+use crate::approval::{personal_key, voted_already};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, Entity};
 use crate::ids::{ExecutionId, LaneId, SignalId, WaitpointId};
-use crate::record::{SignalDedupKey, SignalKey, WaitKey};
+use crate::record::{SignalDedupKey, SignalKey, Suspension, WaitKey};
 use crate::suspension::check_signal_name;
 use crate::token::WaitpointToken;
 use crate::view::View;
@@ -45,6 +46,19 @@ pub struct DeliverApprovalSignal {
 impl DeliverApprovalSignal {
     fn idempotency_key(&self) -> String {
         format!("approval:{}:{}", self.signal_name, self.idempotency_suffix)
+    }
+
+    /// Returns true if the open suspension has counted another signal of this approver, at any waitpoint.
+    fn has_voted(&self, view: &mut View<'_>) -> bool {
+        let Some(open) = view.waits(self.execution_id).current.filter(Suspension::is_open) else { return false };
+        open.progress.satisfiers().iter().filter(|counted| counted.signal_id != self.signal_id).any(|counted| {
+            let key = counted.waitpoint_key(&open.condition);
+            open.waitpoints.iter().filter(|bound| Some(&*bound.waitpoint_key) == key).any(|bound| {
+                let key = SignalKey { waitpoint_id: bound.waitpoint_id, signal_id: counted.signal_id };
+                let signal = view.signal(self.execution_id, key);
+                signal.is_some_and(|signal| signal.source_identity.eq_ignore_ascii_case(&self.source_identity))
+            })
+        })
     }
 
     fn signal(&self) -> DeliverSignal {
@@ -101,6 +115,9 @@ impl Decide for DeliverApprovalSignal {
             let detail =
                 format!("lane_mismatch: args.lane_id={} exec_core.lane_id={}", self.lane_id, execution.lane_id);
             return Err(EngineError::invalid_input(detail).into());
+        }
+        if self.idempotency_suffix == personal_key(&self.source_identity) && self.has_voted(view) {
+            return Err(voted_already(&self.source_identity).into());
         }
         self.signal().deliver(view, &execution, &waitpoint, context.now)
     }

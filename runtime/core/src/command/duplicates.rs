@@ -4,18 +4,18 @@
 
 use super::fencing::{FenceTriple, Source};
 use super::steps::succession;
-use super::{CancelExecution, Decide, RescheduleExecution};
+use super::{CancelExecution, CreateExecution, Decide, RescheduleExecution};
+use crate::access::{denial, lane_owner};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
 use crate::format::Format;
-use crate::ids::ExecutionId;
+use crate::ids::{ExecutionId, LaneId};
 use crate::log::Notice;
 use crate::record::{BlobKey, BlobKind, Execution, Extension, Idempotency, IdempotencyKey, Kinded, Record};
 use crate::retention::{Reminded, Reminder};
 use crate::state::{EligibilityState, PublicState};
 use crate::time::TimestampMs;
 use crate::view::View;
-use bytes::Bytes;
 use serde::Deserialize;
 use sha1::{Digest, Sha1};
 use std::sync::Arc;
@@ -147,19 +147,20 @@ impl Duplicates {
         context: &Context,
         holder: &Execution,
         wanted: &Execution,
-        payload: &Bytes,
+        create: &CreateExecution,
     ) -> Result<bool, Rejection> {
         check_holder(holder, wanted)?;
+        let is_within_limits = confine(holder, wanted, create)?;
         let has_begun = holder.total_attempt_count > 0 || holder.live_grant(context.now).is_some();
         let debounces = self.on_duplicate == Some(Mode::Debounce);
         if holder.vector().is_terminal() || (debounces && has_begun) {
             return Ok(false);
         }
-        // The encoding of an execution never changes, so a payload in another one needs its own.
-        if debounces && holder.spec.payload_encoding == wanted.spec.payload_encoding {
+        // The encoding and the limits of an execution never change, so a payload with others needs its own.
+        if debounces && is_within_limits && holder.spec.payload_encoding == wanted.spec.payload_encoding {
             self.postpone(view, context, holder, wanted)?;
             let key = BlobKey { execution: holder.id.uuid(), kind: BlobKind::Payload };
-            view.put_blob(key, Some(payload.clone()));
+            view.put_blob(key, Some(create.input_payload.clone()));
             return Ok(true);
         }
         let (reason, source) = (format!("replaced by {}", wanted.id), Source::Custom(REPLACED_BY.to_owned()));
@@ -237,4 +238,23 @@ fn check_holder(holder: &Execution, wanted: &Execution) -> Result<(), EngineErro
     };
     let detail = format!("idempotency_key: it stands for {}, which {which}; use another key", holder.id);
     Err(EngineError::invalid_input(detail))
+}
+
+/// Refuses a holder in a lane that a confined caller may not use. Returns false if it lacks that caller's limits.
+///
+/// The guard puts the caller's shared lanes into the policy, because only the partition knows the holder.
+fn confine(holder: &Execution, wanted: &Execution, create: &CreateExecution) -> Result<bool, EngineError> {
+    #[derive(Deserialize)]
+    struct Members {
+        confined: Option<Vec<LaneId>>,
+    }
+    let members: Members = serde_json::from_slice(create.policy_json.as_deref().unwrap_or(b"{}"))
+        .map_err(|error| EngineError::validation(ValidationKind::InvalidPolicyJson, error.to_string()))?;
+    let (Some(shared), lane) = (members.confined, &holder.lane_id) else { return Ok(true) };
+    if lane_owner(lane) != Some(wanted.spec.namespace.as_str()) && !shared.contains(lane) {
+        let detail = format!("idempotency_key: it stands for {} in the lane {lane}; use another key", holder.id);
+        return Err(denial("lane_refused", detail));
+    }
+    Ok(wanted.budget_ids().iter().all(|id| holder.budget_ids().contains(id))
+        && wanted.quota_policy_id().is_none_or(|id| holder.quota_policy_id() == Some(id)))
 }

@@ -47,7 +47,7 @@ fn working(w: &World, key: &ApiKey, in_ms: u64) -> [Option<u32>; 3] {
 }
 
 fn begin(w: &mut World) -> AuditId {
-    w.run(BeginAudit { call: AuditCall::new("ann", "replay_execution") }).unwrap()
+    w.run(BeginAudit { call: AuditCall::new("ann", "replay_execution"), detail: None }).unwrap()
 }
 
 fn entries(w: &World) -> Vec<u64> {
@@ -186,7 +186,7 @@ fn no_debug_text_entry_or_event_shows_a_secret() {
     let key = CreateApiKey::new("ci", Role::Admin).record(ID, text.digest(), w.now).unwrap();
     let mut call = AuditCall::new(text.reveal(), "revoke_api_key");
     call.target = Some(format!("lh_x {}\n{}", &text.reveal()[..50], "é".repeat(500)));
-    let id = w.run(BeginAudit { call }).unwrap();
+    let id = w.run(BeginAudit { call, detail: None }).unwrap();
     w.run(EndAudit { id, outcome: text.reveal().to_owned() }).unwrap();
     let shown = format!("{text:?} {:?} {:?} {:?}", StoreApiKey { key }, SeedSigningSecret { secret: signing }, w.last);
     assert!(!shown.contains("7777") && !shown.contains("77, 77") && shown.contains("SecretDigest(..)"), "{shown}");
@@ -239,7 +239,7 @@ fn format_3_refuses_every_command() {
         StoreApiKey { key: record(&w, json!({"name": "ci", "role": "viewer"})).unwrap() }.into_command(),
         ChangeApiKey { id: ID, change: ApiKeyChange::Use }.into_command(),
         SeedSigningSecret { secret: SigningSecret::new([1; 32]) }.into_command(),
-        BeginAudit { call: AuditCall::new("root", "login") }.into_command(),
+        BeginAudit { call: AuditCall::new("root", "login"), detail: None }.into_command(),
         EndAudit { id: AuditId(1), outcome: "ok".into() }.into_command(),
         TrimAudit {}.into_command(),
     ] {
@@ -260,7 +260,7 @@ fn the_names_and_bytes_of_keys_and_of_the_audit_are_these() {
     w.run(SeedSigningSecret { secret: SigningSecret::new([3; 32]) }).unwrap();
     let mut call = AuditCall::new("Ci", "hold_execution");
     (call.key_id, call.address, call.target) = (Some(ID), Some("::1".into()), Some("x".into()));
-    let id = w.run(BeginAudit { call }).unwrap();
+    let id = w.run(BeginAudit { call, detail: None }).unwrap();
     let mut events = w.last.events.clone();
     w.run(EndAudit { id, outcome: "ok".into() }).unwrap();
     events.extend(w.last.events.clone());

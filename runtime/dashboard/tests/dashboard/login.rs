@@ -36,7 +36,10 @@ async fn a_login_returns_to_the_wanted_page_and_ends_after_twelve_hours() {
 async fn a_logout_a_revocation_and_a_changed_cookie_each_end_a_login() {
     let site = Site::new().await;
     let root = site.root().await;
+    let copied = root.cookies.lock().unwrap().clone();
     root.post("/logout", &[]).await.says("Log in");
+    root.get("").await.says("Log in");
+    *root.cookies.lock().unwrap() = copied;
     root.get("").await.says("Log in");
 
     let forger = site.root().await;

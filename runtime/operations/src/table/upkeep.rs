@@ -94,19 +94,28 @@ macro_rules! rows_of_upkeep {
                 ///
                 /// Names the lanes that are already private to its namespace.
                 call create_api_key(CreateApiKey) -> ApiKeyIssued:
-                    POST "/v1/api-keys" [needs(Admin, Server), topic(access), added, grows, cli("api-key create")];
+                    POST "/v1/api-keys" [
+                        needs(Admin, Server), issues_key, topic(access), added, grows, cli("api-key create")
+                    ];
                 /// List the API keys by name.
                 call list_api_keys(ListApiKeys) -> ApiKeyPage:
                     GET "/v1/api-keys" [needs(Admin, Server), topic(access), added, cli("api-key list")];
                 /// Show an API key, without its secret.
                 call get_api_key(GetApiKey) -> ApiKeyView:
                     GET "/v1/api-keys/{key}" [needs(Admin, Server), topic(access), added, cli("api-key show")];
+                /// Change the lanes, limits, ceilings, groups or expiry of an API key.
+                ///
+                /// Every node obeys within five seconds. Existing work and schedules keep their limits.
+                call update_api_key(UpdateApiKey) -> ApiKeyView:
+                    POST "/v1/api-keys/{key}/update" [
+                        needs(Admin, Server), topic(access), added, repeatable, cli("api-key update")
+                    ];
                 /// Give an API key a new secret.
                 ///
                 /// The old secret works for another day. One from an earlier rotation ends at once.
                 call rotate_api_key(RotateApiKey) -> ApiKeyIssued:
                     POST "/v1/api-keys/{key}/rotate" [
-                        needs(Admin, Server), topic(access), added, cli("api-key rotate")
+                        needs(Admin, Server), issues_key, topic(access), added, cli("api-key rotate")
                     ];
                 /// Delete an API key.
                 ///

@@ -1,12 +1,14 @@
-//! Creates, rotates and revokes API keys.
+//! Creates, changes, rotates and revokes API keys.
 //!
 //! A new secret stands only in the answer to its `POST`. It enters no address, cookie or cache.
 
-use super::{last_use, reach, role};
+use super::{SOON_MS, last_use, reach, role};
 use crate::fields::refused;
 use crate::parts::figures::tags;
 use crate::prelude::*;
-use leasehold_contract::{ApiKeyIssued, ApiKeyView, CreateApiKey, GetApiKey, RevokeApiKey, Role, RotateApiKey};
+use leasehold_contract::{
+    ApiKeyIssued, ApiKeyView, CreateApiKey, GetApiKey, KeyTerm, RevokeApiKey, Role, RotateApiKey, UpdateApiKey,
+};
 use leasehold_core::ids::Namespace;
 use std::fmt::Display;
 use std::str::FromStr;
@@ -27,6 +29,50 @@ fn several<T: FromStr<Err: Display>>(cx: &Cx, name: &str) -> EngineResult<Vec<T>
     values.map(|value| value.parse().map_err(|error| refused(name, &error))).collect()
 }
 
+fn joined(values: impl IntoIterator<Item: Display>) -> String {
+    values.into_iter().map(|value| value.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+/// Writes a time so that it is read back exactly.
+pub(super) fn exact(ms: u64) -> String {
+    let unit =
+        [(86_400_000, "d"), (3_600_000, "h"), (1000, "s")].into_iter().find(|(size, _)| ms.is_multiple_of(*size));
+    unit.map_or_else(|| format!("{ms}ms"), |(size, name)| format!("{}{name}", ms / size))
+}
+
+fn person_fields(key: Option<&ApiKeyView>) -> Markup {
+    let groups = joined(key.iter().flat_map(|key| &key.groups));
+    html! {
+        div.fields {
+            label.field {
+                span { "Holder" }
+                select name="holder" {
+                    option value="program" { "A program" }
+                    option value="person" selected[key.is_some_and(|key| key.personal)] { "One person" }
+                }
+                small { "A program may vote under any name." }
+            }
+            (field("Groups", "groups", &groups, "A person may vote for these."))
+        }
+    }
+}
+
+fn tenant_fields(key: Option<&ApiKeyView>) -> Markup {
+    let [lanes, budgets, quota, priority, retention] = key.map_or_else(Default::default, |key| {
+        let retention = joined(key.max_retention_ms.map(exact));
+        [joined(&key.lanes), joined(&key.budget_ids), joined(key.quota_policy_id), joined(key.max_priority), retention]
+    });
+    html! {
+        (field("Shared lanes", "lanes", &lanes, "It may also submit to these. Separate them by commas."))
+        (field("Budgets", "budgets", &budgets, "The ids of budgets that all its work draws on."))
+        (field("Quota", "quota", &quota, "The id of the quota that admits all its work."))
+        div.fields {
+            (field("Highest priority", "priority", &priority, "Empty means 9000."))
+            (field("Longest retention", "retention", &retention, "Such as 30d. Empty means any."))
+        }
+    }
+}
+
 pub(super) fn ask_create(cx: &Cx) -> Answer {
     let body = html! {
         (field("Name", "name", "", "The audit and votes show it."))
@@ -41,12 +87,8 @@ pub(super) fn ask_create(cx: &Cx) -> Answer {
             (field("Namespace", "confined", chosen, "Empty means all of them."))
             (field("Expires after", "expires", "90d", "Empty means never."))
         }
-        details.further {
-            summary { "More for a key of one namespace" }
-            (field("Shared lanes", "lanes", "", "It may also submit to these. Separate them by commas."))
-            (field("Budgets", "budgets", "", "The ids of budgets that all its work draws on."))
-            (field("Quota", "quota", "", "The id of the quota that admits all its work."))
-        }
+        (person_fields(None))
+        details.further { summary { "More for a key of one namespace" } (tenant_fields(None)) }
     };
     Confirm::new("Create a key", "Create", cx.links.access(), body).reply(cx, Section::Access)
 }
@@ -60,8 +102,10 @@ pub(super) async fn create(cx: &Cx) -> Answer {
         .ok_or_else(|| leasehold_input::unknown("role", word, &names))?;
     let mut args = CreateApiKey::new(cx.form.need::<String>("name")?, *role);
     (args.namespace, args.expires_in_ms) = (cx.form.parse("confined")?, time(cx, "expires")?);
-    (args.lanes, args.budget_ids, args.quota_policy_id) =
-        (several(cx, "lanes")?, several(cx, "budgets")?, cx.form.parse("quota")?);
+    (args.lanes, args.budget_ids, args.groups) =
+        (several(cx, "lanes")?, several(cx, "budgets")?, several(cx, "groups")?);
+    (args.quota_policy_id, args.personal) = (cx.form.parse("quota")?, cx.form.get("holder") == Some("person"));
+    (args.max_priority, args.max_retention_ms) = (cx.form.parse("priority")?, time(cx, "retention")?);
     issued(cx, &cx.engine.create_api_key(args).await?)
 }
 
@@ -110,8 +154,32 @@ async fn read(cx: &Cx) -> EngineResult<ApiKeyView> {
     cx.engine.get_api_key(GetApiKey::new(cx.path.need::<String>("key")?)).await
 }
 
+pub(super) async fn ask_update(cx: &Cx) -> Answer {
+    let key = read(cx).await?;
+    let body = html! {
+        p.soft { "Its secret and its role stay. Existing work and schedules keep their limits." }
+        (person_fields(Some(&key)))
+        @if key.namespace.is_some() { (tenant_fields(Some(&key))) }
+        (field("Expires after", "expires", "", "Empty keeps its expiry."))
+    };
+    Confirm::new(format!("Change the key {}", key.name), "Save", cx.links.access(), body).reply(cx, Section::Access)
+}
+
+pub(super) async fn update(cx: &Cx) -> Answer {
+    let mut args = UpdateApiKey::new(cx.path.need::<String>("key")?);
+    // The form shows all terms, so an empty field removes one.
+    args.unset = vec![KeyTerm::QuotaPolicyId, KeyTerm::MaxPriority, KeyTerm::MaxRetentionMs];
+    (args.personal, args.groups) = (Some(cx.form.need::<String>("holder")? == "person"), Some(several(cx, "groups")?));
+    (args.lanes, args.budget_ids) = (Some(several(cx, "lanes")?), Some(several(cx, "budgets")?));
+    (args.quota_policy_id, args.expires_in_ms) = (cx.form.parse("quota")?, time(cx, "expires")?);
+    (args.max_priority, args.max_retention_ms) = (cx.form.parse("priority")?, time(cx, "retention")?);
+    let key = cx.engine.update_api_key(args).await?;
+    Reply::done(cx.back(cx.links.access()), format!("Changed the key {}.", key.name))
+}
+
 pub(super) async fn ask_rotate(cx: &Cx) -> Answer {
     let key = read(cx).await?;
+    let ends_soon = key.expires_at.is_some_and(|at| at.0.since(cx.now) < SOON_MS);
     let body = html! {
         p.soft { "It gets a new secret, and keeps its name and its rights." }
         (facts(cx, &key))
@@ -128,7 +196,7 @@ pub(super) async fn ask_rotate(cx: &Cx) -> Answer {
                     option value="0" { "No longer: it has leaked" }
                 }
             }
-            (field("Expires after", "expires", if key.is_expired { "90d" } else { "" }, "Empty keeps its expiry."))
+            (field("Expires after", "expires", if ends_soon { "90d" } else { "" }, "Empty keeps its expiry."))
         }
     };
     let question = Confirm::new(format!("Rotate the key {}?", key.name), "Rotate", cx.links.access(), body);

@@ -21,6 +21,12 @@ pub(super) const ROUTES: &[Route] = &[
         |cx| Box::pin(keys::create(cx)),
     ),
     Route::action(
+        "/access/{key}/update",
+        Scope::Admin,
+        |cx| Box::pin(keys::ask_update(cx)),
+        |cx| Box::pin(keys::update(cx)),
+    ),
+    Route::action(
         "/access/{key}/rotate",
         Scope::Admin,
         |cx| Box::pin(keys::ask_rotate(cx)),
@@ -51,7 +57,7 @@ fn framed(cx: &Cx, is_audit: bool, content: EngineResult<Markup>) -> Answer {
         @if cx.may(Scope::Admin) { a.button.main href=(cx.links.access().at("create")) data-dialog { "Create a key…" } }
     };
     let lead = if is_audit {
-        "Logins, cancels, votes and all changes by operators and admins. An entry never holds a payload."
+        "Logins, cancels, votes, schedules and the changes of operators and admins. An entry never holds a payload."
     } else {
         "A key lets a program or a person in. It has a role, and may be confined to one namespace."
     };
@@ -113,6 +119,9 @@ fn reach(cx: &Cx, key: &ApiKeyView) -> Markup {
         @if !lanes.is_empty() { span.faint { " and lanes " } (tags(&lanes, 3)) }
         @for id in key.budget_ids.iter().take(3) { " " a.link href=(cx.links.budget(id)) { "budget" } }
         @if let Some(id) = key.quota_policy_id { " " a.link href=(cx.links.quota(id)) { "quota" } }
+        @if let Some(most) = key.max_priority { span.faint { " · priority up to " (most) } }
+        @if let Some(most) = key.max_retention_ms { span.faint { " · kept up to " (keys::exact(most)) } }
+        @if !key.groups.is_empty() { span.faint { " · votes for " } (tags(&key.groups, 3)) }
     }
 }
 
@@ -124,6 +133,7 @@ fn key_row(cx: &Cx, key: &ApiKeyView) -> Markup {
                 a.name href=(cx.links.access().at("audit").with("caller", &key.name))
                 title="Show its calls" { (key.name) }
                 @if key.is_expired { " " (pill(Tone::Bad, "Expired")) }
+                @if key.personal { " " (pill(Tone::Idle, "Personal")) }
                 @if keys::is_own(cx, key) { " " (pill(Tone::Idle, "Yours")) }
                 small.extra { code { "lh_" (key.key_id) "_…" } }
                 small.narrow {
@@ -144,7 +154,9 @@ fn key_row(cx: &Cx, key: &ApiKeyView) -> Markup {
             }
             td.num {
                 @if cx.may(Scope::Admin) {
-                    div.buttons { (ask("Rotate", &to("rotate"))) (ask("Revoke", &to("revoke"))) }
+                    div.buttons {
+                        (ask("Change", &to("update"))) (ask("Rotate", &to("rotate"))) (ask("Revoke", &to("revoke")))
+                    }
                 }
             }
         }
@@ -196,6 +208,7 @@ fn audit_row(cx: &Cx, all: &Link, entry: &AuditView) -> Markup {
             th.two scope="row" {
                 (mark(name, tone, word))
                 a href=(all.clone().with("operation", &call.operation)) { (call.operation) }
+                @if let Some(detail) = &entry.detail { small.wrap { (detail) } }
                 small.narrow.name {
                     (cx.exact(entry.began_at.0)) @if let Some(target) = &call.target { " · " (target) }
                 }

@@ -85,3 +85,15 @@ async fn a_server_without_a_token_says_that_keys_do_not_count() {
     let site = Site::with(|access| access.token = None).await;
     site.stranger().get("/access").await.says("This server asks for no key.");
 }
+
+#[tokio::test]
+async fn a_change_of_a_key_keeps_the_other_fields_and_the_audit_shows_it() {
+    let site = Site::new().await;
+    let root = site.root().await;
+    let form = [("name", "ann"), ("confined", "shop"), ("lanes", "mail"), ("priority", "5"), ("retention", "36h")];
+    root.confirm(&root.get("/access/create").await, &[&form[..], &[("role", "approver")]].concat()).await;
+    let question = click(&root, &root.get("/access").await, "Change").await;
+    let list = root.confirm(&question, &[("holder", "person"), ("groups", "risk"), ("priority", "")]).await;
+    list.says("Personal").says("shop and lanes mail · kept up to 36h · votes for risk");
+    root.get("/access/audit").await.says("personal=true");
+}

@@ -96,3 +96,14 @@ async fn a_rust_client_works_in_the_namespace_of_its_key_and_learns_what_that_la
     assert!(matches!(&refused, EngineError::Contextual { context, .. } if context == "scope_missing"), "{refused:?}");
     assert!(refused.to_string().contains("operate") && !refused.is_retryable(), "{refused}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_update_replaces_and_removes_only_what_it_names() {
+    let server = Server::with_keys().await;
+    let key = secret(&server, "api-key create ann --role operator --namespace shop --lane mail --max-priority 5").await;
+    by(&server, ROOT, "api-key update ann --group risk --max-retention 1s --unset max-priority --json").await.json();
+    let caller = by(&server, &key, "whoami --json").await.json();
+    let facts = ["lanes", "groups", "max_priority", "max_retention_ms"].map(|fact| &caller[fact]);
+    assert_eq!(json!(facts), json!([["mail"], ["risk"], null, 1000]));
+    assert!(by(&server, ROOT, "audit --target ann").await.data.contains("personal=true"));
+}

@@ -187,3 +187,29 @@ async fn dev_prints_the_address_of_the_dashboard() {
     let url = line.rsplit(' ').next().unwrap().strip_suffix("/ui").unwrap();
     assert!(is_page(&get(url, "/ui/executions", &[]).await));
 }
+
+#[tokio::test]
+async fn the_start_names_the_keys_of_a_restored_backup_once_and_a_grant_without_their_limits() {
+    const BUDGETS: &str = r#"["6f1b2c3d-4e5f-4a6b-8c7d-9e0f1a2b3c4d"]"#;
+    let dir = tempfile::tempdir().unwrap();
+    let start = |path: &str, limits: &str| {
+        let people = format!("[access.proxy]\nfrom = [\"127.0.0.1\"]\n{GRANT}namespace = \"shop\"\n{limits}");
+        std::fs::write(dir.path().join("cluster.toml"), format!("[store]\npath = {path:?}\n{TOKEN}{people}")).unwrap();
+        Running::start(serve(dir.path()), Some("hunter2"))
+    };
+    let source = start("source.db", "").await;
+    let budgets: serde_json::Value = BUDGETS.parse().unwrap();
+    let key = json!({"name": "leaked", "role": "worker", "namespace": "shop", "budget_ids": budgets});
+    source.client.post("/v1/api-keys", &key).await.unwrap();
+    assert!(source.run(dir.path(), &["backup", "copy.db", "--token", "hunter2"]).await.0);
+    for (limits, expected) in [(&*format!("budget_ids = {BUDGETS}"), "restored backup"), ("", "escapes the limits")] {
+        let mut server = start("copy.db", limits).await;
+        server.signal("-TERM").await;
+        let mut named = Vec::new();
+        while let Some(line) = tokio::time::timeout(PATIENCE, server.log.0.recv()).await.unwrap() {
+            named.extend(line.contains("leaked").then_some(line));
+        }
+        assert!(matches!(&named[..], [line] if line.contains(expected)), "{named:?}");
+        server.child.wait().await.unwrap();
+    }
+}

@@ -1,0 +1,106 @@
+//! Issues cookies and read tokens, and ends logins.
+
+use super::Access;
+use crate::caller::{Caller, CallerKind, Opened, beyond_token};
+use crate::denial::Denial;
+use crate::signed::{COOKIE, Claims, LOGIN_TTL, READ_TOKEN_TTL, READ_TOKEN_TTL_MAX, Signed};
+use leasehold_contract::{EngineError, EngineResult, ReadActor};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::time::TimestampMs;
+use leasehold_operations::Scope;
+use std::net::IpAddr;
+use std::time::Duration;
+
+const READ_TOKEN: &str = "read_token";
+
+/// The most bytes of a token's fields, as JSON. A token must fit into a URL.
+const FIELDS_BYTES_MAX: usize = 1024;
+
+impl Access {
+    /// Checks the root key or an API key, and returns the value of a cookie that stands for it.
+    pub async fn login(&self, key: &str, peer: Option<IpAddr>) -> EngineResult<Signed> {
+        // A pasted key may bring space or a byte order mark.
+        let trimmed = key.trim_matches(|c: char| c.is_whitespace() || c == '\u{feff}');
+        let is_root = self.is_root(key.as_bytes()) || self.is_root(trimmed.as_bytes());
+        let found = if is_root { Ok(self.0.root.clone()) } else { self.key_holder(trimmed).await };
+        let caller = self.arrived(found, peer)?;
+        self.audited(&caller, "login", String::new(), Box::pin(self.cookie(&caller))).await
+    }
+
+    /// The signed expiry names the login. So it is not cut to that of the key, which ends the login anyway.
+    async fn cookie(&self, caller: &Caller) -> EngineResult<Signed> {
+        let issuer = caller.credential();
+        let (ended, _) = self.0.logouts.of(issuer.map(|key| key.id)).await?;
+        let mut expires_at = self.now().plus(LOGIN_TTL.as_millis() as u64);
+        while ended.contains(expires_at) {
+            expires_at = expires_at.plus(1);
+        }
+        let signed =
+            Claims { issuer, expires_at, opened: None }.sign(&self.any_secret().await?, self.0.token_digest.as_ref());
+        Ok(Signed { expires_at: caller.expires_at().map_or(expires_at, |own| own.min(expires_at)), ..signed })
+    }
+
+    /// Ends the login of a cookie, at every node within five seconds. A void cookie changes nothing.
+    pub async fn logout(&self, cookie: &str, peer: Option<IpAddr>) -> EngineResult<()> {
+        let caller = match self.holder(COOKIE, cookie).await {
+            Err(error) if Denial::of(&error).is_some() => return Ok(()),
+            found => found?.at(peer),
+        };
+        let Some(login) = caller.login() else { return Ok(()) };
+        let end = self.0.logouts.add(caller.credential().map(|key| key.id), login, self.now());
+        self.audited(&caller, "logout", String::new(), Box::pin(end)).await
+    }
+
+    /// Returns a token that opens the output, the state and the result of one execution. It ends with its key.
+    pub async fn read_token(&self, caller: &Caller, id: ExecutionId, ttl: Option<Duration>) -> EngineResult<Signed> {
+        let expires_at = self.token_expiry(caller, ttl)?;
+        let execution = self.0.engine.read_execution_info(id).await?.filter(|execution| caller.sees(execution));
+        let text = execution.ok_or_else(EngineError::execution_not_found)?.created_at;
+        let created_at = text.parse().map_err(|_| EngineError::corruption("execution", "created_at", &text))?;
+        self.token(caller, expires_at, Opened::Execution(id, TimestampMs(created_at))).await
+    }
+
+    /// Returns a token that reads and watches top-level `fields` of one actor's state, or all with `*`.
+    ///
+    /// The actor need not have a state yet. The token ends with its key.
+    pub async fn actor_token(
+        &self,
+        caller: &Caller,
+        actor: &ReadActor,
+        fields: Vec<String>,
+        ttl: Option<Duration>,
+    ) -> EngineResult<Signed> {
+        let expires_at = self.token_expiry(caller, ttl)?;
+        let address = actor.clone().in_namespace(actor.namespace.as_ref().or(caller.namespace()).cloned()).address()?;
+        caller.check_namespace(&address.namespace).inspect_err(|error| self.note(error, caller, READ_TOKEN))?;
+        let is_mixed = fields.len() > 1 && fields.iter().any(|field| field == "*");
+        if fields.is_empty() || is_mixed || serde_json::json!(fields).to_string().len() > FIELDS_BYTES_MAX {
+            return Err(EngineError::invalid_input(format!(
+                "fields: list the state's members that a browser may see, in {FIELDS_BYTES_MAX} bytes, or only *"
+            )));
+        }
+        self.token(caller, expires_at, Opened::Actor(address, fields)).await
+    }
+
+    /// Checks that the caller may issue a read token with this life, and returns its end.
+    fn token_expiry(&self, caller: &Caller, ttl: Option<Duration>) -> EngineResult<TimestampMs> {
+        let allowed = match caller.kind() {
+            CallerKind::Root | CallerKind::Anybody | CallerKind::Key => caller.require(Scope::Payloads, READ_TOKEN),
+            CallerKind::ReadToken => Err(beyond_token()),
+            _ => Err(Denial::ScopeMissing.error("a read token ends with its key, so only a key gets one")),
+        };
+        allowed.inspect_err(|error| self.note(error, caller, READ_TOKEN))?;
+        let ttl = ttl.unwrap_or(READ_TOKEN_TTL);
+        if !(Duration::from_secs(1)..=READ_TOKEN_TTL_MAX).contains(&ttl) {
+            let (given, most) = (ttl.as_millis(), READ_TOKEN_TTL_MAX.as_millis());
+            return Err(EngineError::invalid_input(format!("ttl_ms: {given}, from 1000 to {most}")));
+        }
+        let end = self.now().plus(ttl.as_millis() as u64);
+        Ok(caller.expires_at().map_or(end, |own| own.min(end)))
+    }
+
+    async fn token(&self, caller: &Caller, expires_at: TimestampMs, opened: Opened) -> EngineResult<Signed> {
+        let claims = Claims { issuer: caller.credential(), expires_at, opened: Some(opened) };
+        Ok(claims.sign(&self.secret().await?, self.0.token_digest.as_ref()))
+    }
+}

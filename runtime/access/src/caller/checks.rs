@@ -1,0 +1,63 @@
+//! Checks a caller against the row of an operation.
+
+use super::{Caller, CallerKind, Opened};
+use crate::denial::Denial;
+use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::ids::Namespace;
+use leasehold_operations::{OF_READ_TOKEN, Operation, Scope, Subject};
+
+impl Caller {
+    /// Refuses a caller who lacks the scope.
+    pub(crate) fn require(&self, scope: Scope, what: &str) -> EngineResult<()> {
+        if self.has(scope) {
+            return Ok(());
+        }
+        Err(Denial::ScopeMissing.error(format!("{what} needs the scope {scope}, which {} lacks", self.name())))
+    }
+
+    /// Refuses a namespace other than that of a confined caller.
+    pub(crate) fn check_namespace(&self, given: &Namespace) -> EngineResult<()> {
+        match self.confinement() {
+            Some(own) if own != given => Err(Denial::NamespaceRefused
+                .error(format!("namespace: {} is confined to {own}, and cannot use {given}; name {own}", self.name()))),
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses a confined caller.
+    pub(crate) fn require_all_namespaces(&self, what: &str) -> EngineResult<()> {
+        self.namespace().map_or(Ok(()), |own| {
+            let detail = format!("{what} concerns all namespaces, and {} is confined to {own}", self.name());
+            Err(Denial::NamespaceRefused.error(detail))
+        })
+    }
+
+    /// Makes the checks of a row that need no subject. `scope` is the one that the arguments ask for.
+    pub(crate) fn check(&self, row: &Operation, scope: Scope) -> EngineResult<()> {
+        if let Some(opened) = &self.terms().opened
+            && (!OF_READ_TOKEN.contains(&row.name)
+                || matches!(opened, Opened::Execution(..)) != (row.subject == Subject::Execution))
+        {
+            return Err(beyond_token());
+        }
+        self.require(scope, row.name)?;
+        self.require(row.and_scope.unwrap_or(Scope::Any), row.name)?;
+        if row.subject == Subject::Server {
+            self.require_all_namespaces(row.name)?;
+        }
+        if self.is_read_only && !row.reads {
+            return Err(Denial::ReadOnly.error(format!("{} is a change, and this server is read-only", row.name)));
+        }
+        // Such a key would outlast the setting of a token, and let its maker in.
+        if self.kind() == CallerKind::Anybody && row.issues_key {
+            return Err(EngineError::invalid_input("a server without a token issues no key; set http.token first"));
+        }
+        Ok(())
+    }
+}
+
+/// Returns the refusal of all that a read token does not open.
+pub(crate) fn beyond_token() -> EngineError {
+    Denial::ScopeMissing
+        .error("a read token opens only the output, the state and the result of its own execution or actor")
+}

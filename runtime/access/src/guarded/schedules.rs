@@ -1,0 +1,103 @@
+//! Judges each call that makes a schedule run by the schedule's target, and audits changed declarations.
+
+use super::Checked;
+use super::subject::Name::{Change, Label, Namespace};
+use super::work::{Work, malformed};
+use leasehold_contract::{
+    BackfillSchedule, DeclareSchedules, EngineResult, GetSchedule, PutSchedule, ResumeSchedule, ScheduleAnswer,
+    ScheduleBackfilled, ScheduleOutcome, ScheduleTriggered, ScheduledExecution, ScheduledFlow, SchedulesDeclared,
+    TriggerSchedule,
+};
+use serde_json::json;
+use serde_json::value::RawValue;
+
+/// Iterates over the executions of a target, each with its policy.
+fn targets<'a>(
+    execution: Option<&'a mut ScheduledExecution>,
+    flow: Option<&'a mut ScheduledFlow>,
+) -> impl Iterator<Item = (Work<'a>, &'a mut Option<Box<RawValue>>)> {
+    let members = flow.into_iter().flat_map(|flow| &mut flow.members);
+    let members = members.map(|one| (one.lane_id.as_ref(), one.priority, &mut one.policy));
+    let all = members.chain(execution.map(|one| (one.lane_id.as_ref(), one.priority, &mut one.policy)));
+    all.map(|(lane, priority, policy)| (Work { lane, priority, ..Work::default() }, policy))
+}
+
+impl Checked {
+    fn confine_schedule(&self, schedule: &mut PutSchedule) -> EngineResult<()> {
+        if self.caller.confinement().is_none() {
+            return Ok(());
+        }
+        schedule.namespace.iter().try_for_each(|given| self.caller.check_namespace(given))?;
+        for (work, policy) in targets(schedule.execution.as_mut(), schedule.flow.as_mut()) {
+            if let Some(json) = self.admitted(work, policy.as_ref().map(|json| json.get().as_bytes()))? {
+                *policy = Some(RawValue::from_string(json).map_err(|error| malformed(error.to_string()))?);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) async fn put_schedule(&self, mut args: PutSchedule) -> EngineResult<ScheduleAnswer> {
+        self.confine_schedule(&mut args)?;
+        let (name, mut namespace) = (args.name.clone(), args.namespace.clone());
+        let change = json!({
+            "cron": args.cron,
+            "time_zone": args.time_zone,
+            "every_ms": args.every_ms,
+            "kind": args.execution.as_ref().map(|one| &one.execution_kind),
+            "lane": args.execution.as_ref().map(|one| &one.lane_id),
+            "flow": args.flow.as_ref().map(|flow| &flow.flow_kind),
+        });
+        let answer = self.engine().put_schedule(args).await?;
+        if answer.outcome != ScheduleOutcome::Unchanged {
+            self.audit_declared("put_schedule", &mut [Label(&name), Namespace(&mut namespace), Change(Ok(change))])
+                .await;
+        }
+        Ok(self.shown_schedule(answer))
+    }
+
+    pub(super) async fn declare_schedules(&self, mut args: DeclareSchedules) -> EngineResult<SchedulesDeclared> {
+        args.schedules.iter_mut().try_for_each(|schedule| self.confine_schedule(schedule))?;
+        let (owner, mut namespace) = (args.owner.clone(), args.namespace.clone());
+        let answer = self.engine().declare_schedules(args).await?;
+        if !(answer.changed.is_empty() && answer.retired.is_empty()) {
+            let change = Change(Ok(json!({"changed": answer.changed.join(","), "retired": answer.retired.join(",")})));
+            self.audit_declared("declare_schedules", &mut [Label(&owner), Namespace(&mut namespace), change]).await;
+        }
+        Ok(answer)
+    }
+
+    /// Refuses a schedule whose runs the caller could not create.
+    ///
+    /// Returns false if a confined caller finds none. Its call must then not reach one that appears meanwhile.
+    async fn may_run(&self, name: &str) -> EngineResult<bool> {
+        let Some(own) = self.caller.confinement() else { return Ok(true) };
+        let mut read = GetSchedule::new(name);
+        read.namespace = Some(own.clone());
+        let mut stored = self.engine().get_schedule(read).await?;
+        for (work, policy) in targets(stored.execution.as_mut(), stored.flow.as_mut()) {
+            self.check_target(work, policy.as_ref().map(|json| json.get().as_bytes()))?;
+        }
+        Ok(stored.schedule.is_some())
+    }
+
+    pub(super) async fn trigger_schedule(&self, args: TriggerSchedule) -> EngineResult<ScheduleTriggered> {
+        if !self.may_run(&args.name).await? {
+            return Ok(ScheduleTriggered::new(ScheduleOutcome::NotFound, None));
+        }
+        self.engine().trigger_schedule(args).await
+    }
+
+    pub(super) async fn backfill_schedule(&self, args: BackfillSchedule) -> EngineResult<ScheduleBackfilled> {
+        if !self.may_run(&args.name).await? {
+            return Ok(ScheduleBackfilled::new(ScheduleOutcome::NotFound));
+        }
+        self.engine().backfill_schedule(args).await
+    }
+
+    pub(super) async fn resume_schedule(&self, args: ResumeSchedule) -> EngineResult<ScheduleAnswer> {
+        if !self.may_run(&args.name).await? {
+            return Ok(ScheduleAnswer::new(ScheduleOutcome::NotFound));
+        }
+        Ok(self.shown_schedule(self.engine().resume_schedule(args).await?))
+    }
+}

@@ -1,0 +1,166 @@
+//! Judges the work of a confined caller by its lane, its limits and its ceilings.
+//!
+//! Each call that creates an execution or decides its payload ends here, whatever its route. New work gets the
+//! caller's limits. Stored work must have them.
+
+use super::Checked;
+use crate::denial::Denial;
+use leasehold_contract::{
+    EngineError, EngineResult, ExecutionInfo, JsonText, MailboxAddress, MailboxPolicy, ReadExecutionPolicy,
+};
+use leasehold_core::command::Duplicates;
+use leasehold_core::error::ValidationKind;
+use leasehold_core::ids::{BudgetId, LaneId, QuotaPolicyId};
+use leasehold_core::policy::ExecutionPolicy;
+use leasehold_core::record::Extras;
+use serde_json::{Map, Value};
+use std::fmt::Display;
+
+const BUDGETS: &str = "budget_ids";
+const QUOTA: &str = "quota_policy_id";
+
+pub(super) fn malformed(detail: String) -> EngineError {
+    EngineError::validation(ValidationKind::InvalidPolicyJson, detail)
+}
+
+/// Returns the name of the actor to which a policy sends its execution.
+pub(super) fn actor_of(policy: Option<&[u8]>) -> EngineResult<Option<String>> {
+    Ok(MailboxPolicy::from_policy(policy.unwrap_or_default())?.filter(|to| to.actor).map(|to| to.name))
+}
+
+/// The place of new work.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Work<'a> {
+    /// The lane. By default it is the actor's, or else `default`.
+    pub lane: Option<&'a LaneId>,
+    pub priority: i32,
+    /// The actor of a message.
+    pub actor: Option<&'a str>,
+    /// The budgets that it would get if its policy named none.
+    pub inherited: &'a [BudgetId],
+}
+
+impl Checked {
+    pub(super) fn check_lane(&self, lane: &LaneId) -> EngineResult<()> {
+        match self.caller.confinement() {
+            Some(own) if !self.caller.may_use_lane(lane) => Err(Denial::LaneRefused.error(format!(
+                "{} cannot submit to the lane {lane}; use a lane named {own}:NAME, or one that the key got by --lane",
+                self.caller.name()
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    fn check_ceiling<T: PartialOrd + Display + Copy>(
+        &self,
+        field: &str,
+        given: T,
+        most: Option<T>,
+    ) -> EngineResult<()> {
+        most.filter(|most| given > *most).map_or(Ok(()), |most| {
+            Err(Denial::LimitRefused.error(format!("{field}: {} may give at most {most}", self.caller.name())))
+        })
+    }
+
+    pub(super) fn check_priority(&self, priority: i32) -> EngineResult<()> {
+        self.check_ceiling("priority", priority, self.caller.max_priority())
+    }
+
+    pub(super) fn check_retention(&self, ms: u64) -> EngineResult<()> {
+        self.check_ceiling("retention_ms", ms, self.caller.max_retention_ms())
+    }
+
+    fn check_place(&self, work: Work<'_>) -> EngineResult<()> {
+        let lane = match (work.lane, work.actor) {
+            (Some(lane), _) => lane.clone(),
+            (None, Some(actor)) => MailboxAddress::lane_of(actor)?,
+            (None, None) => LaneId::new("default"),
+        };
+        // Only the workers of a shared lane can finish a message to another actor. Elsewhere it would block the key.
+        let is_shared = self.caller.may_use_lane(&lane) && !self.caller.owns_lane(&lane);
+        work.actor.filter(|_| !is_shared).map_or(Ok(()), |actor| self.check_actor(actor))?;
+        self.check_lane(&lane)?;
+        self.check_priority(work.priority)
+    }
+
+    /// Checks new work. Returns its policy with the caller's limits, or none if that stays as it is.
+    pub(super) fn admitted(&self, work: Work<'_>, policy: Option<&[u8]>) -> EngineResult<Option<String>> {
+        self.check_place(work)?;
+        self.limited(policy, work.inherited)
+    }
+
+    /// Checks new work, and gives its policy the caller's limits.
+    pub(super) fn admit(&self, work: Work<'_>, policy: &mut Option<JsonText>) -> EngineResult<()> {
+        if let Some(json) = self.admitted(work, policy.as_ref().map(|json| &json.bytes()[..]))? {
+            *policy = Some(JsonText::new(json).ok_or_else(|| malformed("it cannot take the limits".to_owned()))?);
+        }
+        Ok(())
+    }
+
+    /// Checks the stored target of a schedule. It may have further limits.
+    pub(super) fn check_target(&self, work: Work<'_>, policy: Option<&[u8]>) -> EngineResult<()> {
+        self.check_place(work)?;
+        let json = policy.unwrap_or(b"{}");
+        let extras = Extras::from_policy(json)?;
+        self.check_retention(extras.retention_ms.unwrap_or(0))?;
+        self.check_has_limits(&ExecutionPolicy::from_json(json)?.budget_ids, extras.quota_policy_id)
+    }
+
+    /// Checks an execution whose payload a call may decide.
+    pub(super) async fn check_stored(&self, execution: &ExecutionInfo) -> EngineResult<()> {
+        self.check_lane(&execution.lane_id)?;
+        if self.caller.limits().is_empty() {
+            return Ok(());
+        }
+        let terms = self.engine().read_execution_policy(ReadExecutionPolicy::new(execution.execution_id)).await?;
+        self.check_has_limits(&terms.budget_ids, terms.quota_policy_id)
+    }
+
+    fn check_has_limits(&self, budgets: &[BudgetId], quota: Option<QuotaPolicyId>) -> EngineResult<()> {
+        let (own, name) = (self.caller.terms(), self.caller.name());
+        if own.budget_ids.iter().all(|id| budgets.contains(id))
+            && own.quota_policy_id.is_none_or(|id| Some(id) == quota)
+        {
+            return Ok(());
+        }
+        Err(Denial::LimitRefused
+            .error(format!("this work lacks the limits of {name}; submit or set it again as {name}")))
+    }
+
+    /// Checks the limits of a policy. Returns it with the caller's own, or none if it stays as it is.
+    pub(super) fn limited(&self, policy: Option<&[u8]>, inherited: &[BudgetId]) -> EngineResult<Option<String>> {
+        let terms = self.caller.terms();
+        let json = policy.unwrap_or(b"{}");
+        let mut members: Map<String, Value> = serde_json::from_slice(json)
+            .map_err(|error| ExecutionPolicy::from_json(json).err().unwrap_or_else(|| malformed(error.to_string())))?;
+        let given = |name| members.get(name).filter(|value| !value.is_null()).cloned();
+        let named = given(BUDGETS).map(serde_json::from_value::<Vec<BudgetId>>).transpose();
+        let named = named.map_err(|error| malformed(format!("{BUDGETS}: {error}")))?;
+        for id in named.iter().flatten() {
+            self.check_limit("budget", id, terms.budget_ids.contains(id))?;
+        }
+        let quota = given(QUOTA).map(serde_json::from_value::<QuotaPolicyId>).transpose();
+        if let Some(id) = quota.map_err(|error| malformed(format!("{QUOTA}: {error}")))? {
+            self.check_limit("quota policy", &id, terms.quota_policy_id == Some(id))?;
+        }
+        for (member, gain) in [("quota_key", "the whole quota"), ("fair_key", "turns of its own")] {
+            if given(member).is_some() {
+                let detail = format!("{member}: each would get {gain}, so a confined key names none; leave it out");
+                return Err(Denial::LimitRefused.error(detail));
+            }
+        }
+        // The engine refuses a time that is no whole number.
+        self.check_retention(given("retention_ms").and_then(|ms| ms.as_u64()).unwrap_or(0))?;
+        // The partition then judges the execution that holds the idempotency key.
+        let changes_holder = Duplicates::from_policy(json)?.changes_holder();
+        members.extend(changes_holder.then(|| ("confined".to_owned(), serde_json::json!(terms.lanes))));
+        if !terms.budget_ids.is_empty() {
+            let others = inherited.iter().filter(|id| named.is_none() && !terms.budget_ids.contains(id));
+            members
+                .insert(BUDGETS.to_owned(), terms.budget_ids.iter().chain(others).map(ToString::to_string).collect());
+        }
+        members.extend(terms.quota_policy_id.map(|id| (QUOTA.to_owned(), id.to_string().into())));
+        let has_limits = !terms.budget_ids.is_empty() || terms.quota_policy_id.is_some();
+        Ok((has_limits || changes_holder).then(|| Value::Object(members).to_string()))
+    }
+}

@@ -1,0 +1,75 @@
+//! Keeps the logouts that a node has read. It reads those of a key when a cookie of that key arrives.
+
+use crate::keys::{PATIENCE, READ_MAX, TRUST, undecided};
+use leasehold_backend::Clock;
+use leasehold_contract::{EngineError, EngineResult, Keystore};
+use leasehold_core::access::{ApiKeyId, EndedLogins};
+use leasehold_core::time::TimestampMs;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+/// The logouts of one key, and the time at which to read them again.
+type Known = (Arc<EndedLogins>, Duration);
+
+/// The logouts by key. Without a store of format 5 they hold only in this process.
+pub(crate) struct Logouts {
+    store: Option<Arc<dyn Keystore>>,
+    clock: Arc<dyn Clock>,
+    known: Mutex<HashMap<Option<ApiKeyId>, Known>>,
+}
+
+fn is_unstored(error: &EngineError) -> bool {
+    matches!(error.root(), EngineError::Unavailable { .. })
+}
+
+impl Logouts {
+    pub fn new(store: Option<Arc<dyn Keystore>>, clock: Arc<dyn Clock>) -> Self {
+        Self { store, clock, known: Mutex::default() }
+    }
+
+    fn known(&self) -> MutexGuard<'_, HashMap<Option<ApiKeyId>, Known>> {
+        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the logouts of a key. While the store is away the last read counts, so that the pages can say so.
+    pub async fn of(&self, issuer: Option<ApiKeyId>) -> EngineResult<Known> {
+        let (last, now) = (self.known().get(&issuer).cloned(), self.clock.monotonic());
+        let patience = match last {
+            Some(fresh) if now < fresh.1 => return Ok(fresh),
+            Some(_) => PATIENCE,
+            None => READ_MAX,
+        };
+        let read = match &self.store {
+            Some(store) => tokio::select! {
+                biased;
+                read = store.load_ended_logins(issuer) => read,
+                () = self.clock.sleep(patience) => Err(undecided("the store did not answer in time")),
+            },
+            None => Err(EngineError::Unavailable { op: "load_ended_logins" }),
+        };
+        let mut known = self.known();
+        let logins = match (read, known.get(&issuer)) {
+            (Ok(logins), _) => Arc::new(logins),
+            (Err(_), Some((last, _))) => last.clone(),
+            (Err(error), None) if is_unstored(&error) => Arc::new(EndedLogins::new(issuer)),
+            (Err(error), None) => return Err(undecided(&format!("the login cannot be checked: {}", error.code()))),
+        };
+        known.insert(issuer, (logins.clone(), now + TRUST));
+        Ok((logins, now + TRUST))
+    }
+
+    /// Ends a login that this node has just checked.
+    pub async fn add(&self, issuer: Option<ApiKeyId>, expires_at: TimestampMs, now: TimestampMs) -> EngineResult<()> {
+        if let Some(store) = &self.store {
+            store
+                .end_login(issuer, expires_at)
+                .await
+                .or_else(|error| if is_unstored(&error) { Ok(()) } else { Err(error) })?;
+        }
+        if let Some((logins, _)) = self.known().get_mut(&issuer) {
+            Arc::make_mut(logins).insert(expires_at, now);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,66 @@
+//! The read tokens of actors, and the scopes that their results and tells need.
+
+use crate::scopes::with_scopes;
+use crate::world::*;
+use leasehold_access::{Guarded, Scope};
+use leasehold_contract::*;
+use leasehold_core::capability::CapabilitySet;
+
+#[tokio::test(start_paused = true)]
+async fn a_token_shows_the_listed_fields_of_one_actor_until_it_expires() {
+    let world = World::new().await;
+    let (a, room) = (world.tenant("a").await, ReadActor::new("a:room", "größe.1"));
+    let issue = async |by: &Guarded, fields: &[&str]| {
+        let (room, fields) = (room.clone().in_namespace(namespace("a")), fields.iter().map(ToString::to_string));
+        world.access.actor_token(by.caller(), &room, fields.collect(), None).await
+    };
+    let reader = world.guard(&issue(&a, &["board", "absent"]).await.unwrap().text).await;
+    let mut states = reader.watch_actor(WatchActor::new(&room.name, &room.key)).await.unwrap();
+    assert_eq!(drain(&mut states).await, [Ok(ActorSnapshot::default())]);
+    let state = JsonText::new(r#"{"board":[1.10],"cards":"hidden"}"#).unwrap();
+    let stored = a.put_actor(PutActor::new(&room.name, &room.key, state)).await.unwrap();
+    let seen = reader.read_actor(room.clone()).await.unwrap();
+    assert_eq!(seen.state, JsonText::new(r#"{"board":[1.10]}"#));
+    world.advance(1000).await;
+    assert_eq!(drain(&mut states).await, [Ok(seen)]);
+
+    let of_root = world.guard(&issue(&world.guard(ROOT).await, &["*"]).await.unwrap().text).await;
+    assert_eq!(of_root.read_actor(room.clone()).await, Ok(stored));
+    for other in
+        [ReadActor::new("a:room", "2"), ReadActor::new("a:cart", &room.key), room.clone().in_namespace(namespace("b"))]
+    {
+        assert_eq!(code(of_root.read_actor(other).await), "scope_missing");
+    }
+    assert_eq!(leasehold_operations::all().filter(|row| of_root.caller().may(row)).count(), 2);
+    for (by, fields, expected) in [
+        (&a, &[][..], "invalid_input"),
+        (&a, &["*", "board"], "invalid_input"),
+        (&reader, &["*"], "scope_missing"),
+        (&world.tenant("b").await, &["*"], "namespace_refused"),
+    ] {
+        assert_eq!(code(issue(by, fields).await), expected);
+    }
+    world.advance(900_000).await;
+    assert_eq!(drain(&mut states).await.into_iter().map(code).collect::<Vec<_>>(), ["token_expired"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tell_needs_submit_and_the_result_of_an_ask_needs_payloads() {
+    let world = World::new().await;
+    let sender = with_scopes(&world, "sender", &[Scope::Submit]).await;
+    let worker = with_scopes(&world, "worker", &[Scope::Work, Scope::Payloads]).await;
+    let item = serde_json::json!({"method": "add", "ask": true, "idempotency_key": "1"});
+    let ask = args!(SendToActor, {"name": "cart", "key": "ann", "items": [item]});
+    sender.send_to_actor(ask.clone()).await.unwrap();
+    let capabilities = CapabilitySet::parse_offered(["leasehold.actor.cart"]).unwrap();
+    let front =
+        worker.poll_tasks(PollTasks { capabilities, ..poll("leasehold.actors") }).await.unwrap().remove(0).claimed;
+    for (tells, expected) in [(vec![ChildRequest::new("work")], "scope_missing"), (Vec::new(), "ok")] {
+        let mut finish = FinishMessages::new(front.execution_id, front.fence(), None);
+        finish.messages.push(args!(FinishedMessage, {"execution_id": front.execution_id, "result": 7, "tells": tells}));
+        assert_eq!(code(worker.finish_messages(finish).await), expected);
+    }
+    for (caller, result) in [(sender, None), (world.guard(ROOT).await, JsonText::new("7"))] {
+        assert_eq!(caller.send_to_actor(ask.clone()).await.unwrap().items.remove(0).unwrap().result, result);
+    }
+}

@@ -1,0 +1,47 @@
+//! Defines the record of logouts. A login itself is only a signed cookie, known by its key and its expiry.
+
+use super::ApiKeyId;
+use crate::record::{KeptKind, Named, RecordKey};
+use crate::time::TimestampMs;
+use std::collections::BTreeSet;
+
+/// The most logouts of one key that are told apart. A further one also ends all logins before the oldest.
+const LOGOUTS_MAX: usize = 256;
+
+/// The logins of one key that have ended before their expiry.
+#[derive(Clone, Debug, PartialEq, Eq, bincode::Encode, bincode::Decode)]
+pub struct EndedLogins {
+    issuer: Option<ApiKeyId>,
+    all_up_to: Option<TimestampMs>,
+    expiries: BTreeSet<TimestampMs>,
+}
+
+impl EndedLogins {
+    /// Returns the empty record of an API key, or of the root key.
+    pub const fn new(issuer: Option<ApiKeyId>) -> Self {
+        Self { issuer, all_up_to: None, expiries: BTreeSet::new() }
+    }
+
+    /// Returns true if the login with this expiry has ended.
+    pub fn contains(&self, expires_at: TimestampMs) -> bool {
+        Some(expires_at) <= self.all_up_to || self.expiries.contains(&expires_at)
+    }
+
+    /// Ends a login, and forgets those that have expired.
+    pub fn insert(&mut self, expires_at: TimestampMs, now: TimestampMs) {
+        self.expiries.insert(expires_at);
+        self.expiries.retain(|end| now < *end);
+        if self.expiries.len() > LOGOUTS_MAX {
+            self.all_up_to = self.all_up_to.max(self.expiries.pop_first());
+        }
+    }
+}
+
+impl Named for EndedLogins {
+    fn key(&self) -> RecordKey {
+        match self.issuer {
+            Some(id) => KeptKind::EndedLogins.key(&[&id.0.to_be_bytes()]),
+            None => KeptKind::EndedLogins.key(&[b"root"]),
+        }
+    }
+}
