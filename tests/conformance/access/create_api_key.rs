@@ -15,6 +15,7 @@ pub async fn a_key_and_the_signing_secret_survive_a_crash_and_the_key_expires(ca
         "namespace": null, "lanes": [], "budget_ids": [], "quota_policy_id": null, "created_at": Rfc3339(case.now()),
         "expires_at": Rfc3339(case.now().plus(5000)), "is_expired": false, "rotated_at": null,
         "old_secret_expires_at": null, "last_used_at": null,
+        "max_priority": null, "max_retention_ms": null, "personal": false, "groups": [],
     });
     assert_eq!(json!(new.key), expected);
     case.kill_for(4999).await;

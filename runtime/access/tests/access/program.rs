@@ -2,7 +2,7 @@
 
 use crate::world::{drain, lane, namespace, partitions, unless_stuck};
 use leasehold_contract::*;
-use leasehold_core::ids::{ExecutionId, LaneId, Namespace, RequestId};
+use leasehold_core::ids::{ExecutionId, LaneId, LeaseFence, Namespace, RequestId};
 use leasehold_core::record::ResumeTrigger;
 use leasehold_core::time::TimestampMs;
 use leasehold_programs::{Batches, Call, Chooser, Dice, Model, Profile, Reply};
@@ -37,8 +37,8 @@ impl Program {
         let mut chooser = Chooser { dice: &self.dice, model: &mut self.model, profile, now };
         let mut calls = chooser.choose();
         if self.dice.one_in(5) && calls.iter().all(|call| !matches!(call, Call::CreateExecution(_))) {
-            let id = chooser.model.held.last().map(|held| held.lease.execution_id);
-            calls.extend(id.map(|id| further(&self.dice, id)));
+            let lease = chooser.model.held.last().map(|held| &held.lease);
+            calls.extend(lease.map(|lease| further(&self.dice, lease.execution_id, lease.fence())));
         }
         for call in &mut calls {
             self.settle_in(call);
@@ -146,14 +146,20 @@ impl Program {
 }
 
 /// Returns a call that the common programs lack, or seldom draw.
-fn further(dice: &Dice, execution_id: ExecutionId) -> Call {
-    match dice.below(7) {
+fn further(dice: &Dice, execution_id: ExecutionId, fence: LeaseFence) -> Call {
+    match dice.below(9) {
         0 => FindExecutions::default().into(),
         1 => Subscribe::after(EventCursor::START).into(),
         2 => ListWorkers::default().into(),
         3 => Call::ListRecentFlows(None, 100),
         4 => ExplainExecution::new(execution_id).into(),
         5 => ResumeExecution { execution_id, trigger: ResumeTrigger::Operator, resume_delay_ms: 0 }.into(),
+        6 => ReplayKeepingSteps::new(execution_id).into(),
+        7 => {
+            let mut finish = FinishMessages::new(execution_id, fence, None);
+            finish.messages.push(FinishedMessage::new(execution_id));
+            finish.into()
+        }
         _ => Call::ListLanes(None, 100),
     }
 }

@@ -4,7 +4,7 @@
 
 use super::fencing::{FenceTriple, Source};
 use super::steps::succession;
-use super::{CancelExecution, CreateExecution, Decide, RescheduleExecution};
+use super::{CancelExecution, Decide, RescheduleExecution};
 use crate::access::{denial, lane_owner};
 use crate::decision::{Context, Rejection};
 use crate::error::{EngineError, ValidationKind};
@@ -16,6 +16,7 @@ use crate::retention::{Reminded, Reminder};
 use crate::state::{EligibilityState, PublicState};
 use crate::time::TimestampMs;
 use crate::view::View;
+use bytes::Bytes;
 use serde::Deserialize;
 use sha1::{Digest, Sha1};
 use std::sync::Arc;
@@ -147,10 +148,10 @@ impl Duplicates {
         context: &Context,
         holder: &Execution,
         wanted: &Execution,
-        create: &CreateExecution,
+        (payload, policy): (&Bytes, Option<&[u8]>),
     ) -> Result<bool, Rejection> {
         check_holder(holder, wanted)?;
-        let is_within_limits = confine(holder, wanted, create)?;
+        let is_within_limits = confine(holder, wanted, policy)?;
         let has_begun = holder.total_attempt_count > 0 || holder.live_grant(context.now).is_some();
         let debounces = self.on_duplicate == Some(Mode::Debounce);
         if holder.vector().is_terminal() || (debounces && has_begun) {
@@ -160,7 +161,7 @@ impl Duplicates {
         if debounces && is_within_limits && holder.spec.payload_encoding == wanted.spec.payload_encoding {
             self.postpone(view, context, holder, wanted)?;
             let key = BlobKey { execution: holder.id.uuid(), kind: BlobKind::Payload };
-            view.put_blob(key, Some(create.input_payload.clone()));
+            view.put_blob(key, Some(payload.clone()));
             return Ok(true);
         }
         let (reason, source) = (format!("replaced by {}", wanted.id), Source::Custom(REPLACED_BY.to_owned()));
@@ -243,12 +244,12 @@ fn check_holder(holder: &Execution, wanted: &Execution) -> Result<(), EngineErro
 /// Refuses a holder in a lane that a confined caller may not use. Returns false if it lacks that caller's limits.
 ///
 /// The guard puts the caller's shared lanes into the policy, because only the partition knows the holder.
-fn confine(holder: &Execution, wanted: &Execution, create: &CreateExecution) -> Result<bool, EngineError> {
+fn confine(holder: &Execution, wanted: &Execution, policy: Option<&[u8]>) -> Result<bool, EngineError> {
     #[derive(Deserialize)]
     struct Members {
         confined: Option<Vec<LaneId>>,
     }
-    let members: Members = serde_json::from_slice(create.policy_json.as_deref().unwrap_or(b"{}"))
+    let members: Members = serde_json::from_slice(policy.unwrap_or(b"{}"))
         .map_err(|error| EngineError::validation(ValidationKind::InvalidPolicyJson, error.to_string()))?;
     let (Some(shared), lane) = (members.confined, &holder.lane_id) else { return Ok(true) };
     if lane_owner(lane) != Some(wanted.spec.namespace.as_str()) && !shared.contains(lane) {
