@@ -1,9 +1,10 @@
 """Measures the SDK against the server at LEASEHOLD_URL, and prints one line of JSON.
 
-    python tests/bench.py drain|steps [COUNT] [asyncio|blocking] [PREFETCH] [SLOTS]
+    python tests/bench.py drain|steps|actor [COUNT] [asyncio|blocking] [PREFETCH] [SLOTS]
 
 drain   COUNT tasks of 1 KiB are submitted first. The time runs from the worker's start to the last completion.
 steps   16 callers each submit a task of ten steps and wait for its result, COUNT in all.
+actor   COUNT messages for a pure method of one key are told first. The time runs from the worker's start to the last.
 """
 
 import asyncio
@@ -12,10 +13,10 @@ import sys
 import time
 from uuid import uuid4
 
-from leasehold import AsyncClient, Task, Worker
+from leasehold import Actor, AsyncClient, Task, Worker, method
 
 scenario = sys.argv[1]
-count = int(sys.argv[2]) if len(sys.argv) > 2 else {"drain": 20_000, "steps": 1000}[scenario]
+count = int(sys.argv[2]) if len(sys.argv) > 2 else {"drain": 20_000, "steps": 1000, "actor": 10_000}[scenario]
 style = sys.argv[3] if len(sys.argv) > 3 else "asyncio"
 prefetch = int(sys.argv[4]) if len(sys.argv) > 4 else 0
 slots = int(sys.argv[5]) if len(sys.argv) > 5 else {"asyncio": 256, "blocking": 64}[style]
@@ -66,6 +67,25 @@ async def steps():
         report(began)
 
 
+class Counter(Actor, name="counter"):
+    count: int = 0
+
+    @method(pure=True)
+    def add(self) -> int:
+        self.count += 1
+        return self.count
+
+
+async def actor():
+    worker.actor(Counter)
+    counter = client.actor(Counter, uuid4().hex)
+    await asyncio.gather(*[counter.tell(Counter.add) for _ in range(count - 1)])
+    began = time.perf_counter(), time.process_time()
+    async with worker.lifespan():
+        assert await counter.ask(Counter.add) == count
+        report(began)
+
+
 def report(began):
     seconds, processor = time.perf_counter() - began[0], time.process_time() - began[1]
     figures = {"throughput_per_s": round(count / seconds, 1), "cpu_us_per_job": round(processor * 1e6 / count)}
@@ -73,4 +93,4 @@ def report(began):
     print(json.dumps({"system": "leasehold-python", "scenario": scenario, **setting, **figures}))
 
 
-asyncio.run({"drain": drain, "steps": steps}[scenario]())
+asyncio.run({"drain": drain, "steps": steps, "actor": actor}[scenario]())

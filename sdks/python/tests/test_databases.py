@@ -42,7 +42,7 @@ def test_a_submit_exists_exactly_if_its_transaction_commits_on_postgres(postgres
             Client(url).submit("t", f"{name} rolled back", within=connection)
             raise RollBack
         with begin():
-            return Client(url).submit("t", name, within=connection, idempotency_key=name)
+            return Client(url).submit("t", name, within=connection, idempotency_key=name, keep_key=True)
 
     async def on_asyncio(name, connection, begin):
         with suppress(RollBack):
@@ -50,7 +50,7 @@ def test_a_submit_exists_exactly_if_its_transaction_commits_on_postgres(postgres
                 await AsyncClient(url).submit("t", f"{name} rolled back", within=connection)
                 raise RollBack
         async with begin():
-            return await AsyncClient(url).submit("t", name, within=connection, idempotency_key=name)
+            return await AsyncClient(url).submit("t", name, within=connection, idempotency_key=name, keep_key=True)
 
     async def all_on_asyncio():
         engine = create_async_engine(alchemy(postgres, "asyncpg"), poolclass=sqlalchemy.NullPool)

@@ -3,9 +3,9 @@
 import asyncio
 
 import pytest
-from conftest import PATIENCE, forward, serve
+from conftest import PATIENCE, eventually, forward, serve, working
 
-from leasehold import AsyncClient, Child, ExecutionFailed, StepFailed, Wait, Worker
+from leasehold import Actor, AsyncClient, Child, Client, ExecutionFailed, StepFailed, Task, Wait, Worker
 
 TOKEN = "0123456789abcdef0123"
 SHOP = {"role": "worker", "namespace": "shop"}
@@ -42,6 +42,25 @@ def test_a_key_that_may_not_submit_the_undo_fails_the_step_once(tmp_path):
         assert asyncio.run(check_all()) == [["step_refused", 1]] * 3
 
 
+def test_a_key_that_may_not_tell_fails_the_message_and_stores_nothing(tmp_path):
+    class Cart(Actor, name="shop:cart"):
+        count: int = 0
+
+        def add(self, lane: str) -> None:
+            self.count += 1
+            self.tell(Task("mail"), lane=lane)
+
+    with serve(tmp_path, store__kind="memory", http__token=TOKEN) as url:
+        token = Client(url, token=TOKEN).call("create_api_key", name="shop", **SHOP)["secret"]
+        worker, cart = Worker(url=url, token=token), Client(url, token=token).actor(Cart, 1)
+        worker.actor(Cart)
+        with working(worker):
+            cart.ask(Cart.add, "shop:mail")
+            with pytest.raises(ExecutionFailed, match="lane_refused"):
+                cart.ask(Cart.add, "other:mail")
+        assert cart.state().count == 1
+
+
 def test_refused_frames_repeat_no_body(leasehold):
     bodies = []
     leasehold.stub("t", lambda steps, ctx: steps.run("ask", lambda _: bodies.append(ctx.emit("a", type="x" * 5000))))
@@ -71,3 +90,19 @@ def test_a_full_store_and_a_refused_key_fail_no_step(leasehold, mock_server):
     run = leasehold.client.submit("t")
     assert (run.result(), bodies, any(refusals.values())) == ("timed_out", [1], False)
     assert "error" not in [entry["kind"] for entry in run.steps()]
+
+
+@pytest.mark.parametrize("is_old", [False, True])
+def test_an_approval_has_its_subject_unless_the_server_is_older(leasehold, mock_server, caplog, is_old):
+    def relay(path, body):
+        if is_old and "subject" in (body or {}):
+            return 400, {"code": "invalid_input", "error": "unknown field `subject`"}
+        return forward(leasehold.url, path, body)
+
+    worker = Worker(url=mock_server(relay))
+    worker.on("t")(lambda subject, steps: steps.wait("vote", Wait.approval(subject=subject)))
+    runs = leasehold.client.submit_many("t", [{"cents": 5}, "ü" * 3000])
+    with working(worker):
+        short, long = [eventually(lambda run=run: run.explain().get("approval")).get("subject", "") for run in runs]
+    assert (short, long[:1]) == (("", "") if is_old else ('{"cents":5}', "ü"))
+    assert caplog.text.count("without its subject") == is_old

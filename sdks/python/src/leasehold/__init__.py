@@ -1,6 +1,9 @@
-"""Durable tasks, steps and schedules on a Leasehold server."""
+"""Durable tasks, steps, actors and schedules on a Leasehold server."""
 
 from ._transport import VERSION as __version__
+from .actors.actor import Actor
+from .actors.definition import Address, method
+from .actors.handle import ActorHandle, AsyncActorHandle, Snapshot
 from .client import AsyncClient, Client
 from .context import Context, Reserved, SyncContext, SyncReserved
 from .errors import (
@@ -29,6 +32,10 @@ from .wait import Resumed, Signal, Wait, Waitpoint
 from .worker import Worker
 
 __all__ = [
+    "Actor",
+    "ActorHandle",
+    "Address",
+    "AsyncActorHandle",
     "AsyncClient",
     "AsyncExecution",
     "AsyncFlowRun",
@@ -55,6 +62,7 @@ __all__ = [
     "Resumed",
     "Schedule",
     "Signal",
+    "Snapshot",
     "Spawned",
     "Step",
     "StepDefaults",
@@ -76,4 +84,5 @@ __all__ = [
     "Won",
     "Worker",
     "__version__",
+    "method",
 ]

@@ -6,6 +6,7 @@ The engine can only log a row that it refuses, so its checks are made here.
 from __future__ import annotations
 
 import binascii
+import hashlib
 import os
 import re
 import secrets
@@ -15,9 +16,13 @@ from uuid import UUID
 
 from ._sql import Sql
 from ._values import Json, dumps
-from .task import Request
+from .task import Request, mailbox_of
 
 ELSEWHERE = "submit after the commit instead, as with Django's transaction.on_commit"
+
+_FORMAT_5 = """pg_proc WHERE pronamespace = CAST('"{}"' AS regnamespace) AND proname = 'refuse_older_program'
+    AND CAST(substring(prosrc FROM 'format ([0-9]+)') AS integer) >= 5"""
+"""Each switch writes its format into that function. An application's role may not read the table of migrations."""
 
 
 async def create(connection: Any, schema: str | None, requests: list[Request], bodies: list[Json]) -> list[str]:
@@ -35,17 +40,23 @@ async def create(connection: Any, schema: str | None, requests: list[Request], b
     if not (await sql.has_table(f"{prefix}inbox") and await sql.has_table(f"{prefix}meta")):
         place = f"in the schema {schema}" if prefix else "in its file"
         raise ValueError(f"this database holds no store of Leasehold {place}; {ELSEWHERE}")
-    if any(body.get("policy", {}).keys() & {"keep_key", "debounce_waits"} for body in bodies):
-        format_5 = (
-            f"{prefix}migrations WHERE version >= 11" if prefix else "pragma_user_version WHERE user_version >= 8"
-        )
+    if any(
+        body.get("policy", {}).keys() & {"keep_key", "debounce_waits", "mailbox", "fair_key", "spread"}
+        for body in bodies
+    ):
+        format_5 = _FORMAT_5.format(schema) if prefix else "pragma_user_version WHERE user_version >= 8"
         if not await sql.rows(f"SELECT 1 FROM {format_5}"):
-            raise ValueError("keep_key and after_end need a store of format 5; finish the upgrade to 0.3.0")
+            raise ValueError(
+                "ordered_by, fair_key, keep_key and after_end need a store of format 5; finish the upgrade to 0.3.0"
+            )
     ((count,),) = await sql.rows(f"SELECT flow_partitions FROM {prefix}meta")
     ids = []
     for request, body in zip(requests, bodies, strict=True):
         id, key = _uuid7(), body.get("idempotency_key")
         partition = partition_of(body.get("namespace", "default"), key, count) if key else secrets.randbelow(count)
+        if address := mailbox_of(body):
+            digest = hashlib.sha1("\0".join([*address, ""]).encode(), usedforsecurity=False).digest()
+            partition = binascii.crc_hqx(UUID(bytes=digest[:16], version=5).bytes, 0) % count
         policy = dumps(body["policy"]) if "policy" in body else None
         row = encode(partition, id, body, request.payload.data, "json" if request.payload.is_json else None, policy)
         insert = f"INSERT INTO {prefix}inbox (partition, execution, create_bytes) VALUES (?, ?, ?)"
@@ -133,6 +144,13 @@ def _check(request: Request, body: Json) -> None:
     require(not 0 < policy.get("retention_ms", 0) < 1000, "retention: give 0, or at least 1 s")
     for category in policy.get("retry_policy", {}).get("retryable_categories", []):
         text("retry_on", category)
+    text("fair_key", policy.get("fair_key", "none"))
+    if "mailbox" in policy:
+        require(
+            "delay_until" not in body and "on_duplicate" not in policy,
+            "ordered_by takes no delay, replacing or debounce",
+        )
+        require(len(tags) < 64, "tags: ordered_by needs one of the 64")
     if "quota_key" in policy:
         text("quota_key", policy["quota_key"])
         require("quota_policy_id" in policy, "quota_key needs a quota")

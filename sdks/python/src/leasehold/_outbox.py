@@ -5,15 +5,15 @@ from __future__ import annotations
 import threading
 import time
 from collections import deque
+from collections.abc import Hashable
 from dataclasses import dataclass
 from itertools import groupby
 
 from ._io import Event
 from ._transport import Transport, is_outage
 from ._values import Json
-from .errors import OutcomeUnknown, Refused
+from .errors import OutcomeUnknown, Refused, Unreachable
 
-CREATES_MAX = 500
 BYTES_MAX = 512 << 10
 
 TOKEN_PAUSE = 60
@@ -29,10 +29,15 @@ class Create:
     """True while its delay still counts from 0."""
     token: str | None = None
     """Lets the server recognise a repeat where the key alone does not."""
+    mailbox: Hashable = None
+    is_awaited: bool = False
+    """True for a message whose sender waits for its result."""
 
 
 class Outbox:
     """The creates of one process or event loop. They are sent in the order of their calls."""
+
+    creates_max = 500
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
@@ -74,7 +79,7 @@ class Outbox:
         with self._lock:
             if self._is_sending:
                 return self._waiting.setdefault(own, self._transport.io().event()) if own.answer is None else []
-            while self._queue and len(batch) < CREATES_MAX and size < BYTES_MAX:
+            while self._queue and len(batch) < self.creates_max and size < BYTES_MAX:
                 batch.append(self._queue.popleft())
                 size += batch[-1].size
             self._is_sending = bool(batch)
@@ -90,11 +95,28 @@ class Outbox:
         finally:
             with self._lock:
                 self._is_sending = False
-                for create in batch:
-                    create.answer = create.answer or OutcomeUnknown("the submit was interrupted")
+                fail(batch, OutcomeUnknown("the submit was interrupted"))
+                for create in batch + self._fail_behind(batch):
                     if turn := self._waiting.pop(create, None):
                         turn.set()
             self._pass_turn()
+
+    def _fail_behind(self, batch: list[Create]) -> list[Create]:
+        """Takes the queued creates out that would overtake one which their mailbox has not got."""
+        errors = {
+            one.mailbox: one.answer
+            for one in batch
+            if one.mailbox and isinstance(one.answer, Exception) and is_outage(one.answer)
+        }
+        if not errors:
+            return []
+        behind = [create for create in self._queue if create.mailbox in errors]
+        self._queue = deque(create for create in self._queue if create.mailbox not in errors)
+        for create in behind:
+            error = errors[create.mailbox]
+            is_unknown = isinstance(error, OutcomeUnknown)
+            create.answer = Unreachable(f"it was not sent, because an earlier {error}") if is_unknown else error
+        return behind
 
     def _pass_turn(self) -> None:
         with self._lock:
@@ -106,7 +128,7 @@ class Outbox:
         try:
             now = (await self._transport.call("server_time_ms", {}))["server_time_ms"] if creates else 0
         except Exception as error:
-            _fail(creates, error)
+            fail(creates, error)
         else:
             for create in creates:
                 create.body["delay_until"] += now
@@ -119,8 +141,8 @@ class Outbox:
                 items = await self._transport.call("create_executions", bodies, repeat=repeat)
             except Exception as error:
                 # One malformed create spoils the request. Each then gets its own answer below.
-                if _concerns_all(error):
-                    return _fail(batch, error)
+                if concerns_all(error):
+                    return fail(batch, error)
         for create, item in zip(batch, items, strict=True):
             if item and "Error" not in item:
                 create.answer = item
@@ -128,7 +150,7 @@ class Outbox:
             try:
                 create.answer = create.answer or await self._alone(create, repeat=repeat)
             except Exception as error:
-                _fail(batch if _concerns_all(error) else [create], error)
+                fail(batch if concerns_all(error) else [create], error)
         return None
 
     async def _alone(self, create: Create, *, repeat: bool) -> Json:
@@ -148,10 +170,10 @@ def _body(create: Create, repeat: bool) -> Json:
     return body | {"policy": body["policy"] | {"submit_token": create.token}} if repeat and create.token else body
 
 
-def _concerns_all(error: Exception) -> bool:
+def concerns_all(error: Exception) -> bool:
     return is_outage(error) or (isinstance(error, Refused) and error.status in (401, 403))
 
 
-def _fail(creates: list[Create], error: Exception) -> None:
+def fail(creates: list[Create], error: Exception) -> None:
     for create in creates:
         create.answer = create.answer or error

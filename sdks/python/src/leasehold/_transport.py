@@ -198,7 +198,7 @@ class Transport:
         return refusal
 
     async def events(self, operation: str, arguments: Json) -> AsyncGenerator[Json]:
-        """Yields server-sent events. After an interruption it goes on from the last `cursor`."""
+        """Yields server-sent events. After an interruption it goes on from the last `cursor`, if they have one."""
         servers, heard = self.servers(), time.monotonic()
         while True:
             url = servers.urls[servers.preferred]
@@ -214,11 +214,11 @@ class Transport:
                         *lines, rest = (rest + chunk).split(b"\n")
                         for line in lines:
                             if line.startswith(b"data:"):
-                                if "cursor" not in (event := json.loads(line[5:])):
+                                if not (event := json.loads(line[5:])).keys() & {"cursor", "version"}:
                                     raise Refused(
                                         event.get("status") or (503 if event.get("retryable") else 409), event
                                     )
-                                arguments = {**arguments, "cursor": event["cursor"]}
+                                arguments = {**arguments, "cursor": event.get("cursor")}
                                 yield event
                             if line.startswith((b"data:", b":")):  # A colon opens a sign of life.
                                 servers.is_proven, heard = True, time.monotonic()

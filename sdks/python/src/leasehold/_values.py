@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import base64
+import inspect
 import json
 import math
 import re
 import secrets
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
-from typing import Any
+from typing import Any, get_type_hints
 
 import pydantic_core
 from pydantic import ValidationError
@@ -75,12 +77,14 @@ def present(**members: Any) -> Json:
 
 @dataclass(frozen=True, slots=True)
 class Encoded:
-    """A user's value as it is stored: JSON text, or other bytes."""
+    """A user's value as it is stored: JSON text, or other bytes. Empty JSON is no value."""
 
     data: bytes
     is_json: bool = True
 
     def member(self, json_name: str, base64_name: str) -> Json:
+        if self.is_json and not self.data:
+            return {}
         return {json_name: Verbatim(self.data)} if self.is_json else {base64_name: base64.b64encode(self.data).decode()}
 
 
@@ -97,6 +101,20 @@ def _schema(declared: Any) -> Schema:
         return _cached_schema(declared)
     except TypeError:  # The metadata of Annotated may be unhashable.
         return Schema(declared)
+
+
+def annotated_types(function: Callable[..., Any], payload: inspect.Parameter | None, names: Json) -> tuple[Any, Any]:
+    """Returns the types of payload and result. Other annotations may name types that only a type checker knows."""
+    wanted = {
+        "return": inspect.signature(function).return_annotation,
+        "payload": payload.annotation if payload else Any,
+    }
+
+    def holder() -> None: ...
+
+    holder.__annotations__ = {name: hint for name, hint in wanted.items() if hint is not inspect.Parameter.empty}
+    hints = get_type_hints(holder, getattr(inspect.unwrap(function), "__globals__", {}), names, include_extras=True)
+    return hints.get("payload", Any), hints.get("return", Any)
 
 
 def json_schema(declared: Any) -> Verbatim:
@@ -177,13 +195,13 @@ def dumps(body: Any) -> bytes:
     return b"".join([piece for pair in zip(parts, [*texts, b""], strict=True) for piece in pair])
 
 
-_VALUE = re.compile(r'"value":(?<=[{,]"value":)\s*')
+_VALUE = re.compile(r'"(?<=[{,]")(?:value|stored|followers)":\s*')
 _NESTING = re.compile(r'"[^"\\]*(?:\\.[^"\\]*)*"|[][{}]')
 _SKIPPER = json.JSONDecoder(parse_int=len)
 
 
 def loads_verbatim(data: bytes) -> Any:
-    """Reads an answer with entries of journals. Each `value` stays JSON text.
+    """Reads an answer to a worker. An entry's `value`, and an actor's `stored` and `followers`, stay JSON text.
 
     The declared type thus reads the stored digits, and one odd value cannot spoil the answer.
     """

@@ -6,9 +6,9 @@ import json
 import logging
 import time
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
-from typing import Any, Literal, Self, Unpack
+from typing import Any, Literal, Self, Unpack, overload
 from uuid import UUID, uuid4
-from weakref import WeakKeyDictionary
+from weakref import WeakKeyDictionary, WeakValueDictionary
 
 from . import _inbox, _tracing
 from ._blocking import blocking
@@ -17,11 +17,14 @@ from ._once import Once
 from ._outbox import Create, Outbox
 from ._transport import DEADLINE, Transport, operations
 from ._values import Duration, Json, encode, ms, present
+from .actors.definition import A, Address, Key
+from .actors.handle import ActorHandle, AsyncActorHandle
+from .actors.sends import Sends
 from .errors import LeaseholdError, Refused
 from .execution import AsyncExecution, AsyncFlowRun, BlockingCalls, Execution, FlowRun, log_warnings
 from .flow import Flow
 from .schedule import Schedule
-from .task import In, Out, Request, SubmitOptions, Task, as_task, limit_id, listed
+from .task import In, Out, Request, SubmitOptions, Task, as_task, limit_id, listed, mailbox_of
 from .wait import Waitpoint
 
 REPEAT_WINDOW_MS = 600_000
@@ -70,6 +73,7 @@ class AsyncClient:
         self._transport = Transport(self._io, url, token, ca_file, proxy)
         self._namespace = present(namespace=namespace)
         self._outboxes: WeakKeyDictionary[Io, Outbox] = WeakKeyDictionary()
+        self._sends: WeakValueDictionary[object, Sends] = WeakValueDictionary()
         self._checked = Once()
         self._skip_time: Callable[[str, float], Awaitable[None]] | None = None
 
@@ -115,7 +119,14 @@ class AsyncClient:
         outbox = self._outboxes.get(io) or self._outboxes.setdefault(io, Outbox(self._transport))
         has_mode = any(options.get(mode) is not None for mode in ("singleton", "replacing", "debounce"))
         creates = [
-            Create(body, len(request.payload.data), None, request.needs_now, uuid4().hex if has_mode else None)
+            Create(
+                body,
+                len(request.payload.data),
+                None,
+                request.needs_now,
+                uuid4().hex if has_mode else None,
+                mailbox_of(body),
+            )
             for request, body in zip(requests, bodies, strict=True)
         ]
         executions = []
@@ -154,6 +165,18 @@ class AsyncClient:
     def execution(self, id: str, task: Task[Any, Out] | None = None) -> AsyncExecution[Out]:
         """Returns the handle of a known execution. `task` gives its result a type."""
         return AsyncExecution(self, id, task.output if task else Any)
+
+    @overload
+    def actor(self, actor: type[A], key: Key) -> AsyncActorHandle[A]: ...
+    @overload
+    def actor(self, actor: str, key: Key) -> AsyncActorHandle[Any]: ...
+    def actor(self, actor: type[Any] | str, key: Key) -> AsyncActorHandle[Any]:
+        """Returns the handle of the actor with this key. Every key has one, so nothing is created."""
+        return AsyncActorHandle(self, Address(actor, key))
+
+    def _sends_to(self, place: Json) -> Sends:
+        """Returns the queue of an actor. It lasts while a caller holds it."""
+        return self._sends.setdefault((self._transport.io(), *place.values()), Sends(self._transport, place))
 
     def flow(self, kind: str, *, id: str | UUID | None = None) -> Flow[Coroutine[Any, Any, AsyncFlowRun]]:
         """Begins a flow. A second submit under one `id` creates nothing."""
@@ -257,8 +280,10 @@ class AsyncClient:
     async def call(self, operation: str, arguments: Mapping[str, Any] | None = None, /, **more: Any) -> Any:
         """Calls any operation of the HTTP API by its name. The arguments fill its path, its query and its body."""
         given = {**(arguments or {}), **more}
-        if operation == "follow_execution" or operation.startswith("subscribe_"):
-            raise ValueError(f"{operation} is a stream, which call cannot return; see Execution.follow")
+        if operation in ("follow_execution", "watch_actor") or operation.startswith("subscribe_"):
+            raise ValueError(
+                f"{operation} is a stream, which call cannot return; see Execution.follow and ActorHandle.watch"
+            )
         wait_ms = max(given.get(name) or 0 for name in ("timeout_ms", "wait_ms", "max_wait_ms", "block_ms"))
         return await self._transport.call(
             operation,
@@ -318,6 +343,14 @@ class Client(BlockingCalls):
     def execution(self, id: str, task: Task[Any, Out] | None = None) -> Execution[Out]:
         """Returns the handle of a known execution. `task` gives its result a type."""
         return Execution(self._async.execution(id, task))
+
+    @overload
+    def actor(self, actor: type[A], key: Key) -> ActorHandle[A]: ...
+    @overload
+    def actor(self, actor: str, key: Key) -> ActorHandle[Any]: ...
+    def actor(self, actor: type[Any] | str, key: Key) -> ActorHandle[Any]:
+        """Returns the handle of the actor with this key. Every key has one, so nothing is created."""
+        return ActorHandle(self._async.actor(actor, key))
 
     def flow(self, kind: str, *, id: str | UUID | None = None) -> Flow[FlowRun]:
         """Begins a flow. A second submit under one `id` creates nothing."""

@@ -8,6 +8,9 @@ from typing import TYPE_CHECKING, Any
 if TYPE_CHECKING:
     from ._values import When
 
+REJECTED = "rejected:"
+"""Begins the stored category of a failure that lets the next message of its mailbox run."""
+
 
 class LeaseholdError(Exception):
     """The base of the errors of a call."""
@@ -50,6 +53,12 @@ class ExecutionFailed(LeaseholdError):
 class StillRunning(LeaseholdError, TimeoutError):
     """The caller's timeout passed. Nothing was cancelled."""
 
+    execution: Any = None
+    """The handle of the awaited execution, in the style of its client."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), self.args  # A handle stays in its process.
+
 
 class Transient(Exception):
     """Fails a try under a category of your choice. Any other exception does so under the name of its class."""
@@ -75,7 +84,7 @@ class StepFailed(Permanent):
         self.name, self.reason = name, reason
         self.others: Sequence[StepFailed] = ()
         self._choice: Sequence[str] = ()
-        self._tries = 0
+        self._tries, self._is_rejection = 0, False
 
     def __str__(self) -> str:
         more = f" and {len(self.others)} more" if self.others else ""

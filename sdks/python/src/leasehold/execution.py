@@ -9,7 +9,7 @@ import math
 import time
 import warnings
 from collections.abc import AsyncGenerator, Awaitable, Iterator, Mapping
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from uuid import uuid4
@@ -18,7 +18,7 @@ from ._blocking import blocking
 from ._io import drive
 from ._transport import DEADLINE, OUTAGE_MAX, PATIENCE, WAIT_MAX, is_outage
 from ._values import Duration, Json, Misfit, decode, encode, ms, present, wait_ms
-from .errors import ExecutionFailed, LeaseholdError, Refused, StillRunning
+from .errors import REJECTED, ExecutionFailed, LeaseholdError, Refused, StillRunning
 from .flow import Member
 from .task import Out
 
@@ -43,7 +43,12 @@ class StreamItem:
 
     @property
     def text(self) -> str:
-        return self.data.decode(errors="replace")
+        return "" if self.retried_step else self.data.decode(errors="replace")
+
+    @property
+    def retried_step(self) -> str | None:
+        """The name of a message's step that begins anew, so that its earlier frames are void."""
+        return self.fields.get("correlation_id") if self.fields.get("frame_type") == "step_retry" else None
 
 
 def log_warnings(answer: Json) -> None:
@@ -92,7 +97,14 @@ class AsyncExecution(Generic[Out]):
 
     async def wait(self, timeout: Duration | None = None) -> str:
         """Waits for the end, and returns the state. Raises `StillRunning` after the timeout."""
-        transport, end, heard = self._client._transport, _end_of(timeout), time.monotonic()
+        try:
+            return await self._wait(_end_of(timeout))
+        except StillRunning as error:
+            error.execution = self
+            raise
+
+    async def _wait(self, end: float) -> str:
+        transport, heard = self._client._transport, time.monotonic()
         while True:
             seconds = max(min(end - time.monotonic(), WAIT_MAX), 0)
             try:
@@ -110,7 +122,13 @@ class AsyncExecution(Generic[Out]):
                 await transport.io().sleep(0.1)
                 continue
             if time.monotonic() >= end:
-                raise StillRunning(f"{self.id} has not ended in time; `leasehold explain {self.id}` shows the cause")
+                cause = ""
+                with suppress(LeaseholdError):  # The timeout is the error, also for a key that may not read.
+                    found = await self._call("explain_execution", deadline=2)
+                    cause = f" ({'; '.join(one['detail'] for one in found['blockers']) or found['summary']})"
+                raise StillRunning(
+                    f"{self.id} has not ended in time{cause}; `leasehold explain {self.id}` shows the cause"
+                )
 
     async def result(self, timeout: Duration | None = None) -> Out:
         """Waits for the result. Raises `ExecutionFailed` for any other end, and `StillRunning` after the timeout."""
@@ -122,6 +140,9 @@ class AsyncExecution(Generic[Out]):
             if refusal.code != "result_not_found":
                 raise
             data = None
+        return self._decode(data)
+
+    def _decode(self, data: bytes | None) -> Out:
         try:
             result: Out = decode(data, self._output)
         except Misfit as error:
@@ -134,6 +155,12 @@ class AsyncExecution(Generic[Out]):
         last = status["current_attempt_index"]
         attempts = (await self._call("list_attempts", {"cursor": last - 1 if last else None}))["attempts"]
         category = attempts[-1].get("failure_category") if attempts and state in ("failed", "expired") else None
+        if (
+            category
+            and category.startswith(REJECTED)
+            and "mailbox.address" in (await self._call("describe_execution"))["tags"]
+        ):
+            category = category.removeprefix(REJECTED)
         return ExecutionFailed(self.id, state, category or state, reason)
 
     async def follow(self, cursor: str | None = None) -> AsyncGenerator[StreamItem]:
@@ -213,10 +240,16 @@ class AsyncExecution(Generic[Out]):
         """Ends its delay, its backoff or its next sleep at once."""
         await self._call("promote_delayed", {"now": True})
 
-    async def replay(self, *, from_step: str | None = None) -> None:
-        """Runs an ended execution again. With `from_step`, that step and all later ones run again."""
+    async def replay(self, *, from_step: str | None = None, keep_steps: bool = False) -> None:
+        """Runs an ended execution again. With `from_step`, that step and all later ones run again.
+
+        With `keep_steps`, a message keeps its finished steps although its actor's state has changed since.
+        """
+        if keep_steps and from_step is not None:
+            raise ValueError("from_step and keep_steps: give one of them")
         if from_step is None:
-            log_warnings((await self._call("replay_execution")).get("Replayed") or {})
+            answer = await self._call("replay_keeping_steps" if keep_steps else "replay_execution")
+            log_warnings(answer.get("Replayed") or answer)
             return
         if (seq := _first_seq(await self.steps(), from_step)) is None:
             raise ValueError(f"{self.id} has no step {from_step!r}; `leasehold steps {self.id}` lists its steps")
@@ -266,7 +299,18 @@ class BlockingCalls:
     def _await(self, work: Awaitable[T]) -> T:
         if asyncio._get_running_loop():
             warnings.warn("Client blocks the running event loop; use AsyncClient", RuntimeWarning, stacklevel=3)
-        return drive(work)
+        try:
+            return drive(work)
+        except StillRunning as error:
+            error.execution = error.execution and Execution(error.execution)
+            raise
+
+    def _iterate(self, items: AsyncGenerator[T]) -> Iterator[T]:
+        try:
+            while item := self._await(anext(items, None)):
+                yield item
+        finally:
+            drive(items.aclose())
 
 
 class Execution(BlockingCalls, Generic[Out]):
@@ -285,12 +329,7 @@ class Execution(BlockingCalls, Generic[Out]):
 
     def follow(self, cursor: str | None = None) -> Iterator[StreamItem]:
         """Yields the frames of all attempts as they are written, up to the item `ended`."""
-        items = self._async.follow(cursor)
-        try:
-            while item := self._await(anext(items, None)):
-                yield item
-        finally:
-            drive(items.aclose())
+        return self._iterate(self._async.follow(cursor))
 
     wait = blocking(AsyncExecution.wait)
     read_token = blocking(AsyncExecution.read_token)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -14,6 +15,8 @@ from ._values import Duration, Encoded, Json, Misfit, When, encode, instant, is_
 
 In = TypeVar("In")
 Out = TypeVar("Out")
+
+ORDERED = "ordered"
 
 
 @dataclass(frozen=True)
@@ -70,6 +73,16 @@ class Options(TypedDict, total=False):
     fair_lanes: int
     """The number of lanes over which `fair_by` spreads the lane."""
     fair_by: str | int | UUID
+    fair_key: str | int | UUID
+    """Makes the lane fair: its keys take turns, however much each has queued."""
+    ordered_by: str | int | UUID
+    """Runs the executions of this key one at a time, in order, over all kinds."""
+    mailbox: str
+    """The name under which the keys of `ordered_by` count. The default is `ordered`."""
+    on_failure: Literal["pause", "skip"]
+    """The fate of its mailbox if it fails without a `Permanent`. An ask is skipped by default, and others pause."""
+    spread: bool
+    """Places a child in any partition, and not in that of its parent."""
     policy: Mapping[str, Any]
     """Further members of the policy, in the form of the HTTP API."""
 
@@ -200,6 +213,8 @@ class Request:
         """Returns the members that creates, children, members of flows and schedules share."""
         options, policy = self.options, policy_of(self.options)
         key, delay, deadline = self._key(policy), options.get("delay"), options.get("deadline")
+        if "mailbox" in options and "ordered_by" not in options:
+            raise ValueError("mailbox orders nothing without a key; give ordered_by")
         if "debounce" in options:
             delay = options["debounce"].wait
         return present(
@@ -251,6 +266,23 @@ def check_options(options: Mapping[str, Any], known: Any) -> Mapping[str, Any]:
     return options
 
 
+def check_mailbox(name: str, key: str, *, is_actor: bool = False) -> None:
+    if not (re.fullmatch(r"(?!\.\.?$)[^\s/,]+", name) and name.isprintable() and len(name.encode()) <= 128):
+        raise ValueError(
+            f"{name!r} is no name of an actor or a mailbox; give 1 to 128 bytes without slash, comma or space"
+        )
+    if is_actor and name == ORDERED:
+        raise ValueError(f"the name {name!r} is reserved; give the actor another")
+    if not 1 <= (size := len(key.encode())) <= 256 or "\0" in key:
+        raise ValueError(f"the key for {name!r} has {size} bytes; give 1 to 256, without NUL")
+
+
+def mailbox_of(body: Json) -> tuple[str, str, str] | None:
+    """Returns the namespace, the name and the key of a create's mailbox."""
+    mailbox = body.get("policy", {}).get("mailbox")
+    return (body.get("namespace", "default"), mailbox.get("name", ORDERED), mailbox.get("key")) if mailbox else None
+
+
 def limit_id(id: str | UUID, option: str) -> str:
     try:
         return str(UUID(str(id)))
@@ -300,8 +332,15 @@ def policy_of(options: Mapping[str, Any]) -> Json:
                 policy["budget_ids"] = [limit_id(id, name) for id in listed(given)]
             case "quota":
                 policy["quota_policy_id"] = limit_id(given, name)
-            case "quota_key":
+            case "quota_key" | "fair_key":
                 policy[name] = str(given)
+            case "ordered_by":
+                check_mailbox(options.get("mailbox") or ORDERED, key := str(given))
+                policy["mailbox"] = present(name=options.get("mailbox"), key=key, on_failure=options.get("on_failure"))
+            case "on_failure" if given not in ("pause", "skip"):
+                raise ValueError(f'on_failure: {given!r}; give "pause" or "skip"')
+            case "spread" if given:
+                policy[name] = True
             case "requires":
                 policy["routing_requirements"] = {"required_capabilities": listed(given)}
             case "fair_lanes" if not 1 <= given <= 64:

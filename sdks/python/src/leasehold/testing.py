@@ -20,9 +20,11 @@ from typing import Any, Self
 
 from ._io import AsyncIo, drive
 from ._transport import VERSION, Transport
-from ._values import Json, When, instant, time_of
+from ._values import Json, Verbatim, When, encode, instant, present, time_of
 from ._worker.handler import Handler
+from ._worker.method import MethodHandler
 from ._worker.service import Service
+from .actors.definition import A, Address
 from .client import AsyncClient, Client
 from .errors import LeaseholdError, StillRunning
 from .task import Task
@@ -63,7 +65,9 @@ class Engine:
         self._server = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=self._errors)
         self._running: list[tuple[Worker, Service, threading.Thread]] = []
         self._stubs: dict[str, Handler] = {}
+        self._method_stubs: dict[object, Callable[..., Any]] = {}
         self._faults: list[str] = []
+        self._poisons: set[str] = set()
         assert self._server.stdout
         if not (line := self._server.stdout.readline()):
             self._errors.seek(0)
@@ -77,10 +81,14 @@ class Engine:
             client._skip_time = partial(self._skip_to_end, client)
 
     def start(self, worker: Worker, *, rerun: bool = False) -> None:
-        """Runs a copy of the worker in a thread. With `rerun`, each step is followed by a new run of its handler."""
-        lanes, worker = worker.lanes, copy.copy(worker)
-        worker._handlers = {**worker._handlers, **self._stubs}
-        worker._lanes = sorted({*lanes, *worker.lanes})
+        """Runs a copy of the worker in a thread.
+
+        With `rerun`, each step is followed by a new run of its handler, and each pure method runs twice.
+        """
+        lanes, worker = worker._lanes_of(actors=False) or (), copy.copy(worker)
+        worker._handlers = dict(worker._handlers)
+        self._apply_stubs(worker)
+        worker._lanes = sorted({*lanes, *(worker._lanes_of(actors=False) or ())})
         ready: Future[Service] = Future()
 
         async def serve() -> None:
@@ -99,11 +107,34 @@ class Engine:
         thread.start()
         self._running.append((worker, ready.result(), thread))
 
-    def stub(self, task: Task[Any, Any] | str, function: Callable[..., Any]) -> None:
-        """Replaces the handler of a task for this test, or adds one. Add it before `start` if it has its own lane."""
-        handler = self._stubs[task if isinstance(task, str) else task.kind] = Handler(task, function)
+    def stub(self, task: Task[Any, Any] | str | Callable[..., Any], function: Callable[..., Any]) -> None:
+        """Replaces the handler of a task for this test, or adds one. Add it before `start` if it has its own lane.
+
+        For a method such as `Cart.add`, the function takes `self` first.
+        """
+        if callable(task):
+            self._method_stubs[task] = function
+        else:
+            self._stubs[task if isinstance(task, str) else task.kind] = Handler(task, function)
         for worker, _, _ in self._running:
-            worker._handlers[handler.kind] = handler
+            self._apply_stubs(worker)
+
+    def _apply_stubs(self, worker: Worker) -> None:
+        for kind, handler in worker._handlers.items():
+            if isinstance(handler, MethodHandler) and kind in self._stubs:
+                raise TypeError(f"{kind} is a method; give stub the method itself")
+            if isinstance(handler, MethodHandler) and (stub := self._method_stubs.get(handler.method.function)):
+                worker._handlers[kind] = MethodHandler(handler.method, stub)
+        worker._handlers |= self._stubs
+
+    def set_state(self, address: Address[A], state: A | Json, *, schema: int | None = None) -> None:
+        """Stores the state of an actor. Plain JSON with a lower `schema` tests a migration."""
+        call, place = self.client._async.call, {"name": address.name, "key": address.key}
+        edit = present(
+            state=Verbatim(encode(state, type(state)).data),
+            schema=schema or getattr(address._definition, "schema", None),
+        )
+        drive(call("put_actor", place | edit, force=True, if_version=drive(call("read_actor", place))["version"]))
 
     def now(self) -> datetime:
         """Returns the server's time."""
@@ -124,6 +155,7 @@ class Engine:
         while True:
             lanes = sorted({lane for worker, _, _ in self._running for lane in worker.lanes})
             answer: Json = await client._transport.call("advance_clock", {**goal, "lanes": lanes, "wait_ms": 250})
+            await self._note_poison(client)
             self._raise_faults()
             if answer["outcome"] in ("reached", "ended"):
                 return answer
@@ -134,19 +166,32 @@ class Engine:
                 causes = [f"{id}: {(await client.execution(id).explain())['summary']}" for id in ids[:10]]
                 raise StillRunning("\n".join([answer["message"], *causes]))
 
+    async def _note_poison(self, client: AsyncClient) -> None:
+        """Counts each message that has paused its mailbox as a fault, once. Nobody else may wait for it."""
+        if any(service.has_met_mailboxes for _, service, _ in self._running):
+            for mailbox in (await client.call("list_actors", stuck=True))["items"]:
+                if (poison := (mailbox["paused"] or {}).get("poison")) and poison not in self._poisons:
+                    self._poisons.add(poison)
+                    reason = (await client.execution(poison).status()).get("failure_reason") or "it has expired"
+                    self._faults.append(f"{poison} has paused the mailbox {mailbox['name']}/{mailbox['key']}: {reason}")
+
     def _raise_faults(self) -> None:
         if self._faults:
             faults, self._faults[:] = "\n".join(self._faults), []
             raise AssertionError(faults)
 
     def close(self) -> None:
-        """Ends the workers and the server. Raises `AssertionError` for a misuse of steps that no call has shown."""
+        """Ends the workers and the server. Raises `AssertionError` for a misuse or a poison that no call has shown."""
         for _, service, _ in self._running:
             service.stop(at_once=True)
         for _, _, thread in self._running:
             thread.join(self._timeout)
-        self.client.close()
-        self._end_server()
+        try:
+            if self._server.poll() is None:
+                drive(self._note_poison(self.client._async))
+        finally:
+            self.client.close()
+            self._end_server()
         self._raise_faults()
 
     def _end_server(self) -> None:

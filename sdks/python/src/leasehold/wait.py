@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any, Literal, TypedDict, Unpack
 
-from ._values import Json, When, decode, instant, present
+from ._values import Json, When, decode, encode, fitted, instant, present
 from .task import listed
 
 
@@ -27,6 +27,8 @@ class WaitOptions(TypedDict, total=False):
     """The fate of the execution at the timeout. The default, `resume`, lets the handler go on."""
     named: str
     """The name of the signals that count."""
+    subject: object
+    """What people decide on. The dashboard shows this text, or another value as JSON, cut to 4,096 bytes."""
     tell: Callable[[list[Waitpoint]], object]
     """Sends the waitpoints to those who answer. It is called once for each wait that begins."""
 
@@ -90,7 +92,10 @@ class Wait:
             count = present(kind="count", n=self.count, count_kind=counted, matcher=matcher, waitpoints=keys)
             condition = {"composite": count}
         timeout, behavior = self.options.get("timeout"), self.options.get("on_timeout", "resume")
+        if (subject := self.options.get("subject")) is not None:
+            subject = fitted(subject if isinstance(subject, str) else encode(subject).data.decode(), 4096)
         return present(
+            subject=subject or None,
             waitpoints=[{"fresh": {"waitpoint_key": key}} for key in keys],
             resume_condition=condition,
             reason_code=self.reason,

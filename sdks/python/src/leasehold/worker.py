@@ -12,13 +12,17 @@ from ._io import AsyncIo
 from ._transport import Transport
 from ._values import Duration, ms
 from ._worker.handler import Handler, Middleware
+from ._worker.method import MethodHandler
 from ._worker.service import Service
 from ._worker.signals import stopping
+from .actors.actor import Actor
+from .actors.definition import Definition
 from .errors import LeaseholdError
 from .schedule import Schedule
 from .task import OnBug, StepDefaults, Task, handling, lanes_of, listed
 
 Function = TypeVar("Function", bound=Callable[..., Any])
+Model = TypeVar("Model", bound=type[Actor])
 Wrapper = TypeVar("Wrapper", bound=Middleware)
 
 
@@ -81,13 +85,21 @@ class Worker:
             raise TypeError("on needs a task; write @worker.on(task)")
 
         def register(function: Function) -> Function:
-            handler = Handler(task, function)
-            if handler.kind in self._handlers:
-                raise ValueError(f"{handler.kind!r} has a handler already; give each task its own kind")
-            self._handlers[handler.kind] = handler
+            self._add(Handler(task, function))
             return function
 
         return register
+
+    def actor(self, actor: Model) -> Model:
+        """Registers the methods of an actor. Actors have as many `slots` again, and always poll their own lanes."""
+        for method in Definition.of(actor).methods.values():
+            self._add(MethodHandler(method, method.function))
+        return actor
+
+    def _add(self, handler: Handler) -> None:
+        if handler.kind in self._handlers:
+            raise ValueError(f"{handler.kind!r} has a handler already; give each task its own kind")
+        self._handlers[handler.kind] = handler
 
     def use(self, middleware: Wrapper) -> Wrapper:
         """Wraps each run in the context manager that `middleware(ctx)` returns.
@@ -104,13 +116,19 @@ class Worker:
     @property
     def lanes(self) -> list[str]:
         """The lanes that it polls."""
-        if self._lanes is not None:
-            return self._lanes
-        return sorted({lane for handler in self._handlers.values() for lane in lanes_of(handler.options)})
+        return list(dict.fromkeys(lane for actors in (False, True) for lane in self._lanes_of(actors=actors) or ()))
 
-    def _offered(self) -> list[str]:
-        takes_steps = any(handler.takes_steps for handler in self._handlers.values())
-        return [*self._capabilities, *["leasehold.steps", "leasehold.steps.2"] * takes_steps]
+    def _lanes_of(self, *, actors: bool) -> list[str] | None:
+        """Returns the lanes of its actors or of its tasks, or none if it needs no such poll."""
+        handlers = [handler for handler in self._handlers.values() if bool(handler.actor) == actors]
+        if not actors and self._lanes is not None and (handlers or not self._handlers):
+            return self._lanes
+        return sorted({lane for handler in handlers for lane in lanes_of(handler.options)}) or None
+
+    def _offered(self, *, actors: bool) -> list[str]:
+        handlers = [handler for handler in self._handlers.values() if actors or not handler.actor]
+        steps = ["leasehold.steps", "leasehold.steps.2"] * any(handler.takes_steps for handler in handlers)
+        return [*self._capabilities, *steps, *sorted({f"leasehold.actor.{one.actor}" for one in handlers if one.actor})]
 
     def run(self) -> None:
         """Works until SIGTERM, SIGINT or `stop`. An error that no repeat mends ends the program with its message."""

@@ -11,18 +11,19 @@ from dataclasses import dataclass, field
 from .. import _tracing
 from .._transport import is_outage
 from .._values import Json, ms
+from ..actors.state import Unreadable
 from ..errors import LeaseholdError, Permanent, Refused, Transient
 from ..steps.cache import Cache
 from ..steps.driver import drive
 from ..steps.entries import Misuse, Rerun
 from ..steps.journal import Journal
 from ..steps.run import Run, Settings
-from ..task import OnBug, policy_of, retried_as
+from ..task import Backoff, OnBug, policy_of, retried_as
 from .catalogue import UnknownKinds, check_terms
 from .handler import Handler, Middleware, Undecodable
-from .lease import Lease, LeaseLost
+from .lease import Lease, LeaseLost, is_for_content
 from .linger import let_go
-from .outcome import GIVE_BACK, Report, completed, decisive, failed, later, leaves, raised_steps
+from .outcome import GIVE_BACK, Report, decisive, failed, failed_under, later, leaves, raised_steps
 from .slots import Turn
 
 WAIT_MAX_MS = 1000
@@ -30,6 +31,9 @@ WAIT_MAX_MS = 1000
 
 RETURNS_MAX = 32
 """The tasks without a start that are given back at once. Each needs a connection."""
+
+PATIENT_STEPS = {"retries": 150, "backoff": Backoff(maximum=600)}
+"""The defaults where a failure would pause a mailbox. They last about a day."""
 
 
 def _awaits_carried(error: BaseException) -> bool:
@@ -66,7 +70,8 @@ class Attempts:
     _unknown: UnknownKinds = field(default_factory=UnknownKinds)
     _returns: asyncio.Semaphore = field(default_factory=lambda: asyncio.Semaphore(RETURNS_MAX))
 
-    async def run(self, lease: Lease, turn: Turn, free_slot: Callable[[], None], *, is_late: bool) -> None:
+    async def run(self, lease: Lease, turn: Turn, free_slot: Callable[[], None], *, is_late: bool) -> bool:
+        """Returns true if a message must run again under this lease."""
         try:
             if is_late:
                 await lease.call("renew")
@@ -77,8 +82,9 @@ class Attempts:
             if has_slot and not self.settings.is_stopping():
                 report = await self._outcome(lease)
                 free_slot()
-                if report and not lease.is_lost:
-                    await self._report(lease, report)
+                if report and not lease.is_lost and not await self._report(lease, report) and not lease.is_lost:
+                    lease.is_ending = False
+                    return True
             elif not lease.is_lost:
                 free_slot()
                 async with self._returns:
@@ -91,6 +97,7 @@ class Attempts:
             free_slot()
         if lease.lingers:
             await let_go(lease, self.settings.grace)
+        return False
 
     async def _outcome(self, lease: Lease) -> Report | None:
         kind, steps = lease.task["execution_kind"], lease.task.get("steps")
@@ -131,11 +138,12 @@ class Attempts:
 
     async def _with_steps(self, lease: Lease, handler: Handler, journal: Journal) -> Report | None:
         ending = None
+        defaults = (PATIENT_STEPS if lease.mailbox.get("on_failure") == "pause" else {}) | self.step_defaults
         if not lease.terms and (timeout := handler.options.get("timeout")):
             lease.timeout_at = lease.claimed_at + ms(timeout, "timeout")
         try:
             while ending is None or isinstance(ending, Rerun):
-                run = Run(lease, journal, self.settings, self.step_defaults | handler.task.step_defaults)
+                run = Run(lease, journal, self.settings, defaults | handler.task.step_defaults)
                 task = run.start(self._handle(lease, handler, run))
                 ending = await drive(run)
                 has_failed = isinstance(ending, Report) and ending.operation == "fail"
@@ -146,7 +154,8 @@ class Attempts:
                 if lease.reason != "parked":
                     await asyncio.wait([task])
         finally:
-            self.cache.put(lease, None if isinstance(ending, Report) and ending.operation == "complete" else journal)
+            self.cache.put(lease, None if isinstance(ending, Report) and ending.is_success else journal)
+            lease.task["steps"]["length"] = journal.length  # For a further run after a stale finish.
         return ending if isinstance(ending, Report) else None
 
     async def _handle(self, lease: Lease, handler: Handler, run: Run | None) -> Report:
@@ -154,18 +163,19 @@ class Attempts:
             lease.check()
             with _tracing.run_span(lease.task):
                 try:
-                    value = await handler(lease, run, self.middleware)
+                    report = await handler.report(lease, run, self.middleware, self.handlers)
                 finally:
                     if not lease.reason:
                         await lease.flush()
-            report = completed(value, handler.types[1])
         except BaseException as error:
             if lease.reason or (run and run.is_over):
                 if isinstance(error, Exception):
                     lease.log.warning("the handler of %s raised while it was unwound", lease.id, exc_info=error)
                 return GIVE_BACK
-            report = failed(error, lease.now())
-            if report.operation == "fail":
+            report = failed_under(lease, error)
+            if run and handler.actor and not run.activation and isinstance(error, Unreadable):
+                run.end(Misuse(str(error)))
+            elif report.operation == "fail":
                 trace = None if isinstance(error, Permanent | Transient) else error
                 lease.log.warning("%s (%s) has failed: %s", lease.id, handler.kind, error, exc_info=trace)
                 is_retried = _prepare_retry(lease, handler, error, report)
@@ -189,16 +199,26 @@ class Attempts:
             and not any(isinstance(leaf, Permanent | Transient) for leaf in leaves(error))
         )
 
-    async def _report(self, lease: Lease, report: Report) -> None:
-        lease.is_ending = True
+    async def _report(self, lease: Lease, report: Report) -> bool:
+        """Returns false if a finish has stored nothing, and its front must run again, alone."""
+        lease.is_ending, is_finish = True, report.operation == "finish_messages"
+        lease.mailbox.pop("followers", None)
         try:
-            await lease.call(report.operation, report.arguments, report.size)
+            answer = await lease.call(report.operation, report.arguments, report.size)
+            if is_finish and answer["outcome"] == "stale":
+                lease.mailbox["stored"] = answer["stored"]
+                return False
         except Refused as refusal:
-            if report.operation == "fail" or is_outage(refusal) or refusal.status in (401, 403):
+            # A key may lack the right to a tell or a state. Each further run would be refused again.
+            is_beyond_key = is_finish and (is_for_content(refusal) or refusal.code == "scope_missing")
+            if report.operation == "fail" or is_outage(refusal) or (refusal.status in (401, 403) and not is_beyond_key):
                 raise
+            if is_finish and len(report.arguments["messages"]) > 1:
+                return False
             if report.operation == "give_back":
                 # An older server lacks that call.
                 await lease.call("delay", {"delay_until": lease.claimed_at})
             else:
                 reason = f"the {report.operation} was refused: {refusal}"
                 await self._report(lease, failed(Permanent(reason, category="handler_result")))
+        return True

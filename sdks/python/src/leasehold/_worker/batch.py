@@ -50,7 +50,7 @@ class _Call:
 
 
 class Batcher:
-    OPERATIONS = ("complete", "fail", "renew", "write_steps", "poll_tasks")
+    OPERATIONS = ("complete", "finish_messages", "fail", "renew", "write_steps", "poll_tasks")
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport

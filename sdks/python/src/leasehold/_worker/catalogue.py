@@ -43,7 +43,7 @@ def _declarations(handler: Handler, polled: list[str], log: logging.Logger) -> l
         policy=policy_of(handler.options),
         payload_schema=schema,
     )
-    own = [lane for lane in lanes_of(handler.options) if lane in polled]
+    own = [lane for lane in lanes_of(handler.options) if lane in polled or handler.actor]
     return [declaration | {"lane_id": lane} for lane in own or polled]
 
 

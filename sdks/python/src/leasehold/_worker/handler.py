@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import base64
 import inspect
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, AsyncExitStack, ExitStack
 from functools import cached_property
-from typing import Any, get_type_hints
+from typing import Any
 
 from .._io import drive
-from .._values import Misfit, decode, varying_field
+from .._values import Misfit, annotated_types, decode, varying_field
 from ..context import Context, SyncContext
 from ..errors import Permanent
 from ..steps.api import Steps
@@ -18,6 +18,7 @@ from ..steps.blocking import SyncSteps
 from ..steps.run import Run
 from ..task import Task, as_task
 from .lease import Lease
+from .outcome import Report, completed
 from .threads import in_thread
 
 Middleware = Callable[[Context | SyncContext], AbstractContextManager[object] | AbstractAsyncContextManager[object]]
@@ -28,7 +29,10 @@ class Undecodable(Permanent):
 
 
 class Handler:
-    def __init__(self, task: Task[Any, Any] | str, function: Callable[..., Any]) -> None:
+    actor: str | None = None
+    """The name of its actor, for a method."""
+
+    def __init__(self, task: Task[Any, Any] | str, function: Callable[..., Any], *, is_method: bool = False) -> None:
         self._task, self.function = task, function
         self.task = as_task(task)
         self.kind, self.options = self.task.kind, self.task.options
@@ -38,7 +42,10 @@ class Handler:
             map(inspect.iscoroutinefunction, (function, inspect.unwrap(function), type(function).__call__))
         )
         signature = inspect.signature(function)
-        self.takes_steps, self._takes_ctx = "steps" in signature.parameters, "ctx" in signature.parameters
+        if is_method:
+            signature = signature.replace(parameters=list(signature.parameters.values())[1:])
+        self._gets_steps, self._takes_ctx = "steps" in signature.parameters, "ctx" in signature.parameters
+        self.takes_steps = self._gets_steps or is_method  # Any method parks on a state that it cannot read.
         others = [parameter for name, parameter in signature.parameters.items() if name not in ("steps", "ctx")]
         self._payload = others[0] if others and others[0].kind != inspect.Parameter.VAR_KEYWORD else None
         try:
@@ -53,31 +60,33 @@ class Handler:
         """The types of payload and result. With a kind as text they are the annotations, read at the first task."""
         if not isinstance(self._task, str):
             return self._task.input, self._task.output
-        target = inspect.unwrap(self.function)
-        wanted = {"return": inspect.signature(self.function).return_annotation}
-        wanted["payload"] = self._payload.annotation if self._payload else Any
-
-        # Only these two are resolved, because the others may name types that exist only for a type checker.
-        def holder() -> None: ...
-
-        holder.__annotations__ = {name: hint for name, hint in wanted.items() if hint is not inspect.Parameter.empty}
-        hints = get_type_hints(holder, getattr(target, "__globals__", {}), include_extras=True)
-        return hints.get("payload", Any), hints.get("return", Any)
+        return annotated_types(self.function, self._payload, {})
 
     def _arguments(self, payload: Any, steps: Any, ctx: Any) -> tuple[list[Any], dict[str, Any]]:
-        named = {"steps": steps} if self.takes_steps else {}
+        named = {"steps": steps} if self._gets_steps else {}
         if self._takes_ctx:
             named["ctx"] = ctx
         return [payload] if self._payload else [], named
 
-    async def __call__(self, lease: Lease, run: Run | None, middleware: Sequence[Middleware]) -> Any:
-        data = base64.b64decode(lease.task["payload"])
+    def _decode(self, data: bytes) -> Any:
         try:
-            payload = decode(data, self.types[0]) if self._payload else None
+            return decode(data, self.types[0]) if self._payload else None
         except Misfit as error:
             reason = f"the payload does not fit {self.kind!r}: {error}"
             raise Undecodable(reason, category="extractor_payload_decode") from None
-        if run and self._payload and (field := varying_field(data, payload, self.types[0])):
+
+    def _bound(self, ctx: Context | SyncContext) -> Callable[..., Any]:
+        return self.function
+
+    async def report(
+        self, lease: Lease, run: Run | None, middleware: Sequence[Middleware], handlers: Mapping[str, Handler]
+    ) -> Report:
+        """Runs the handler, and returns the call that stores its result."""
+        return completed(await self._value(lease, run, middleware), self.types[1])
+
+    async def _value(self, lease: Lease, run: Run | None, middleware: Sequence[Middleware]) -> Any:
+        payload = self._decode(data := base64.b64decode(lease.task["payload"]))
+        if self._gets_steps and self._payload and data and (field := varying_field(data, payload, self.types[0])):
             remedy = "send it with the payload, or make it in a step"
             lease.warn_once("", f"the payload of %s lacks %s, whose default is new on each run; {remedy}", field)
         steps, ctx = Steps(run) if run else None, Context(lease)
@@ -86,8 +95,8 @@ class Handler:
                 payload, SyncSteps(steps) if steps else None, SyncContext(ctx), run, middleware
             )
         positional, named = self._arguments(payload, steps, ctx)
-        if not middleware and not self._takes_ctx:
-            return await self.function(*positional, **named)
+        if not (middleware or self._takes_ctx or self.actor):
+            return await self._bound(ctx)(*positional, **named)
         async with AsyncExitStack() as stack:
             stack.push_async_callback(ctx._end_run)
             for manager in (wrap(ctx) for wrap in middleware):
@@ -95,7 +104,7 @@ class Handler:
                     stack.enter_context(manager)
                 else:
                     await stack.enter_async_context(manager)
-            return await self.function(*positional, **named)
+            return await self._bound(ctx)(*positional, **named)
 
     async def _in_thread(
         self, payload: Any, steps: SyncSteps | None, ctx: SyncContext, run: Run | None, middleware: Sequence[Middleware]
@@ -109,7 +118,7 @@ class Handler:
                 for manager in managers:
                     if isinstance(manager, AbstractContextManager):
                         stack.enter_context(manager)
-                return self.function(*positional, **named)
+                return self._bound(ctx)(*positional, **named)
 
         async with AsyncExitStack() as stack:
             stack.push_async_callback(ctx._end_run)  # A middleware may fail before the thread starts.

@@ -16,7 +16,7 @@ from typing import Any, Literal
 
 from .._once import Once
 from .._transport import is_outage
-from .._values import Json
+from .._values import Json, dumps
 from ..errors import LeaseholdError, Refused
 from ..steps.awaits import thread_of
 from .batch import Batcher
@@ -43,6 +43,18 @@ class Shield:
 shield: ContextVar[Shield | None] = ContextVar("shield", default=None)
 
 
+@dataclass(slots=True)
+class Output:
+    """The frames of one try of a step in a mailbox. A mark tells their readers that the step begins anew."""
+
+    step: str
+    owes_mark: bool
+    has_frames: bool = False
+
+
+output: ContextVar[Output | None] = ContextVar("output", default=None)
+
+
 def _is_full_store(error: LeaseholdError) -> bool:
     return isinstance(error, Refused) and (error.envelope.get("facts") or {}).get("subject") == "store"
 
@@ -59,6 +71,10 @@ class Lease:
         self.task, self._batcher, self._log, self._warned = task, batcher, log, warned
         self.terms: Json = task.get("terms") or {}
         """The limits of the execution. An older server sends none."""
+        self.mailbox: Json = task.get("actor") or {}
+        """Set for the message of an actor, and for an ordered task."""
+        self.may_repeat_body = task["attempt_index"] > 0
+        """True until a body has ended, if an earlier attempt may have been lost in one."""
         self.timeout_at: float = self.terms.get("attempt_timeout_at", math.inf)
         self.has_steps_2 = ((task.get("steps") or {}).get("version") or 1) >= 2
         self.id: str = task["id"]
@@ -177,6 +193,17 @@ class Lease:
         if self.reason and self.is_shielded:
             return  # The stream has closed.
         self.check()
+        if own := output.get():
+            if own.owes_mark:
+                self.mark_retry(own.step)
+            frame["correlation_id"], own.owes_mark, own.has_frames = own.step, False, True
+        self._buffer(frame, size)
+
+    def mark_retry(self, step: str) -> None:
+        payload = dumps({"step": step})
+        self._buffer({"frame_type": "step_retry", "correlation_id": step, "payload": payload.decode()}, len(payload))
+
+    def _buffer(self, frame: Json, size: int) -> None:
         self._frames.append((frame, size))
         self._appending = self._appending or asyncio.create_task(self._append_all(), context=Context())
 

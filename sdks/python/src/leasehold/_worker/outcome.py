@@ -8,12 +8,22 @@ from dataclasses import dataclass
 from typing import Any
 
 from .._values import Json, Misfit, encode, fitted, instant
-from ..errors import Delay, Permanent, StepFailed, Transient
+from ..errors import REJECTED, Delay, Permanent, StepFailed, Transient
 from .lease import Lease
 
 RESULT_BYTES_MAX = 1 << 20
 REASON_BYTES_MAX = 4096
 GIVE_BACK_MS = 5000
+
+_OWN_CATEGORIES = (
+    "actor_misused",
+    "budget_exceeded",
+    "extractor_payload_decode",
+    "handler_result",
+    "step_refused",
+    "wait_refused",
+)
+"""The final errors that the SDK raises."""
 
 _PACKAGE = os.path.dirname(os.path.dirname(__file__)) + os.sep
 
@@ -25,6 +35,10 @@ class Report:
     operation: str
     arguments: Json
     size: int = 0
+
+    @property
+    def is_success(self) -> bool:
+        return self.operation in ("complete", "finish_messages")
 
 
 GIVE_BACK = Report("give_back", {"started": True})
@@ -68,6 +82,25 @@ def failed(error: BaseException, now: int = 0) -> Report:
         "failure_class": "permanent" if isinstance(error, Permanent) else "transient",
     }
     return Report("fail", failure, REASON_BYTES_MAX)
+
+
+def failed_under(lease: Lease, error: BaseException) -> Report:
+    """As `failed`, with the rules of a mailbox if the task has one."""
+    report = failed(error, lease.now())
+    if lease.mailbox and report.operation == "fail":
+        failure, category = report.arguments, report.arguments["failure_category"]
+        if category == "extractor_payload_decode" and not raised_steps(error):
+            failure["failure_class"] = "transient"  # A deployment can heal it.
+        elif is_rejection(error):
+            failure["failure_category"] = fitted(REJECTED + category, 256)
+    return report
+
+
+def is_rejection(error: BaseException) -> bool:
+    """Returns true for the user's own `Permanent`, also out of a step or an ask."""
+    if isinstance(error := decisive(error), StepFailed):
+        return error._is_rejection
+    return isinstance(error, Permanent) and getattr(error, "category", None) not in _OWN_CATEGORIES
 
 
 def decisive(error: BaseException) -> BaseException:

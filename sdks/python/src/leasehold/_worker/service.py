@@ -56,7 +56,13 @@ class Service:
         self._loop = asyncio.get_running_loop()
         self._batcher = Batcher(transport)
         self._instance = f"{socket.gethostname()[:64]}-{os.getpid()}-{secrets.token_hex(4)}"
-        self._slots = Slots(worker._slots, worker._prefetch, self._stops)
+        # Actors have slots of their own, so that handlers which wait for them cannot take all.
+        self._slots = {
+            Slots(worker._slots, prefetch, self._stops): self._offer(lanes, has_actors=has_actors)
+            for has_actors, prefetch in ((False, worker._prefetch), (True, 0))
+            if (lanes := worker._lanes_of(actors=has_actors)) is not None
+        }
+        self.has_met_mailboxes = False
         self._tasks: set[asyncio.Task[None]] = set()
         self._stopped = asyncio.Event()
         self._declared: dict[tuple[str, str | None], list[str]] = {}
@@ -81,12 +87,13 @@ class Service:
         self._keeper = Keeper(self._transport.servers(), worker._lease_ms / 1000, worker._blocked_max, self._log)
         chores = [self._chore(self._tick()), self._chore(self._keeper.stand_in(self._batcher))]
         try:
-            chores.append(
-                self._chore(keep_declared(self._transport, worker._handlers.values(), worker.lanes, self._log))
-            )
+            lanes = worker._lanes_of(actors=False) or []
+            chores.append(self._chore(keep_declared(self._transport, worker._handlers.values(), lanes, self._log)))
+            for lane in {*lanes} & {*(worker._lanes_of(actors=True) or ())}:
+                self._log.warning("the tasks of the lane %r can take all slots of its actors; give each a lane", lane)
             pause = await self._declare()
-            polling = self._chore(self._poll())
-            chores += [polling, self._chore(self._stay_listed()), self._chore(self._keep_declared(pause))]
+            polling = [self._chore(self._poll(slots)) for slots in self._slots]
+            chores += [*polling, self._chore(self._stay_listed()), self._chore(self._keep_declared(pause))]
             self._log.info("worker %s polls %s", worker.name, ", ".join(worker.lanes))
             on_start()
             try:
@@ -118,41 +125,43 @@ class Service:
         task.add_done_callback(stop_at_error)
         return task
 
-    async def _drain(self, polling: asyncio.Task[None]) -> None:
-        running = self._slots.running
-        self._slots.advance()
-        self._slots.freed.set()
+    def _running(self) -> list[Lease]:
+        return [lease for slots in self._slots for lease in slots.running]
+
+    async def _drain(self, polling: list[asyncio.Task[None]]) -> None:
+        for slots in self._slots:
+            slots.advance()
+            slots.freed.set()
         poll_end = time.monotonic() + (0 if self._hangs_up else POLL_WAIT + 1)
         if self._tasks:
             await asyncio.wait(self._tasks, timeout=self._grace)
-        for lease in list(running):
+        for lease in self._running():
             lease.interrupt("shutdown")
-        await asyncio.wait([polling], timeout=max(poll_end - time.monotonic(), 0))
-        polling.cancel()
+        await asyncio.wait(polling, timeout=max(poll_end - time.monotonic(), 0))
+        for poll in polling:
+            poll.cancel()
         while self._tasks:
-            unreported = len(self._tasks) - len(running)
+            unreported = len(self._tasks) - len(self._running())
             await asyncio.wait(self._tasks, timeout=CANCEL_GRACE)
             # A long queue needs more time to go back, and gets it while it shrinks.
-            if not 0 < len(self._tasks) - len(running) < unreported:
+            if not 0 < len(self._tasks) - len(self._running()) < unreported:
                 break
-        for lease in running:
+        for lease in self._running():
             lease.log.warning("the handler of %s has not stopped; its lease lapses", lease.id)
 
-    def _offer(self) -> Json:
+    def _offer(self, lanes: list[str], *, has_actors: bool) -> Json:
         worker = self._worker
-        offer = {"worker_id": worker.name, "worker_instance_id": self._instance, "lanes": worker.lanes}
-        return present(**offer, capabilities=worker._offered() or None)
+        offer = {"worker_id": worker.name, "worker_instance_id": self._instance, "lanes": lanes}
+        return present(**offer, capabilities=worker._offered(actors=has_actors) or None)
 
-    async def _poll(self) -> None:
-        slots, lease_ms = self._slots, self._worker._lease_ms
-        # With a backlog, a poll waits until half of the queue is free.
-        refill = min(max(self._worker._prefetch // 2, 1), CREDITS_MAX)
-        fixed = {**self._offer(), "lease_ttl_ms": lease_ms, "max_wait_ms": POLL_WAIT * 1000, "payload_json": False}
+    async def _poll(self, slots: Slots) -> None:
+        lease_ms = self._worker._lease_ms
+        fixed = {**self._slots[slots], "lease_ttl_ms": lease_ms, "max_wait_ms": POLL_WAIT * 1000, "payload_json": False}
         credits, room_min, is_busy, outages = 0, 1, False, 0
 
         def request() -> Json:
             nonlocal credits
-            credits = min(slots.room, CREDITS_MAX)
+            credits = min(max(slots.room, 1), CREDITS_MAX)
             return {**fixed, "credits": credits}
 
         while not self.is_stopping:
@@ -179,19 +188,20 @@ class Service:
             if outages:
                 self._log.info("the server answers again")
             outages, is_busy = 0, len(answer["tasks"]) == credits
-            room_min = refill if is_busy or len(answer["tasks"]) > 1 else 1
             # An answer may have lain unread while the loop was blocked.
-            self._begin(answer["tasks"], is_late=time.monotonic() - sent > lease_ms / 3000)
+            self._begin(slots, answer["tasks"], is_late=time.monotonic() - sent > lease_ms / 3000)
+            # With a backlog, a poll waits until half of the queue is free.
+            room_min = min(max(slots.prefetch // 2, 1), CREDITS_MAX) if is_busy or len(answer["tasks"]) > 1 else 1
 
-    def _begin(self, tasks: list[Json], *, is_late: bool) -> None:
+    def _begin(self, slots: Slots, tasks: list[Json], *, is_late: bool) -> None:
         leases = [Lease(task, self._batcher, self._log, self._warned) for task in tasks]
         if leases:
             self._keeper.hold(leases)
         admitted, no_slot = list(filter(self._suspects.admits, leases)), self._loop.create_future()
-        turns = dict(zip(admitted, self._slots.enter(admitted, self._is_limited), strict=True))
+        turns = dict(zip(admitted, slots.enter(admitted, self._is_limited), strict=True))
         no_slot.set_result(False)
         for lease in leases:
-            task = asyncio.create_task(self._attempt(lease, turns.get(lease, no_slot), is_late))
+            task = asyncio.create_task(self._attempt(slots, lease, turns.get(lease, no_slot), is_late))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
@@ -202,16 +212,18 @@ class Service:
         handler = self._worker._handlers.get(lease.task["execution_kind"])
         return handler is not None and any(map(handler.options.get, ("quota", "timeout", "deadline")))
 
-    async def _attempt(self, lease: Lease, turn: Turn, is_late: bool) -> None:
+    async def _attempt(self, slots: Slots, lease: Lease, turn: Turn, is_late: bool) -> None:
+        self.has_met_mailboxes |= bool(lease.mailbox)
         try:
             await self._suspects.alone(lease)
-            await self.attempts.run(lease, turn, lambda: self._slots.leave(lease), is_late=is_late)
+            while await self.attempts.run(lease, turn, lambda: slots.leave(lease), is_late=is_late):
+                (turn,) = slots.enter([lease], self._is_limited)
         except Exception:
             lease.log.exception("%s cannot be run, so its lease lapses", lease.id)
         finally:
             self._keeper.drop(lease)
-            if self._suspects.pause:
-                self._slots.freed.set()
+            for paused in self._slots if self._suspects.pause else ():
+                paused.freed.set()
             self._suspects.leave(lease)
 
     async def _tick(self) -> None:
@@ -222,8 +234,7 @@ class Service:
             self._keeper.tick()
             if now - last > STALL:
                 self._log.warning("the event loop was blocked for %.0f s; standard error has the stacks", now - last)
-            running = self._slots.running
-            if len(running) < self._worker._slots or not all(lease.reason for lease in running):
+            if all(sum(bool(lease.reason) for lease in slots.running) < slots.count for slots in self._slots):
                 useful = now
             elif now - useful > STUCK_MAX:
                 raise LeaseholdError("cancelled handlers hold all slots; let long handlers watch ctx.cancelled")
@@ -232,7 +243,8 @@ class Service:
     async def _stay_listed(self) -> None:
         worker = self._worker
         kinds = sorted(worker._handlers) if len(worker._handlers) <= 256 else None
-        entry = present(**self._offer(), kinds=kinds, slots=worker._slots, version=worker._version)
+        offer = self._offer(worker.lanes, has_actors=True)
+        entry = present(**offer, kinds=kinds, slots=worker._slots * len(self._slots), version=worker._version)
         while True:
             try:
                 await self._transport.call("register_worker", entry, repeat=True)

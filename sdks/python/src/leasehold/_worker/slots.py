@@ -20,7 +20,7 @@ PREFETCH_PAUSE = 60
 
 class Slots:
     def __init__(self, count: int, prefetch: int, is_stopping: Callable[[], bool]) -> None:
-        self._count, self._is_stopping = count, is_stopping
+        self.count, self._is_stopping = count, is_stopping
         self.running: set[Lease] = set()
         self._prefetch, self._prefetch_from, self._claimed = prefetch, 0.0, 0
         self.freed = asyncio.Event()
@@ -35,7 +35,7 @@ class Slots:
     @property
     def room(self) -> int:
         """The number of further tasks that the worker may claim."""
-        return self._count + self.prefetch - self._claimed
+        return self.count + self.prefetch - self._claimed
 
     def enter(self, leases: list[Lease], is_limited: Callable[[Lease], bool]) -> list[Turn]:
         """Queues the tasks of one poll. A limited one gets a slot now or never. `leave` must follow for each."""
@@ -52,6 +52,14 @@ class Slots:
             self._prefetch_from = time.monotonic() + PREFETCH_PAUSE
             if lease not in self.running:
                 self.leave(lease)
+        if self._prefetch > self.count and (fair := next((one for one in leases if one.task.get("fair")), None)):
+            # A long queue in the worker would stand before the turns of all other keys.
+            self._prefetch = self.count
+            fair.log.warning(
+                "the lane %r is fair, so this worker prefetches at most %d tasks", fair.task["lane_id"], self.count
+            )
+            while self.room < 0 and self._priorities:
+                self.leave(next(reversed(self._waiting[self._priorities[0]])))
         return turns
 
     def leave(self, lease: Lease) -> None:
@@ -69,7 +77,7 @@ class Slots:
     def advance(self) -> None:
         """Fills the free slots. Once the worker stops, it ends every wait without a slot."""
         is_stopping = self._is_stopping()
-        while self._priorities and (is_stopping or len(self.running) < self._count):
+        while self._priorities and (is_stopping or len(self.running) < self.count):
             lease = next(iter(self._waiting[self._priorities[-1]]))
             self._end_wait(lease, has_slot=not is_stopping)
             if not is_stopping:

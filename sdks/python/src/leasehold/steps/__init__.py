@@ -1,7 +1,7 @@
 """Durable steps: a handler as straight-line code that survives crashes and deployments.
 
 ```text
-api, blocking             check the journal, queue entries and state their needs
+api, children, blocking   check the journal, queue entries and state their needs
 tries, choice, suspend    the rules of each kind of step
 body                      runs a body that has a time limit, or is shielded
 outcomes, order           deliver outcomes in the journal's order, and record the steps that are given up

@@ -3,99 +3,36 @@
 from __future__ import annotations
 
 import asyncio
-import math
-from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractContextManager
 from functools import partial
 from types import UnionType
-from typing import Any, Generic, NoReturn, TypeVar, Unpack, overload
+from typing import Any, NoReturn, TypeVar, Unpack, overload
 
-from .._values import Encoded, Misfit, When, decode, fitted, present
+from .._values import Encoded, Misfit, When, decode, present
 from .._worker.outcome import failed
 from .._worker.threads import invoke, users_line
-from ..errors import Permanent, StepFailed
-from ..task import In, Options, Out, Request, Task, as_task, child_options
+from ..errors import Permanent
 from ..wait import Resumed, Wait
-from .choice import Branch, Choice, Won, child_result, close, has_timed_out, new_sleeps, slept, timer
-from .entries import NAME_BYTES_MAX, VALUE_BYTES_MAX, Entry, Misuse, Need, Restart, other_kind
-from .run import Run
+from .children import ChildSteps, Name, Spawned
+from .choice import Branch, Choice, Won, close, has_timed_out, new_sleeps, slept, timer
+from .entries import HOLDS_KEY, Restart
 from .suspend import Suspension
 from .transaction import Transaction
 from .tries import RENAME, Step, StepOptions, Tries, storable
 
+__all__ = ["Name", "Spawned", "Steps"]
+
 T = TypeVar("T")
 D = TypeVar("D")
-
-Name = str | tuple[object, ...]
-"""A text, or a text with ids: `("page", 7)` is `page/7`. Each name is used once in a run."""
-
-_CHILD_REMEDY = "let the child return the type that its task declares"
-
-
-class Spawned(Generic[Out]):
-    """A child. Awaiting it waits until the child exists, not until it ends."""
-
-    def __init__(self, run: Run, name: str, output: Any) -> None:
-        self._run, self._name, self._output = run, name, output
-        self._awaits = 0
-
-    def _next_await(self) -> str:
-        """Names one await of the child's end, because the handler may give that up and await the child again."""
-        self._awaits += 1
-        return self._name if self._awaits == 1 else fitted(f"{self._name}#{self._awaits}", NAME_BYTES_MAX)
-
-    def __await__(self) -> Generator[Any, None, Spawned[Out]]:
-        yield from self.id().__await__()
-        return self
-
-    async def id(self) -> str:
-        """Returns the child's id, once it exists."""
-
-        def check() -> str | Need:
-            record = self._run.journal.records.get(self._name)
-            if record and not record.child_id:
-                raise other_kind(self._name, record)
-            return (record and record.child_id) or Need("write", self._name)
-
-        run, name = self._run, self._name
-        try:
-            id = await run.until(name, check)
-        except StepFailed:
-            await self.result()  # Raises the refusal in its turn.
-            raise
-        seq = run.journal.records[name].seq
-        await run.outcomes.turn(name, lambda: (seq, math.inf))
-        return id
-
-    async def result(self) -> Out:
-        """Waits for the child's result. Raises `StepFailed` for any other end."""
-        run, name = self._run, self._name
-        ended = partial(run.until, name, lambda: child_result(run.journal, name))
-        return await self._decode(
-            await run.outcomes.deliver(self._next_await(), ended, lambda: run.journal.place(name))
-        )
-
-    async def _decode(self, value: bytes | None) -> Out:
-        result: Out = await self._run.decode(self._name, value, self._output, _CHILD_REMEDY)
-        return result
 
 
 async def _at_once() -> None:
     """Stands for the work of a step whose result is stored."""
 
 
-class Steps:
+class Steps(ChildSteps):
     """The steps of one run. Each returns its stored outcome if the journal has one under its name."""
-
-    def __init__(self, run: Run, prefix: str = "") -> None:
-        self._run, self._prefix = run, prefix
-
-    def _full(self, name: Name) -> str:
-        return self._prefix + ("/".join(map(str, name)) if isinstance(name, tuple) else name)
-
-    def _claim(self, name: Name) -> str:
-        self._run.claim(full := self._full(name))
-        return full
 
     def _check_body(self, name: Name, body: object) -> None:
         record = self._run.journal.records.get(self._full(name))
@@ -186,72 +123,6 @@ class Steps:
         ended = partial(run.until, full, lambda: slept(run.journal, full))
         await run.outcomes.deliver(full, ended, lambda: run.journal.place(full))
 
-    def spawn(
-        self,
-        name: Name,
-        task: Task[In, Out] | str,
-        payload: In | None = None,
-        *,
-        detached: bool = False,
-        **options: Unpack[Options],
-    ) -> Spawned[Out]:
-        """Creates a child exactly once, also if nobody awaits it.
-
-        An end of this execution without success cancels the child, unless it is `detached`.
-        """
-        run, task, full = self._run, as_task(task), self._claim(name)
-        record = run.journal.records.get(full)
-        if record and record.kind != "child" and isinstance(error := other_kind(full, record), Misuse):
-            run.misuse(full, error)
-        elif not record and not run.ending:
-            try:
-                request = Request.of(task, payload, child_options(options))
-                if (size := len(request.payload.data)) > VALUE_BYTES_MAX:
-                    raise ValueError(f"payload_too_large: the payload has {size} bytes; pass a reference")
-                child = request.body() | ({"detached": True} if detached else {})
-                former = run.journal.former_children.get(full) if run.lease.has_steps_2 else None
-                run.write(Entry(present(kind="spawn", name=full, child=child, of=former), child_size=size))
-            except ValueError as fault:
-                run.write(run.refuse(full, fault))
-        return Spawned(run, full, task.output)
-
-    async def call(
-        self, name: Name, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[Options]
-    ) -> Out:
-        """Creates a child and returns its result. Raises `StepFailed` for any other end."""
-        return await self.spawn(name, task, payload, **options).result()
-
-    async def all(self, children: Iterable[Spawned[Out]]) -> list[Out]:
-        """Waits for every child, and wakes once. Returns the results in order, or raises the first failure."""
-        journal, children, ended = self._run.journal, list(children), 0
-        sources = [("spawn", child._name) for child in children]
-
-        def check() -> list[Any] | Need:
-            nonlocal ended
-            while ended < len(sources) and journal.ended_by(sources[ended][1]):
-                ended += 1
-            if ended < len(sources):
-                return Need("all", sources[ended][1], sources)
-            values, failures = [], []
-            for _, name in sources:
-                try:
-                    values.append(child_result(journal, name))
-                except StepFailed as failure:
-                    failures.append(failure)
-            if failures:
-                failures[0].others = failures[1:]
-                raise failures[0]
-            return values
-
-        if not children:
-            return await self._run.until("all", list)
-        values = await self._run.outcomes.deliver(
-            children[0]._next_await(),
-            lambda: self._run.until("all", check),
-            lambda: max(journal.place(name) for _, name in sources),
-        )
-        return [await child._decode(value) for child, value in zip(children, values, strict=True)]
-
     @overload
     async def receive(self, name: Name, topic: str, *, returns: type[T], timeout: None = None) -> T: ...
     @overload
@@ -319,6 +190,7 @@ class Steps:
 
     async def wait(self, name: Name, wait: Wait) -> Resumed:
         """Suspends the execution until approvals or signals have come. Nothing else may be awaited beside it."""
+        self._run.forbid_in_method(HOLDS_KEY, unless_held=True)
         return await Suspension(self._run, self._claim(name), wait).outcome()
 
     def carried(self, default: Any = None, *, returns: Any = Any) -> Any:
@@ -333,6 +205,7 @@ class Steps:
 
     async def restart(self, value: Any = None) -> NoReturn:
         """Runs the handler from its first line, with an empty journal and this value as `carried`."""
+        self._run.forbid_in_method("a restart would block its key; keep the value in the state, and use self.tell")
         await self._run.until("restart", lambda: None)
         try:
             ending = Restart(storable(value, bytes if isinstance(value, bytes) else Any))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from types import UnionType
 from typing import Any, Generic, NoReturn, TypeVar, Unpack, overload
@@ -12,6 +12,7 @@ from .. import _django
 from .._blocking import blocking
 from .._values import When
 from .._worker.threads import guest, on_loop, users_line
+from ..actors.definition import A, Address, Args, MethodOf, R
 from ..errors import Interrupted
 from ..task import In, Options, Out, Task
 from .api import Name, Spawned, Steps
@@ -140,6 +141,60 @@ class SyncSteps(_OnLoop):
 
     def call(self, name: Name, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[Options]) -> Out:
         return self._await(self._async.call(name, task, payload, **options))
+
+    @overload
+    def ask(
+        self,
+        name: Name,
+        to: Address[A],
+        method: MethodOf[A, *Args, Awaitable[R]],
+        /,
+        *argument: *Args,
+        undo: MethodOf[A, *Args, object] | None,
+        **options: Unpack[Options],
+    ) -> R: ...
+    @overload
+    def ask(
+        self,
+        name: Name,
+        to: Address[A],
+        method: MethodOf[A, *Args, R],
+        /,
+        *argument: *Args,
+        undo: MethodOf[A, *Args, object] | None,
+        **options: Unpack[Options],
+    ) -> R: ...
+    @overload
+    def ask(
+        self,
+        name: Name,
+        to: Address[Any],
+        method: str,
+        argument: Any = ...,
+        /,
+        *,
+        undo: str | None,
+        **options: Unpack[Options],
+    ) -> Any: ...
+    def ask(self, name: Name, to: Address[Any], method: Any, /, *arguments: Any, undo: Any, **options: Any) -> Any:  # type: ignore[misc]
+        return self._await(self._async.ask(name, to, method, *arguments, undo=undo, **options))
+
+    @overload
+    def tell(
+        self,
+        name: Name,
+        to: Address[A],
+        method: MethodOf[A, *Args, object],
+        /,
+        *argument: *Args,
+        **options: Unpack[Options],
+    ) -> SyncSpawned[Any]: ...
+    @overload
+    def tell(
+        self, name: Name, to: Address[Any], method: str, argument: Any = ..., /, **options: Unpack[Options]
+    ) -> SyncSpawned[Any]: ...
+    def tell(self, name: Name, to: Address[Any], method: Any, /, *arguments: Any, **options: Any) -> SyncSpawned[Any]:  # type: ignore[misc]
+        return SyncSpawned(self._now(lambda: self._async.tell(name, to, method, *arguments, **options)))
 
     def all(self, children: Iterable[SyncSpawned[Out]]) -> list[Out]:
         return self._await(self._async.all([child._async for child in children]))

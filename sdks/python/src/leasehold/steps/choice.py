@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from .._values import Json, Misfit, When, decode, encode, instant, wait_ms
 from .._worker.outcome import later
 from ..errors import StepFailed
-from .entries import NAME_BYTES_MAX, Entry, Misuse, Need, Source, other_kind
+from .entries import HOLDS_KEY, NAME_BYTES_MAX, Entry, Misuse, Need, Source, other_kind
 from .journal import Journal, Place
 from .run import Run
 
@@ -90,6 +90,8 @@ class Choice:
             run.claim(timer)
         if branches and name in run.journal.records:
             return
+        if any(branch.kind == "message" for branch in branches.values()):
+            run.forbid_in_method(HOLDS_KEY, unless_held=True)
         if not branches or not all(isinstance(label, str) for label in branches):
             run.misuse(name, "give it at least one branch, and each branch a text as its name")
         elif not all(1 <= len(topic.encode()) <= NAME_BYTES_MAX for _, topic in self._sources.values()):

@@ -43,7 +43,7 @@ async def drive(run: Run) -> Ending:
             ending = await driver.write([entry], None, may_park=True) or GIVE_BACK
         elif isinstance(ending, Parked):
             run.outcomes.log_other_path()
-        elif isinstance(ending, Report) and ending.operation == "complete":
+        elif isinstance(ending, Report) and ending.is_success:
             run.outcomes.log_other_path()
             run.outcomes.log_leftovers()
         if isinstance(ending, Parked):

@@ -17,6 +17,11 @@ VALUE_BYTES_MAX = 8 << 20
 EARLIER_WAIT = "leasehold.wait/"
 """With a step's key, the name of a wait's outcome that was stored before its step."""
 
+HOLDS_KEY = (
+    "it waits for a person or a topic, which blocks all messages of its key; note the question in the state "
+    "and take the answer in another method, or declare holds_key"
+)
+
 Source = tuple[str, str]
 """What can end a wait: `sleep`, `error` or `spawn` with the name of a step, or `message` with a topic."""
 

@@ -162,6 +162,7 @@ class Journal:
             case "spawn" if name in self.records and self.records[name].seq == entry.get("undoes"):
                 self._undone[entry["undoes"]] = self.records[name], self.generation(name)
                 self._forget(name)  # The step runs again, unless `kept` follows.
+                self.former_children.pop(name, None)  # An ask that is undone needs a new message.
             case "kept" if name and name not in self.records and entry["undoes"] in self._undone:
                 self.records[name], self._forgotten[name] = self._undone.pop(entry["undoes"])
             case "gave_up" if name:

@@ -65,6 +65,8 @@ class Outcomes:
         except asyncio.CancelledError:
             self.give_up(name)
             raise
+        finally:
+            run.returns()
         self._undelivered.pop(name, None)
         self.last_failure = ()
         return value

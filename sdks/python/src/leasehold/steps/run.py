@@ -7,17 +7,21 @@ from collections import Counter, deque
 from collections.abc import Callable, Coroutine, Iterator
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, NoReturn, TypeVar
+from typing import TYPE_CHECKING, Any, NoReturn, TypeVar
 
 from .._values import Json, Misfit, decode, fitted
 from .._worker.lease import Lease
-from .._worker.outcome import GIVE_BACK
+from .._worker.outcome import GIVE_BACK, failed
 from .._worker.threads import in_thread, users_line
+from ..errors import REJECTED, StepFailed
 from .branches import Branches, current_body
 from .entries import CALM, NAME_BYTES_MAX, Ending, Entry, Misuse, Need, error_entry
 from .journal import Journal, Record
 from .order import Order
 from .outcomes import Outcomes
+
+if TYPE_CHECKING:
+    from ..actors.activation import Activation
 
 T = TypeVar("T")
 
@@ -62,6 +66,9 @@ class Run:
         self.has_journal, self.needs_journal = journal.is_begun, False
         self.loop, self.changed = asyncio.get_running_loop(), asyncio.Event()
         self.named: set[str] = set()
+        self.messages: set[str] = set()
+        """The names of its children in mailboxes."""
+        self.activation: Activation | None = None
         self.branches = Branches(self.changed)
         self.order, self.outcomes = Order(self), Outcomes(self)
         self._blocked: dict[str | None, dict[asyncio.Future[None], Need]] = {}
@@ -107,11 +114,23 @@ class Run:
     def misuse(self, name: str, reason: object) -> None:
         self.end(Misuse(f'step "{fitted(name, NAME_BYTES_MAX)}"{users_line()}: {reason}'))
 
+    def forbid_in_method(self, reason: str, *, unless_held: bool = False) -> None:
+        """Fails an actor's message for good. A park would block its key."""
+        if self.activation and not (unless_held and self.activation.method.holds_key):
+            self.end(failed(self.activation.misuse(reason)))
+
+    def returns(self) -> None:
+        """Notes that a step returns to a method, which may then change its state beside a running body."""
+        if self.activation:
+            self.activation.unmark()
+
     def claim(self, name: str) -> None:
         """Reserves a name for one call."""
         self._check_place(name)
         self.branches.moves += 1
         self.outcomes.failed.clear()
+        if self.activation and self.bodies:
+            self.activation.mark()
         if not 1 <= (size := len(name.encode(errors="replace"))) <= NAME_BYTES_MAX or fitted(name, size) != name:
             self.misuse(name, f"the name has {size} bytes; use 1 to {NAME_BYTES_MAX}, of UTF-8 without NUL")
         elif name in self.named:
@@ -154,6 +173,11 @@ class Run:
             except Misuse as misuse:
                 self.misuse(name, misuse)
                 outcome = CALM
+            except StepFailed as failure:
+                for one in failure, *failure.others:
+                    if (self.lease.mailbox or one.name in self.messages) and one.category.startswith(REJECTED):
+                        one.category, one._is_rejection = one.category.removeprefix(REJECTED), True
+                raise
             if not isinstance(outcome, Need):
                 return outcome
             await self._block(outcome)

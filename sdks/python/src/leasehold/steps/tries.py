@@ -13,8 +13,9 @@ from typing import Any
 
 from .. import _tracing
 from .._values import Duration, Encoded, Misfit, decode, encode, ms
-from .._worker.lease import is_for_content
-from .._worker.outcome import GIVE_BACK, decisive, failed, later
+from .._worker.lease import Output, is_for_content, output
+from .._worker.outcome import GIVE_BACK, decisive, failed_under, later
+from .._worker.threads import users_line
 from ..errors import LeaseholdError, Permanent, Transient
 from ..task import Backoff, Child, StepDefaults, check_options, policy_of, retried_as
 from .body import Body, Outcome
@@ -89,6 +90,8 @@ class Tries:
         self._queued: tuple[int | None, Need] | None = None
         """The `seq` of the name's entry before the queued one, and the need until that changes."""
         self._body: Body | None = None
+        self._output: Output | None = None
+        self._line = users_line() if run.activation else ""
         self._is_decided = self._is_abandoned = False
 
     async def outcome(self, body: Try, prepare: Callable[[Step], Awaitable[None]] | None = None) -> Any:
@@ -154,6 +157,10 @@ class Tries:
 
     async def _call(self, step: Step, body: Try) -> Outcome:
         run, task, token = self._run, asyncio.current_task(), current_body.set(self._body)
+        self._output = Output(step.name, run.lease.may_repeat_body) if run.lease.mailbox else None
+        outer = output.set(self._output)
+        if run.activation:
+            run.activation.mark()
         try:
             with _tracing.step_span(step.name):
                 entry = self._result(await body(step))
@@ -169,6 +176,10 @@ class Tries:
             return self._error(step, error)
         finally:
             current_body.reset(token)
+            output.reset(outer)
+            run.lease.may_repeat_body = False
+            if run.activation and not run.is_over:
+                run.activation.end_body(run, step.name, self._line)
 
     def _store(self, entry: Entry) -> None:
         run, name, took = self._run, self._name, time.monotonic() - self._began
@@ -222,7 +233,7 @@ class Tries:
                 return later(run.lease, f"{error._lease_call} has failed in step {step.name!r}: {error}")
             if error._lease_call == "append_frame":
                 error = Permanent(f"its frames are refused: {error}", category="step_refused")
-        report = failed(error, run.lease.now())
+        report = failed_under(run.lease, error)
         if report.operation != "fail":
             return report  # A budget without room delays the whole execution.
         if run.is_over or isinstance(run.ending, Misuse):
@@ -237,6 +248,8 @@ class Tries:
             may_retry = False
         if may_retry and step.retry_count < options.get("retries", 3):
             entry.members["sleep_ms"] = _pause_ms(options.get("backoff", Backoff()), step.retry_count)
+            if self._output and (self._output.has_frames or self._output.owes_mark):
+                run.lease.mark_retry(step.name)
         return entry
 
 

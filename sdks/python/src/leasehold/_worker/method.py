@@ -1,0 +1,127 @@
+"""Runs a message of an actor, and the pure messages that follow it, for one `finish_messages`."""
+
+from __future__ import annotations
+
+import inspect
+import json
+import time
+from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property, partial
+from typing import Any
+
+from pydantic_core import to_json
+
+from .._values import Json, Verbatim, dumps, present
+from ..actors.activation import Activation, Ended, current
+from ..actors.definition import Method
+from ..actors.state import Stored
+from ..context import Context, SyncContext
+from ..errors import Permanent
+from ..steps.run import Run
+from .handler import Handler, Middleware
+from .lease import Lease
+from .outcome import Report, failed, is_rejection
+
+BATCH_TIME = 0.1
+ITEMS_MAX = 96
+
+BYTES_MAX = 2 << 20
+"""The outcomes of one batch. With the largest state they stay below the server's 4 MiB."""
+
+
+class MethodHandler(Handler):
+    def __init__(self, method: Method, function: Callable[..., Any]) -> None:
+        super().__init__(method.untyped, function, is_method=True)
+        self.method, self.actor = method, method.actor.name
+        self.options = {**self.options, "lane": self.options.get("lane") or method.actor.lane}
+
+    @cached_property
+    def types(self) -> tuple[Any, Any]:
+        return self.method.task.input, self.method.task.output
+
+    def _decode(self, data: bytes) -> Any:
+        if self.method.has_default and not data:
+            return self.method.payload(())
+        return super()._decode(data)
+
+    def _bound(self, ctx: Context | SyncContext) -> Callable[..., Any]:
+        activation = current.get()
+        assert activation
+        activation.ctx = ctx
+        return partial(self.function, activation.state.actor)
+
+    async def report(
+        self, lease: Lease, run: Run | None, middleware: Sequence[Middleware], handlers: Mapping[str, Handler]
+    ) -> Report:
+        assert run
+        if (part := lease.mailbox).get("name") != self.actor or part.get("ordered"):
+            remedy = "send it with client.actor or `leasehold actor tell`"
+            raise Permanent(f"{self.kind} is a method, but was submitted as a task; {remedy}", category="actor_misused")
+        snapshot = json.loads(part["stored"])
+        before, front = Stored.of(snapshot), lease.task["execution_id"]
+        ends = [await self._end(run, front, before, partial(self._value, lease, run, middleware))]
+        if self.method.is_pure:
+            await _follow(run, ends, json.loads(part.get("followers", "[]")), handlers)
+        finish = present(version=snapshot.get("version"), pure=self.method.is_pure or None)
+        if (after := ends[-1].stored) != before:
+            finish |= {"state": Verbatim(after.data), "schema": after.schema} if after.data else {"delete": True}
+        finish["messages"] = [Verbatim(end.message) for end in ends]
+        return Report("finish_messages", finish, len(after.data or b"") + sum(len(end.message) for end in ends))
+
+    async def _end(self, run: Run, id: str, stored: Stored, call: Callable[[], Any]) -> Ended:
+        """Runs one message. The rejection of a pure one is an outcome too, so that its batch goes on."""
+        try:
+            if self.method.is_pure and run.settings.reruns:
+                await self._activate(run, id, stored, call)
+            return await self._activate(run, id, stored, call)
+        except Exception as error:
+            if not (self.method.is_pure and is_rejection(error)):
+                raise
+            failure = failed(error).arguments
+            rejected = {"reason": failure["failure_reason"], "category": failure["failure_category"]}
+            return Ended(dumps({"execution_id": id, "rejected": rejected}), stored)
+
+    async def _activate(self, run: Run, id: str, stored: Stored, call: Callable[[], Any]) -> Ended:
+        activation = run.activation = Activation(self.method, stored, run.lease)
+        token = current.set(activation)
+        try:
+            value = await call()
+        except Exception:
+            if not activation.fault:
+                raise
+        finally:
+            activation.is_over = True
+            current.reset(token)
+        if activation.fault:
+            raise activation.fault
+        return activation.end(id, value)
+
+    async def _call_follower(self, run: Run, payload: Any) -> Any:
+        """Runs on the event loop in both styles, because a pure method does not block."""
+        if payload is None and self.method.has_default:
+            raise LookupError("a follower's null may be an argument, or none")
+        assert run.activation
+        arguments, _ = self._arguments(self._decode(to_json(payload)), None, None)
+        value = self.function(run.activation.state.actor, *arguments)
+        return await value if inspect.isawaitable(value) else value
+
+
+async def _follow(run: Run, ends: list[Ended], followers: list[Json], handlers: Mapping[str, Handler]) -> None:
+    """Appends the outcomes of followers, up to the first that must run as a front."""
+    until, items, size = time.monotonic() + BATCH_TIME, ends[0].items, len(ends[0].message)
+    for follower in followers:
+        handler, id = handlers.get(follower["execution_kind"]), follower["execution_id"]
+        if ends[-1].tells_itself or time.monotonic() >= until:
+            return
+        if not (isinstance(handler, MethodHandler) and handler.method.is_pure):
+            return
+        try:
+            end = await handler._end(
+                run, id, ends[-1].stored, partial(handler._call_follower, run, follower["payload"])
+            )
+        except (Exception, SystemExit) as error:
+            run.lease.log.debug("%s is left out of its batch: %r", id, error)
+            return
+        if (items := items + end.items) > ITEMS_MAX or (size := size + len(end.message)) > BYTES_MAX:
+            return
+        ends.append(end)

@@ -1,0 +1,135 @@
+"""Collects the changes of one run of a method, and notices its misuse."""
+
+from __future__ import annotations
+
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from .._values import Json, Misfit, Verbatim, dumps, encode, present
+from .._worker.outcome import failed
+from .._worker.threads import users_line
+from ..errors import Permanent
+from ..steps.branches import current_body
+from ..task import Request
+from .definition import MESSAGE_BYTES_MAX, Address, Method
+from .state import STATE_BYTES_MAX, State, Stored, dump
+
+if TYPE_CHECKING:
+    from .._worker.lease import Lease
+    from ..context import Context, SyncContext
+    from ..steps.run import Run
+
+_OUTSIDE = "which a later run skips; return the value, and use it outside the body"
+
+current: ContextVar[Activation | None] = ContextVar("activation", default=None)
+
+
+class Ended(NamedTuple):
+    """The outcome of one message, with the state that it leaves."""
+
+    message: bytes
+    stored: Stored
+    items: int = 0
+    """The number of its tells and reminders."""
+    tells_itself: bool = False
+
+
+class Activation:
+    def __init__(self, method: Method, stored: Stored, lease: Lease) -> None:
+        self.method, self.lease = method, lease
+        self.address = Address(method.actor.model, lease.task["actor"]["key"])
+        self.state = State(method.actor, stored)
+        self.ctx: Context | SyncContext | None = None
+        self.fault: Permanent | None = None
+        """The first misuse. It fails the message, also if the method catches it."""
+        self.is_over = self._tells_itself = self._forgets_all = False
+        self._tells: list[Json] = []
+        self._reminders: list[bytes] = []
+        self._mark: bytes | None = None
+        """The state that running bodies must leave alone, while only they can change it."""
+        object.__setattr__(self.state.actor, "__activation__", self)
+        if unknown := ", ".join(self.state.unknown):
+            lease.warn_once(unknown, "%s keeps members of its actor's state that this code lacks: %s", unknown)
+
+    def context(self) -> Context | SyncContext:
+        if not self.ctx:  # A follower has no lease, so it is left out and runs as the next front.
+            raise self.misuse("it uses ctx in a batch")
+        return self.ctx
+
+    def misuse(self, reason: str, line: str | None = None) -> Permanent:
+        text = f"{self.method.kind}{users_line() if line is None else line}: {reason}"
+        self.fault = self.fault or Permanent(text, category="actor_misused")
+        return self.fault
+
+    def tell(self, request: Request, to: Address[Any] | None = None) -> None:
+        self._check_place("tells")
+        self._tells.append(request.body())
+        self._tells_itself |= to == self.address
+
+    def remind(self, change: Json, request: Request | None) -> None:
+        self._check_place("changes a reminder")
+        if [data := dumps(change | present(message=request and request.body()))] != self._reminders[-1:]:
+            self._reminders.append(data)
+
+    def delete(self) -> None:
+        self._check_place("deletes the state")
+        self.state.reset()
+        self._reminders, self._forgets_all = [], True
+
+    def _check_place(self, deed: str) -> None:
+        if self.is_over:
+            raise RuntimeError(f"{self.method.kind} {deed} after its end; await that work in the method")
+        if current_body.get():  # The body goes on, so that its result and its undo are stored.
+            self.misuse(f"it {deed} in the body of a step, {_OUTSIDE}")
+
+    def check_send(self, to: Address[Any], namespace: str | None, *, waits: bool) -> None:
+        """Refuses a client's send that would outlive a failure, or would wait for this very message."""
+        own = self.lease.task["namespace"]
+        if waits and to == self.address and (namespace or own) == own:
+            raise self.misuse("a client asks the method's own actor, which waits for it; call the method directly")
+        if not current_body.get():
+            raise self.misuse(f"a client sends to {to}, which each run would repeat; use self.tell or steps.ask")
+
+    def mark(self) -> None:
+        self._mark = self._snapshot()
+
+    def unmark(self) -> None:
+        self._mark = None
+
+    def end_body(self, run: Run, name: str, line: str) -> None:
+        if self._mark is not None and self._mark != self._snapshot():
+            self.misuse(f'the state changes in the body of step "{name}", {_OUTSIDE}', line)
+        if self.fault:
+            run.end(failed(self.fault))
+
+    def _snapshot(self) -> bytes:
+        try:
+            return dump(self.state.actor)
+        except Misfit as error:  # Only the method's end must find a state that fits.
+            return str(error).encode()
+
+    def end(self, id: str, value: Any) -> Ended:
+        """Raises `Permanent` if the result or the state cannot be stored."""
+        subject = "result"
+        try:
+            result = encode(value, self.method.task.output)
+            if not result.is_json:
+                raise Misfit("it is bytes; return JSON")
+            if (size := len(result.data)) > MESSAGE_BYTES_MAX:
+                raise Misfit(f"payload_too_large: it has {size} bytes, at most {MESSAGE_BYTES_MAX}; return a reference")
+            subject = "state"
+            stored = self.state.result()
+        except Misfit as error:
+            reason = f"the {subject} of {self.method.kind} cannot be stored: {error}"
+            raise Permanent(reason, category="handler_result") from None
+        if (size := len(stored.data or b"")) > STATE_BYTES_MAX // 2:
+            text = f"%s leaves a state of %d bytes in %s, of at most {STATE_BYTES_MAX}; spread it over more keys"
+            self.lease.warn_once(self.address, text, size, self.address)
+        message = present(
+            execution_id=id,
+            result=None if value is None else Verbatim(result.data),
+            tells=self._tells or None,
+            forget_all=self._forgets_all or None,
+            reminders=list(map(Verbatim, self._reminders)) or None,
+        )
+        return Ended(dumps(message), stored, len(self._tells) + len(self._reminders), self._tells_itself)

@@ -1,0 +1,131 @@
+"""The base class of a durable actor."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, ClassVar, Self, Unpack, cast, overload
+
+from pydantic import BaseModel
+
+from .._values import Duration, Json, instant, ms, time_of, wait_ms
+from ..task import In, Options, Request, Task, child_options
+from .definition import A, Address, Args, Definition, Key, MethodOf, MethodOptions, posted
+
+if TYPE_CHECKING:
+    from ..context import Context, SyncContext
+    from .activation import Activation
+
+
+class ReminderOptions(Options, total=False):
+    """Exactly one of four times, and the options of the reminder's message."""
+
+    after: Duration
+    """Replaces the reminder of this name, as `at` does."""
+    at: datetime
+    within: Duration
+    """Keeps an earlier time, so that steady traffic does not put the reminder off."""
+    every: Duration
+    """Repeats it. The same period keeps its rhythm."""
+
+
+_TIMES = {"after": wait_ms, "within": wait_ms, "every": ms}
+
+
+class Actor(BaseModel):
+    """A Pydantic model whose fields are the state of one key, and whose public methods are its messages.
+
+    Declare it as `class Cart(Actor, name="cart")`, with a `schema` and the options of `method` if it needs them.
+    A method's changes, tells and reminders are stored together when it returns, and dropped if it raises.
+    """
+
+    __slots__ = ("__activation__",)
+    __leasehold_actor__: ClassVar[Definition]
+
+    def __init_subclass__(cls, name: str | None = None, schema: int = 1, **options: Unpack[MethodOptions]) -> None:
+        super().__init_subclass__()
+
+    @classmethod
+    def __pydantic_init_subclass__(cls, name: str | None = None, **options: Any) -> None:
+        if name is not None:
+            cls.__leasehold_actor__ = Definition(cls, name, options.pop("schema", 1), options)
+        elif options:
+            raise TypeError(f"{cls.__name__} has options but no name; a class without a name is only a base")
+
+    @classmethod
+    def at(cls, key: Key) -> Address[Self]:
+        """Returns the address of the actor with this key."""
+        return Address(cls, key)
+
+    @classmethod
+    def migrate(cls, schema: int, state: Json, /) -> Json:
+        """Returns a state of a lower schema in the present one. Override it when you raise `schema`."""
+        raise NotImplementedError(f"{cls.__name__} has no classmethod migrate(schema, state)")
+
+    @property
+    def key(self) -> str:
+        return _running(self).address.key
+
+    @property
+    def now(self) -> datetime:
+        """The server's time at the start of this attempt."""
+        return time_of(_running(self).lease.task["actor"]["now"])
+
+    @property
+    def ctx(self) -> Context:
+        """The `ctx` of this message. In a plain `def` it blocks, and `sync_ctx` has that type."""
+        return cast("Context", _running(self).context())
+
+    @property
+    def sync_ctx(self) -> SyncContext:
+        return cast("SyncContext", _running(self).context())
+
+    @overload
+    def tell(
+        self, to: Address[A], method: MethodOf[A, *Args, object], /, *argument: *Args, **options: Unpack[Options]
+    ) -> None: ...
+    @overload
+    def tell(self, to: Address[Any], method: str, argument: Any = ..., /, **options: Unpack[Options]) -> None: ...
+    @overload
+    def tell(self, method: MethodOf[Self, *Args, object], /, *argument: *Args, **options: Unpack[Options]) -> None: ...
+    @overload
+    def tell(self, task: Task[In, Any] | str, payload: In | None = ..., /, **options: Unpack[Options]) -> None: ...
+    def tell(self, target: Any, /, *arguments: Any, **options: Any) -> None:  # type: ignore[misc]
+        """Sends a message to an address or to this actor, or starts a `Task`, exactly if this method returns."""
+        activation = _running(self)
+        if isinstance(target, Task) and len(arguments) <= 1:
+            activation.tell(posted(Request.of(target, next(iter(arguments), None), child_options(options))))
+        elif isinstance(target, Address) and arguments:
+            activation.tell(target._message(arguments[0], arguments[1:], options), target)
+        else:
+            activation.tell(activation.address._message(target, arguments, options), activation.address)
+
+    @overload
+    def remind(
+        self, name: str, method: MethodOf[Self, *Args, object], /, *argument: *Args, **options: Unpack[ReminderOptions]
+    ) -> None: ...
+    @overload
+    def remind(self, name: str, method: str, argument: Any = ..., /, **options: Unpack[ReminderOptions]) -> None: ...
+    def remind(self, name: str, method: Any, /, *arguments: Any, **options: Any) -> None:  # type: ignore[misc]
+        """Sends this actor a message `after` a duration, `at` a time, `within` a duration, or `every` period."""
+        times = {f"{word}_ms": read(options.pop(word), word) for word, read in _TIMES.items() if word in options}
+        if isinstance(options.get("at"), datetime):
+            times["at"] = instant(options.pop("at"), "at")
+        if len(times) != 1:
+            raise TypeError("remind takes one time: a duration as after, within or every, or a datetime as at")
+        activation = _running(self)
+        activation.remind({"name": name, **times}, activation.address._message(method, arguments, options))
+
+    def forget(self, name: str) -> None:
+        """Removes a reminder, and cancels its waiting message."""
+        _running(self).remind({"name": name}, None)
+
+    def delete(self) -> None:
+        """Resets the state and forgets all reminders. Unless it changes again, nothing of it stays stored."""
+        _running(self).delete()
+
+
+def _running(actor: Actor) -> Activation:
+    activation: Activation | None = getattr(actor, "__activation__", None)
+    if not activation:
+        raise RuntimeError(f"this {type(actor).__name__} is only a state; send it a message through client.actor")
+    return activation

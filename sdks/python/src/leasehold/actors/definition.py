@@ -1,0 +1,200 @@
+"""Reads the methods of an actor's class, and builds their messages."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Generic, TypeAlias, TypeVar, TypeVarTuple, Unpack
+from uuid import UUID
+
+from .._values import Encoded, annotated_types, present
+from ..task import Options, Request, Task, TaskOptions, check_mailbox, check_options, child_options
+
+if TYPE_CHECKING:
+    from ..steps.api import Steps
+    from ..steps.blocking import SyncSteps
+    from .actor import Actor
+
+    class _EitherSteps(Steps, SyncSteps):  # type: ignore[misc]
+        """Fits the parameter `steps` of both styles."""
+
+
+A = TypeVar("A")
+R = TypeVar("R")
+Args = TypeVarTuple("Args")
+Function = TypeVar("Function", bound=Callable[..., Any])
+
+MethodOf: TypeAlias = "Callable[[A, *Args], R] | Callable[[A, *Args, _EitherSteps], R]"
+
+Key = str | int | UUID
+
+MESSAGE_BYTES_MAX = 192 << 10
+
+MEMBERS = {"at", "ctx", "delete", "forget", "key", "now", "remind", "sync_ctx", "tell"}
+"""The names that `Actor` has taken."""
+
+_RESERVED = MEMBERS | {"ask", "submit", "state", "watch", "then"}
+"""A handle in TypeScript has the methods as its own members, beside these."""
+
+_MARK = "__leasehold_method__"
+
+
+class MethodOptions(TaskOptions, total=False):
+    """The options of `method`. They override those of the actor."""
+
+    pure: bool
+    """Promises to touch nothing but `self`, so that waiting messages run in batches."""
+    holds_key: bool
+    """Allows waits for people and topics, during which no other message of the key runs."""
+
+
+def method(**options: Unpack[MethodOptions]) -> Callable[[Function], Function]:
+    """Gives a method of an actor its options."""
+    check_options(options, MethodOptions)
+
+    def mark(function: Function) -> Function:
+        setattr(function, _MARK, options)
+        return function
+
+    return mark
+
+
+class Method:
+    def __init__(self, actor: Definition, name: str, function: Callable[..., Any]) -> None:
+        self.actor, self.function, self.kind = actor, function, f"{actor.name}.{name}"
+        own = getattr(function, _MARK, {})
+        self.options = {**actor.options, **own}
+        if "tags" in own:
+            self.options["tags"] = {**actor.options.get("tags", {}), **own["tags"]}
+        self.is_pure, self.holds_key = self.options.pop("pure", False), self.options.pop("holds_key", False)
+        parameters = list(inspect.signature(function).parameters.values())[1:]
+        takes_steps = bool(parameters) and parameters[-1].name == "steps"
+        arguments = parameters[: len(parameters) - takes_steps]
+        self.argument = arguments[0] if arguments else None
+        if name in _RESERVED:
+            raise TypeError(f"{self.kind}: every actor has a member {name!r}; give the method another name")
+        if len(arguments) > 1 or any(one.kind > one.POSITIONAL_OR_KEYWORD or one.name == "ctx" for one in arguments):
+            remedy = "put several values into one model, use self.ctx, or begin a helper's name with an underscore"
+            raise TypeError(f"{self.kind}: a method takes at most one argument, and then steps; {remedy}")
+        if self.is_pure and takes_steps:
+            raise TypeError(f"{self.kind}: a pure method takes no steps; remove one of the two")
+        self.untyped: Task[Any, Any] = Task(self.kind, **self.options)
+
+    @cached_property
+    def task(self) -> Task[Any, Any]:
+        """Has the annotated types. They are read at the first use, because they may be defined after the class."""
+        types = annotated_types(self.function, self.argument, {self.actor.model.__name__: self.actor.model})
+        if bytes in types:
+            raise TypeError(f"{self.kind}: arguments and results are JSON; send bytes as text or by a reference")
+        return Task(self.kind, *types, **self.options)
+
+    @property
+    def has_default(self) -> bool:
+        return self.argument is not None and self.argument.default is not inspect.Parameter.empty
+
+    def payload(self, arguments: Sequence[Any]) -> Any:
+        if self.argument and self.has_default and not arguments:
+            return self.argument.default
+        if len(arguments) != bool(self.argument):
+            raise TypeError(f"{self.kind} takes {'one' if self.argument else 'no'} argument, not {len(arguments)}")
+        return next(iter(arguments), None)
+
+
+class Definition:
+    def __init__(self, model: type[Actor], name: str, schema: int, options: Mapping[str, Any]) -> None:
+        check_mailbox(name, "key", is_actor=True)
+        if type(schema) is not int or not 1 <= schema < 2**32:
+            raise ValueError(f"schema: {schema!r}; give a whole number, 1 or more")
+        self.model, self.name, self.schema, self.options = model, name, schema, check_options(options, MethodOptions)
+        for field, info in model.model_fields.items():
+            if field in MEMBERS:
+                raise TypeError(f"{name}: every actor has a member {field!r}; give the field another name")
+            if info.is_required():
+                raise TypeError(f"{name}: the field {field!r} needs a default, with which a new actor begins")
+        if inspect.isfunction(inspect.getattr_static(model, "migrate")):
+            raise TypeError(f"{name}: migrate runs before there is a state; declare it with @classmethod")
+        self.methods = {name: Method(self, name, function) for name, function in _public_functions(model).items()}
+
+    @staticmethod
+    def of(model: object) -> Definition:
+        definition: Definition | None = vars(model).get("__leasehold_actor__") if isinstance(model, type) else None
+        if not definition:
+            raise TypeError(f'{model!r} is no class of an actor; declare one as class Cart(Actor, name="cart")')
+        return definition
+
+    @property
+    def lane(self) -> str:
+        """The default lane, which keeps the `NAMESPACE:` of the name."""
+        return f"{self.name[: self.name.find(':') + 1]}leasehold.actors"
+
+    def find(self, given: object) -> Method:
+        function = getattr(given, "__func__", given)
+        for name, found in self.methods.items():
+            if given == name or any(vars(base).get(name, self) is function for base in self.model.__mro__):
+                return found
+        shown = getattr(given, "__qualname__", given)
+        raise TypeError(f"{shown!r} is no method of the actor {self.name!r}; it has {', '.join(self.methods)}")
+
+
+def _public_functions(model: type[Actor]) -> dict[str, Callable[..., Any]]:
+    marks = model.__pydantic_decorators__
+    hooks = {*marks.field_validators, *marks.model_validators, *marks.field_serializers, *marks.model_serializers}
+    own = [base for base in model.__mro__ if not base.__module__.startswith(("pydantic.", "leasehold."))]
+    members = {name: member for base in reversed(own) for name, member in vars(base).items()}
+    return {
+        name: member
+        for name, member in members.items()
+        if inspect.isfunction(member) and not name.startswith(("_", "model_")) and name not in hooks
+    }
+
+
+@dataclass(frozen=True, init=False)
+class Address(Generic[A]):
+    """One actor, as `Cart.at(key)` returns it. With a name as text, methods are text and values plain JSON."""
+
+    name: str
+    key: str
+
+    def __init__(self, actor: type[A] | str, key: Key) -> None:
+        self._definition: Definition | None
+        definition = None if isinstance(actor, str) else Definition.of(actor)
+        if not isinstance(key, Key):
+            raise TypeError(f"the key of an actor is a text, a number or a UUID, not {type(key).__name__}")
+        vars(self).update(name=definition.name if definition else actor, key=str(key), _definition=definition)
+        check_mailbox(self.name, self.key, is_actor=True)
+
+    def __str__(self) -> str:
+        return f"{self.name}/{self.key}"
+
+    def _call(self, method: object, arguments: Sequence[Any]) -> tuple[Task[Any, Any], Any]:
+        """Returns the task of a method, and its payload."""
+        if self._definition:
+            found = self._definition.find(method)
+            return found.task, found.payload(arguments)
+        if not isinstance(method, str) or len(arguments) > 1:
+            raise TypeError(f"the actor {self.name!r} is named as text, so give a method's name and at most one value")
+        return Task(f"{self.name}.{method}"), next(iter(arguments), None)
+
+    def _message(
+        self, method: object, arguments: Sequence[Any], options: Mapping[str, Any], known: Any = Options
+    ) -> Request:
+        request = posted(Request.of(*self._call(method, arguments), child_options(options), known))
+        if not (arguments or self._definition):  # The method's own default applies.
+            request = replace(request, payload=Encoded(b""))
+        merged = request.options
+        for name in merged.keys() & {"ordered_by", "mailbox", "spread"}:
+            raise TypeError(f"{name!r} is no option of a message, which has its actor's mailbox")
+        if not request.payload.is_json:
+            raise TypeError(f"the argument of {request.task.kind} is bytes; send JSON")
+        mailbox = present(name=self.name, key=self.key, actor=True, on_failure=merged.get("on_failure"))
+        return replace(request, options=merged | {"policy": {**merged.get("policy", {}), "mailbox": mailbox}})
+
+
+def posted(request: Request) -> Request:
+    """Refuses a payload that is too large to travel between partitions."""
+    if (size := len(request.payload.data)) > MESSAGE_BYTES_MAX:
+        fault = f"the argument of {request.task.kind} has {size} bytes, at most {MESSAGE_BYTES_MAX}"
+        raise ValueError(f"payload_too_large: {fault}; store it elsewhere and pass a reference")
+    return request

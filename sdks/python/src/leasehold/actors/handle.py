@@ -1,0 +1,200 @@
+"""Handles of actors, for clients."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncGenerator, Awaitable, Iterable, Iterator, Sequence
+from contextlib import aclosing
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Generic, Unpack, overload
+from uuid import uuid4
+
+from pydantic_core import to_json
+
+from .. import _tracing
+from .._blocking import blocking
+from .._outbox import Create
+from .._values import Duration, Json, ms, present, wait_ms
+from ..errors import REJECTED, ExecutionFailed
+from ..execution import ENDS, AsyncExecution, BlockingCalls, Execution
+from ..task import Options, listed
+from .activation import current
+from .definition import A, Address, Args, Key, MethodOf, R
+from .state import Stored, read
+
+if TYPE_CHECKING:
+    from ..client import AsyncClient
+
+REPEAT_WINDOW_MS = 3_600_000
+"""The life of the random key that makes any send safe to repeat."""
+
+
+class SendOptions(Options, total=False):
+    """The options of a client's message."""
+
+    idempotency_key: Key
+    """A second message of this method with this key to this actor is dropped, and has the outcome of the first."""
+
+
+@dataclass(frozen=True)
+class Snapshot(Generic[A]):
+    """An item of `watch`. Without a `version` nothing is stored, and the state is the default."""
+
+    state: A
+    version: str | None
+
+
+class AsyncActorHandle(Generic[A]):
+    """One actor. The messages of one client reach it in the order of the calls."""
+
+    def __init__(self, client: AsyncClient, address: Address[A]) -> None:
+        self._client, self.address = client, address
+        self._place = {"name": address.name, "key": address.key, **client._namespace}
+
+    def __repr__(self) -> str:
+        return f"<Actor {self.address}>"
+
+    @overload
+    async def ask(
+        self, method: MethodOf[A, *Args, Awaitable[R]], /, *argument: *Args, **options: Unpack[SendOptions]
+    ) -> R: ...
+    @overload
+    async def ask(self, method: MethodOf[A, *Args, R], /, *argument: *Args, **options: Unpack[SendOptions]) -> R: ...
+    @overload
+    async def ask(self, method: str, argument: Any = ..., /, **options: Unpack[SendOptions]) -> Any: ...
+    async def ask(self, method: Any, /, *arguments: Any, **options: Any) -> Any:  # type: ignore[misc]
+        """Sends a message and returns its result. Raises `ExecutionFailed` if the method has raised.
+
+        Here `timeout` limits the wait, by default to 60 s. It cancels nothing, and `StillRunning` has the `execution`.
+        """
+        timeout = wait_ms(options.pop("timeout", 60), "timeout") / 1000
+        execution, sent = await self._send("ask", method, arguments, options)
+        if (state := sent["public_state"]) == "completed":
+            return execution._decode(to_json(sent.get("result")))
+        if state in ENDS:
+            category = (sent.get("category") or state).removeprefix(REJECTED)
+            raise ExecutionFailed(execution.id, state, category, sent.get("reason") or state)
+        return await execution.result(timeout)
+
+    @overload
+    async def submit(
+        self, method: MethodOf[A, *Args, Awaitable[R]], /, *argument: *Args, **options: Unpack[SendOptions]
+    ) -> AsyncExecution[R]: ...
+    @overload
+    async def submit(
+        self, method: MethodOf[A, *Args, R], /, *argument: *Args, **options: Unpack[SendOptions]
+    ) -> AsyncExecution[R]: ...
+    @overload
+    async def submit(
+        self, method: str, argument: Any = ..., /, **options: Unpack[SendOptions]
+    ) -> AsyncExecution[Any]: ...
+    async def submit(self, method: Any, /, *arguments: Any, **options: Any) -> AsyncExecution[Any]:  # type: ignore[misc]
+        """Asks without waiting, and returns the message's execution."""
+        return (await self._send("submit", method, arguments, options))[0]
+
+    @overload
+    async def tell(
+        self, method: MethodOf[A, *Args, object], /, *argument: *Args, **options: Unpack[SendOptions]
+    ) -> str: ...
+    @overload
+    async def tell(self, method: str, argument: Any = ..., /, **options: Unpack[SendOptions]) -> str: ...
+    async def tell(self, method: Any, /, *arguments: Any, **options: Any) -> str:  # type: ignore[misc]
+        """Returns the id of a durable message. If that fails, it is retried for a day, and then pauses the mailbox."""
+        return (await self._send("tell", method, arguments, options))[0].id
+
+    async def _send(
+        self, verb: str, method: object, arguments: Sequence[Any], options: Json
+    ) -> tuple[AsyncExecution[Any], Json]:
+        if (activation := current.get()) and not activation.is_over:
+            activation.check_send(self.address, self._place.get("namespace"), waits=verb == "ask")
+        request = self.address._message(method, arguments, options, SendOptions)
+        item = request.body()
+        policy, is_keyed = item["policy"], "idempotency_key" in item
+        item |= present(
+            method=item.pop("execution_kind").removeprefix(f"{self.address.name}."),
+            ask=verb != "tell",
+            on_failure=policy.pop("mailbox").get("on_failure"),
+        )
+        if not is_keyed:
+            item["idempotency_key"], policy["dedup_window_ms"] = uuid4().hex, REPEAT_WINDOW_MS
+        if trace := _tracing.current():
+            policy.setdefault("trace_context", trace)
+        create = Create(item, len(request.payload.data), mailbox=self.address, is_awaited=verb == "ask")
+        (sent,) = await self._client._sends_to(self._place).send([create])
+        await self._client._check_limits(request.task, policy)
+        id = re.sub(r"^\{fp:(\d+)\}:", r"fp\1-", sent["execution_id"])  # The spelling that needs no quotes.
+        is_duplicate = is_keyed and sent.get("duplicate", False)
+        return AsyncExecution(self._client, id, request.task.output, is_duplicate=is_duplicate), sent
+
+    async def state(self) -> A:
+        """Returns the stored state, or the default. It needs no worker, and waits for no message."""
+        return self._snapshot(await self._client._transport.call("read_actor", self._place)).state
+
+    async def watch(self) -> AsyncGenerator[Snapshot[A]]:
+        """Yields the present state and then later ones. It may skip some, but never the last."""
+        version: str | None = ""
+        async with aclosing(self._client._transport.events("watch_actor", self._place)) as events:
+            async for event in events:
+                if event["version"] != version:  # A new connection begins with the present state.
+                    version = event["version"]
+                    yield self._snapshot(event)
+
+    def _snapshot(self, stored: Json) -> Snapshot[A]:
+        definition = self.address._definition
+        state: Any = read(definition, Stored.of(stored)) if definition else stored["state"]
+        return Snapshot(state, stored["version"])
+
+    async def read_token(self, fields: Iterable[str], ttl: Duration | None = None) -> Json:
+        """Returns `token`, `path` and `expires_at`, with which a browser watches these top-level fields, or `*`."""
+        terms = present(fields=listed(fields), ttl_ms=None if ttl is None else ms(ttl, "ttl"))
+        return dict(await self._client._transport.call("issue_actor_token", self._place | terms, repeat=True))
+
+
+class ActorHandle(BlockingCalls, Generic[A]):
+    """The blocking form of `AsyncActorHandle`, which describes each call."""
+
+    def __init__(self, handle: AsyncActorHandle[A]) -> None:
+        self._async: AsyncActorHandle[A] = handle
+        self.address = handle.address
+
+    def __repr__(self) -> str:
+        return repr(self._async)
+
+    @overload
+    def ask(
+        self, method: MethodOf[A, *Args, Awaitable[R]], /, *argument: *Args, **options: Unpack[SendOptions]
+    ) -> R: ...
+    @overload
+    def ask(self, method: MethodOf[A, *Args, R], /, *argument: *Args, **options: Unpack[SendOptions]) -> R: ...
+    @overload
+    def ask(self, method: str, argument: Any = ..., /, **options: Unpack[SendOptions]) -> Any: ...
+    def ask(self, method: Any, /, *arguments: Any, **options: Any) -> Any:  # type: ignore[misc]
+        return self._await(self._async.ask(method, *arguments, **options))
+
+    @overload
+    def submit(
+        self, method: MethodOf[A, *Args, Awaitable[R]], /, *argument: *Args, **options: Unpack[SendOptions]
+    ) -> Execution[R]: ...
+    @overload
+    def submit(
+        self, method: MethodOf[A, *Args, R], /, *argument: *Args, **options: Unpack[SendOptions]
+    ) -> Execution[R]: ...
+    @overload
+    def submit(self, method: str, argument: Any = ..., /, **options: Unpack[SendOptions]) -> Execution[Any]: ...
+    def submit(self, method: Any, /, *arguments: Any, **options: Any) -> Execution[Any]:  # type: ignore[misc]
+        return Execution(self._await(self._async.submit(method, *arguments, **options)))
+
+    @overload
+    def tell(self, method: MethodOf[A, *Args, object], /, *argument: *Args, **options: Unpack[SendOptions]) -> str: ...
+    @overload
+    def tell(self, method: str, argument: Any = ..., /, **options: Unpack[SendOptions]) -> str: ...
+    def tell(self, method: Any, /, *arguments: Any, **options: Any) -> str:  # type: ignore[misc]
+        return self._await(self._async.tell(method, *arguments, **options))
+
+    def state(self) -> A:
+        return self._await(self._async.state())
+
+    def watch(self) -> Iterator[Snapshot[A]]:
+        return self._iterate(self._async.watch())
+
+    read_token = blocking(AsyncActorHandle.read_token)

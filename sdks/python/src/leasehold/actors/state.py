@@ -1,0 +1,121 @@
+"""Reads the stored state of an actor, and checks a new one. Nothing is ever reset or cut."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from pydantic_core import from_json, to_json
+
+from .._losses import differences
+from .._values import Json, Misfit, decode
+from .definition import Definition
+
+if TYPE_CHECKING:
+    from .actor import Actor
+
+STATE_BYTES_MAX = 1_000_000
+
+
+class Unreadable(ValueError):
+    """This code cannot use a stored state."""
+
+
+class Stored(NamedTuple):
+    data: bytes | None = None
+    schema: int | None = None
+
+    @classmethod
+    def of(cls, snapshot: Json) -> Stored:
+        return cls() if snapshot.get("state") is None else cls(to_json(snapshot["state"]), snapshot["schema"])
+
+
+def read(definition: Definition, stored: Stored) -> Actor:
+    """Returns a state in the present schema, or the default. Raises `Unreadable`."""
+    data, schema, subject = (
+        stored.data or b"{}",
+        stored.schema or definition.schema,
+        f"the state of {definition.name!r}",
+    )
+    if schema > definition.schema:
+        raise Unreadable(f"{subject} has the schema {schema}, and this code {definition.schema}; deploy the newer code")
+    try:
+        if schema < definition.schema:
+            data = to_json(definition.model.migrate(schema, from_json(data)))
+        actor: Actor = decode(data, definition.model)
+    except Exception as error:
+        remedy = "raise its schema and convert it in migrate, or correct it with `leasehold actor edit`"
+        raise Unreadable(f"{subject} of schema {schema} cannot be read ({error!r}); {remedy}") from error
+    return actor
+
+
+def dump(actor: Actor) -> bytes:
+    """Raises `Misfit` with the field that JSON cannot hold."""
+    write = actor.__pydantic_serializer__.to_json
+    try:
+        return write(actor, by_alias=True, round_trip=True, warnings=False)
+    except ValueError as error:
+        for field in vars(actor):
+            try:
+                write(actor, include={field}, warnings=False)
+            except ValueError:
+                raise Misfit(f"{field}: {error}") from None
+        raise Misfit(str(error)) from None
+
+
+class State:
+    """The state during one run of a method."""
+
+    def __init__(self, definition: Definition, stored: Stored) -> None:
+        self._definition, self._stored = definition, stored
+        self.actor = read(definition, stored)
+        self._begun, self._is_deleted = dump(self.actor), False
+        self.unknown: Json = {}
+        """The top-level members that other code has stored under this schema."""
+        if stored.data and stored.data != self._begun and stored.schema == definition.schema:
+            found, kept = from_json(stored.data), from_json(self._begun)
+            self.unknown = {name: value for name, value in found.items() if name not in kept}
+            if lost := _lost(found, kept | self.unknown):
+                remedy = "deploy the code that knows it, or raise the schema and drop it in migrate"
+                raise Unreadable(f"the state of {definition.name!r} would lose {lost[1:]}; {remedy}")
+
+    def reset(self) -> None:
+        self.actor.__setstate__(read(self._definition, Stored()).__getstate__())
+        self._begun, self._is_deleted, self.unknown = dump(self.actor), True, {}
+
+    def result(self) -> Stored:
+        """Returns what is to be stored. Raises `Misfit` unless that fits, and reads back as the same value."""
+        data = dump(self.actor)
+        if data == self._begun and self._is_deleted:
+            return Stored()
+        if data == self._begun and self._is_stable():
+            return self._stored
+        if self.unknown:
+            data = to_json(self.unknown | from_json(data))
+        if len(data) > STATE_BYTES_MAX:
+            largest = max(from_json(data).items(), key=lambda member: len(to_json(member[1])))[0]
+            fault = f"it has {len(data)} bytes, at most {STATE_BYTES_MAX}, and its largest field is {largest}"
+            raise Misfit(f"payload_too_large: {fault}; spread it over more keys, or store that elsewhere")
+        back = decode(data, self._definition.model)
+        fields = (name for name, field in type(back).model_fields.items() if not field.exclude)
+        for name in (*fields, *(back.model_extra or ())):
+            if (value := getattr(self.actor, name, None)) != (arrived := getattr(back, name)):
+                field = next((path for path, _, _ in differences(value, arrived, name)), name)
+                raise Misfit(f"{field} would be read back as another value; declare the type that it has")
+        return Stored(data, self._definition.schema)
+
+    def _is_stable(self) -> bool:
+        """Returns false after a migration, and for a default that is new at each read, as by `uuid4`."""
+        if self._stored.schema not in (None, self._definition.schema):
+            return False
+        return self._stored.data == self._begun or dump(read(self._definition, self._stored)) == self._begun
+
+
+def _lost(found: Any, kept: Any) -> str | None:
+    """Returns the path of a member that `kept` lacks. Languages differ on whether they write a null."""
+    if isinstance(found, list) and isinstance(kept, list):
+        found, kept = dict(enumerate(found[: len(kept)])), dict(enumerate(kept))
+    if isinstance(found, dict) and isinstance(kept, dict):
+        for name, value in found.items():
+            if value is not None and (rest := _lost(value, kept[name]) if name in kept else "") is not None:
+                return f".{name}{rest}"
+    return None

@@ -1,0 +1,241 @@
+"""The steps that create children: tasks, and messages to actors."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Awaitable, Callable, Generator, Iterable
+from functools import cache, partial
+from typing import Any, Generic, Unpack, overload
+
+from .._values import fitted, present
+from ..actors.definition import A, Address, Args, MethodOf, R
+from ..errors import StepFailed
+from ..task import In, Options, Out, Request, Task, as_task, child_options
+from .choice import child_result
+from .entries import NAME_BYTES_MAX, VALUE_BYTES_MAX, Entry, Misuse, Need, other_kind
+from .run import Run
+
+Name = str | tuple[object, ...]
+"""A text, or a text with ids: `("page", 7)` is `page/7`. Each name is used once in a run."""
+
+_CHILD_REMEDY = "let the child return the type that its task declares"
+
+
+class Spawned(Generic[Out]):
+    """A child. Awaiting it waits until the child exists, not until it ends."""
+
+    def __init__(self, run: Run, name: str, output: Any) -> None:
+        self._run, self._name, self._output = run, name, output
+        self._awaits = 0
+
+    def _next_await(self) -> str:
+        """Names one await of the child's end, because the handler may give that up and await the child again."""
+        self._awaits += 1
+        return self._name if self._awaits == 1 else fitted(f"{self._name}#{self._awaits}", NAME_BYTES_MAX)
+
+    def __await__(self) -> Generator[Any, None, Spawned[Out]]:
+        yield from self.id().__await__()
+        return self
+
+    async def id(self) -> str:
+        """Returns the child's id, once it exists."""
+
+        def check() -> str | Need:
+            record = self._run.journal.records.get(self._name)
+            if record and not record.child_id:
+                raise other_kind(self._name, record)
+            return (record and record.child_id) or Need("write", self._name)
+
+        run, name = self._run, self._name
+        try:
+            id = await run.until(name, check)
+        except StepFailed:
+            await self.result()  # Raises the refusal in its turn.
+            raise
+        seq = run.journal.records[name].seq
+        await run.outcomes.turn(name, lambda: (seq, math.inf))
+        run.returns()
+        return id
+
+    async def result(self) -> Out:
+        """Waits for the child's result. Raises `StepFailed` for any other end."""
+        run, name = self._run, self._name
+        ended = partial(run.until, name, lambda: child_result(run.journal, name))
+        return await self._decode(
+            await run.outcomes.deliver(self._next_await(), ended, lambda: run.journal.place(name))
+        )
+
+    async def _decode(self, value: bytes | None) -> Out:
+        result: Out = await self._run.decode(self._name, value, self._output, _CHILD_REMEDY)
+        return result
+
+
+class ChildSteps:
+    """The part of `Steps` that creates children and waits for them."""
+
+    def __init__(self, run: Run, prefix: str = "") -> None:
+        self._run, self._prefix = run, prefix
+
+    def _full(self, name: Name) -> str:
+        return self._prefix + ("/".join(map(str, name)) if isinstance(name, tuple) else name)
+
+    def _claim(self, name: Name) -> str:
+        self._run.claim(full := self._full(name))
+        return full
+
+    def spawn(
+        self,
+        name: Name,
+        task: Task[In, Out] | str,
+        payload: In | None = None,
+        *,
+        detached: bool = False,
+        **options: Unpack[Options],
+    ) -> Spawned[Out]:
+        """Creates a child exactly once, also if nobody awaits it.
+
+        An end of this execution without success cancels the child, unless it is `detached`.
+        """
+        task = as_task(task)
+        build = partial(Request.of, task, payload, child_options(options))
+        return self._spawn(
+            name, task.output, build, detached=detached, is_message="ordered_by" in task.options | options
+        )
+
+    def _spawn(
+        self,
+        name: Name,
+        output: Any,
+        build: Callable[[], Request],
+        build_undo: Callable[[], Request] | None = None,
+        *,
+        detached: bool = False,
+        is_message: bool,
+    ) -> Spawned[Any]:
+        """Builds the requests only for a child that is not stored yet."""
+        run, full = self._run, self._claim(name)
+        run.returns()
+        if is_message:
+            run.messages.add(full)
+        record = run.journal.records.get(full)
+        if record and record.kind != "child" and isinstance(error := other_kind(full, record), Misuse):
+            run.misuse(full, error)
+        elif not record and not run.ending:
+            try:
+                request, undo = build(), build_undo and build_undo().body()
+                if (size := len(request.payload.data)) > VALUE_BYTES_MAX:
+                    raise ValueError(f"payload_too_large: the payload has {size} bytes; pass a reference")
+                child = request.body() | ({"detached": True} if detached else {})
+                former = run.journal.former_children.get(full) if run.lease.has_steps_2 else None
+                members = present(kind="spawn", name=full, child=child, of=former, undo=undo)
+                run.write(Entry(members, child_size=2 * size if undo else size))
+            except ValueError as fault:
+                run.write(run.refuse(full, fault))
+        return Spawned(run, full, output)
+
+    async def call(
+        self, name: Name, task: Task[In, Out] | str, payload: In | None = None, **options: Unpack[Options]
+    ) -> Out:
+        """Creates a child and returns its result. Raises `StepFailed` for any other end."""
+        return await self.spawn(name, task, payload, **options).result()
+
+    async def all(self, children: Iterable[Spawned[Out]]) -> list[Out]:
+        """Waits for every child, and wakes once. Returns the results in order, or raises the first failure."""
+        journal, children, ended = self._run.journal, list(children), 0
+        sources = [("spawn", child._name) for child in children]
+
+        def check() -> list[Any] | Need:
+            nonlocal ended
+            while ended < len(sources) and journal.ended_by(sources[ended][1]):
+                ended += 1
+            if ended < len(sources):
+                return Need("all", sources[ended][1], sources)
+            values, failures = [], []
+            for _, name in sources:
+                try:
+                    values.append(child_result(journal, name))
+                except StepFailed as failure:
+                    failures.append(failure)
+            if failures:
+                failures[0].others = failures[1:]
+                raise failures[0]
+            return values
+
+        if not children:
+            return await self._run.until("all", list)
+        values = await self._run.outcomes.deliver(
+            children[0]._next_await(),
+            lambda: self._run.until("all", check),
+            lambda: max(journal.place(name) for _, name in sources),
+        )
+        return [await child._decode(value) for child, value in zip(children, values, strict=True)]
+
+    @overload
+    async def ask(
+        self,
+        name: Name,
+        to: Address[A],
+        method: MethodOf[A, *Args, Awaitable[R]],
+        /,
+        *argument: *Args,
+        undo: MethodOf[A, *Args, object] | None,
+        **options: Unpack[Options],
+    ) -> R: ...
+    @overload
+    async def ask(
+        self,
+        name: Name,
+        to: Address[A],
+        method: MethodOf[A, *Args, R],
+        /,
+        *argument: *Args,
+        undo: MethodOf[A, *Args, object] | None,
+        **options: Unpack[Options],
+    ) -> R: ...
+    @overload
+    async def ask(
+        self,
+        name: Name,
+        to: Address[Any],
+        method: str,
+        argument: Any = ...,
+        /,
+        *,
+        undo: str | None,
+        **options: Unpack[Options],
+    ) -> Any: ...
+    async def ask(  # type: ignore[misc]
+        self, name: Name, to: Address[Any], method: Any, /, *arguments: Any, undo: Any, **options: Any
+    ) -> Any:
+        """Sends an actor a message exactly once, and returns its result. Raises `StepFailed` for any other end.
+
+        `undo` gets the same argument if the ask has completed and this execution ends without success.
+        """
+        build = partial(to._message, arguments=arguments)
+        output = to._call(method, arguments)[0].output
+        undoing = None if undo is None else partial(build, undo, options=present(lane=options.get("lane")))
+        child = self._spawn(name, output, partial(build, method, options=options), undoing, is_message=True)
+        return await child.result()
+
+    @overload
+    def tell(
+        self,
+        name: Name,
+        to: Address[A],
+        method: MethodOf[A, *Args, object],
+        /,
+        *argument: *Args,
+        **options: Unpack[Options],
+    ) -> Spawned[Any]: ...
+    @overload
+    def tell(
+        self, name: Name, to: Address[Any], method: str, argument: Any = ..., /, **options: Unpack[Options]
+    ) -> Spawned[Any]: ...
+    def tell(self, name: Name, to: Address[Any], method: Any, /, *arguments: Any, **options: Any) -> Spawned[Any]:  # type: ignore[misc]
+        """Sends an actor a message exactly once, as a detached child. Awaiting it waits until that is stored."""
+        self._run.forbid_in_method("steps.tell would outlive a failure of the method; use self.tell")
+        # Nobody may await the child, so a wrong argument is raised here.
+        build = cache(partial(to._message, method, arguments, options))
+        if self._full(name) not in self._run.journal.records:
+            build()
+        return self._spawn(name, Any, build, detached=True, is_message=True)
