@@ -1,14 +1,21 @@
-// The package `leasehold/browser`: a page follows one execution with a read token.
+// The package `leasehold/browser`: a page follows one execution, or watches one actor, with a read token.
 import { fetchTransport, type Reply } from "./api/transport.js";
 import type { Wire } from "./api/types.js";
-import { follow as resume, type FollowItem, type FollowOptions } from "./client/follow.js";
+import {
+  follow as resume,
+  type FollowItem,
+  type FollowOptions,
+  type Source,
+  watch,
+  watchPath,
+} from "./client/follow.js";
 import { messageOf, Refused, Unreachable } from "./core/errors.js";
 
 export type { FollowItem };
 export { LeaseholdError, Refused, Unreachable } from "./core/errors.js";
 
 /** A read token, or the answer of `readToken` that holds one. */
-export type Token = string | { token: string };
+export type Token = string | { token: string; path?: string };
 
 export interface BrowserOptions extends FollowOptions {
   /** The server's address, as the browser reaches it. */
@@ -18,12 +25,45 @@ export interface BrowserOptions extends FollowOptions {
   token: Token | (() => Token | Promise<Token>);
 }
 
+export interface WatchOptions extends Pick<BrowserOptions, "url" | "token" | "signal"> {
+  /** Needed only with a token as text, unless `url` ends with the `path` of its answer. */
+  name?: string;
+  key?: string;
+  namespace?: string;
+}
+
 /** The longest silence. The server sends a sign of life far more often. */
 const SILENCE_MS = 60_000;
 
 /** Yields the frames of all attempts and then the end. It resumes after a broken connection or a proxy's error. */
 export function follow({ url, id, token, ...options }: BrowserOptions): AsyncGenerator<FollowItem> {
-  const address = `${url.replace(/\/+$/, "")}/v1/executions/${encodeURIComponent(id)}/follow`;
+  return resume(
+    source({ url, token, signal: options.signal }, () => `/v1/executions/${encodeURIComponent(id)}/follow`),
+    id,
+    options,
+  );
+}
+
+/**
+ * Yields the token's fields of the present state and of later ones, as they are stored. It may skip some, but never
+ * the last. `state` is null while the actor has none. It resumes as `follow` does.
+ */
+export function watchActor<State = Record<string, unknown>>(options: WatchOptions) {
+  const { url, name, key, namespace, signal } = options;
+  const pathOf = (token: Token) => {
+    if (url.includes("/watch?")) return "";
+    if (name !== undefined && key !== undefined) return watchPath({ name, key, namespace });
+    if (typeof token === "object" && token.path) return token.path;
+    throw new TypeError("watchActor needs the whole answer of readToken as its token, or a name and a key");
+  };
+  return watch(source(options, pathOf), signal) as AsyncGenerator<{
+    state: State | null;
+    schema: number | null;
+    version: string | null;
+  }>;
+}
+
+function source({ url, token, signal }: WatchOptions, pathOf: (token: Token) => string): Source {
   const send = fetchTransport((input, init) => fetch(input, init));
   let held: Token | undefined;
 
@@ -33,9 +73,9 @@ export function follow({ url, id, token, ...options }: BrowserOptions): AsyncGen
     const bearer = typeof held === "string" ? held : held?.token;
     if (!bearer) throw new TypeError("token must be the answer of readToken, its text, or a function that gives one");
     const headers = { authorization: `Bearer ${bearer}` };
+    const address = url.replace(/\/+$/, "") + pathOf(held);
     let refusal: Refused;
     try {
-      const { signal } = options;
       const reply = await send({ url: address + query, method: "GET", headers, timeoutMs: SILENCE_MS, signal });
       if (reply.status === 200) return reply;
       const { code, message, error } = JSON.parse(new TextDecoder().decode(await reply.bytes())) as Wire["Envelope"];
@@ -49,5 +89,5 @@ export function follow({ url, id, token, ...options }: BrowserOptions): AsyncGen
     return open(query);
   }
 
-  return resume({ open, isProven: () => true }, id, options);
+  return { open, isProven: () => true };
 }

@@ -1,4 +1,16 @@
-// The package `leasehold`: tasks, the client and the worker.
+// The package `leasehold`: tasks, actors, the client and the worker.
+export {
+  type Actor,
+  actor,
+  type ActorOptions,
+  type Address,
+  type MessageOptions,
+  type Method,
+  method,
+  type MethodOptions,
+} from "./actors/actor.js";
+export type { ActorHandle, AskOptions, SendOptions, Snapshot } from "./actors/handle.js";
+export type { Me, MethodHandlers, ReminderTime } from "./actors/me.js";
 export type { Answer, Arguments, Operation, Wire } from "./api/types.js";
 export {
   type BudgetOptions,

@@ -2,6 +2,9 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
+import type { Actor, Address, AnyActor } from "./actors/actor.js";
+import type { MethodHandlers } from "./actors/me.js";
+import { dump } from "./actors/state.js";
 import { jsonOf, VERSION } from "./api/connection.js";
 import { findBinary, unusable } from "./binary.js";
 import { Client, link } from "./client/client.js";
@@ -9,7 +12,8 @@ import { LeaseholdError, StillRunning } from "./core/errors.js";
 import type { Task } from "./core/task.js";
 import { deferred, type Duration, optional, timeOf, within } from "./core/time.js";
 import { performance } from "./core/timers.js";
-import type { Handler, Registration } from "./worker/handle.js";
+import type { Deployment, Handler } from "./worker/handle.js";
+import { methodRegistration } from "./worker/method.js";
 import { Pool } from "./worker/pool.js";
 import { plan, registration, type Worker } from "./worker/worker.js";
 
@@ -57,7 +61,8 @@ class Engine implements AsyncDisposable {
   readonly client: Client;
   readonly #server: ChildProcess;
   readonly #pools: Pool[] = [];
-  readonly #stubs = new Map<string, Registration>();
+  readonly #stubs: Deployment["handlers"] = new Map();
+  readonly #poisons = new Set<string>();
   readonly #misuse = deferred<never>();
   /** A misuse that no call has thrown yet. */
   #unseen?: Error;
@@ -72,7 +77,7 @@ class Engine implements AsyncDisposable {
     void optional(this.#misuse.promise);
   }
 
-  /** Starts a worker on this server. With `rerun`, a handler runs anew after each step, which exposes other effects. */
+  /** Starts a worker on this server. With `rerun`, a handler runs anew after each step, and a pure method twice. */
   async start(worker: Worker, { rerun = false } = {}): Promise<void> {
     const onMisuse = (reason: string) =>
       this.#misuse.reject((this.#unseen = new LeaseholdError(`Misuse of ${reason}`)));
@@ -86,11 +91,32 @@ class Engine implements AsyncDisposable {
     await pool.start();
   }
 
-  /** Replaces or adds the handler of a task, in all workers of this engine. */
-  stub<In, Out>(task: Task<In, Out, unknown> | string, handler: Handler<In, NoInfer<Out>>): void {
-    const stub = registration(task, handler);
-    this.#stubs.set(stub.task.kind, stub);
-    for (const pool of this.#pools) pool.plan.handlers.set(stub.task.kind, stub);
+  /** Replaces or adds the handler of a task, or some methods of an actor, in all workers of this engine. */
+  stub<In, Out>(task: Task<In, Out, unknown> | string, handler: Handler<In, NoInfer<Out>>): void;
+  stub<State, M>(actor: Actor<State, M>, handlers: NoInfer<Partial<MethodHandlers<State, M>>>): void;
+  stub(target: Task | AnyActor | string, code: object): void {
+    const stubs =
+      typeof target === "object" && "tasks" in target
+        ? Object.keys(code).map((name) => methodRegistration(target, name, code))
+        : [registration(target, code as Handler<unknown, unknown>)];
+    for (const handlers of [this.#stubs, ...this.#pools.map((pool) => pool.plan.handlers)]) {
+      for (const stub of stubs) handlers.set(stub.task.kind, stub);
+    }
+  }
+
+  /** Stores the state of an actor. Plain JSON with a lower `schema` tests a migration. */
+  setState<State>(address: Address<State, unknown>, state: NoInfer<Partial<State>>): Promise<void>;
+  setState(address: Address<unknown, unknown>, state: object, options: { schema: number }): Promise<void>;
+  async setState({ actor, key }: Address<unknown, unknown>, state: object, { schema } = { schema: actor.schema }) {
+    const place = { name: actor.name, key };
+    const { version = null } = await this.client.call("read_actor", place);
+    await this.client.call("put_actor", {
+      ...place,
+      state: JSON.parse(dump(state)),
+      schema,
+      if_version: version,
+      force: true,
+    });
   }
 
   /** Lets a time pass, or goes to a time, and returns once all that was due has happened. */
@@ -105,9 +131,10 @@ class Engine implements AsyncDisposable {
     return new Date(await this.client[link].connection.now());
   }
 
-  /** Stops the workers and the server. It throws a misuse that no call has thrown. */
+  /** Stops the workers and the server. It throws a misuse or a poison that no call has thrown. */
   async stop(): Promise<void> {
     const server = this.#server;
+    await this.#checkPoison().catch((error: Error) => (this.#unseen ??= error));
     await Promise.all(this.#pools.splice(0).map((pool) => pool.stop(0, true)));
     if (server.exitCode === null && server.signalCode === null) {
       server.stdin?.end();
@@ -120,6 +147,17 @@ class Engine implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
+  }
+
+  /** Throws once for each message that has paused its mailbox. Nobody else may wait for it. */
+  async #checkPoison(): Promise<void> {
+    if (!this.#pools.some((pool) => pool.hasMetMailboxes)) return;
+    for (const { name, key, paused } of (await this.client.call("list_actors", { stuck: true })).items) {
+      if (!paused?.poison || this.#poisons.has(paused.poison)) continue;
+      this.#poisons.add(paused.poison);
+      const reason = (await this.client.execution(paused.poison).status()).failure_reason ?? "it has expired";
+      throw new LeaseholdError(`${paused.poison} has paused the mailbox ${name}/${key}: ${reason}`);
+    }
   }
 
   async #finish(id: string, timeoutMs = PATIENCE_MS): Promise<void> {
@@ -141,6 +179,7 @@ class Engine implements AsyncDisposable {
         const call = { method: "POST", path: "/v1/test/advance", body, waitMs, signal: hangUp.signal };
         const sent = this.client[link].connection.send(call, jsonOf<Advanced>);
         const answer = await Promise.race([this.#misuse.promise, ...failures, sent]);
+        await this.#checkPoison();
         if (answer.outcome !== "busy" || performance.now() >= until) return answer;
       }
     } catch (error) {

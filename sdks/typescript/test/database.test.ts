@@ -307,12 +307,16 @@ test.for(["postgres", "sqlite"])(
     });
     for (const newer of [
       { idempotencyKey: "k", keepKey: true },
+      { orderedBy: "k" },
+      { fairKey: "k" },
       { debounce: { key: "d", wait: { seconds: 1 }, afterEnd: true } },
     ]) {
       await within.query("BEGIN", []);
       await client.submit("ship", 1, { within, ...newer });
       await within.query(
-        dialect === "postgres" ? "DELETE FROM leasehold.migrations WHERE version > 10" : "PRAGMA user_version = 7",
+        dialect === "postgres"
+          ? "CREATE OR REPLACE FUNCTION leasehold.refuse_older_program() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; /* format 4 */ END'"
+          : "PRAGMA user_version = 7",
         [],
       );
       await expect(client.submit("ship", 1, { within, ...newer })).rejects.toThrow("format 5");

@@ -15,6 +15,7 @@ async function run(name: string, env: NodeJS.ProcessEnv) {
 const OUTPUTS = {
   readme: ["42"],
   first: ["Hello, Ada"],
+  cart: ["2", "tea,milk"],
   answer: ["Be", "cause"],
   page: ["Hello, Ann"],
   deploy: ["shop:4f2a is live"],

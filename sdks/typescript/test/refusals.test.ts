@@ -1,7 +1,7 @@
 // Which refusals of a write fail a step, and which do not.
-import { child, Client, type StepFailed, Wait } from "leasehold";
+import { actor, child, Client, method, type StepFailed, Wait } from "leasehold";
 import { expect, test } from "vitest";
-import { engine, proxy, serve, worker } from "./rig.js";
+import { engine, proxy, serve, until, worker } from "./rig.js";
 
 test("an undo or a child that the worker's key may not create fails its step, and no body runs again", async () => {
   const token = "0123456789abcdef";
@@ -71,4 +71,40 @@ test.for([
   await run.result();
   const errors = (await run.steps()).filter(({ kind }) => kind === "error");
   expect([errors, count, routes.size]).toEqual([[], bodies, 0]);
+});
+
+test.each([false, true])("an approval has its subject unless the server is older (%s)", async (isOld) => {
+  const [e, refusal] = [await engine(), '{"code":"invalid_input","error":"unknown field `subject`"}'];
+  const url = await proxy(
+    e.url,
+    (_, response, body) => isOld && body.includes('"subject"') && response.writeHead(400).end(refusal),
+  );
+  const w = worker({ url }).on("t", (subject, steps) => steps.wait("vote", Wait.approval({ subject })));
+  await w.start();
+  for (const [subject, shown] of [
+    [{ cents: 5 }, '{"cents":5}'],
+    ["ü".repeat(3000), "ü".repeat(2048)],
+  ]) {
+    const run = await e.client.submit("t", subject);
+    expect(await until(async () => (await run.explain()).approval!.subject)).toBe(isOld ? undefined : shown);
+  }
+  expect(w.lines).toEqual(isOld ? [expect.stringContaining("without its subject")] : []);
+});
+
+test("a key that may not tell fails the message, and stores nothing", async () => {
+  const root = "0123456789abcdef";
+  const url = await serve('kind = "memory"', `token = "${root}"`);
+  const { secret: token } = await new Client({ url, token: root }).call("create_api_key", {
+    name: "shop",
+    role: "worker",
+    namespace: "shop",
+  });
+  const Cart = actor("shop:cart", { state: { count: 0 }, methods: { add: method<string>() } });
+  await worker({ url, token })
+    .actor(Cart, { add: (me, lane) => me.tell("mail", me.state.count++, { lane }) })
+    .start();
+  const cart = new Client({ url, token }).actor(Cart, "ann");
+  await cart.add("shop:mail");
+  await expect(cart.add("other:mail")).rejects.toThrow("lane_refused");
+  expect(await cart.state()).toEqual({ count: 1 });
 });

@@ -1,5 +1,5 @@
 // Lets calls that are ready together share one request. No timer fills a batch.
-import { isDenied, isOutage } from "../core/errors.js";
+import { isDenied, isOutage, OutcomeUnknown, Unreachable } from "../core/errors.js";
 import { type Deferred, deferred, nextTurn } from "../core/time.js";
 
 const ITEMS_MAX = 256;
@@ -7,7 +7,49 @@ const ITEMS_MAX = 256;
 /** In characters. At three bytes each, a batch stays below the server's limit. */
 const LENGTH_MAX = 400_000;
 
+/** The open calls to one mailbox. Once one finds no room or is given up, those behind it must not overtake it. */
+export class Line {
+  error?: Error;
+  open = 0;
+
+  note(error: unknown): void {
+    if (!isOutage(error)) return;
+    const isUnknown = error instanceof OutcomeUnknown;
+    this.error ??= isUnknown
+      ? new Unreachable("It was not sent, because an earlier message has no answer.", { cause: error })
+      : (error as Error);
+  }
+}
+
+export class Lines {
+  readonly #lines = new Map<string, Line>();
+
+  async join<T>(key: string, work: (line: Line) => Promise<T>): Promise<T> {
+    const found = this.#lines.get(key);
+    const line = found && !found.error ? found : new Line();
+    this.#lines.set(key, line);
+    line.open++;
+    try {
+      return await work(line);
+    } finally {
+      if (--line.open === 0 && this.#lines.get(key) === line) this.#lines.delete(key);
+    }
+  }
+}
+
+/** Sends one call, unless its line is broken. */
+export async function inLine<T>({ line }: Item, send: () => Promise<T>): Promise<T> {
+  if (line?.error) throw line.error;
+  try {
+    return await send();
+  } catch (error) {
+    line?.note(error);
+    throw error;
+  }
+}
+
 export interface Item {
+  line?: Line;
   /** Calls with the same key reach the server in their order: only one request at a time holds any of them. */
   key?: string;
   /** Returns the JSON of the call. It is read when the batch leaves. */
@@ -43,7 +85,10 @@ export class Batcher<T extends Item, Answer> {
   /** The keys of the requests under way, each with the later calls that wait for it. */
   readonly #held = new Map<string | undefined, [T, Deferred<Answer>][]>();
 
-  constructor(private readonly sender: Sender<T, Answer>) {}
+  constructor(
+    private readonly sender: Sender<T, Answer>,
+    private readonly itemsMax = ITEMS_MAX,
+  ) {}
 
   add(item: T): Promise<Answer> {
     const answer = deferred<Answer>();
@@ -54,13 +99,17 @@ export class Batcher<T extends Item, Answer> {
   #flush(calls: [T, Deferred<Answer>][]): void {
     let [batch, length] = [[] as (Ready<T> & Deferred<Answer>)[], 0];
     for (const [item, answer] of calls) {
+      if (item.line?.error) {
+        answer.reject(item.line.error);
+        continue;
+      }
       const body = item.body();
-      if (batch.length === ITEMS_MAX || (batch.length > 0 && length + body.length > LENGTH_MAX)) {
+      if (batch.length === this.itemsMax || (batch.length > 0 && length + body.length > LENGTH_MAX)) {
         void this.#sendHolding(batch);
         [batch, length] = [[], 0];
       }
       if (this.#held.get(item.key)?.push([item, answer])) continue;
-      batch.push({ item, body, ...answer });
+      batch.push({ item, body, ...answer, reject: (error) => (item.line?.note(error), answer.reject(error)) });
       length += body.length;
     }
     if (batch.length > 0) void this.#sendHolding(batch);
@@ -89,7 +138,9 @@ export class Batcher<T extends Item, Answer> {
     }
     const inOrder = serializer();
     await Promise.all(
-      calls.map((call) => inOrder(call.item.key, () => this.sender.one(call)).then(call.resolve, call.reject)),
+      calls.map((call) =>
+        inOrder(call.item.key, () => inLine(call.item, () => this.sender.one(call))).then(call.resolve, call.reject),
+      ),
     );
   }
 }

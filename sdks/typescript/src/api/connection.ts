@@ -190,7 +190,7 @@ export function refusal(url: string, envelope: Wire["ItemError"]): Refused {
   const { code, status, details, facts, retry_after_ms } = envelope;
   let message = envelope.message ?? envelope.error;
   const newer =
-    /unknown field `(quota_key|on_duplicate|debounce_max_ms|trace_context|retention_ms|reset_cron|keep_key|debounce_waits|replace_unclaimed)`/.exec(
+    /unknown field `(quota_key|on_duplicate|debounce_max_ms|trace_context|retention_ms|reset_cron|keep_key|debounce_waits|replace_unclaimed|mailbox|fair_key|spread)`/.exec(
       message,
     )?.[1];
   if (status === 401) {

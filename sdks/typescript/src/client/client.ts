@@ -1,4 +1,6 @@
 // The client: submits work and reaches every other operation.
+import { type Actor, actor, type AnyActor } from "../actors/actor.js";
+import { type ActorHandle, Actors } from "../actors/handle.js";
 import { Connection, type ConnectionOptions } from "../api/connection.js";
 import type { Answer, Arguments, Operation, Wire } from "../api/types.js";
 import { encode, toBase64 } from "../core/codec.js";
@@ -59,6 +61,7 @@ export class Client {
   readonly #telemetry?: Telemetry;
   readonly #creator: Creator;
   readonly #limits: LimitCheck;
+  readonly #actors: Actors;
 
   constructor(options: ClientOptions = {}) {
     if (typeof options !== "object") throw new TypeError("A client takes options, as new Client({ url })");
@@ -69,6 +72,7 @@ export class Client {
     this.#telemetry = telemetry;
     this.#creator = new Creator(this[link].connection);
     this.#limits = new LimitCheck(this[link]);
+    this.#actors = new Actors(this[link], this.#limits, namespace, telemetry);
   }
 
   /** Creates an execution, and returns once it is durable. Concurrent submits share one request. */
@@ -107,6 +111,12 @@ export class Client {
   /** Returns the handle of a known execution. The task gives its result a type. */
   execution<Out>(id: string, task?: TaskLike<unknown, Out>): Execution<Out> {
     return new Execution(this[link], id, task === undefined ? undefined : toTask(task).output);
+  }
+
+  /** Returns the handle of the actor with this key. Every key has one, so nothing is created. */
+  actor<State, M>(given: Actor<State, M> | string, key: string): ActorHandle<State, M> {
+    const kind: AnyActor = typeof given === "string" ? actor(given) : given;
+    return this.#actors.handle(kind.at(key)) as ActorHandle<State, M>;
   }
 
   /** Answers a wait, with a waitpoint that its `notify` was given. */

@@ -1,8 +1,9 @@
 // Sends creates, concurrent ones together. A key or a token lets the server recognise a repeat after a lost answer.
-import { Batcher, type Item, serializer } from "../api/batch.js";
+import { Batcher, inLine, type Item, type Line, Lines, serializer } from "../api/batch.js";
 import { type Connection, jsonOf, refusal, route, UNKNOWN_OUTCOMES } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import { isOutage, isRefused, OutcomeUnknown } from "../core/errors.js";
+import { ORDERED } from "../core/task.js";
 import { performance } from "../core/timers.js";
 import type { Draft } from "./submit.js";
 
@@ -26,14 +27,23 @@ export class Creator {
     one: ({ item }) => this.#sendOne(item),
     many: (calls) => this.#sendMany(calls.map(({ item }) => item)),
   });
+  readonly #lines = new Lines();
   #tokenlessUntil = 0;
 
   constructor(private readonly connection: Connection) {}
 
   /** Only a duplicate has `differs`. */
-  async create({ create, ready }: Draft): Promise<{ id: string; differs?: string[] }> {
-    const { idempotency_key: key, policy } = create;
-    const random = key === undefined && {
+  create(draft: Draft): Promise<{ id: string; differs?: string[] }> {
+    const mailbox = draft.create.policy?.mailbox;
+    if (!mailbox) return this.#create(draft, draft.create.idempotency_key);
+    const address = `${mailbox.name ?? ORDERED}/${mailbox.key}`;
+    return this.#lines.join(address, (line) => this.#create(draft, address, line));
+  }
+
+  /** Creates with the same `key` keep their order. */
+  async #create({ create, ready }: Draft, key: string | undefined, line?: Line) {
+    const { idempotency_key, policy } = create;
+    const random = idempotency_key === undefined && {
       idempotency_key: crypto.randomUUID(),
       policy: { dedup_window_ms: 600_000, ...policy },
     };
@@ -44,6 +54,7 @@ export class Creator {
       needsToken && JSON.stringify({ ...create, policy: { ...policy, submit_token: crypto.randomUUID() } });
     const answer = await this.#batcher.add({
       key,
+      line,
       needsToken,
       body: () => (marked && this.#sendsTokens ? marked : plain),
     });
@@ -70,7 +81,8 @@ export class Creator {
   async #sendMany(submits: Submit[]): Promise<(Created | Error)[]> {
     const [hasTokens, inOrder] = [this.#sendsTokens, serializer()];
     const isSafe = ({ needsToken }: Submit) => hasTokens || !needsToken;
-    const again = (submit: Submit) => inOrder(submit.key, () => this.#sendOne(submit)).catch((error: Error) => error);
+    const again = (submit: Submit) =>
+      inOrder(submit.key, () => inLine(submit, () => this.#sendOne(submit))).catch((error: Error) => error);
     const body = `{"executions":[${submits.map((submit) => submit.body()).join()}]}`;
     const call = { ...route("create_executions", {}), body, repeatable: submits.every(isSafe) };
     let items: Wire["CreatedItem"][];

@@ -2,7 +2,7 @@
 import { type Connection, segment } from "../api/connection.js";
 import type { Wire } from "../api/types.js";
 import { decode, encode, type Schema, toBase64 } from "../core/codec.js";
-import { ExecutionFailed, isOutage, isRefused, StillRunning } from "../core/errors.js";
+import { ExecutionFailed, isOutage, isRefused, REJECTED, StillRunning } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { backoffMs, type Duration, pause, toMs } from "../core/time.js";
 import { performance } from "../core/timers.js";
@@ -32,7 +32,7 @@ export interface VoteOptions {
 /** The longest request of a wait. Proxies and `fetch` give up on longer ones. */
 const WAIT_MS = 25_000;
 
-const ENDED = ["completed", "failed", "cancelled", "expired", "skipped"];
+export const ENDED = ["completed", "failed", "cancelled", "expired", "skipped"];
 
 export class Execution<Out = unknown> {
   readonly #link: Link;
@@ -58,7 +58,16 @@ export class Execution<Out = unknown> {
   }
 
   /** Waits for the end, also across a restart of the server, and returns the final state. */
-  async wait({ timeout, signal }: WaitOptions = {}): Promise<Wire["PublicState"]> {
+  async wait(options: WaitOptions = {}): Promise<Wire["PublicState"]> {
+    try {
+      return await this.#wait(options);
+    } catch (error) {
+      if (error instanceof StillRunning) error.execution = this;
+      throw error;
+    }
+  }
+
+  async #wait({ timeout, signal }: WaitOptions): Promise<Wire["PublicState"]> {
     const timeoutMs = toMs(timeout, "timeout");
     const until = performance.now() + (timeoutMs ?? Infinity);
     await this.#link.skip?.(this.id, timeoutMs);
@@ -73,7 +82,13 @@ export class Execution<Out = unknown> {
         continue;
       }
       if (performance.now() >= until) {
-        throw new StillRunning(`${this.id} has not ended in time; \`leasehold explain ${this.id}\` shows why.`);
+        // The timeout is the error, also for a key that may not read.
+        const explaining = this.#api.call("explain_execution", this.#args, { signal: AbortSignal.timeout(2000) });
+        const cause = await explaining.then(
+          ({ summary, blockers }) => ` (${blockers.map(({ detail }) => detail).join("; ") || summary})`,
+          () => "",
+        );
+        throw new StillRunning(`${this.id} has not ended in time${cause}; \`leasehold explain ${this.id}\` shows why.`);
       }
     }
   }
@@ -100,6 +115,9 @@ export class Execution<Out = unknown> {
       const cursor = status.current_attempt_index > 0 ? String(status.current_attempt_index - 1) : undefined;
       const { attempts } = await this.#api.call("list_attempts", { ...this.#args, cursor });
       category = attempts.at(-1)?.failure_category ?? state;
+    }
+    if (REJECTED.test(category) && (await this.#api.call("describe_execution", this.#args)).tags["mailbox.address"]) {
+      category = category.replace(REJECTED, "");
     }
     const reason = status.failure_reason ?? status.cancellation_reason ?? status.reason ?? "";
     return new ExecutionFailed(this.id, state, category, reason);
@@ -192,10 +210,15 @@ export class Execution<Out = unknown> {
     await this.#api.call("promote_delayed", { ...this.#args, now: true });
   }
 
-  /** Runs an ended execution again: its failed steps, or all from the step or scope `from` on. */
-  async replay({ from }: { from?: string } = {}): Promise<void> {
-    const { warnings } =
-      from === undefined
+  /**
+   * Runs an ended execution again: its failed steps, or all from the step or scope `from` on.
+   * With `keepSteps`, a message keeps its finished steps although its actor's state has changed since.
+   */
+  async replay({ from, keepSteps }: { from?: string; keepSteps?: boolean } = {}): Promise<void> {
+    if (keepSteps && from !== undefined) throw new TypeError("Give either from or keepSteps");
+    const { warnings } = keepSteps
+      ? await this.#api.call("replay_keeping_steps", this.#args)
+      : from === undefined
         ? (await this.#api.call("replay_execution", this.#args)).Replayed
         : await this.#api.call("replay_steps", { ...this.#args, from: firstSeq(await this.steps(), from) });
     for (const warning of warnings ?? []) this.#link.logger.warn(`[${this.id}] ${warning}`);

@@ -1,4 +1,4 @@
-// Follows the output of an execution, across broken connections.
+// Follows the output of an execution or the state of an actor, across broken connections.
 import type { Reply } from "../api/transport.js";
 import type { Wire } from "../api/types.js";
 import { isOutage, Unreachable } from "../core/errors.js";
@@ -6,7 +6,11 @@ import { backoffMs, pause } from "../core/time.js";
 import { performance } from "../core/timers.js";
 
 /** A frame, a marker or the end. `text` is that of a text frame, and otherwise empty. */
-export type FollowItem = Wire["Followed"] & { text: string };
+export type FollowItem = Wire["Followed"] & {
+  text: string;
+  /** The name of a message's step that begins anew, so that its earlier frames are void. */
+  retriedStep?: string;
+};
 
 export interface FollowOptions {
   /** Resumes after the item with this cursor. */
@@ -14,7 +18,7 @@ export interface FollowOptions {
   signal?: AbortSignal;
 }
 
-/** Opens the stream of one execution. */
+/** Opens one stream. */
 export interface Source {
   open(query: string): Promise<Reply>;
   /** Returns false while a failure may mean a wrong address, which no repeat mends. */
@@ -25,23 +29,47 @@ export interface Source {
 const PATIENCE_MS = 60_000;
 
 export async function* follow(source: Source, id: string, options: FollowOptions): AsyncGenerator<FollowItem> {
+  if (options.cursor === "end") return;
+  for await (const item of events<Wire["Followed"]>(source, id, options)) {
+    const frame = item.type === "frame" ? item : undefined;
+    const retriedStep = frame?.frame_type === "step_retry" && frame.correlation_id;
+    yield retriedStep
+      ? { ...item, text: "", retriedStep }
+      : { ...item, text: frame?.encoding === "utf8" ? frame.payload : "" };
+    if (item.type === "ended") return;
+  }
+}
+
+export function watchPath({ name, key, namespace }: { name: string; key: string; namespace?: string }): string {
+  return `/v1/actors/${encodeURIComponent(name)}/watch?${String(new URLSearchParams({ key, ...(namespace && { namespace }) }))}`;
+}
+
+export async function* watch(source: Source, signal?: AbortSignal): AsyncGenerator<Wire["ActorSnapshot"]> {
+  let last: Wire["ActorSnapshot"] | undefined;
+  for await (const stored of events<Wire["ActorSnapshot"]>(source, "an actor", { signal })) {
+    // A new connection begins with the present state.
+    if (stored.version !== last?.version) yield (last = stored);
+  }
+}
+
+async function* events<T extends object>(source: Source, id: string, options: FollowOptions): AsyncGenerator<T> {
   const { signal } = options;
   let { cursor } = options;
   let lostAt: number | undefined;
-  for (let failures = 0; cursor !== "end"; await pause(backoffMs(failures++), signal)) {
+  for (let failures = 0; ; await pause(backoffMs(failures++), signal)) {
     try {
       const reply = await source.open(cursor === undefined ? "" : `?cursor=${encodeURIComponent(cursor)}`);
       for await (const line of lines(reply.chunks)) {
-        const data = line.startsWith("data:") ? (JSON.parse(line.slice(5)) as Wire["Followed"]) : undefined;
+        const data = line.startsWith("data:") ? (JSON.parse(line.slice(5)) as T & { cursor?: string }) : undefined;
         // The server ends a stream with an error when it cannot read its store, or when the token ends.
         // The next request gets the final answer.
-        if (data && !data.type) throw new Unreachable(`The stream of ${id} has ended with ${line.slice(5).trim()}`);
+        if (data && !("type" in data || "version" in data))
+          throw new Unreachable(`The stream of ${id} has ended with ${line.slice(5).trim()}`);
         // A colon opens a sign of life.
         if (data || line.startsWith(":")) lostAt = undefined;
         if (!data) continue;
         [cursor, failures] = [data.cursor, 0];
-        yield { ...data, text: data.type === "frame" && data.encoding === "utf8" ? data.payload : "" };
-        if (data.type === "ended") return;
+        yield data as T;
       }
       throw new Unreachable(`The stream of ${id} has ended early; check the server and its proxy.`);
     } catch (error) {

@@ -1,4 +1,5 @@
 // The errors that callers catch, and those that handlers throw.
+import type { Execution } from "../client/execution.js";
 
 /** The base of all errors of a call. */
 export class LeaseholdError extends Error {
@@ -50,6 +51,8 @@ export class ExecutionFailed extends LeaseholdError {
 /** A wait has timed out. The execution goes on. */
 export class StillRunning extends LeaseholdError {
   override name = "StillRunning";
+  /** The handle of the awaited execution. */
+  execution?: Execution;
 }
 
 /** Lets `instanceof` accept the same class from another copy of this package. A subclass keeps the usual check. */
@@ -132,6 +135,29 @@ export class StepFailed extends Permanent {
     const more = others.length > 0 ? ` and ${others.length} more` : "";
     super(`step ${JSON.stringify(step)}${more} failed: ${reason}`, { category });
   }
+}
+
+/** Begins the stored category of a failure that lets the next message of its mailbox run. */
+export const REJECTED = /^rejected:/;
+
+/** The final errors that the SDK throws. */
+const OWN_CATEGORIES =
+  "actor_misused budget_exceeded extractor_payload_decode handler_result step_misused step_refused wait_refused".split(
+    " ",
+  );
+
+const rejectedSteps = new WeakSet<StepFailed>();
+
+/** Takes the mark of a rejection off a step's category, and remembers it. */
+export function noteRejection(error: StepFailed): void {
+  if (REJECTED.test(error.category))
+    rejectedSteps.add(Object.assign(error, { category: error.category.replace(REJECTED, "") }));
+}
+
+/** Returns true for the user's own `Permanent`, also out of a step or an ask. */
+export function isRejection(error: unknown): error is Permanent {
+  if (error instanceof StepFailed) return rejectedSteps.has(error);
+  return error instanceof Permanent && !OWN_CATEGORIES.includes(error.category);
 }
 
 export function messageOf(error: unknown): string {

@@ -69,6 +69,16 @@ export interface Policy extends Retries {
   quotaKey?: string;
   /** The capabilities that its worker must have. */
   requires?: readonly string[];
+  /** Makes the lane fair: its keys take turns, however much each has queued. */
+  fairKey?: string;
+  /** Runs the executions of this key one at a time, in order, over all kinds. */
+  orderedBy?: string;
+  /** The name under which the keys of `orderedBy` count. The default is `ordered`. */
+  mailbox?: string;
+  /** The fate of its mailbox if it fails without a `Permanent`. An ask is skipped by default, and others pause. */
+  onFailure?: "pause" | "skip";
+  /** Places a child in any partition, and not in that of its parent. */
+  spread?: boolean;
   /** Further members of the policy, as the HTTP API names them. */
   policy?: Wire["ExecutionPolicy"];
 }
@@ -164,12 +174,29 @@ export function backoffOf(backoff: Backoff) {
   return { type: "exponential" as const, ...times, multiplier, jitter };
 }
 
+export const ORDERED = "ordered";
+
+export function checkMailbox(name: string, key: string): void {
+  if (typeof name !== "string" || !/^(?!\.\.?$)[^\s/,\p{Cc}]+$/u.test(name) || sizeOf(name) > 128) {
+    throw new TypeError(
+      `${JSON.stringify(name)} is no name of an actor or a mailbox; give 1 to 128 bytes without slash, comma or space`,
+    );
+  }
+  if (typeof key !== "string" || !/^[^\0]+$/.test(key) || !key.isWellFormed() || sizeOf(key) > 256) {
+    throw new TypeError(`The key for ${name} must be a text of 1 to 256 bytes without NUL`);
+  }
+}
+
 /** Builds the request for one execution. The options win over the task's policy, and the payload is copied. */
 export function request(given: TaskLike, payload: unknown, options: Policy, log?: Logger): Request {
   const task = toTask(given);
   const all = { ...task.policy, ...withoutUndefined(options) };
   const { lane, priority, tags, retries, backoff, retryOn, timeout, deadline, ...more } = all;
-  const { retention, budgets, quota, quotaKey, requires, policy, ...rest } = more;
+  const { retention, budgets, quota, quotaKey, requires, policy, ...order } = more;
+  const { fairKey, orderedBy, mailbox, onFailure, spread, ...rest } = order;
+  if (orderedBy !== undefined) checkMailbox(mailbox ?? ORDERED, orderedBy);
+  else if (options.mailbox !== undefined) throw new TypeError("mailbox orders nothing without a key; give orderedBy");
+  if (![undefined, "pause", "skip"].includes(onFailure)) throw new TypeError('onFailure must be "pause" or "skip"');
   refuseUnknown(rest, `The task ${task.kind}`);
   const encoded = encode(payload, "the payload", log);
   checkSize("the payload", sizeOf(encoded), 1 << 20);
@@ -183,6 +210,9 @@ export function request(given: TaskLike, payload: unknown, options: Policy, log?
     budget_ids: budgets && [...budgets],
     quota_policy_id: quota,
     quota_key: quotaKey,
+    fair_key: fairKey,
+    mailbox: orderedBy === undefined ? undefined : { name: mailbox, key: orderedBy, on_failure: onFailure },
+    spread: spread || undefined,
     routing_requirements: requires && { required_capabilities: [...requires] },
   });
   return {

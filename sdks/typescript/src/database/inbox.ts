@@ -2,6 +2,8 @@
 import type { Create } from "../client/submit.js";
 import { encode, fromBase64, sizeOf, utf8 } from "../core/codec.js";
 import { LeaseholdError, messageOf } from "../core/errors.js";
+import { ORDERED } from "../core/task.js";
+import { sha1Uuid } from "../steps/run.js";
 import { inDialect, type Transaction } from "./drivers.js";
 import { isCausedBy } from "./proof.js";
 
@@ -37,21 +39,28 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
     const remedy = "within needs the database and schema of the server's store, so elsewhere submit after the commit";
     throw new LeaseholdError(`The store cannot be read (${messageOf(cause)}); ${remedy}.`, { cause });
   });
-  if (["keep_key", "debounce_waits"].some((member) => member in (create.policy ?? {}))) {
-    // A store of an older format would drop the row after the commit.
+  if (
+    ["keep_key", "debounce_waits", "mailbox", "fair_key", "spread"].some((member) => member in (create.policy ?? {}))
+  ) {
+    // A store of an older format would drop the row after the commit. Every role may read the catalogue.
     const hasFormat5 =
       dialect === "postgres"
-        ? `SELECT 1 FROM ${prefix}migrations WHERE version >= 11`
+        ? `SELECT 1 FROM pg_proc WHERE pronamespace = '"${schema}"'::regnamespace AND proname = 'refuse_older_program' ` +
+          "AND substring(prosrc FROM 'format ([0-9]+)')::integer >= 5"
         : "SELECT 1 FROM pragma_user_version WHERE user_version >= 8";
     if ((await run(hasFormat5)).length === 0) {
-      throw new LeaseholdError("keepKey and afterEnd need a store of format 5; finish the upgrade to 0.3.0.");
+      throw new LeaseholdError(
+        "orderedBy, fairKey, keepKey and afterEnd need a store of format 5; finish the upgrade to 0.3.0.",
+      );
     }
   }
   const uuid = crypto.randomUUID();
   const id = Uint8Array.from(uuid.match(/[0-9a-f]{2}/g)!, (pair) => parseInt(pair, 16));
   const { namespace = "default", idempotency_key: key } = create;
   const count = Number(meta?.count);
-  const partition = key === undefined ? crc16(id) % count : partitionOf(namespace, key, count);
+  const mailbox = create.policy?.mailbox;
+  const place = mailbox ? mailboxId(namespace, mailbox.name ?? ORDERED, mailbox.key) : id;
+  const partition = mailbox || key === undefined ? crc16(place) % count : partitionOf(namespace, key, count);
   const json = encode(create.payload, "the payload") as string | undefined;
   const row = encodeRow(partition, id, {
     ...create,
@@ -68,6 +77,11 @@ export async function createWithin(transaction: Transaction, create: Create): Pr
 
 export function partitionOf(namespace: string, key: string, count: number): number {
   return crc16(utf8(`${namespace}\0${key}`)) % count;
+}
+
+/** Returns the UUID that places a mailbox. It does not wait, so concurrent submits insert their rows in order. */
+function mailboxId(...parts: string[]): Uint8Array {
+  return sha1Uuid(parts.map((part) => `${part}\0`).join(""));
 }
 
 /** CRC-16/XMODEM. */
@@ -127,6 +141,12 @@ function check(create: Create): void {
   text("the kind", create.execution_kind, 1, 256);
   text("namespace", create.namespace, 1, 256);
   text("the key", create.idempotency_key, 1, 256);
+  text("fairKey", policy.fair_key, 1, 256);
+  demand(
+    !policy.mailbox || (create.delay_until ?? policy.on_duplicate) === undefined,
+    "orderedBy takes no delay, replacing or debounce",
+  );
+  demand(!policy.mailbox || Object.keys(tags).length < 64, "orderedBy needs one of the 64 tags");
   text("quotaKey", policy.quota_key, 1, 256);
   demand(typeof lane_id === "string" && /^[ -~]{1,64}$/.test(lane_id), "lane must be 1 to 64 characters of ASCII");
   demand(Number.isInteger(priority) && priority >= 0 && priority <= 9000, "priority must be from 0 to 9000");

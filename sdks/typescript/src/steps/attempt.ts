@@ -40,6 +40,7 @@ export class Attempt {
     } catch (error) {
       queued = this.#fail(error);
     }
+    state.lease.hasTried = true;
     if (!state.overdue.has(body)) state.endBody(body);
     return queued ?? this.site.end(LEAVE);
   }
@@ -58,7 +59,10 @@ export class Attempt {
     }
     if (lease.reason || lease.host.isStopping) return undefined;
     const options = () => ({ attributes: { name } });
-    const start = () => inSpan(lease.host.telemetry, "step", options, () => inBody(body, () => work(this.next)));
+    if (lease.task.actor) body.output = { step: name, owesMark: lease.task.attempt_index > 0 && !lease.hasTried };
+    const call = () => inBody(body, () => work(this.next));
+    const start = () =>
+      inSpan(lease.host.telemetry, "step", options, () => state.activation?.guardBody(this.site, call) ?? call());
     const limitMs = toMs(ifNegative(this.policy.timeout, 1), "timeout");
     if (!limitMs) return this.#store(await start());
     const limit = new AbortController();
@@ -105,6 +109,8 @@ export class Attempt {
       state.unraised.add(name);
       return {};
     }
+    const { output } = this.next.body;
+    if (output?.hasFrames || output?.owesMark) lease.frames.markRetry(name);
     // A park would keep what the handler holds, such as a place in a limiter. Tests skip time, which needs the park.
     const patienceMs = Math.min(PATIENCE_MS, ((lease.task.terms?.attempt_timeout_at ?? Infinity) - lease.now()) / 2);
     if (sleep_ms < patienceMs && !state.settings.testing) state.backoffs.set(name, performance.now() + patienceMs);

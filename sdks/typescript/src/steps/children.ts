@@ -5,7 +5,7 @@ import { childPolicy, type Policy, request, type TaskLike, toTask } from "../cor
 import { type Branch, cause } from "./choice.js";
 import type { Journal } from "./journal.js";
 import { type Checked, failed, Misuse, Site, unfit, Watched } from "./site.js";
-import { refusalEntry, type Source } from "./state.js";
+import { type NewEntry, refusalEntry, type Source } from "./state.js";
 
 export interface SpawnOptions extends Policy {
   /** Lets the child run on when its parent ends without success. */
@@ -29,16 +29,29 @@ export function spawn<Out>(
   payload: unknown,
   options: SpawnOptions,
 ): Spawning<Out> {
+  const [{ detached, ...policy }, { output, policy: declared }] = [options, toTask(task)];
+  if (policy.orderedBy ?? declared.orderedBy) site.state.messages.add(site.name);
+  return spawnChild(site, output, () => ({
+    child: { ...request(task, payload, childPolicy(policy), site.log), detached },
+  }));
+}
+
+/** Calls `build` only for a child that is not stored yet. */
+export function spawnChild<Out>(
+  site: Site,
+  schema: Schema<Out> | undefined,
+  build: () => Pick<NewEntry, "child" | "undo">,
+): Spawning<Out> {
   const { state, name } = site;
+  state.activation?.unmark();
   const stored = state.journal.steps.get(name);
   if (!stored && !state.stop) {
-    const { detached, ...policy } = options;
     try {
       state.push({
         kind: "spawn",
         name,
         of: state.lease.hasSteps2 ? state.journal.adoptable.get(name) : undefined,
-        child: { ...request(task, payload, childPolicy(policy), site.log), detached },
+        ...build(),
       });
     } catch (error) {
       state.push(refusalEntry(state.lease, name, messageOf(error)));
@@ -46,7 +59,6 @@ export function spawn<Out>(
   } else if (stored && stored.kind !== "child" && stored.kind !== "failed") {
     site.misuse(unfit(name, stored).message);
   }
-  const schema = toTask(task).output;
   const handle: Spawned<Out> = {
     [cause]: { kind: "spawn", name, schema },
     result() {

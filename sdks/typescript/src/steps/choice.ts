@@ -72,6 +72,7 @@ export class Choice {
       site.claim(`${site.name}/${label}`);
       return [{ label, source: { kind: "sleep", name: `${site.name}/${label}` }, when: given.when }];
     });
+    if (this.#topics.length > 0) site.checkHold();
     if (causes.length === 0 || this.#rivals.length < causes.length) {
       site.misuse("give it at least one branch, each made by steps.message, steps.timer or steps.spawn");
     } else if (!this.#rivals.every(({ source }) => isName(source.name))) {

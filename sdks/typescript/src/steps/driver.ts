@@ -28,7 +28,7 @@ export async function drive(
   lease: Lease,
   journal: Journal,
   cache: Cache,
-  start: (steps: Steps) => Promise<Encoded>,
+  start: (steps: Steps, state: State) => Promise<Encoded>,
   settings: Settings,
 ): Promise<Outcome> {
   const driver = new Driver(lease, cache);
@@ -37,7 +37,7 @@ export async function drive(
   do {
     state = new State(lease, journal, settings);
     lease.beginRun(state);
-    void observe(state, () => start(new Steps(state)));
+    void observe(state, () => start(new Steps(state), state));
     stop = await driver.advance(state);
     if (stop.type === "rerun") await lease.endRun();
   } while (stop.type === "rerun");

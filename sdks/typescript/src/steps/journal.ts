@@ -197,6 +197,8 @@ export class Journal {
     } else if (kind === "spawn" && this.steps.get(name)?.seq === entry.undoes) {
       this.#undoing.set(name, { step: this.steps.get(name)!, generation: this.generation(name) });
       this.#forget(name);
+      // An ask that is undone needs a new message.
+      this.adoptable.delete(name);
     }
     return undefined;
   }

@@ -43,7 +43,7 @@ function takeEntries(state: State): NewEntry[] {
   let [spawns, bytes] = [0, 0];
   const end = state.queue.findIndex(({ kind, value, child, undo }, at) => {
     spawns += Number(kind === "spawn");
-    bytes += sizeOf(value) + sizeOf(JSON.stringify(child ?? undo));
+    bytes += sizeOf(value) + sizeOf(JSON.stringify(child)) + sizeOf(JSON.stringify(undo));
     return at > 0 && (at === most || spawns > SPAWNS_MAX || bytes > VALUE_BYTES_MAX);
   });
   return state.queue.splice(0, end < 0 ? Infinity : end);

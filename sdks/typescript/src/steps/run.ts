@@ -32,10 +32,16 @@ export interface RunOptions<T> extends StepDefaults {
 /** A UUID of version 5 in the nil namespace, as in every SDK. */
 export function stepKey(executionId: string, createdAt: number, generation: number, name: string): string {
   const text = `${executionId}\n${createdAt}\n${generation}\n${name}`;
-  const hash = builtin("node:crypto").createHash("sha1").update(new Uint8Array(16)).update(text).digest();
+  return Buffer.from(sha1Uuid("\0".repeat(16) + text))
+    .toString("hex")
+    .replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+}
+
+export function sha1Uuid(text: string): Uint8Array {
+  const hash = builtin("node:crypto").createHash("sha1").update(text).digest();
   hash[6] = (hash[6]! & 0x0f) | 0x50;
   hash[8] = (hash[8]! & 0x3f) | 0x80;
-  return hash.toString("hex", 0, 16).replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+  return hash.subarray(0, 16);
 }
 
 export interface Try {

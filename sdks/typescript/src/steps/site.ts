@@ -1,7 +1,7 @@
 // Connects one call of a step to the state of its run.
 import type { AsyncLocalStorage } from "node:async_hooks";
 import { decode, type Encoded, fitted, type Schema, sizeOf } from "../core/codec.js";
-import { messageOf, StepFailed } from "../core/errors.js";
+import { messageOf, noteRejection, StepFailed } from "../core/errors.js";
 import { type Logger, prefixed } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import { type Deferred, deferred } from "../core/time.js";
@@ -115,6 +115,7 @@ export class Site implements Delivery {
   /** Reserves a name for this call. */
   claim(name = this.name): this {
     this.state.failed = [];
+    if (this.state.bodies.size > 0) this.state.activation?.mark();
     if (!isName(name)) {
       this.misuse(`the name has ${sizeOf(name)} bytes; use 1 to 256 of well-formed text`);
     } else if (this.state.named.has(name)) {
@@ -126,6 +127,14 @@ export class Site implements Delivery {
 
   misuse(reason: string): void {
     this.state.end({ type: "misuse", reason: `${this.label}: ${reason}` });
+  }
+
+  /** Refuses a new wait for a person or a topic in a method that has not declared it. */
+  checkHold(): void {
+    const { activation } = this.state;
+    if (!activation || activation.holdsKey || this.hasEnded) return;
+    const remedy = "note the question in the state and take the answer in another method, or declare holdsKey";
+    activation.forbid(this, `it waits for a person or a topic, which blocks all messages of its key; ${remedy}`);
   }
 
   /** Sets the place of the outcome. It must be called as soon as the deciding entry is known. The first place stays. */
@@ -163,6 +172,7 @@ export class Site implements Delivery {
 
   deliver(): void {
     const [{ state }, outcome] = [this, this.#outcome!];
+    state.activation?.unmark();
     if ("value" in outcome) return this.#awaited!.resolve(outcome.value);
     for (const name of this.forgets ?? []) state.failed.push(name);
     state.unraised.delete(this.name);
@@ -183,6 +193,8 @@ export class Site implements Delivery {
           if (!state.isFrozen) checked = this.#givenUp() ?? check();
         } catch (error) {
           if (!(error instanceof StepFailed)) return this.misuse(messageOf(error));
+          for (const one of [error, ...error.others])
+            if (state.lease.task.actor || state.messages.has(one.step)) noteRejection(one);
           this.reach(state.journal.placeOf(error.step));
           return reject(error);
         }

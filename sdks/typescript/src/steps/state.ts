@@ -1,4 +1,5 @@
 // The state of one run: its journal, the entries that are not stored yet, and what its branches wait for.
+import type { Activation } from "../actors/activation.js";
 import type { Wire } from "../api/types.js";
 import { type Encoded, fitted } from "../core/codec.js";
 import type { StepSettings } from "../core/task.js";
@@ -59,6 +60,8 @@ export interface Body {
   /** Set if it has a time limit. */
   signal?: AbortSignal;
   abandon?: () => void;
+  /** Set in a mailbox, where a mark tells the readers of its frames that a step begins anew. */
+  output?: { step: string; owesMark: boolean; hasFrames?: boolean };
 }
 
 export function signalOf({ signal, isShielded, state: { lease } }: Body): AbortSignal {
@@ -73,6 +76,10 @@ export function refusalEntry(lease: Lease, name: string, reason: string): NewEnt
 export class State {
   /** The names that this run has used. */
   readonly named = new Set<string>();
+  /** The names of its children in mailboxes. */
+  readonly messages = new Set<string>();
+  /** Set for the method of an actor. */
+  activation?: Activation;
   /** The messages that this run has chosen. */
   readonly taking = new Set<number>();
   readonly bodies = new Set<Body>();

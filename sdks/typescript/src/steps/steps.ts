@@ -1,10 +1,12 @@
 // The steps that a handler calls.
+import type { Address, Calls, MessageOptions } from "../actors/actor.js";
 import type { Plain, Schema } from "../core/codec.js";
 import { refuseUnknown } from "../core/errors.js";
 import type { TaskLike } from "../core/task.js";
 import type { Duration } from "../core/time.js";
 import type { Database } from "../database/drivers.js";
 import { outcomeOf } from "../worker/outcome.js";
+import { asks, type StepAsks, tells } from "./asks.js";
 import { all, spawn, type Spawned, type Spawning, type SpawnOptions } from "./children.js";
 import { type Branch, cause, Choice, sleep, type Won } from "./choice.js";
 import { close } from "./close.js";
@@ -99,6 +101,16 @@ export class Steps {
     return spawn(this.#site(name).claim(), task, payload, options ?? {});
   }
 
+  /** Asks an actor exactly once, as `steps.ask("debit", Wallet.at(key)).debit(5, { undo: "credit" })`. */
+  ask<M>(name: StepName, to: Address<unknown, M>): StepAsks<M> {
+    return asks(this.#site(name), to);
+  }
+
+  /** Sends an actor a message exactly once, as a detached child. Awaiting it waits until that is stored. */
+  tell<M>(name: StepName, to: Address<unknown, M>): Calls<M, MessageOptions, Spawning<unknown>> {
+    return tells(this.#site(name), to);
+  }
+
   /** Waits for every child, and returns their results in order. It throws the first failure, with the rest in `others`. */
   all<const Children extends readonly Spawned[]>(
     children: Children,
@@ -163,6 +175,7 @@ export class Steps {
   /** Suspends the execution for votes or signals, and stores the outcome. No other wait may stand beside it. */
   wait(name: StepName, wait: Wait): Promise<Resumed> {
     const site = this.#site(name).claim();
+    site.checkHold();
     if (!wait?.rules) site.misuse("give it a wait, such as Wait.approval()");
     return site.watch(waitFor(site, wait));
   }
@@ -182,6 +195,7 @@ export class Steps {
   /** Runs the handler again with an empty journal, and this value as `carried`. Untaken messages stay. */
   restart(value: unknown = null): Promise<never> {
     const site = this.#site("restart");
+    this.#state.activation?.forbid(site, "it would block the key; keep the value in the state, and use me.tell");
     try {
       return site.end({ type: "restart", value: encodeValue(site, value) });
     } catch (error) {

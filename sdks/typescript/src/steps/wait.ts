@@ -1,6 +1,6 @@
 // Suspends an execution for votes or signals, and stores the outcome as a step.
 import type { Wire } from "../api/types.js";
-import { fromBase64, utf8 } from "../core/codec.js";
+import { fitted, fromBase64, utf8 } from "../core/codec.js";
 import { isOutage, isRefused, messageOf, Permanent, Refused, refuseUnknown, Transient } from "../core/errors.js";
 import { type Duration, epochMs, ifNegative, isInSeconds, toMs } from "../core/time.js";
 import { isLockout, type Lease } from "../worker/lease.js";
@@ -24,6 +24,8 @@ export interface WaitRules {
   onTimeout?: "resume" | "fail" | "cancel" | "expire" | "escalate";
   /** Only signals of this name count. */
   named?: string;
+  /** What people decide on. The dashboard shows this text, or another value as JSON, cut to 4,096 bytes. */
+  subject?: unknown;
   /** Tells the senders, once for each wait that begins. If it throws, the wait begins anew. */
   notify?: (waitpoints: Waitpoint[]) => unknown;
 }
@@ -37,7 +39,7 @@ export interface Wait {
 }
 
 function wait(reason: string, rules: WaitRules = {}, count?: Wait["count"]): Wait {
-  const { timeout, onTimeout, named, notify, ...rest } = rules;
+  const { timeout, onTimeout, named, notify, subject, ...rest } = rules;
   refuseUnknown(rest, "A wait");
   return { reason, count, rules };
 }
@@ -205,7 +207,9 @@ async function suspend(
   pointer: string,
 ): Promise<Wire["SuspensionAnswer"] | undefined> {
   const [{ lease }, { handle, id: executionId }] = [state, state.lease.task];
-  const { timeout, onTimeout = "resume", notify } = wait.rules;
+  const { timeout, onTimeout = "resume", notify, subject: given } = wait.rules;
+  const subject =
+    fitted(typeof given === "string" ? given : (JSON.stringify(given ?? undefined) ?? ""), 4096) || undefined;
   const keys = wait.count?.keys ?? [name];
   const timeout_at = timeout && timeoutAt(timeout, await lease.repeat(lease.host.connection.now));
   // A lone waitpoint can be announced before the suspension, so nobody waits for an answer that nobody was asked for.
@@ -214,14 +218,21 @@ async function suspend(
   const suspension_id = crypto.randomUUID();
   await lease.frames.settle();
   lease.isParking = state.isFrozen = true;
-  const answer = await lease
-    .call("suspend", {
+  const send = (subject?: string) =>
+    lease.call("suspend", {
+      subject,
       ...{ handle, suspension_id, idempotency_key: suspension_id, continuation_metadata_pointer: pointer },
       waitpoints: pending ? [{ use_pending: { waitpoint_id: pending } }] : fresh,
       resume_condition: conditionOf(wait, name),
       reason_code: wait.reason,
       timeout_at,
       timeout_behavior: timeout && (onTimeout === "resume" ? "auto_resume_with_timeout_signal" : onTimeout),
+    });
+  const answer = await send(subject)
+    .catch((error: unknown) => {
+      if (!subject || !(error instanceof Refused) || !error.message.includes("unknown field")) throw error;
+      lease.host.warnOnce("A wait goes without its subject, which this server lacks; upgrade it.");
+      return send();
     })
     .then((answer) => {
       if ("Suspended" in answer) state.park();

@@ -28,10 +28,18 @@ export class Catalogue {
   }
 
   /** Declares the tasks if that is due. It never throws, because the worker can work without it. */
-  async declare(tasks: Task[], lanes: string[], namespace: string | undefined, signal: AbortSignal): Promise<void> {
+  async declare(
+    handlers: { task: Task; actor?: unknown }[],
+    lanes: string[],
+    namespace: string | undefined,
+    signal: AbortSignal,
+  ): Promise<void> {
     if (performance.now() < this.#declareAt) return;
     try {
-      for (const all = tasks.flatMap((task) => this.#describe(task, lanes)); all.length > 0;) {
+      for (
+        const all = handlers.flatMap(({ task, actor }) => this.#describe(task, actor ? [task.policy.lane!] : lanes));
+        all.length > 0;
+      ) {
         const args = { namespace, tasks: all.splice(0, TASKS_MAX) };
         const { warnings } = await this.host.connection.call("declare_tasks", args, { signal });
         for (const warning of warnings ?? []) this.#warn(warning, warning);

@@ -2,6 +2,7 @@
 import type { Wire } from "../api/types.js";
 import { checkSize, encode, sizeOf, toBase64 } from "../core/codec.js";
 import { type Deferred, deferred, nextTurn } from "../core/time.js";
+import { currentBody } from "../steps/site.js";
 import type { Lease } from "./lease.js";
 
 const FRAME_BYTES_MAX = 64 << 10;
@@ -27,10 +28,19 @@ export class Frames {
       typeof content === "string"
         ? { payload: content, mode }
         : { payload: toBase64(content), encoding: "base64", mode };
+    const output = currentBody()?.output;
+    if (output?.owesMark) this.markRetry(output.step);
+    if (output) [frame.correlation_id, output.owesMark, output.hasFrames] = [output.step, false, true];
     const room = this.#buffer.length >= APPEND_FRAMES_MAX ? deferred() : undefined;
     this.#buffer.push({ frame, size, room });
     this.#sending ??= this.#send();
     return room?.promise ?? Promise.resolve();
+  }
+
+  markRetry(step: string): void {
+    const payload = JSON.stringify({ step });
+    this.#buffer.push({ frame: { frame_type: "step_retry", correlation_id: step, payload }, size: sizeOf(payload) });
+    this.#sending ??= this.#send();
   }
 
   /** Returns true if this is the error of an append. It is then forgotten, so that it fails no further step. */

@@ -11,6 +11,7 @@ import { Steps } from "../steps/steps.js";
 import type { Catalogue } from "./catalogue.js";
 import { Context } from "./context.js";
 import type { Lease } from "./lease.js";
+import { MessageRun, type MethodRegistration } from "./method.js";
 import { checkRetryOn, LEAVE, type Outcome, outcomeOf, postpone, report, TOO_OLD } from "./outcome.js";
 import { Rejections } from "./rejections.js";
 
@@ -23,15 +24,19 @@ export interface Registration {
   task: Task<unknown, unknown, unknown>;
   handler: Handler<unknown, unknown>;
   takesSteps: boolean;
+  actor?: undefined;
 }
 
 export interface Deployment extends StepSettings {
-  handlers: Map<string, Registration>;
+  handlers: Map<string, Registration | MethodRegistration>;
   middleware: Middleware[];
   testing?: Testing;
 }
 
-const NO_STEPS = new Proxy({} as Steps, {
+/** The defaults where a failure would pause a mailbox. They last about a day. */
+const PATIENT_STEPS = { retries: 150, backoff: { initial: { seconds: 1 }, max: { minutes: 10 } } };
+
+export const NO_STEPS = new Proxy({} as Steps, {
   get(_, member) {
     if (typeof member !== "string" || !Object.hasOwn(Steps.prototype, member)) return undefined;
     throw new Permanent("this handler takes no steps; declare its second parameter", { category: "step_misused" });
@@ -66,21 +71,35 @@ async function dispatch(lease: Lease, deployment: Deployment, cache: Cache, cata
   if (registration.takesSteps && !steps) {
     return postpone(lease, `the server is too old for steps; ${TOO_OLD}`);
   }
-  if (registration.takesSteps || steps?.length) {
+  if (registration.actor || registration.takesSteps || steps?.length) {
     let journal;
     try {
       journal = await cache.load(lease);
     } catch (error) {
       return lease.isLost ? LEAVE : postpone(lease, `its journal cannot be read: ${messageOf(error)}`);
     }
+    const { stepDefaults, onBug = deployment.onBug } = registration.task;
+    const patience = lease.task.actor?.on_failure === "pause" && PATIENT_STEPS;
+    const settings = {
+      stepDefaults: { ...patience, ...deployment.stepDefaults, ...stepDefaults },
+      onBug,
+      testing: deployment.testing,
+    };
+    if (registration.actor) {
+      const run = new MessageRun(lease, registration, deployment);
+      const outcome = await drive(lease, journal, cache, (...args) => run.start(...args), settings);
+      // For a further run after a stale finish.
+      steps!.length = journal.length;
+      return run.conclude(outcome);
+    }
     if (registration.takesSteps) {
-      const start = (steps: Steps) => invoke(lease, registration, deployment.middleware, steps);
-      const { stepDefaults, onBug = deployment.onBug } = registration.task;
-      return drive(lease, journal, cache, start, {
-        stepDefaults: { ...deployment.stepDefaults, ...stepDefaults },
-        onBug,
-        testing: deployment.testing,
-      });
+      return drive(
+        lease,
+        journal,
+        cache,
+        (steps) => invoke(lease, registration, deployment.middleware, steps),
+        settings,
+      );
     }
     if (journal.isBegun) {
       cache.put(lease, journal);
@@ -115,9 +134,9 @@ async function runPlain(lease: Lease, handler: () => Promise<Encoded>): Promise<
   return reported ?? outcome;
 }
 
-async function invoke(
+export async function invoke(
   lease: Lease,
-  { task, handler }: Registration,
+  { task, handler }: Pick<Registration, "task" | "handler">,
   chain: Middleware[],
   steps: Steps,
 ): Promise<Encoded> {
@@ -134,6 +153,10 @@ async function invoke(
   // It may have returned early, with half its work.
   if (lease.reason) throw lease.signal.reason;
   await lease.frames.flush();
+  return encodeResult(lease, task, value);
+}
+
+export async function encodeResult(lease: Lease, task: Task, value: unknown): Promise<Encoded> {
   try {
     const result = encode(value, "the result", lease.log);
     checkSize("the result", sizeOf(result), 1 << 20);

@@ -10,7 +10,10 @@ import { Frames } from "./frames.js";
 import type { Outbox, Outgoing } from "./outbox.js";
 import { Writer } from "./writer.js";
 
-export type Assignment = Wire["AssignmentView"];
+/** The state and the followers of an actor are the text of JSON. */
+export type Assignment = Omit<Wire["AssignmentView"], "actor"> & {
+  actor?: Omit<Wire["ActorTask"], "stored" | "followers"> & { stored: string; followers?: string };
+};
 
 /** Why a handler should stop. */
 export type CancelReason = "cancelled" | "timeout" | "lease_lost" | "parked" | "shutdown";
@@ -25,6 +28,7 @@ export interface Host {
   readonly graceMs: number;
   /** True once no further step may start. */
   readonly isStopping: boolean;
+  warnOnce(message: string): void;
 }
 
 /** A run with steps, as a context sees it. */
@@ -53,6 +57,8 @@ export class Lease {
   hasEnded = false;
   /** The moment since which a run with steps has had no body and no wait. */
   quietSince = Infinity;
+  /** True once a body has ended. Until then, each may be one in which an earlier attempt was lost. */
+  hasTried = false;
   parking?: Parking;
   /** True while a call is under way that may end the lease on purpose. */
   isParking = false;

@@ -5,7 +5,7 @@ import type { Reply } from "../api/transport.js";
 import type { Wire } from "../api/types.js";
 
 export interface Outgoing extends Item {
-  operation: "complete" | "fail" | "write_steps" | "renew" | "poll_tasks";
+  operation: "complete" | "finish_messages" | "fail" | "write_steps" | "renew" | "poll_tasks";
   /** The execution, or for a poll the worker. */
   id: string;
 }
@@ -33,17 +33,18 @@ export function outbox(connection: Connection): Outbox {
   });
 }
 
-/** Reads an answer, but keeps each `value` as its text. Parsing would alter large numbers, and bytes that look like JSON. */
+/**
+ * Reads an answer, but keeps an entry's `value` and an actor's `stored` and `followers` as their text.
+ * Parsing would alter large numbers, and bytes that look like JSON.
+ */
 export async function withValueTexts<T>(reply: Reply): Promise<T> {
-  const [text, key] = [await textOf(reply), '"value":'];
+  const [text, key] = [await textOf(reply), /(?<!\\)"(?:value|stored|followers)":/g];
   let [quoted, done] = ["", 0];
-  for (let at = text.indexOf(key); at >= 0; at = text.indexOf(key, at)) {
-    const isInText = text[at - 1] === "\\";
-    at += key.length;
-    if (isInText) continue;
+  while (key.test(text)) {
+    const at = key.lastIndex;
     const end = endOfValue(text, at);
     quoted += text.slice(done, at) + JSON.stringify(text.slice(at, end));
-    done = at = end;
+    done = key.lastIndex = end;
   }
   return JSON.parse(quoted + text.slice(done)) as T;
 }

@@ -1,6 +1,16 @@
 // The ways in which a run ends, and their reports.
 import { type Encoded, fitted, sizeOf, withValue } from "../core/codec.js";
-import { Delay, isDenied, isOutage, messageOf, Permanent, Transient } from "../core/errors.js";
+import {
+  Delay,
+  isBeyondKey,
+  isDenied,
+  isOutage,
+  isRejection,
+  messageOf,
+  Permanent,
+  StepFailed,
+  Transient,
+} from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import type { Lease } from "./lease.js";
@@ -14,6 +24,8 @@ export interface Failure {
 
 export type Outcome =
   | { type: "complete"; result: Encoded }
+  /** Ends an actor's message, and those that have run behind it. */
+  | { type: "finish"; body: string; hasFollowers: boolean }
   | Failure
   | { type: "delay"; until: number }
   /** Gives the task back, which uses no retry. */
@@ -33,6 +45,13 @@ export function failure(reason: string, category: string, isPermanent: boolean):
 export function outcomeOf(lease: Lease, error: unknown): Outcome {
   if (lease.reason) return LEAVE;
   if (error instanceof Delay) return { type: "delay", until: error.until.getTime() };
+  if (lease.task.actor && error instanceof Permanent) {
+    const { message, category } = error;
+    // A deployment can heal an unreadable argument.
+    if (category === "extractor_payload_decode" && !(error instanceof StepFailed))
+      return failure(message, category, false);
+    return failure(message, isRejection(error) ? `rejected:${category}` : category, true);
+  }
   if (error instanceof Permanent || error instanceof Transient) {
     return failure(error.message, error.category, error instanceof Permanent);
   }
@@ -75,22 +94,48 @@ export function postpone(lease: Lease, reason: string): Outcome {
   return { type: "delay", until: lease.now() + 5000 };
 }
 
-/** Reports an outcome. One that the server can never accept fails the attempt instead. */
-export async function report(lease: Lease, outcome: Outcome): Promise<void> {
+/** Returns true if nothing is stored, and the front must run again, alone. */
+async function finishMessages(lease: Lease, body: string, hasFollowers: boolean): Promise<boolean> {
+  const part = lease.task.actor!;
+  delete part.followers;
+  try {
+    const { outcome, stored } = (await lease.post("finish_messages", body)) as { outcome: string; stored: string };
+    part.stored = stored;
+    return outcome === "stale";
+  } catch (error) {
+    if (lease.isLost) return false;
+    // A key may lack the right to a tell or a state. Each further run would be refused again.
+    if (isOutage(error) || (isDenied(error) && !isBeyondKey(error))) lapse(lease, error);
+    else if (hasFollowers) return true;
+    else await report(lease, failure(`the finish was refused: ${messageOf(error)}`, "handler_result", true));
+    return false;
+  }
+}
+
+function lapse(lease: Lease, error: unknown): void {
+  lease.log.warn(`The outcome cannot be reported, so the lease lapses: ${messageOf(error)}`);
+}
+
+/**
+ * Reports an outcome. One that the server can never accept fails the attempt instead.
+ * Returns true if a message must run again under this lease.
+ */
+export async function report(lease: Lease, outcome: Outcome): Promise<boolean | void> {
+  if (outcome.type === "finish") return finishMessages(lease, outcome.body, outcome.hasFollowers);
   if (outcome.type === "parked" || (lease.isLost && outcome.type !== "complete")) return;
   try {
     await send(lease, outcome);
   } catch (error) {
     if (lease.isLost) return;
     if (isOutage(error) || isDenied(error) || outcome.type === "fail" || outcome.type === "leave") {
-      return lease.log.warn(`The outcome cannot be reported, so the lease lapses: ${messageOf(error)}`);
+      return lapse(lease, error);
     }
     const subject = outcome.type === "complete" ? `the result of ${sizeOf(outcome.result)} bytes` : "the delay";
     await report(lease, failure(`${subject} was refused: ${messageOf(error)}`, "handler_result", true));
   }
 }
 
-function send(lease: Lease, outcome: Exclude<Outcome, { type: "parked" }>): Promise<unknown> {
+function send(lease: Lease, outcome: Exclude<Outcome, { type: "parked" | "finish" }>): Promise<unknown> {
   const { id: execution_id, handle } = lease.task;
   switch (outcome.type) {
     case "complete":

@@ -1,12 +1,11 @@
 // One life of a worker: polls for its free slots, runs the tasks, and stops in order.
 import { Connection, type ConnectionOptions, route } from "../api/connection.js";
-import type { Wire } from "../api/types.js";
 import type { Schedule } from "../client/schedule.js";
 import { isOutage, isRefused, LeaseholdError, messageOf } from "../core/errors.js";
 import type { Logger } from "../core/log.js";
 import { builtin } from "../core/node.js";
 import type { Telemetry } from "../core/telemetry.js";
-import { backoffMs, type Deferred, deferred, nextTurn, optional, pause, within } from "../core/time.js";
+import { backoffMs, deferred, nextTurn, optional, pause, within } from "../core/time.js";
 import { clearInterval, performance, setInterval } from "../core/timers.js";
 import { Cache } from "../steps/cache.js";
 import { Catalogue } from "./catalogue.js";
@@ -53,6 +52,15 @@ const CANCEL_WAIT_MS = 3000;
 /** The time after which a quiet run is logged, and a worker gives up whose slots are all held by cancelled handlers. */
 const STUCK_MS = 60_000;
 
+/** The warnings that a worker remembers, so that it logs each once. */
+const WARNINGS_MAX = 4096;
+
+interface Offer {
+  worker_instance_id: string;
+  lanes: string[];
+  capabilities: string[];
+}
+
 export class Pool implements Host {
   readonly connection: Connection;
   readonly outbox: Outbox;
@@ -70,10 +78,13 @@ export class Pool implements Host {
   /** Each lease until its report is done. */
   readonly #leases = new Map<Lease, Promise<void>>();
   readonly #slots: Slots;
+  /** Actors have slots of their own, so that handlers which wait for them cannot take all. */
+  readonly #actorSlots: Slots;
+  readonly #warned = new Set<string>();
+  hasMetMailboxes = false;
   /** The latest returns of tasks without a start. Each further one follows the oldest of these. */
-  readonly #returns: Promise<void>[] = [];
-  #room?: Deferred<void>;
-  #polling?: Promise<void>;
+  readonly #returns: Promise<boolean>[] = [];
+  #polling?: Promise<unknown>;
   #error?: Error;
   /** Settles when the worker has ended. */
   readonly done = optional(this.#end.promise);
@@ -87,17 +98,23 @@ export class Pool implements Host {
     this.#keeper = new Keeper(this, { leaseMs: plan.leaseMs, blockedMaxMs: plan.blockedMaxMs });
     this.#cache = new Cache(plan.cacheBytes);
     this.#catalogue = new Catalogue(this);
-    this.#slots = new Slots(plan, () => this.#room?.resolve());
-    const { name: worker_id, namespace, slots } = plan;
+    this.#slots = new Slots({ slots: plan.slots, prefetch: plan.prefetch });
+    this.#actorSlots = new Slots({ slots: plan.slots, prefetch: 0 });
+    const [tasks, actors] = [this.#offerFor(this.#slots).lanes, this.#offerFor(this.#actorSlots).lanes];
+    for (const lane of tasks.filter((lane) => actors.includes(lane))) {
+      this.logger.warn(
+        `The tasks of the lane ${JSON.stringify(lane)} can take all slots of its actors; give each a lane.`,
+      );
+    }
+    const { name: worker_id, namespace } = plan;
+    const slots = plan.slots * (tasks.length > 0 && actors.length > 0 ? 2 : 1);
     const kinds = [...plan.handlers.keys()].slice(0, 256);
     this.#presence = new Presence(
       this,
       { ...this.offer, worker_id, namespace, slots, kinds },
       plan.schedules,
-      (signal) => {
-        const tasks = Array.from(plan.handlers.values(), ({ task }) => task);
-        return this.#catalogue.declare(tasks, this.offer.lanes, namespace, signal);
-      },
+      (signal) =>
+        this.#catalogue.declare([...plan.handlers.values()], this.#offerFor(this.#slots).lanes, namespace, signal),
     );
   }
 
@@ -111,16 +128,35 @@ export class Pool implements Host {
 
   /** True if a handler was still running at the end. */
   get hasAbandoned(): boolean {
-    return this.#slots.running.size > 0;
+    return this.#running.length > 0;
   }
 
-  get offer(): { worker_instance_id: string; lanes: string[]; capabilities: string[] } {
-    const handlers = [...this.plan.handlers.values()];
-    const lanes = this.plan.lanes ?? handlers.map(({ task }) => task.policy.lane ?? "default");
+  get #running(): Lease[] {
+    return [...this.#slots.running, ...this.#actorSlots.running];
+  }
+
+  get offer(): Offer {
+    const [tasks, actors] = [this.#offerFor(this.#slots), this.#offerFor(this.#actorSlots)];
+    const both = (member: "lanes" | "capabilities") => [...new Set([...tasks[member], ...actors[member]])];
+    return { ...tasks, lanes: both("lanes"), capabilities: both("capabilities") };
+  }
+
+  #offerFor(slots: Slots): Offer {
+    const isForActors = slots === this.#actorSlots;
+    const handlers = [...this.plan.handlers.values()].filter(({ actor }) => !!actor === isForActors);
+    const lanes = (!isForActors && this.plan.lanes) || handlers.map(({ task }) => task.policy.lane ?? "default");
     const steps = handlers.some(({ takesSteps }) => takesSteps) ? ["leasehold.steps", "leasehold.steps.2"] : [];
-    const capabilities = [...this.plan.capabilities, ...steps];
+    const actors = new Set(handlers.flatMap(({ actor }) => (actor ? `leasehold.actor.${actor.name}` : [])));
+    const capabilities = [...this.plan.capabilities, ...steps, ...actors];
     const served = lanes.length > 0 ? [...new Set(lanes)] : ["default"];
     return { worker_instance_id: this.#id, lanes: handlers.length > 0 ? served : [], capabilities };
+  }
+
+  warnOnce(message: string): void {
+    if (this.#warned.has(message)) return;
+    if (this.#warned.size === WARNINGS_MAX) this.#warned.clear();
+    this.#warned.add(message);
+    this.logger.warn(message);
   }
 
   /** Throws a refusal that comes at once. An outage is no error. */
@@ -131,11 +167,11 @@ export class Pool implements Host {
     const ready = Promise.all([this.#keeper.start().catch(fail), announced]);
     const watch = setInterval(() => {
       this.#logQuietRuns();
-      this.#stopIfStuck();
+      this.#stopIfStuck(this.#slots);
+      this.#stopIfStuck(this.#actorSlots);
     }, 1000);
     this.#polling = ready
-      .then(() => this.#poll())
-      .catch(fail)
+      .then(() => Promise.all([this.#slots, this.#actorSlots].map((slots) => this.#poll(slots).catch(fail))))
       .finally(() => clearInterval(watch));
     await Promise.race([ready, this.done]);
     if (this.#error) await this.done;
@@ -147,7 +183,7 @@ export class Pool implements Host {
     if (!this.isStopping) {
       this.#stopping.abort();
       this.#slots.close();
-      this.#room?.resolve();
+      this.#actorSlots.close();
       void this.#drain(graceMs).then(() => (this.#error ? this.#end.reject(this.#error) : this.#end.resolve()));
     }
     await Promise.allSettled([this.done]);
@@ -162,10 +198,11 @@ export class Pool implements Host {
   async #drain(graceMs: number): Promise<void> {
     const polled = within(POLL_WAIT_MS + 1000, Promise.resolve(this.#polling)).then(() => this.#hangUp.abort());
     await within(graceMs, Promise.all(this.#leases.values()));
-    for (const lease of this.#slots.running) lease.cancel("shutdown");
+    for (const lease of this.#running) lease.cancel("shutdown");
     const reported = within(CANCEL_WAIT_MS, Promise.all(this.#leases.values()));
     await Promise.all([polled, reported]);
-    const late = [...this.#leases].filter(([lease]) => !this.#slots.running.has(lease));
+    const running = new Set(this.#running);
+    const late = [...this.#leases].filter(([lease]) => !running.has(lease));
     const returned = Promise.all(late.map(([, done]) => done));
     // A long queue needs more time to go back, and gets it while it shrinks.
     for (let left = Infinity; this.#leases.size < left;) {
@@ -179,22 +216,27 @@ export class Pool implements Host {
     await Promise.all([this.#keeper.stop(), this.#presence.leave()]);
   }
 
-  async #poll(): Promise<void> {
-    const { name, prefetch, leaseMs } = this.plan;
-    // With a backlog, a poll waits until half of the queue is free.
-    const refill = Math.min(Math.max(prefetch >> 1, 1), CREDITS_MAX);
+  async #poll(slots: Slots): Promise<void> {
+    const { name, leaseMs, handlers } = this.plan;
     let [isBusy, failures, roomMin] = [false, 0, 1];
-    // A worker with only schedules would claim what it cannot run. It may still get a handler.
-    while (this.plan.handlers.size === 0 && !this.isStopping) await pause(100, this.#stopping.signal);
+    // A poll without handlers would claim what it cannot run. It may still get a handler.
+    while (this.#offerFor(slots).lanes.length === 0 && !this.isStopping)
+      await pause(handlers.size > 0 ? 1000 : 100, this.#stopping.signal);
     while (!this.isStopping) {
-      if (this.#slots.room < (this.#slots.prefetch > 0 ? roomMin : 1)) {
-        await (this.#room = deferred()).promise;
+      if (slots.room < (slots.prefetch > 0 ? roomMin : 1)) {
+        await slots.freed();
         continue;
       }
       let credits = 0;
       const body = (max_wait_ms: number) => {
-        credits = Math.min(this.#slots.room, CREDITS_MAX);
-        return JSON.stringify({ ...this.offer, credits, lease_ttl_ms: leaseMs, max_wait_ms, payload_json: false });
+        credits = Math.min(Math.max(slots.room, 1), CREDITS_MAX);
+        return JSON.stringify({
+          ...this.#offerFor(slots),
+          credits,
+          lease_ttl_ms: leaseMs,
+          max_wait_ms,
+          payload_json: false,
+        });
       };
       const sentAt = performance.now();
       try {
@@ -202,12 +244,14 @@ export class Pool implements Host {
         const call = { ...route("poll_tasks", { worker_id: name }), waitMs: POLL_WAIT_MS, signal: this.#hangUp.signal };
         const { tasks } = (await (isBusy
           ? this.outbox.add({ operation: "poll_tasks", id: name, body: () => body(0) })
-          : this.connection.send({ ...call, body: body(POLL_WAIT_MS) }, withValueTexts))) as Wire["PollTasksAnswer"];
+          : this.connection.send({ ...call, body: body(POLL_WAIT_MS) }, withValueTexts))) as { tasks: Assignment[] };
         if (failures > 0) this.logger.info("The server answers again.");
         [isBusy, failures] = [tasks.length === credits, 0];
-        roomMin = isBusy || tasks.length > 1 ? refill : 1;
+        roomMin = 1;
         if (tasks.length === 0) continue;
-        const hasKeptAll = this.#begin(tasks, performance.now() - sentAt > leaseMs / 3);
+        const hasKeptAll = this.#begin(slots, tasks, performance.now() - sentAt > leaseMs / 3);
+        // With a backlog, a poll waits until half of the queue is free.
+        if (isBusy || tasks.length > 1) roomMin = Math.min(Math.max(slots.prefetch >> 1, 1), CREDITS_MAX);
         // The next poll would bring the same suspects again.
         if (!hasKeptAll) await this.#suspects.vacancy(this.#stopping.signal);
         // Short handlers end within this turn, and the next poll then counts their slots.
@@ -223,7 +267,7 @@ export class Pool implements Host {
   }
 
   #logQuietRuns(): void {
-    for (const lease of this.#slots.running) {
+    for (const lease of this.#running) {
       if (performance.now() - lease.quietSince < STUCK_MS) continue;
       lease.quietSince = Infinity;
       lease.log.warn(
@@ -233,8 +277,7 @@ export class Pool implements Host {
     }
   }
 
-  #stopIfStuck(): void {
-    const { running } = this.#slots;
+  #stopIfStuck({ running }: Slots): void {
     if (this.isStopping || running.size < this.plan.slots) return;
     if ([...running].some((lease) => performance.now() - lease.cancelledAt < STUCK_MS)) return;
     this.#error = new LeaseholdError("Cancelled handlers have held all slots for a minute; make them obey ctx.signal.");
@@ -242,23 +285,24 @@ export class Pool implements Host {
   }
 
   /** Returns false if it gives suspects back. The other tasks then start once that is done. */
-  #begin(tasks: Assignment[], mayBeStale: boolean): boolean {
+  #begin(slots: Slots, tasks: Assignment[], mayBeStale: boolean): boolean {
     const leases = tasks.map((task) => new Lease(this, task));
+    this.hasMetMailboxes ||= tasks.some(({ actor }) => actor);
     this.#keeper.add(leases);
     const [admitted, returns] = [[] as Lease[], [] as Promise<void>[]];
     for (const lease of leases) {
       if (this.#suspects.admit(lease)) admitted.push(lease);
-      else returns.push(this.#track(lease, Promise.resolve(false), false));
+      else returns.push(this.#track(slots, lease, Promise.resolve(false), false));
     }
     const returned = returns.length > 0 ? Promise.all(returns) : undefined;
-    for (const [at, turn] of this.#slots.enter(admitted, (lease) => this.#mayWait(lease)).entries()) {
-      void this.#track(admitted[at]!, returned?.then(() => turn) ?? turn, mayBeStale);
+    for (const [at, turn] of slots.enter(admitted, (lease) => this.#mayWait(lease)).entries()) {
+      void this.#track(slots, admitted[at]!, returned?.then(() => turn) ?? turn, mayBeStale);
     }
     return !returned;
   }
 
-  #track(lease: Lease, turn: Promise<boolean>, mayBeStale: boolean): Promise<void> {
-    const done = this.#work(lease, turn, mayBeStale);
+  #track(slots: Slots, lease: Lease, turn: Promise<boolean>, mayBeStale: boolean): Promise<void> {
+    const done = this.#work(slots, lease, turn, mayBeStale);
     this.#leases.set(lease, done);
     return done;
   }
@@ -270,7 +314,7 @@ export class Pool implements Host {
     return !(quota ?? timeout ?? deadline);
   }
 
-  async #work(lease: Lease, turn: Promise<boolean>, mayBeStale: boolean): Promise<void> {
+  async #work(slots: Slots, lease: Lease, turn: Promise<boolean>, mayBeStale: boolean): Promise<void> {
     let outcome: Outcome | undefined;
     try {
       // The answer may have waited for a blocked event loop, while nobody renewed its leases.
@@ -285,14 +329,15 @@ export class Pool implements Host {
     }
     await lease.endRun();
     await lease.frames.settle();
-    this.#slots.leave(lease);
-    await (outcome ? finish(lease, outcome) : this.#giveBack(lease));
+    slots.leave(lease);
+    const runsAgain = await (outcome ? finish(lease, outcome) : this.#giveBack(lease));
+    if (runsAgain) return this.#work(slots, lease, slots.enter([lease], () => true)[0]!, false);
     this.#suspects.leave(lease);
     this.#keeper.drop(lease);
     this.#leases.delete(lease);
   }
 
-  #giveBack(lease: Lease): Promise<void> {
+  #giveBack(lease: Lease): Promise<boolean> {
     const oldest = this.#returns.length < RETURNS_MAX ? undefined : this.#returns.shift();
     const returned = Promise.resolve(oldest).then(() => finish(lease, { type: "leave", isStarted: false }));
     this.#returns.push(returned);
@@ -300,7 +345,9 @@ export class Pool implements Host {
   }
 }
 
-async function finish(lease: Lease, outcome: Outcome): Promise<void> {
-  await report(lease, outcome);
+/** Returns true if a message must run again under this lease. */
+async function finish(lease: Lease, outcome: Outcome): Promise<boolean> {
+  const runsAgain = await report(lease, outcome);
   if (lease.hasEnded) await lease.writer.release();
+  return runsAgain === true && !lease.isLost;
 }

@@ -26,11 +26,14 @@ export class Slots {
   #burstAt?: number;
   #isClosed = false;
   #pausedUntil = 0;
+  #freed?: Deferred<void>;
 
-  constructor(
-    private readonly limits: { slots: number; prefetch: number },
-    private readonly onRoom: () => void,
-  ) {}
+  constructor(private readonly limits: { slots: number; prefetch: number }) {}
+
+  /** Resolves when a task leaves, or at the close. */
+  freed(): Promise<void> {
+    return (this.#freed = deferred()).promise;
+  }
 
   /** The prefetch that is in force. */
   get prefetch(): number {
@@ -62,19 +65,32 @@ export class Slots {
       this.#pausedUntil = performance.now() + PAUSE_MS;
       this.#endWait(lease, false);
     }
+    const fair = this.limits.prefetch > this.limits.slots && leases.find(({ task }) => task.fair);
+    if (fair) this.#shorten(fair);
     return turns;
+  }
+
+  /** A long queue in the worker would stand before the turns of all other keys. */
+  #shorten({ host, task }: Lease): void {
+    const most = (this.limits.prefetch = this.limits.slots);
+    host.logger.warn(
+      `The lane ${JSON.stringify(task.lane_id)} is fair, so this worker prefetches at most ${most} tasks.`,
+    );
+    const waiting = this.#queues.toReversed().flatMap(({ turns }) => [...turns.keys()]);
+    for (const lease of waiting.slice(most)) this.#endWait(lease, false);
   }
 
   /** Frees the slot of a task, or its place in the queue. A second call does nothing. */
   leave(lease: Lease): void {
     if (!this.running.delete(lease)) this.#endWait(lease, false);
-    this.onRoom();
+    this.#freed?.resolve();
     if (this.#waiting > 0) this.#follow();
   }
 
   /** Ends every wait without a slot, also those that begin later. */
   close(): void {
     this.#isClosed = true;
+    this.#freed?.resolve();
     this.#advance();
   }
 

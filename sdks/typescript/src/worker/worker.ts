@@ -1,4 +1,6 @@
 // The worker: its handlers, its schedules, and its start and stop.
+import type { Actor } from "../actors/actor.js";
+import type { MethodHandlers } from "../actors/me.js";
 import type { ConnectionOptions } from "../api/connection.js";
 import type { Schedule } from "../client/schedule.js";
 import { LeaseholdError, messageOf, refuseUnknown } from "../core/errors.js";
@@ -8,6 +10,7 @@ import type { Telemetry } from "../core/telemetry.js";
 import { type Duration, toMs } from "../core/time.js";
 import { performance } from "../core/timers.js";
 import type { Handler, Middleware, Registration } from "./handle.js";
+import { type MethodRegistration, methodRegistration } from "./method.js";
 import { type Plan, Pool } from "./pool.js";
 
 export interface WorkerOptions extends Omit<ConnectionOptions, "fetch">, StepSettings {
@@ -104,7 +107,17 @@ export class Worker {
     handler: Handler<In, NoInfer<Out>>,
     options?: { steps?: boolean },
   ): this {
-    const made = registration(task, handler, options?.steps);
+    return this.#add(registration(task, handler, options?.steps));
+  }
+
+  /** Sets the methods of an actor. Actors have as many `slots` again, and always poll their own lanes. */
+  actor<State, M>(actor: Actor<State, M>, handlers: NoInfer<MethodHandlers<State, M>>): this {
+    const names = new Set([...actor.tasks.keys(), ...Object.keys(handlers)]);
+    for (const made of Array.from(names, (name) => methodRegistration(actor, name, handlers))) this.#add(made);
+    return this;
+  }
+
+  #add(made: Registration | MethodRegistration): this {
     if (this[plan].handlers.has(made.task.kind)) throw new TypeError(`${made.task.kind} has a handler already`);
     this[plan].handlers.set(made.task.kind, made);
     return this;

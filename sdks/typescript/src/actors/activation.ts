@@ -1,0 +1,174 @@
+// Collects the changes of one run of a method, and notices its misuse.
+import type { AsyncLocalStorage } from "node:async_hooks";
+import type { Wire } from "../api/types.js";
+import { checkSize, type Encoded, sizeOf, withValue } from "../core/codec.js";
+import { messageOf, Permanent } from "../core/errors.js";
+import { builtin } from "../core/node.js";
+import type { Request } from "../core/task.js";
+import { currentBody, type Site } from "../steps/site.js";
+import type { Lease } from "../worker/lease.js";
+import { outcomeOf } from "../worker/outcome.js";
+import { type AnyAddress, MESSAGE_BYTES_MAX } from "./actor.js";
+import { type Draft, dump, STATE_BYTES_MAX, type Stored } from "./state.js";
+
+const OUTSIDE = "which a later run skips; return the value, and use it outside the body";
+
+/** The outcome of one message as JSON, with the state that it leaves. */
+export interface Ended {
+  message: string;
+  stored: Stored;
+  /** The number of its tells and reminders. */
+  items: number;
+  tellsItself?: boolean;
+}
+
+let storage: AsyncLocalStorage<Activation> | undefined;
+
+export const currentActivation = (): Activation | undefined => storage?.getStore();
+
+/** Returns the first frame outside this folder. In a bundle, which has no folders, it returns them all. */
+function usersLine(): string {
+  const frames = new Error().stack?.match(/(?<=^ +)at .*/gm) ?? [];
+  const outside = frames.findIndex((frame) => !/[\\/]actors[\\/](activation|actor|handle|me)\.[jt]s:/.test(frame));
+  return outside > 0 ? frames[outside]! : frames.join(" ");
+}
+
+export class Activation {
+  /** The first misuse. It fails the message, also if the method catches it. */
+  fault?: Permanent;
+  /** The reminders that have got a time, but no method yet. */
+  readonly unfinished = new Set<string>();
+  readonly #tells: Request[] = [];
+  #reminders: Wire["ReminderChange"][] = [];
+  #forgetsAll?: true;
+  #tellsItself = false;
+  #isOver = false;
+  /** The state that running bodies must leave alone, while only they can change it. */
+  #mark?: string;
+
+  constructor(
+    readonly lease: Lease,
+    readonly address: AnyAddress,
+    readonly draft: Draft,
+    private readonly kind: string,
+    readonly holdsKey: boolean,
+  ) {
+    const unknown = Object.keys(draft.unknown).join(", ");
+    if (unknown)
+      lease.host.warnOnce(`The state of ${address.actor.name} keeps members that this code lacks: ${unknown}.`);
+  }
+
+  async run(execution_id: string, call: () => Promise<Encoded>): Promise<Ended> {
+    storage ??= new (builtin("node:async_hooks").AsyncLocalStorage)<Activation>();
+    const [settled] = await Promise.allSettled([storage.run(this, call)]);
+    this.#isOver = true;
+    if (settled.status === "rejected") throw this.fault ?? settled.reason;
+    for (const name of this.unfinished) {
+      this.misuse("it has no method; write me.remind(name, time).method()", `reminder ${JSON.stringify(name)}`);
+    }
+    if (this.fault) throw this.fault;
+    const stored = await this.#check(settled.value);
+    const [tells, reminders] = [this.#tells, this.#reminders];
+    const message = withValue(
+      { execution_id, tells, forget_all: this.#forgetsAll, reminders },
+      settled.value,
+      "result",
+      "",
+    );
+    return { message, stored, items: tells.length + reminders.length, tellsItself: this.#tellsItself };
+  }
+
+  async #check(result: Encoded): Promise<Stored> {
+    let subject = "result";
+    try {
+      if (typeof result === "object") throw new TypeError("it is bytes; return JSON");
+      checkSize("it", sizeOf(result), MESSAGE_BYTES_MAX);
+      subject = "state";
+      const [stored, { actor, key }] = [await this.draft.result(), this.address];
+      if (sizeOf(stored?.text) > STATE_BYTES_MAX / 2) {
+        const fault = `has over half of its ${STATE_BYTES_MAX} bytes; spread it over more keys`;
+        this.lease.host.warnOnce(`The state of ${JSON.stringify(`${actor.name}/${key}`)} ${fault}.`);
+      }
+      return stored;
+    } catch (error) {
+      throw new Permanent(`the ${subject} of ${this.kind} cannot be stored: ${messageOf(error)}`, {
+        category: "handler_result",
+      });
+    }
+  }
+
+  misuse(reason: string, place = usersLine()): Permanent {
+    return (this.fault ??= new Permanent(`${this.kind}, ${place}: ${reason}`, { category: "actor_misused" }));
+  }
+
+  /** Fails the message for good at a step. A park would block its key. */
+  forbid(site: Site, reason: string): void {
+    site.state.end(outcomeOf(this.lease, this.misuse(reason, site.label)));
+  }
+
+  tell(request: Request, to?: AnyAddress): void {
+    this.#checkPlace("tells");
+    this.#tells.push(request);
+    this.#tellsItself ||= this.#isOwn(to);
+  }
+
+  remind(change: Wire["ReminderChange"]): void {
+    this.#checkPlace("changes a reminder");
+    this.unfinished.delete(change.name);
+    if (JSON.stringify(change) !== JSON.stringify(this.#reminders.at(-1))) this.#reminders.push(change);
+  }
+
+  delete(): void {
+    this.#checkPlace("deletes the state");
+    this.draft.reset();
+    [this.#reminders, this.#forgetsAll] = [[], true];
+  }
+
+  #isOwn(to?: AnyAddress): boolean {
+    return to?.key === this.address.key && to.actor.name === this.address.actor.name;
+  }
+
+  #checkPlace(deed: string): void {
+    // The body goes on, so that its result and its undo are stored.
+    if (currentBody()) this.misuse(`it ${deed} in the body of a step, ${OUTSIDE}`);
+    else if (this.#isOver) throw new TypeError(`${this.kind} ${deed} after its end; await that work in the method`);
+  }
+
+  /** Refuses a client's send that would outlive a failure, or would wait for this very message. */
+  checkSend(to: AnyAddress, waits: boolean, namespace = this.lease.task.namespace): void {
+    if (this.#isOver) return;
+    if (waits && this.#isOwn(to) && namespace === this.lease.task.namespace) {
+      throw this.misuse("a client asks the method's own actor, which waits for it; call the function directly");
+    }
+    if (!currentBody())
+      throw this.misuse("a client sends a message, which each run would repeat; use me.tell or steps.ask");
+  }
+
+  mark(): void {
+    this.#mark = this.#snapshot();
+  }
+
+  /** Notes that a step returns. The method may then change its state beside a running body. */
+  unmark(): void {
+    this.#mark = undefined;
+  }
+
+  async guardBody<T>(site: Site, body: () => Promise<T>): Promise<T> {
+    this.mark();
+    try {
+      return await body();
+    } finally {
+      const hasChanged = this.#mark !== undefined && this.#mark !== this.#snapshot();
+      if (hasChanged || this.fault) this.forbid(site, `the state changes in its body, ${OUTSIDE}`);
+    }
+  }
+
+  #snapshot(): string {
+    try {
+      return dump(this.draft.value);
+    } catch (error) {
+      // Only the method's end must find a state that fits.
+      return messageOf(error);
+    }
+  }
+}

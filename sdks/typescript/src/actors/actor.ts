@@ -1,0 +1,174 @@
+// Declares durable actors, and builds their messages.
+import { checkSize, type Schema, sizeOf } from "../core/codec.js";
+import type { Logger } from "../core/log.js";
+import {
+  checkMailbox,
+  childPolicy,
+  ORDERED,
+  type Policy,
+  type Request,
+  request,
+  type StepSettings,
+  type Task,
+  task,
+  toTask,
+  withoutUndefined,
+} from "../core/task.js";
+
+export const MESSAGE_BYTES_MAX = 192 << 10;
+
+/** The members of a handle and of `me`. With `then`, an `await` would send a message. */
+const RESERVED = "ask submit tell state watch readToken key remind forget delete ctx now at then".split(" ");
+
+/** The options of one message. Its mailbox is that of its actor. */
+export type MessageOptions = Omit<Policy, "orderedBy" | "mailbox" | "spread">;
+
+export interface MethodOptions extends MessageOptions, StepSettings {
+  /** Promises to touch nothing but `me`, so that waiting messages run in batches. */
+  pure?: boolean;
+  /** Allows waits for people and topics, during which no other message of the key runs. */
+  holdsKey?: boolean;
+  description?: string;
+}
+
+/** A message of an actor. Its handler gets `In` and returns `Out`. A sender passes `Sent`. */
+export interface Method<In = unknown, Out = unknown, Sent = In> extends Readonly<MethodOptions> {
+  readonly input?: Schema<In, Sent>;
+  readonly output?: Schema<Out>;
+}
+
+export type Methods = Record<string, Method>;
+export type InOf<M> = M extends Method<infer In, unknown, unknown> ? In : never;
+export type OutOf<M> = M extends Method<unknown, infer Out, unknown> ? Out : never;
+export type SentOf<M> = M extends Method<unknown, unknown, infer Sent> ? Sent : never;
+
+export type ArgumentsOf<M, Options> =
+  undefined extends SentOf<M> ? [argument?: SentOf<M>, options?: Options] : [argument: SentOf<M>, options?: Options];
+
+/** Takes the name of a method as text. */
+export type ByName<Options, Out> = (method: string, argument?: unknown, options?: Options) => Out;
+
+/** An actor's methods, where each returns the same. */
+export type Calls<M, Options, Out> = ByName<Options, Out> & {
+  readonly [Name in keyof M]: (...args: ArgumentsOf<M[Name], Options>) => Out;
+};
+
+/** Declares a method by its types, as `method<string, number>()`, or by the schemas `input` and `output`. */
+export function method<In = void, Out = void, Sent = In>(
+  options: Method<In, Out, Sent> = {},
+): NoInfer<Method<In, Out, Sent>> {
+  return options;
+}
+
+export interface ActorOptions<M> extends MethodOptions {
+  methods: M;
+  /** The number of the state's layout. The default is 1. */
+  schema?: number;
+  /** Returns the JSON of a lower schema in the present one. */
+  migrate?: (from: number, state: Record<string, unknown>) => object | Promise<object>;
+}
+
+/** A kind of actor. Its senders import this value, and never the handlers. */
+export interface Actor<State = unknown, M = Methods> {
+  readonly name: string;
+  readonly schema: number;
+  /** Missing if only its name is known. */
+  readonly state?: Schema<State>;
+  readonly migrate?: ActorOptions<M>["migrate"];
+  readonly methods: M;
+  readonly tasks: ReadonlyMap<string, Task>;
+  at(key: string): Address<State, M>;
+}
+
+export interface Address<State = unknown, M = Methods> {
+  readonly actor: Actor<State, M>;
+  readonly key: string;
+}
+
+export type AnyActor = Actor<unknown, unknown>;
+export type AnyAddress = Address<unknown, unknown>;
+
+/**
+ * Declares an actor. `state` is a schema with a default for each field, or the first state itself.
+ * With only a name, methods are text and values plain JSON.
+ */
+export function actor<State extends object, M extends Methods>(
+  name: string,
+  options: ActorOptions<M> & { state: Schema<State> },
+): Actor<State, M>;
+export function actor<State extends object, M extends Methods>(
+  name: string,
+  options: ActorOptions<M> & { state: State },
+): Actor<State, M>;
+export function actor(name: string): AnyActor;
+export function actor(name: string, options?: ActorOptions<Methods> & { state?: object }): AnyActor {
+  const { state, methods: given, schema = 1, migrate, ...shared } = options ?? { methods: {} };
+  checkMailbox(name, "key");
+  if (name === ORDERED) throw new TypeError('The name "ordered" is reserved; give the actor another');
+  if (options && !(state && given)) throw new TypeError(`The actor ${name} needs a state and methods`);
+  if (!Number.isInteger(schema) || schema < 1) throw new TypeError("schema must be a whole number of 1 or more");
+  const [methods, tasks] = [{} as Methods, new Map<string, Task>()];
+  for (const [member, own] of Object.entries(given)) {
+    if (RESERVED.includes(member)) throw new TypeError(`Every actor has a member "${member}"; rename that method`);
+    if (typeof own !== "object")
+      throw new TypeError(`Declare ${member} as method(), and give its code to worker.actor`);
+    methods[member] = { ...shared, ...withoutUndefined(own), tags: { ...shared.tags, ...own.tags } };
+    const { pure, holdsKey, ...rest } = methods[member];
+    tasks.set(member, task(`${name}.${member}`, rest));
+  }
+  const at = (key: string) => (checkMailbox(name, key), { actor: made, key });
+  const made: Actor = { name, schema, state: state && schemaOf(state), migrate, methods, tasks, at };
+  return made;
+}
+
+/** Reads a plain object as the defaults of its top-level members. */
+function schemaOf(state: object): Schema {
+  if ("~standard" in state) return state as Schema;
+  const validate = (stored: unknown) => ({ value: { ...structuredClone(state), ...(stored as object) } });
+  return { "~standard": { version: 1, vendor: "leasehold.defaults", validate } };
+}
+
+export function taskOf({ name, state, tasks }: AnyActor, method: string): Task {
+  const found = state ? tasks.get(method) : toTask(`${name}.${method}`);
+  if (found && typeof method === "string") return found;
+  throw new TypeError(
+    `${JSON.stringify(method)} is no method of the actor ${name}; it has ${[...tasks.keys()].join(", ")}`,
+  );
+}
+
+/** Returns a function of a method's name that also has each method as a member. */
+export function calls<Typed, Options>(
+  { tasks }: AnyActor,
+  call: (method: string, argument: unknown, options: Partial<Options>) => unknown,
+): Typed {
+  const byName = (method: string, argument?: unknown, options: Partial<Options> = {}) => {
+    if (typeof options !== "object") throw new TypeError(`${method} takes one argument; put several into an object`);
+    return call(method, argument, options);
+  };
+  for (const name of tasks.keys()) {
+    const value = (argument: unknown, options?: Options) => byName(name, argument, options);
+    Object.defineProperty(byName, name, { value, enumerable: true });
+  }
+  return byName as Typed;
+}
+
+export function message(
+  { actor, key }: AnyAddress,
+  method: string,
+  argument: unknown,
+  options: MessageOptions,
+  log: Logger,
+): Request {
+  const task = taskOf(actor, method);
+  const made = posted(request(task, argument, childPolicy(options), log));
+  if (made.policy?.mailbox) throw new TypeError("A message has its actor's mailbox; leave orderedBy out");
+  if (made.input_payload !== undefined) throw new TypeError(`The argument of ${task.kind} is bytes; send JSON`);
+  const mailbox = { name: actor.name, key, actor: true, on_failure: options.onFailure ?? task.policy.onFailure };
+  return { ...made, policy: { ...made.policy, mailbox } };
+}
+
+/** Refuses a payload that is too large to travel between partitions. */
+export function posted(made: Request): Request {
+  checkSize(`the argument of ${made.execution_kind}`, sizeOf(JSON.stringify(made.payload)), MESSAGE_BYTES_MAX);
+  return made;
+}

@@ -1,0 +1,191 @@
+// The handle of one actor, for a client.
+import { Batcher, type Item, type Line, Lines, type Ready } from "../api/batch.js";
+import { jsonOf, refusal, route } from "../api/connection.js";
+import type { Answer, Wire } from "../api/types.js";
+import { ENDED, Execution, type Link, type WaitOptions } from "../client/execution.js";
+import { watch, watchPath } from "../client/follow.js";
+import type { LimitCheck } from "../client/limits.js";
+import { decode, withValue } from "../core/codec.js";
+import { ExecutionFailed, REJECTED } from "../core/errors.js";
+import { type Telemetry, traceContext } from "../core/telemetry.js";
+import { type Duration, toMs } from "../core/time.js";
+import { currentActivation } from "./activation.js";
+import {
+  type AnyAddress,
+  type ArgumentsOf,
+  type ByName,
+  type Calls,
+  calls,
+  message,
+  type MessageOptions,
+  type OutOf,
+  taskOf,
+} from "./actor.js";
+import { read, storedOf } from "./state.js";
+
+const ITEMS_MAX = 128;
+
+/** The time for which a request waits for results. A slow ask must not hold later sends back. */
+const WAIT_MS = 100;
+
+/** The life of the random key that makes any send safe to repeat. */
+const REPEAT_WINDOW_MS = 3_600_000;
+
+export interface SendOptions extends MessageOptions {
+  /** A second message of this method with this key to this actor is dropped, and has the outcome of the first. */
+  idempotencyKey?: string;
+}
+
+/** Here `timeout` limits the wait, by default to 60 s. */
+export type AskOptions = Omit<SendOptions, "timeout"> & WaitOptions;
+
+/** Without a `version` nothing is stored, and the state is the default. */
+export interface Snapshot<State> {
+  state: State;
+  version: string | null;
+}
+
+type Asks<M> = { readonly [Name in keyof M]: (...args: ArgumentsOf<M[Name], AskOptions>) => Promise<OutOf<M[Name]>> };
+
+/** Each method is an ask. The messages of one client reach the actor in the order of the calls. */
+export type ActorHandle<State = unknown, M = unknown> = Asks<M> & {
+  /** Returns the method's result, or throws its error as `ExecutionFailed`. */
+  readonly ask: Asks<M> & ByName<AskOptions, Promise<unknown>>;
+  /** Asks without waiting, and returns the message's execution. */
+  readonly submit: ByName<SendOptions, Promise<Execution>> & {
+    readonly [Name in keyof M]: (...args: ArgumentsOf<M[Name], SendOptions>) => Promise<Execution<OutOf<M[Name]>>>;
+  };
+  /** Returns the id of a durable message. If that fails, it is retried for a day, and then pauses the mailbox. */
+  readonly tell: Calls<M, SendOptions, Promise<string>>;
+  /** Returns the stored state, or the default. It needs no worker, and waits for no message. */
+  state(): Promise<State>;
+  /** Yields the present state and then later ones. It may skip some, but never the last. */
+  watch(options?: { signal?: AbortSignal }): AsyncGenerator<Snapshot<State>>;
+  /** Returns a token with which a browser watches these top-level fields, or `*`. It lasts 15 minutes by default. */
+  readToken(options: {
+    fields: readonly (unknown extends State ? string : (keyof State & string) | "*")[];
+    ttl?: Duration;
+  }): Promise<Wire["ActorTokenAnswer"]>;
+};
+
+interface Send extends Item {
+  waits: boolean;
+}
+
+type Sent = Wire["SentMessage"];
+
+/** The actors of one client. */
+export class Actors {
+  readonly #lines = new Lines();
+  readonly #batchers = new WeakMap<Line, Batcher<Send, Sent>>();
+
+  constructor(
+    private readonly link: Link,
+    private readonly limits: LimitCheck,
+    private readonly namespace?: string,
+    private readonly telemetry?: Telemetry,
+  ) {}
+
+  handle(to: AnyAddress): ActorHandle {
+    const [{ connection }, place, { actor }] = [this.link, this.#place(to), to];
+    const stateOf = async (stored: Wire["ActorSnapshot"]) =>
+      actor.state ? read(actor, storedOf(stored)) : stored.state;
+    const ask: ActorHandle["ask"] = calls(actor, (...call) => this.#ask(to, ...call));
+    return {
+      ...(ask as object),
+      ask,
+      submit: calls(actor, async (...call) => (await this.#send(to, "submit", ...call)).execution),
+      tell: calls(actor, async (...call) => (await this.#send(to, "tell", ...call)).execution.id),
+      state: async () => stateOf(await connection.call("read_actor", place)),
+      async *watch({ signal } = {}) {
+        const call = { method: "GET", path: watchPath(place), signal };
+        const source = { open: () => connection.send(call, (reply) => reply), isProven: () => connection.isProven };
+        for await (const stored of watch(source, signal))
+          yield { state: await stateOf(stored), version: stored.version ?? null };
+      },
+      readToken: async ({ fields, ttl }) => {
+        const terms = { fields: [fields].flat(), ttl_ms: toMs(ttl, "ttl") };
+        return connection.call("issue_actor_token", { ...place, ...terms }, { repeatable: true });
+      },
+    };
+  }
+
+  #place({ actor: { name }, key }: AnyAddress) {
+    return { name, key, namespace: this.namespace };
+  }
+
+  async #ask(to: AnyAddress, method: string, argument: unknown, options: AskOptions): Promise<unknown> {
+    const { timeout = { seconds: 60 }, signal, ...rest } = options;
+    // Both must fail before anything is sent.
+    toMs(timeout, "timeout");
+    signal?.throwIfAborted();
+    const {
+      execution,
+      public_state: state,
+      result,
+      category,
+      reason,
+    } = await this.#send(to, "ask", method, argument, rest);
+    if (!state || !ENDED.includes(state)) return execution.result({ timeout, signal });
+    if (state === "completed") return decode(JSON.stringify(result), taskOf(to.actor, method).output, "the result");
+    throw new ExecutionFailed(execution.id, state, category?.replace(REJECTED, "") ?? state, reason ?? "");
+  }
+
+  async #send(
+    to: AnyAddress,
+    verb: "ask" | "submit" | "tell",
+    method: string,
+    argument: unknown,
+    { idempotencyKey, ...options }: SendOptions,
+  ) {
+    currentActivation()?.checkSend(to, verb === "ask", this.namespace);
+    const {
+      execution_kind,
+      policy: { mailbox, ...policy } = {},
+      ...rest
+    } = message(to, method, argument, options, this.link.logger);
+    const isKeyed = idempotencyKey !== undefined;
+    const body = JSON.stringify({
+      ...rest,
+      method,
+      ask: verb !== "tell",
+      on_failure: mailbox?.on_failure,
+      idempotency_key: idempotencyKey ?? crypto.randomUUID(),
+      policy: {
+        dedup_window_ms: isKeyed ? undefined : REPEAT_WINDOW_MS,
+        trace_context: traceContext(this.telemetry),
+        ...policy,
+      },
+    });
+    const key = `${to.actor.name}/${to.key}`;
+    const sent = await this.#lines.join(key, (line) => {
+      if (!this.#batchers.has(line)) this.#batchers.set(line, this.#batcher(to));
+      return this.#batchers.get(line)!.add({ key, line, waits: verb === "ask", body: () => body });
+    });
+    await this.limits.check(policy);
+    // This spelling needs no quotes in a shell.
+    const id = sent.execution_id.replace(/^\{fp:(\d+)\}:/, "fp$1-");
+    return {
+      ...sent,
+      execution: new Execution(this.link, id, taskOf(to.actor, method).output, isKeyed && sent.duplicate),
+    };
+  }
+
+  #batcher(to: AnyAddress): Batcher<Send, Sent> {
+    const { connection } = this.link;
+    const many = async (sends: Ready<Send>[]) => {
+      const waitMs = sends.some(({ item }) => item.waits) ? WAIT_MS : 0;
+      const { name, ...place } = this.#place(to);
+      const body = withValue({ ...place, wait_ms: waitMs }, `[${sends.map(({ body }) => body).join()}]`, "items", "");
+      const call = { ...route("send_to_actor", { name }), body, repeatable: true };
+      const { items } = await connection.send(call, jsonOf<Answer<"send_to_actor">>);
+      return items.map((item) => ("error" in item ? refusal(connection.settings.urls.join(), item.error) : item));
+    };
+    const one = async (send: Ready<Send>) => {
+      const [answer] = await many([send]);
+      if (answer instanceof Error) throw answer;
+      return answer!;
+    };
+    return new Batcher({ one, many }, ITEMS_MAX);
+  }
+}

@@ -1,0 +1,99 @@
+// The first argument of a method: its actor's state, and the changes that are stored with it.
+import type { Wire } from "../api/types.js";
+import { childPolicy, type Policy, request, type TaskLike } from "../core/task.js";
+import { type Duration, epochMs, ifNegative, toMs } from "../core/time.js";
+import type { Steps } from "../steps/steps.js";
+import type { Context } from "../worker/context.js";
+import type { Activation } from "./activation.js";
+import {
+  type Address,
+  type AnyAddress,
+  type Calls,
+  calls,
+  type InOf,
+  message,
+  type MessageOptions,
+  type OutOf,
+  posted,
+} from "./actor.js";
+
+export type ReminderTime =
+  /** Both replace the reminder of this name. */
+  | { after: Duration }
+  | { at: Date }
+  /** Keeps an earlier time, so that steady traffic does not put the reminder off. */
+  | { within: Duration }
+  /** The same period keeps its rhythm. */
+  | { every: Duration };
+
+/** All changes are stored together when the method returns, and dropped if it throws. */
+export interface Me<State = unknown, M = unknown> {
+  state: State;
+  readonly key: string;
+  /** The server's time at the start of this attempt. */
+  readonly now: Date;
+  readonly ctx: Context;
+  /** Sends a message to this actor or to another, as `me.tell(Wallet.at(key)).credit(5)`, or starts a task. */
+  tell(): Calls<M, MessageOptions, void>;
+  tell<Theirs>(to: Address<unknown, Theirs>): Calls<Theirs, MessageOptions, void>;
+  tell<Sent>(task: TaskLike<Sent>, payload: NoInfer<Sent>, options?: Policy): void;
+  /** Sends this actor a message later, as `me.remind("idle", { after: { days: 1 } }).clear()`. */
+  remind(name: string, time: ReminderTime): Calls<M, MessageOptions, void>;
+  /** Removes a reminder, and cancels its waiting message. */
+  forget(name: string): void;
+  /** Resets the state and forgets all reminders. Unless it changes again, nothing of it stays stored. */
+  delete(): void;
+}
+
+/** The code of an actor's methods. */
+export type MethodHandlers<State, M> = {
+  [Name in keyof M]: (
+    me: Me<State, M>,
+    argument: InOf<M[Name]>,
+    steps: Steps,
+  ) => OutOf<M[Name]> | Promise<OutOf<M[Name]>>;
+};
+
+function timeOf(time: ReminderTime): Partial<Wire["ReminderChange"]> {
+  const [word = "", ...more] = Object.keys(time ?? {});
+  if (more.length > 0 || !["after", "at", "within", "every"].includes(word)) {
+    throw new TypeError("remind takes one of after, at, within and every, as { after: { days: 1 } }");
+  }
+  if ("at" in time) return { at: epochMs(time.at, "at") };
+  return { [`${word}_ms`]: toMs(ifNegative(Object.values<Duration>(time)[0] ?? {}, 0), word) };
+}
+
+/** A follower has no `ctx`, because it has no lease. If it needs one, it is left out and runs as the next front. */
+export function meOf(activation: Activation, ctx?: Context): Me {
+  const { address, draft, lease } = activation;
+  const tell = (to: AnyAddress | TaskLike = address, payload?: unknown, options: Policy = {}) => {
+    if (typeof to === "string" || !("actor" in to)) {
+      return activation.tell(posted(request(to, payload, childPolicy(options), lease.log)));
+    }
+    return calls(to.actor, (...call) => activation.tell(message(to, ...call, lease.log), to));
+  };
+  return {
+    get state() {
+      return draft.value;
+    },
+    set state(value) {
+      draft.value = value;
+    },
+    get ctx() {
+      if (!ctx) throw activation.misuse("it uses ctx in a batch");
+      return ctx;
+    },
+    key: address.key,
+    now: new Date(lease.task.actor!.now),
+    tell: tell as Me["tell"],
+    remind(name, time) {
+      const change = { ...timeOf(time), name };
+      activation.unfinished.add(name);
+      return calls(address.actor, (...call) =>
+        activation.remind({ ...change, message: message(address, ...call, lease.log) }),
+      );
+    },
+    forget: (name) => activation.remind({ name }),
+    delete: () => activation.delete(),
+  };
+}

@@ -1,0 +1,154 @@
+// Reads the stored state of an actor, and checks a new one. Nothing is ever reset or cut.
+import type { Wire } from "../api/types.js";
+import { decode, sizeOf } from "../core/codec.js";
+import { LeaseholdError, messageOf } from "../core/errors.js";
+import { builtin } from "../core/node.js";
+import type { Actor, AnyActor } from "./actor.js";
+
+export const STATE_BYTES_MAX = 1_000_000;
+
+type Members = Record<string, unknown>;
+
+/** A state as JSON, or none. */
+export type Stored = { text: string; schema: number } | undefined;
+
+/** This code cannot use a stored state. */
+export class Unreadable extends LeaseholdError {}
+
+const isObject = (value: unknown): value is Members => typeof value === "object" && value !== null;
+
+export function storedOf({ state, schema }: Wire["ActorSnapshot"]): Stored {
+  return state ? { text: JSON.stringify(state), schema: schema ?? 1 } : undefined;
+}
+
+/** Refuses JSON with a whole number that another language has stored, and that would be written back rounded. */
+export function checkNumbers({ name }: AnyActor, json: string): void {
+  if (!/[:,[]\s*-?\d{16}/.test(json)) return;
+  for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|\d[\d.eE+-]*/g)) {
+    if (/^\d{16,}$/.test(token) && String(Number(token)) !== token) {
+      throw new Unreadable(`the state of ${name} has a number that JavaScript would round; store it as text`);
+    }
+  }
+}
+
+/** Returns a state in the present schema, or the default. */
+export async function read<State>(actor: Actor<State, unknown>, stored: Stored): Promise<State> {
+  const [{ text, schema }, subject] = [stored ?? { text: "{}", schema: actor.schema }, `the state of ${actor.name}`];
+  if (schema > actor.schema) {
+    throw new Unreadable(`${subject} has the schema ${schema}, and this code ${actor.schema}; deploy the newer code`);
+  }
+  try {
+    const migrated = schema < actor.schema ? await actor.migrate?.(schema, JSON.parse(text) as Members) : undefined;
+    if (schema < actor.schema && !isObject(migrated)) throw new TypeError("no function migrate returns an object");
+    return unshared(await decode(migrated ? JSON.stringify(migrated) : text, actor.state, "it"));
+  } catch (cause) {
+    const remedy = stored
+      ? "raise its schema and convert it in migrate, or correct it with `leasehold actor edit`"
+      : "give each field a default";
+    throw new Unreadable(`${subject} of schema ${schema} cannot be read (${messageOf(cause)}); ${remedy}`, { cause });
+  }
+}
+
+/** Copies arrays and plain objects. A schema may hand the same default to every key. */
+function unshared<T>(value: T): T {
+  if (Array.isArray(value)) return value.map(unshared) as T;
+  if (!isPlain(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, unshared(member)])) as T;
+}
+
+/** Also true for an object of another realm, as in Jest. */
+function isPlain(value: unknown): value is Members {
+  return isObject(value) && Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
+}
+
+/** Returns the JSON of a state. A `bigint` becomes text, which `z.coerce.bigint()` reads. */
+export function dump(state: unknown): string {
+  try {
+    return JSON.stringify(state);
+  } catch {
+    return JSON.stringify(state, (_, value: unknown) => (typeof value === "bigint" ? String(value) : value));
+  }
+}
+
+/** The state during one run of a method. */
+export class Draft {
+  /** The top-level members that other code has stored under this schema. */
+  unknown: Members = {};
+  #begun: string;
+  #isDeleted = false;
+
+  static async open(actor: AnyActor, stored: Stored): Promise<Draft> {
+    // `reset` cannot wait for a schema, so the default is read now.
+    return new Draft(actor, stored, await read(actor, stored), await read(actor, undefined));
+  }
+
+  private constructor(
+    private readonly actor: AnyActor,
+    private readonly stored: Stored,
+    public value: unknown,
+    private readonly initial: unknown,
+  ) {
+    this.#begun = dump(value);
+    if (stored?.schema !== actor.schema || stored.text === this.#begun) return;
+    const [found, kept] = [JSON.parse(stored.text) as Members, JSON.parse(this.#begun) as Members];
+    this.unknown = Object.fromEntries(Object.entries(found).filter(([name]) => !Object.hasOwn(kept, name)));
+    const path = lost(found, { ...kept, ...this.unknown });
+    const remedy = "deploy the code that knows it, or raise the schema and drop it in migrate";
+    if (path) throw new Unreadable(`the state of ${actor.name} would lose ${path.join(".")}; ${remedy}`);
+  }
+
+  reset(): void {
+    [this.value, this.#begun, this.#isDeleted, this.unknown] = [unshared(this.initial), dump(this.initial), true, {}];
+  }
+
+  /** Returns what is to be stored. It throws unless that fits, and reads back as the same value. */
+  async result(): Promise<Stored> {
+    const { actor, stored, value, unknown } = this;
+    if (!isObject(value) || Array.isArray(value)) throw new TypeError("it must be an object");
+    const own = dump(value);
+    const text = Object.keys(unknown).length > 0 ? dump({ ...unknown, ...(JSON.parse(own) as Members) }) : own;
+    if (sizeOf(text) > STATE_BYTES_MAX) {
+      const [largest] = Object.keys(value).sort((a, b) => sizeOf(dump(value[b])) - sizeOf(dump(value[a])));
+      const fault = `it has ${sizeOf(text)} bytes, at most ${STATE_BYTES_MAX}, and its largest field is ${largest}`;
+      throw new RangeError(`payload_too_large: ${fault}; spread it over more keys, or store that elsewhere`);
+    }
+    // Also with the same JSON: a Map that has changed is still `{}`.
+    const path = difference(value, await decode(text, actor.state, "it"));
+    if (path)
+      throw new TypeError(
+        `${path.join(".")} would be read back as another value; give it a schema that reads its JSON`,
+      );
+    if (own === this.#begun && this.#isDeleted) return undefined;
+    return own === this.#begun && (await this.#isStable()) ? stored : { text, schema: actor.schema };
+  }
+
+  /** Returns false after a migration, and for a default that is new at each read, such as a random id. */
+  async #isStable(): Promise<boolean> {
+    const { actor, stored } = this;
+    if (stored && stored.schema !== actor.schema) return false;
+    return stored?.text === this.#begun || dump(await read(actor, stored)) === this.#begun;
+  }
+}
+
+/** Returns the path of a member that `kept` lacks. Languages differ on whether they write a null. */
+function lost(found: unknown, kept: unknown): string[] | undefined {
+  if (!isObject(found) || !isObject(kept)) return undefined;
+  for (const [name, value] of Object.entries(found)) {
+    const rest = Object.hasOwn(kept, name) ? lost(value, kept[name]) : [];
+    if (rest && value !== null) return [name, ...rest];
+  }
+  return undefined;
+}
+
+/** Returns the first path at which two values differ. A member that is `undefined` counts as missing. */
+function difference(one: unknown, other: unknown): string[] | undefined {
+  if (one === other) return undefined;
+  if (!(Array.isArray(one) ? Array.isArray(other) : isPlain(one) && isPlain(other))) {
+    return builtin("node:util").isDeepStrictEqual(one, other) ? undefined : [];
+  }
+  for (const name in { ...(one as Members), ...(other as Members) }) {
+    const rest = difference((one as Members)[name], (other as Members)[name]);
+    if (rest) return [name, ...rest];
+  }
+  return undefined;
+}

@@ -1,0 +1,49 @@
+// Sends messages to actors, as children.
+import {
+  type AnyAddress,
+  calls,
+  message,
+  type MessageOptions,
+  type OutOf,
+  type SentOf,
+  taskOf,
+} from "../actors/actor.js";
+import { spawnChild } from "./children.js";
+import type { Site } from "./site.js";
+
+/** The methods that take this argument. */
+type Taking<M, Sent> = { [Name in keyof M]: [Sent] extends [SentOf<M[Name]>] ? Name : never }[keyof M];
+
+export interface StepAskOptions<Undo = string> extends MessageOptions {
+  /** The method that gets the same argument if the ask has completed and this execution ends without success. */
+  undo: Undo | null;
+}
+
+export type StepAsks<M> = ((method: string, argument: unknown, options: StepAskOptions) => Promise<unknown>) & {
+  readonly [Name in keyof M]: (
+    argument: SentOf<M[Name]>,
+    options: StepAskOptions<Taking<M, SentOf<M[Name]>>>,
+  ) => Promise<OutOf<M[Name]>>;
+};
+
+export function asks<Typed>(site: Site, to: AnyAddress): Typed {
+  return calls<Typed, StepAskOptions>(to.actor, (method, argument, { undo, ...options }) => {
+    if (undo === undefined) throw new TypeError("steps.ask needs the option undo: the name of a method, or null");
+    site.claim().state.messages.add(site.name);
+    return spawnChild(site, taskOf(to.actor, method).output, () => ({
+      child: message(to, method, argument, options, site.log),
+      undo: undo === null ? undefined : message(to, undo, argument, { lane: options.lane }, site.log),
+    })).result();
+  });
+}
+
+export function tells<Typed>(site: Site, to: AnyAddress): Typed {
+  return calls<Typed, MessageOptions>(to.actor, (...call) => {
+    const { state, name } = site.claim();
+    state.activation?.forbid(site, "steps.tell would outlive a failure of the method; use me.tell");
+    state.messages.add(name);
+    // Nobody may await the child, so a wrong argument is thrown here.
+    const child = state.journal.steps.has(name) ? undefined : { ...message(to, ...call, site.log), detached: true };
+    return spawnChild(site, undefined, () => ({ child }));
+  });
+}

@@ -1,0 +1,153 @@
+// Runs a message of an actor, and the pure messages that follow it, for one `finish_messages`.
+import { Activation, type Ended } from "../actors/activation.js";
+import { type AnyActor, type Method, type Methods, taskOf } from "../actors/actor.js";
+import { type Me, meOf } from "../actors/me.js";
+import { checkNumbers, Draft, type Stored, storedOf, Unreadable } from "../actors/state.js";
+import type { Wire } from "../api/types.js";
+import { decode, type Encoded, sizeOf, withValue } from "../core/codec.js";
+import { isRejection, Permanent } from "../core/errors.js";
+import { performance } from "../core/timers.js";
+import type { State } from "../steps/state.js";
+import type { Steps } from "../steps/steps.js";
+import { type Deployment, encodeResult, invoke, NO_STEPS, type Registration } from "./handle.js";
+import type { Lease } from "./lease.js";
+import { failure, type Outcome, outcomeOf } from "./outcome.js";
+
+const BATCH_MS = 100;
+const ITEMS_MAX = 96;
+
+/** The outcomes of one batch. With the largest state they stay below the server's 4 MiB. */
+const BYTES_MAX = 2 << 20;
+
+export interface MethodRegistration extends Omit<Registration, "handler" | "actor"> {
+  actor: AnyActor;
+  method: Method;
+  /** True if its code takes a missing argument and `null` alike. A follower does not show which it has. */
+  ignoresNull: boolean;
+  call(me: Me, argument: unknown, steps: Steps): unknown;
+}
+
+/** The handler is called with `handlers` as `this`, so that one method can call another directly. */
+export function methodRegistration(actor: AnyActor, name: string, handlers: object): MethodRegistration {
+  const [task, method] = [taskOf(actor, name), (actor.methods as Methods)[name]];
+  const handler = (handlers as Record<string, MethodRegistration["call"] | undefined>)[name];
+  if (!method || typeof handler !== "function") throw new TypeError(`${task.kind} needs a declaration and a function`);
+  if (handler.length > 3)
+    throw new TypeError(`${task.kind} takes me, one argument and steps; put several into an object`);
+  if (method.pure && handler.length > 2) throw new TypeError(`${task.kind} is pure, so it takes no steps`);
+  const lane = task.policy.lane ?? `${actor.name.slice(0, actor.name.indexOf(":") + 1)}leasehold.actors`;
+  const ignoresNull = handler.length === 1;
+  return {
+    ...{ actor, method, ignoresNull, task: { ...task, policy: { ...task.policy, lane } } },
+    // Any method parks on a state that it cannot read.
+    takesSteps: true,
+    call: (me, argument, steps) => handler.call(handlers, me, ignoresNull ? (argument ?? undefined) : argument, steps),
+  };
+}
+
+export class MessageRun {
+  #front?: Activation;
+  #count = 0;
+
+  constructor(
+    private readonly lease: Lease,
+    private readonly own: MethodRegistration,
+    private readonly deployment: Deployment,
+  ) {}
+
+  /** Returns the body of the finish. */
+  async start(steps: Steps, state: State): Promise<string> {
+    const { lease, own } = this;
+    const { actor: part, id, execution_id, handle } = lease.task;
+    if (part?.name !== own.actor.name || part.ordered) {
+      const remedy = "send it with client.actor or `leasehold actor tell`";
+      throw new Permanent(`${own.task.kind} is a method, but was submitted as a task; ${remedy}`, {
+        category: "actor_misused",
+      });
+    }
+    const snapshot = JSON.parse(part.stored) as Wire["ActorSnapshot"];
+    const [before, ends, { pure }] = [storedOf(snapshot), [] as Ended[], own.method];
+    const call = (activation: Activation) => {
+      this.#front = state.activation = activation;
+      const handler: Registration["handler"] = (argument, steps, ctx) =>
+        own.call(meOf(activation, ctx), argument, steps);
+      return invoke(lease, { task: own.task, handler }, this.deployment.middleware, pure ? NO_STEPS : steps);
+    };
+    try {
+      checkNumbers(own.actor, part.stored);
+      ends.push(await this.#end(own, execution_id, before, call));
+    } catch (error) {
+      if (error instanceof Unreadable && !state.activation) state.end({ type: "misuse", reason: error.message });
+      throw error;
+    }
+    if (pure) await this.#follow(ends, JSON.parse(part.followers ?? "[]") as Wire["Follower"][]);
+    this.#count = ends.length;
+    const after = ends.at(-1)!.stored;
+    const changed = after === before ? undefined : after;
+    const fields = {
+      execution_id: id,
+      handle,
+      version: snapshot.version,
+      pure,
+      schema: changed?.schema,
+      delete: before && !after,
+    };
+    const head = withValue(fields, changed?.text, "state", "").slice(0, -1);
+    return `${head},"messages":[${ends.map(({ message }) => message).join()}]}`;
+  }
+
+  /** Turns a completion into a finish. A body that nobody awaited may have misused the actor since the method's end. */
+  conclude(outcome: Outcome): Outcome {
+    if (outcome.type !== "complete") return outcome;
+    if (this.#front?.fault) return outcomeOf(this.lease, this.#front.fault);
+    return { type: "finish", body: outcome.result as string, hasFollowers: this.#count > 1 };
+  }
+
+  /** Runs one message. The rejection of a pure one is an outcome too, so that its batch goes on. */
+  async #end(
+    { actor, method, task }: MethodRegistration,
+    execution_id: string,
+    stored: Stored,
+    call: (activation: Activation) => Promise<Encoded>,
+  ): Promise<Ended> {
+    const address = { actor, key: this.lease.task.actor!.key };
+    const once = async () => {
+      const activation = new Activation(
+        this.lease,
+        address,
+        await Draft.open(actor, stored),
+        task.kind,
+        !!method.holdsKey,
+      );
+      return activation.run(execution_id, () => call(activation));
+    };
+    try {
+      if (method.pure && this.deployment.testing?.rerun) await once();
+      return await once();
+    } catch (error) {
+      if (!method.pure || !isRejection(error) || this.lease.reason) throw error;
+      const { reason, category } = failure(error.message, error.category, true);
+      return { message: JSON.stringify({ execution_id, rejected: { reason, category } }), stored, items: 0 };
+    }
+  }
+
+  /** Appends the outcomes of followers, up to the first that must run as a front. */
+  async #follow(ends: Ended[], followers: Wire["Follower"][]): Promise<void> {
+    const until = performance.now() + BATCH_MS;
+    let [items, bytes] = [ends[0]!.items, sizeOf(ends[0]!.message)];
+    for (const { execution_id, execution_kind, payload } of followers) {
+      const [next, last] = [this.deployment.handlers.get(execution_kind), ends.at(-1)!];
+      if (last.tellsItself || performance.now() >= until) return;
+      if (!next?.actor || !next.method.pure || (payload === null && !next.ignoresNull)) return;
+      const call = async (activation: Activation) => {
+        const argument = await decode(JSON.stringify(payload), next.task.input, "the payload");
+        return encodeResult(this.lease, next.task, await next.call(meOf(activation), argument, NO_STEPS));
+      };
+      // One that fails is the next front, and its error is reported then.
+      const [end] = await Promise.allSettled([this.#end(next, execution_id, last.stored, call)]);
+      if (end.status === "rejected") return;
+      if ((items += end.value.items) > ITEMS_MAX || (bytes += sizeOf(end.value.message)) > BYTES_MAX) return;
+      ends.push(end.value);
+    }
+  }
+}
