@@ -1,20 +1,20 @@
-// A page of another origin: it follows an execution with a read token, and can change nothing.
+// A page of another origin: it follows an execution or an actor with a read token, and can change nothing.
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after, test } from "node:test";
 import { launch, logIn, tab } from "./chromium.js";
-import { proxy, ROOT_KEY, serve, server, until } from "./servers.js";
-import { ask, LANES, waitingMedia, workers } from "./shop.js";
+import { durableServer, proxy, ROOT_KEY, serve, server, until } from "./servers.js";
+import { ask, Cart, carts, LANES, waitingMedia, workers } from "./shop.js";
 
 const browser = await launch();
 after(browser.stop);
 
-/** Serves an empty page, the SDK's modules, and the read tokens of one execution. */
-async function application(t, run) {
+/** Serves an empty page, the SDK's modules, and the read tokens of one execution or actor. */
+async function application(t, run, options) {
   const app = await serve(t, async ({ url }, response) => {
     if (url === "/token") {
       app.tokens++;
-      response.end(JSON.stringify(await run.readToken()));
+      response.end(JSON.stringify(await run.readToken(options)));
     } else if (url.startsWith("/sdk/")) {
       const module = readFileSync(new URL(`../../sdks/typescript/dist/${url.slice(5)}`, import.meta.url));
       response.writeHead(200, { "content-type": "text/javascript" }).end(module);
@@ -55,6 +55,44 @@ test("it follows across the end of its token and a proxy's error, and gets each 
   await run.send("sentence", "");
   assert.equal(await followed, "one,two,three");
   assert.equal(app.tokens, 2);
+});
+
+test("it follows the state of an actor through the kill of its node, and so does the dashboard", async (t) => {
+  const shop = await durableServer(t);
+  await carts(shop);
+  const cart = shop.client.actor(Cart, "ann");
+  await cart.add("tea");
+  const [app, page, board] = await Promise.all([
+    application(t, cart, { fields: ["items"] }),
+    tab(t, browser),
+    tab(t, browser),
+  ]);
+  await logIn(board, `${shop.url}/ui`, ROOT_KEY);
+  await Promise.all([page.goto(app.url), board.goto(`${shop.url}/ui/actor?name=cart&key=ann`)]);
+  const watched = page.evaluate(async (url) => {
+    const { watchActor } = await import("/sdk/browser.js");
+    const token = await fetch("/token").then((answer) => answer.json());
+    const seen = [];
+    for await (const { state } of watchActor({ url, token })) {
+      document.body.textContent = JSON.stringify(state);
+      seen.push(state);
+      if (state.items.length === 3) return seen;
+    }
+  }, shop.url);
+  const shown = (item) => Promise.race([watched, page.getByText(item).waitFor()]);
+  await shown("tea");
+  await cart.add("milk").then(() => shown("milk"));
+
+  await shop.kill();
+  await board.getByText("No answer since").waitFor();
+  await shop.restart();
+  assert.equal(await cart.add("honey"), 3);
+  assert.deepEqual(await watched, [
+    { items: ["tea"] },
+    { items: ["tea", "milk"] },
+    { items: ["tea", "milk", "honey"] },
+  ]);
+  await board.getByText("honey").waitFor();
 });
 
 test("an EventSource takes a read token in its address, and no key", async (t) => {

@@ -147,3 +147,26 @@ test("a page keeps its data while the server is away, and goes on after it", asy
   await page.sees("mail");
   assert.equal(await page.getByText("No answer since").count(), 0);
 });
+
+test("a choice of rows and a folded payload outlast an update, and the copy is whole", async (t) => {
+  const shop = await server(t);
+  const payload = { order: "A-20417", lines: [{ sku: "tea" }] };
+  const run = await shop.client.submit("order.pack", payload);
+  const page = await visit(t, shop.url, ROOT_KEY, { permissions: ["clipboard-read", "clipboard-write"] });
+  await page.goto(`${shop.url}/ui/executions`);
+  for (const key of "jx") await page.keyboard.press(key);
+  await waitingMedia(shop, 2);
+  await page.press("2 new");
+  await page.sees("clip.cut");
+  assert.deepEqual(await page.locator("tr:has(:checked) .lead .name").allTextContents(), ["order.pack"]);
+
+  await page.press("order.pack");
+  await page.getByRole("button", { name: "Fold" }).nth(1).click();
+  await run.cancel();
+  await page.sees("Cancelled after");
+  assert.equal(await page.getByText('"tea"').isVisible(), false);
+  await page.press(/^Copy$/);
+  await until("it is copied", () => page.evaluate(() => navigator.clipboard.readText()));
+  assert.deepEqual(JSON.parse(await page.evaluate(() => navigator.clipboard.readText())), payload);
+  assert.deepEqual(page.faults, []);
+});

@@ -9,8 +9,8 @@ import { BUDGET, fill, QUOTA } from "./shop.js";
 const browser = await launch();
 after(browser.stop);
 
-const LISTS = "executions flows schedules approvals errors lanes workers limits bulk system access submit".split(" ");
-const ALWAYS = { overview: "", ...Object.fromEntries(LISTS.map((name) => [name, `/${name}`])) };
+const LISTS = "executions tasks flows actors schedules approvals errors lanes workers limits bulk system access submit";
+const ALWAYS = { overview: "", ...Object.fromEntries(LISTS.split(" ").map((name) => [name, `/${name}`])) };
 
 /** Returns the faults of the open page at both widths. */
 async function atBothWidths(page, name) {
@@ -35,6 +35,8 @@ async function show(t, { url }, store, pages) {
     page.faults.length = 0;
     for (const [name, path] of Object.entries(pages)) {
       assert.equal((await page.goto(base + path)).status(), 200, base + path);
+      if (name === "executions" && store === "full") await page.getByRole("checkbox").nth(1).check();
+      if (name === "flows") await page.locator(".switch summary").click();
       faults.push(...(await atBothWidths(page, `${name}-${store}-${colorScheme}`)));
     }
     // A live page would go on asking.
@@ -57,6 +59,10 @@ test("the pages of a full store have no fault", async (t) => {
     "execution-output": `/executions/${ids.answer}?tab=output`,
     flow: `/flows/${ids.flow}`,
     schedule: "/schedule?in=default&name=shop%3Astock",
+    task: "/submit?task=mail.send&of=default&lane=mail",
+    actor: "/actor?name=cart&key=ann",
+    "actor-edit": "/actor/edit?name=cart&key=ann",
+    audit: "/access/audit",
     lane: "/lane?name=media",
     budget: `/budgets/${BUDGET}`,
     quota: `/quotas/${QUOTA}`,

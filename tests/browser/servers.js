@@ -1,7 +1,10 @@
 // Starts the servers of a test on loopback. Each ends with its test.
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
 import { createServer, request } from "node:http";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 import { Client, Worker } from "../../sdks/typescript/dist/index.js";
@@ -14,11 +17,13 @@ export const PATIENCE_MS = Number(process.env.PATIENCE_MS ?? 120_000);
 /** Every clock starts here, so that no test depends on today's date. */
 const START = Date.parse("2026-03-10T13:30:00Z");
 
-/** Starts a program, and returns the first address that it prints and that matches. */
-export async function start(t, program, args, { env = {}, address = /http:\/\/[^\s"]+/ } = {}) {
+/** Starts a program, and returns the first address that it prints and that matches. `spawned` gets its kill. */
+export async function start(t, program, args, { env = {}, address = /http:\/\/[^\s"]+/, spawned } = {}) {
   const child = spawn(program, args, { env: { PATH: process.env.PATH, ...env } });
   const closed = once(child, "close");
-  t.after(async () => void (child.kill("SIGKILL"), await closed));
+  const kill = async () => void (child.kill("SIGKILL"), await closed);
+  t.after(kill);
+  spawned?.(kill);
   let log = "";
   return new Promise((resolve, reject) => {
     for (const output of [child.stdout, child.stderr]) {
@@ -37,6 +42,23 @@ export const leasehold = (t, args, options) => start(t, process.env.LEASEHOLD_BI
 export async function server(t) {
   const args = ["dev", "--test", "--token", ROOT_KEY, "--now-ms", String(START)];
   const url = await leasehold(t, args, { address: /(?<="url":")[^"]+/ });
+  return reached(t, url);
+}
+
+/** Starts a server on a SQLite file. After its `kill`, `restart` serves that file at the same address. */
+export async function durableServer(t) {
+  const folder = mkdtempSync(join(tmpdir(), "leasehold-store-"));
+  let kill;
+  t.after(() => kill().then(() => rmSync(folder, { recursive: true })));
+  const store = { LEASEHOLD_STORE__PATH: join(folder, "store.db"), LEASEHOLD_HTTP__TOKEN: ROOT_KEY };
+  const options = { address: /http:\/\/[\d.]+:\d+/, spawned: (it) => (kill = it) };
+  const serveAt = (host) => leasehold(t, ["serve"], { ...options, env: { ...store, LEASEHOLD_HTTP__LISTEN: host } });
+  const url = await serveAt("127.0.0.1:0");
+  return { ...reached(t, url), kill: () => kill(), restart: () => serveAt(new URL(url).host) };
+}
+
+/** Returns the client and the workers of a server. */
+function reached(t, url) {
   const client = new Client({ url, token: ROOT_KEY });
   const workers = [];
   const quiet = { info() {}, warn() {}, error() {} };

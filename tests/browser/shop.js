@@ -1,5 +1,5 @@
 // Fills a server with the last hour of a shop, so that every page has something to show.
-import { child, Permanent, schedule, task, Wait } from "../../sdks/typescript/dist/index.js";
+import { actor, child, method, Permanent, schedule, task, Wait } from "../../sdks/typescript/dist/index.js";
 import { until } from "./servers.js";
 
 export const BUDGET = "6f1b2c3d-4e5f-4a6b-8c7d-9e0f1a2b3c4d";
@@ -8,9 +8,37 @@ export const QUOTA = "0b9c8d7e-6f5a-4b3c-9d2e-1f0a9b8c7d6e";
 /** The lanes that have a worker. Nobody serves `media`. */
 export const LANES = ["default", "mail", "payments", "agents"];
 
-const mail = task("mail.send", { lane: "mail" });
+const mail = task("mail.send", { lane: "mail", description: "Sends one mail to a customer." });
 const refund = task("order.refund", { lane: "payments" });
 const answer = task("ticket.answer", { lane: "agents", budgets: [BUDGET], quota: QUOTA });
+
+export const Cart = actor("cart", {
+  state: { items: [], address: "1 Mill Lane" },
+  methods: { add: method(), clear: method() },
+});
+
+/** Starts the worker of the carts. It has a bug for an empty item. */
+export function carts(server) {
+  const worker = server.worker("carts");
+  worker.actor(Cart, {
+    add(me, item) {
+      if (!item) throw new Error("The catalogue has no price for this item");
+      me.remind("idle", { after: { days: 1 } }).clear();
+      return me.state.items.push(item);
+    },
+    clear: (me) => me.delete(),
+  });
+  return worker.start();
+}
+
+/** Leaves one cart at rest, and one that a failed message has paused. */
+async function fillCarts(server) {
+  await carts(server);
+  const [ann, ben] = ["ann", "ben"].map((key) => server.client.actor(Cart, key));
+  await Promise.all([ann.add("tea"), ann.add("milk"), ben.add("rice")]);
+  await Promise.all([ann.tell.add("", { retries: 0 }), ann.tell.add("honey"), ann.tell.add("bread")]);
+  await until("it is paused", async () => (await server.client.call("list_actors", { stuck: true })).items.length);
+}
 
 /** Starts the workers. While `relay.isDown`, every mail fails. */
 export async function workers(server) {
@@ -31,7 +59,8 @@ export async function workers(server) {
     await steps.run("reserve-funds", reserve, { undo: (hold) => child("funds.release", hold) });
     await steps.all(await Promise.all([1, 2, 3].map((n) => steps.spawn(["void-label", n], "label.void", n))));
     await steps.sleep("cool-off", { minutes: 2 });
-    const vote = await steps.wait("finance", Wait.approval({ timeout: { hours: 4 } }));
+    const subject = `Refund ${order.cents / 100} € for the order ${order.order}`;
+    const vote = await steps.wait("finance", Wait.approval({ subject, timeout: { hours: 4 } }));
     return vote.isApproved ? "refunded" : "refused";
   });
   payments.on("order.ship", async (order, steps) => {
@@ -118,7 +147,9 @@ export async function fill(server) {
   await until("the bulk job ends", async () => (await client.call("describe_bulk", { bulk_id })).state !== "running");
   await server.key("checkout", "producer");
   await server.advance(5, LANES);
+  await client.call("set_lane_shares", { lane_id: "media", weights: { acme: 5 } });
   // Their entries have expired in the skipped hour.
   await until("the workers are listed again", async () => (await client.call("list_workers", {})).items.length === 4);
+  await fillCarts(server);
   return { refund: refunding.id, answer: answering.id, shipping: shipping.id, flow: flow.id, bulk: bulk_id };
 }

@@ -24,7 +24,7 @@
   // Live updates
 
   let morph;
-  const isTyping = (element) => element?.matches("input, textarea, select");
+  const isTyping = (element) => element?.matches("input:not(.choice), textarea, select");
   htmx.registerExtension("leasehold", {
     init: (api) => void (morph = api.morph),
     htmx_before_morph_node: (element) => !(element.tagName === "FORM" && isTyping(one(":focus", element))),
@@ -32,14 +32,14 @@
       if (attrName === "class" && element.matches(".mark, .pill") && !matchMedia("(prefers-reduced-motion)").matches) {
         element.animate({ opacity: [0.2, 1] }, 150);
       }
-      return !(attrName === "open" && element.tagName === "DETAILS");
+      return !(attrName === "open" && element.tagName === "DETAILS") && !element.matches(".hinge");
     },
   });
 
   /** Keeps the order of a list that somebody points at, by changing the new page. Its rows still change in place. */
   function hold(list, page) {
     const next = all("[data-rows]", page).find((other) => other.dataset.rows === list.dataset.rows);
-    const isUsed = (list.closest(".card") ?? list).matches(":hover, :has(:focus-visible)") || isTouch();
+    const isUsed = (list.closest(".card") ?? list).matches(":hover, :has(:focus-visible, .choice:checked)") || isTouch();
     const rows = [...list.children];
     if (!next || !isUsed || !rows.length || [...rows, ...next.children].some((row) => !row.id)) return;
     const fresh = new Map([...next.children].map((row) => [row.id, row]));
@@ -48,7 +48,7 @@
     const gone = rows.filter((row) => !fresh.delete(row.id)).length;
     if (!fresh.size && !gone) return;
     const textContent = fresh.size ? `${fresh.size}${fresh.size === size && size >= 50 ? "+" : ""} new` : `${gone} gone`;
-    next.closest(".card")?.append(make("button", { className: "button main fresh", type: "button", textContent }));
+    next.closest(".card, .cards")?.append(make("button", { className: "button main fresh", type: "button", textContent }));
   }
 
   function show(page, holds) {
@@ -100,6 +100,7 @@
   // Dialogs
 
   const dialog = one("#dialog");
+  const NO_ANSWER = "No answer. The change may or may not have been made.";
 
   /** Shows the question or the error of a page in the dialog. Returns false if it has neither. */
   function offer(page) {
@@ -115,12 +116,12 @@
     return true;
   }
 
-  async function open(link) {
+  async function open(link, address = link.getAttribute("href")) {
     if (link.ariaBusy) return;
     link.ariaBusy = "true";
-    const { page } = await load(link.getAttribute("href")).catch(() => ({}));
+    const { page } = await load(address).catch(() => ({}));
     link.ariaBusy = null;
-    if (!page || !offer(page)) location.assign(link.getAttribute("href"));
+    if (!page || !offer(page)) location.assign(address);
   }
 
   dialog.addEventListener("submit", async (event) => {
@@ -143,20 +144,64 @@
       dialog.close();
       return show(page, false);
     }
-    const textContent = (page && one("#trouble p", page)?.textContent) ?? "No answer. The change may or may not have been made.";
+    const textContent = (page && one("#trouble p", page)?.textContent) ?? NO_ANSWER;
     one(".notice[role=alert]", form)?.remove();
     all(":scope > div > .row", form).at(-1).before(make("p", { className: "notice bad", role: "alert", textContent }));
   });
   dialog.addEventListener("close", () => dialog.open || dialog.replaceChildren());
 
+  /** Votes without leaving the inbox. The answered card keeps its place, so no other slides under the pointer. */
+  async function vote(form, button) {
+    if (button.ariaBusy) return;
+    button.ariaBusy = "true";
+    turn++;
+    clearTimeout(timer);
+    const options = { method: "POST", body: new URLSearchParams() };
+    const { response, page } = await load(form.getAttribute("action"), options, false).catch(() => ({}));
+    if (response?.status === 401) return location.reload();
+    const textContent = (page && one("#said p, #trouble p", page)?.textContent) ?? NO_ANSWER;
+    form.parentElement?.replaceChildren(make("b", { role: "status", textContent }));
+    if (response?.redirected && response.ok) {
+      one("#said").replaceChildren(...one("#said", page).children);
+      fade();
+      turn++;
+      show(page, true);
+    }
+    plan();
+  }
+
+  document.addEventListener("submit", (event) => {
+    const { target: form, submitter: button } = event;
+    if (form.matches(".inbox .act")) vote(form, button);
+    else if (form.matches("#choice")) open(button, `${button.formAction}?${new URLSearchParams(new FormData(form))}`);
+    else return;
+    event.preventDefault();
+  });
+
   // Clicks
 
+  /** The last press of a button. Whatever has come under the pointer since, its second click must not reach that. */
+  let press;
+  for (const type of ["mousedown", "click"]) {
+    addEventListener(type, (event) => {
+      // A key also sends a click, whose count is 0.
+      if (!event.detail) return;
+      if (press && event.timeStamp - press.timeStamp < 1000 && Math.hypot(event.x - press.x, event.y - press.y) < 12) {
+        event.preventDefault();
+        event.stopPropagation();
+      } else if (type === "click" ? event.target.closest(".button, [data-dialog], [data-dismiss]") : event.target === dialog) {
+        press = event;
+      }
+    }, true);
+  }
+
   async function copy(button) {
+    const text = button.dataset.copy || one("pre", button.parentElement).textContent;
     try {
-      await navigator.clipboard.writeText(button.dataset.copy);
+      await navigator.clipboard.writeText(text);
     } catch {
       // A page without TLS has no clipboard of that kind.
-      const area = make("textarea", { className: "unseen", value: button.dataset.copy });
+      const area = make("textarea", { className: "unseen", value: text });
       button.after(area);
       area.select();
       const isCopied = document.execCommand("copy");
@@ -182,6 +227,8 @@
 
   const closeMenus = (except) => all(".menu[open]").forEach((menu) => (menu.open = menu.contains(except)));
   const dismiss = () => one("#said").replaceChildren();
+  let fading;
+  const fade = () => (clearTimeout(fading), (fading = setTimeout(dismiss, 12000)));
 
   const CLICKS = [
     ["a[data-dialog]", (link) => (closeMenus(null), open(link))],
@@ -190,6 +237,8 @@
     ["[data-copy]", copy],
     ["[data-theme-switch]", switchTheme],
     ["[data-dismiss]", dismiss],
+    [".hinge", (hinge) => (hinge.ariaExpanded = String(hinge.ariaExpanded !== "true"))],
+    ["[data-choose-all]", () => all(".choice").forEach((box) => (box.checked = true))],
     [".fresh", () => poll(false)],
   ];
 
@@ -202,8 +251,8 @@
     }
   });
   document.addEventListener("mousedown", ({ target }) => target.tagName === "DIALOG" && target.close());
-  document.addEventListener("toggle", ({ target }) => target.matches(".switch[open]") && one("input", target).select(), true);
-  setTimeout(dismiss, 12000);
+  document.addEventListener("toggle", ({ target }) => target.matches(".switch[open]") && !isTouch() && one("input", target)?.select(), true);
+  fade();
 
   const sections = one("#sections");
   const present = one("[aria-current]", sections)?.getBoundingClientRect();
@@ -223,6 +272,7 @@
     f: () => one("#filter")?.focus(),
     j: () => step(1),
     k: () => step(-1),
+    x: () => one("tr:focus-within .choice")?.click(),
     "?": () => one("#keys").showModal(),
   };
 
@@ -238,8 +288,8 @@
   // The filter suggests an ending for its last word. A browser's own list would only match the whole field.
 
   const filter = one("#filter");
-  if (!filter) return;
   const choices = one("#choices");
+  if (!choices) return;
   const lastWord = () => filter.value.match(/(?:[^\s"]|"[^"]*"?)*$/)[0];
   filter.removeAttribute("list");
   Object.assign(filter, { role: "combobox", ariaAutoComplete: "list", ariaExpanded: "false" });

@@ -3,8 +3,9 @@
 use crate::cache::{Cache, Kept};
 use crate::fields::Fields;
 use crate::links::{Link, Links};
+use crate::switch::Choices;
 use jiff::tz::TimeZone;
-use leasehold_access::{Caller, Scope};
+use leasehold_access::{Caller, Guarded, Scope};
 use leasehold_contract::{
     ApprovalPage, ClusterDescription, DescribeCluster, Engine, EngineResult, ListApprovals, ListWorkers, WorkerPage,
 };
@@ -27,12 +28,15 @@ pub(crate) struct Zones {
 pub(crate) struct Cx {
     /// The engine as this caller may use it.
     pub engine: Arc<dyn Engine>,
+    /// The same engine, for the reads that only its guard offers.
+    pub guard: Arc<Guarded>,
     pub caller: Caller,
     /// The engine's time at the start of the request.
     pub now: TimestampMs,
     pub links: Links,
     /// The namespace of the switch, or that of a confined caller. Lists filter by it.
     pub namespace: Option<Namespace>,
+    pub choices: Choices,
     /// The segments that the route names.
     pub path: Fields,
     pub query: Fields,

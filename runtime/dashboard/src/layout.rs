@@ -1,16 +1,17 @@
 //! Puts the frame around a page: the side bar, the top bar and the messages.
 
-use crate::assets;
 use crate::context::{Cx, SHARED_MS};
 use crate::cookies::Jar;
 use crate::links::{Link, Links};
 use crate::parts::mark::{Tone, icon, mark};
 use crate::parts::number::{grouped, plural};
+use crate::parts::refusal::sentence;
 use crate::reply::{Page, Section};
+use crate::{assets, switch};
 use axum::http::StatusCode;
 use axum::response::{Html, IntoResponse, Response};
 use leasehold_access::{CallerKind, Scope};
-use leasehold_contract::{ClusterDescription, ListErrors, NodeState};
+use leasehold_contract::{ClusterDescription, EngineResult, ListErrors, NodeState};
 use maud::{DOCTYPE, Markup, Render, html};
 
 /// The facts of a request that need no caller.
@@ -21,10 +22,12 @@ pub(crate) struct Visit {
 }
 
 /// Each section with its name and its path, which also names its icon. Some open a group.
-const SECTIONS: [(Section, &str, &str, Option<&str>); 12] = [
+const SECTIONS: [(Section, &str, &str, Option<&str>); 14] = [
     (Section::Overview, "Overview", "", None),
     (Section::Executions, "Executions", "/executions", None),
+    (Section::Tasks, "Tasks", "/tasks", None),
     (Section::Flows, "Flows", "/flows", None),
+    (Section::Actors, "Actors", "/actors", None),
     (Section::Schedules, "Schedules", "/schedules", None),
     (Section::Approvals, "Approvals", "/approvals", None),
     (Section::Errors, "Errors", "/errors", None),
@@ -116,10 +119,11 @@ fn explained(status: StatusCode, text: &str, back: &Link) -> Markup {
 
 /// Draws a page in its frame, with the message of the `POST` before it.
 pub(crate) async fn framed(visit: &Visit, cx: &Cx, page: Page, said: Option<&str>) -> Response {
-    let side = side(cx, page.section).await;
+    let path = SECTIONS.iter().find(|entry| Some(entry.0) == page.section).map_or("", |entry| entry.2);
+    let (switch, side) = futures::join!(Box::pin(switch::show(cx, path)), Box::pin(side(cx, page.section)));
     let body = html! {
         a.skip href="#page" { "Skip to the content" }
-        aside.side { (brand(&cx.links.overview())) (switch(cx, page.section)) (side) }
+        aside.side { (brand(&cx.links.overview())) (switch) (side) }
         main {
             (top(visit, cx, &page))
             div #away role="status" {}
@@ -140,52 +144,34 @@ pub(crate) async fn framed(visit: &Visit, cx: &Cx, page: Page, said: Option<&str
     document(visit, page.status, &page.title, body)
 }
 
-/// Draws the choice of a namespace. Nothing lists the namespaces, so it takes a typed name.
-fn switch(cx: &Cx, section: Option<Section>) -> Markup {
-    let path = SECTIONS.iter().find(|entry| Some(entry.0) == section).map_or("", |entry| entry.2);
-    let name = cx.namespace.as_ref().map(ToString::to_string);
-    html! {
-        @if cx.is_confined() {
-            p.switch.fixed title="This key sees one namespace" {
-                small { "Namespace" } b { (name.unwrap_or_default()) }
-            }
-        } @else {
-            details.menu.switch.chosen[name.is_some()] {
-                summary.button { span { (name.as_deref().unwrap_or("All namespaces")) } (icon("down")) }
-                form action=(cx.links.bare(path)) {
-                    label.field {
-                        span { "Namespace" }
-                        input name="namespace" value=[&name] autocomplete="off" autocapitalize="none" required;
-                    }
-                    div.row {
-                        button.button.main { "Switch" }
-                        @if name.is_some() { a.button href=(cx.links.bare(path)) { "Show all" } }
-                    }
-                }
-            }
-        }
-    }
-}
-
 /// Counts the groups of errors with a final failure in the last hour.
-async fn failing(cx: &Cx) -> u64 {
+async fn failing(cx: &Cx) -> EngineResult<u64> {
     let read = async {
         let mut args = ListErrors::default();
         (args.namespace, args.limit) = (cx.namespace.clone(), Some(1000));
         Ok(cx.engine.list_errors(args).await?.items.iter().filter(|group| group.failed > 0).count() as u64)
     };
-    cx.cached("failing", SHARED_MS, read).await.map_or(0, |count| *count)
+    cx.cached("failing", SHARED_MS, read).await.map(|count| *count)
 }
 
-/// Draws the sections and the state of the nodes. A badge whose read fails is left out; its page shows the cause.
-async fn side(cx: &Cx, present: Option<Section>) -> Markup {
-    let (mut approvals, mut errors, mut cluster) = (0, 0, None);
-    if cx.has(Scope::Read) {
-        approvals = cx.approvals().await.map_or(0, |page| page.total.into());
-        errors = failing(cx).await;
-        if !cx.is_confined() {
-            cluster = cx.cluster().await.ok();
+/// Draws a count beside its section. One that could not be read is a dash, because no badge means none.
+fn badge(tone: Tone, count: &EngineResult<u64>) -> Markup {
+    html! {
+        @match count {
+            Ok(0) => {},
+            Ok(count) => { " " span.pill.end.(tone) { (grouped(*count)) } },
+            Err(error) => { " " span.pill.end.late title={ "Unknown. " (sentence(error)) } { "–" } },
         }
+    }
+}
+
+/// Draws the sections and the state of the nodes.
+async fn side(cx: &Cx, present: Option<Section>) -> Markup {
+    let (mut approvals, mut errors, mut cluster) = (Ok(0), Ok(0), None);
+    if cx.has(Scope::Read) {
+        let nodes = async { if cx.is_confined() { None } else { Some(cx.cluster().await) } };
+        let waiting = async { cx.approvals().await.map(|page| u64::from(page.total)) };
+        (approvals, errors, cluster) = futures::join!(Box::pin(waiting), Box::pin(failing(cx)), Box::pin(nodes));
     }
     let is_offered = |section| match section {
         Section::System => !cx.is_confined(),
@@ -200,15 +186,22 @@ async fn side(cx: &Cx, present: Option<Section>) -> Markup {
                     a href=(cx.links.to(path)) aria-current=[(present == Some(section)).then_some("page")] {
                         (icon(path.strip_prefix('/').unwrap_or("overview")))
                         (name)
-                        @if section == Section::Approvals && approvals > 0 {
-                            " " span.pill.ask.end { (grouped(approvals)) }
-                        }
-                        @if section == Section::Errors && errors > 0 { " " span.pill.bad.end { (grouped(errors)) } }
+                        @if section == Section::Approvals { (badge(Tone::Ask, &approvals)) }
+                        @if section == Section::Errors { (badge(Tone::Bad, &errors)) }
                     }
                 }
             }
         }
-        footer #nodes { @if let Some(cluster) = cluster { (nodes(cx, &cluster)) } }
+        footer #nodes {
+            @match cluster {
+                Some(Ok(cluster)) => (nodes(cx, &cluster)),
+                Some(Err(error)) => {
+                    (mark("warning", Tone::Late, ""))
+                    a href=(cx.links.system()) title=(sentence(&error)) { "Nodes unknown" }
+                },
+                None => {},
+            }
+        }
     }
 }
 
@@ -287,11 +280,12 @@ fn account(cx: &Cx) -> Markup {
 }
 
 fn keys() -> Markup {
-    const KEYS: [(&str, &str); 6] = [
+    const KEYS: [(&str, &str); 7] = [
         ("/", "Find"),
         ("f", "Filter the list"),
         ("j", "Next row"),
         ("k", "Previous row"),
+        ("x", "Choose the row"),
         ("Enter", "Open the row"),
         ("?", "Show these keys"),
     ];

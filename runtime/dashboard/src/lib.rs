@@ -26,6 +26,7 @@ mod prelude;
 mod reply;
 mod route;
 mod serve;
+mod switch;
 
 pub use options::Options;
 

@@ -153,6 +153,7 @@ impl Links {
             .maybe("budget", filter.budget.as_ref())
             .maybe("quota", filter.quota.as_ref())
             .maybe("slot_of", filter.slot_of.as_ref())
+            .maybe("waits_for", filter.waits_for.as_ref())
             .maybe("held", filter.held.then_some(true));
         // The parameter `namespace` is the viewer's switch, which a filter must not move.
         link.maybe("in", filter.namespace.as_ref().filter(|name| Some(*name) != self.namespace.as_ref()))
@@ -169,6 +170,19 @@ impl Links {
 
     pub fn submit(&self) -> Link {
         self.to("/submit")
+    }
+
+    pub fn tasks(&self) -> Link {
+        self.to("/tasks")
+    }
+
+    pub fn actors(&self) -> Link {
+        self.to("/actors")
+    }
+
+    /// Returns the page of an actor, or of a mailbox of ordered tasks.
+    pub fn actor(&self, namespace: &Namespace, name: &str, key: &str) -> Link {
+        self.to("/actor").with("in", namespace).with("name", name).with("key", key)
     }
 
     pub fn flows(&self) -> Link {

@@ -44,7 +44,9 @@ impl Reply {
 pub(crate) enum Section {
     Overview,
     Executions,
+    Tasks,
     Flows,
+    Actors,
     Schedules,
     Approvals,
     Errors,

@@ -9,6 +9,7 @@ use crate::links::{Link, Links};
 use crate::options::Options;
 use crate::parts::refusal::{sentence, status};
 use crate::reply::{Answer, Reply};
+use crate::switch::Choices;
 use crate::{assets, gate, login, pages};
 use axum::body::{Body, to_bytes};
 use axum::extract::{NestedPath, Request};
@@ -18,6 +19,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use jiff::tz::TimeZone;
 use leasehold_access::{Access, Caller, Denial, Scope};
 use leasehold_contract::{EngineError, EngineResult, Maintenance};
+use leasehold_core::ids::Namespace;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -83,7 +85,7 @@ impl Dashboard {
                     Err(error) => login::form(&visit, &back, Some((status(&error), &sentence(&error)))),
                 };
             }
-            ("/logout", true) => return login::leave(&visit, &self.access).await,
+            ("/logout", true) => return login::leave(&visit, &self.access, request).await,
             ("/prefer", false) => return prefer(&visit.jar, &query, &back),
             _ => {}
         }
@@ -115,21 +117,22 @@ impl Dashboard {
         here: Link,
         query: Fields,
     ) -> EngineResult<Cx> {
-        let engine = self.access.guard(caller).for_pages();
+        let choices = Choices { granted: caller.namespaces(), has_all: caller.namespace().is_none() };
+        let chosen = query.parse::<Namespace>("namespace")?.filter(|name| Some(name) != caller.namespace());
+        let caller = match &chosen {
+            Some(name) => caller.within(name).ok_or_else(|| choices.refusal())?,
+            None => caller,
+        };
+        let engine = Arc::new(self.access.guard(caller).for_pages());
         // The guard has added the server's read-only.
         let caller = engine.caller().clone();
-        let chosen = match (caller.namespace(), query.parse("namespace")?) {
-            (Some(own), Some(other)) if *own != other => {
-                return Err(Denial::NamespaceRefused.error(format!("this key sees only the namespace `{own}`")));
-            }
-            (Some(_), _) => None,
-            (None, chosen) => chosen,
-        };
         let scheme = if gate::is_secure(request) { "https" } else { "http" };
         Ok(Cx {
             now: engine.server_time_ms().await?,
-            engine: Arc::new(engine),
+            engine: engine.clone(),
+            guard: engine,
             namespace: caller.namespace().or(chosen.as_ref()).cloned(),
+            choices,
             caller,
             links: links.within(chosen),
             path: Fields::default(),

@@ -1,8 +1,9 @@
 //! Shows the progress and the refusals of bulk jobs, and stops one.
 
-use super::executions::conditions;
+use super::executions::{conditions, shown_error};
 use crate::parts::figures::{figures, tags};
 use crate::parts::paging::by_number;
+use crate::parts::refusal::absent;
 use crate::prelude::*;
 use leasehold_contract::{BulkAction, BulkRefusal, BulkReport, BulkState, CancelBulk, DescribeBulk, ListBulks};
 use leasehold_core::ids::ExecutionId;
@@ -17,8 +18,8 @@ const ROWS: usize = 25;
 const HEADINGS: [&str; 7] = ["Job", "~Filter", "Progress", "~>Changed", "~>Refused", "~>Started", "~_Actions"];
 
 /// Returns the name of a job's change, and the word for an execution that it has changed.
-const fn words(job: &BulkReport) -> (&'static str, &'static str) {
-    match job.action {
+pub(super) const fn words(action: BulkAction) -> (&'static str, &'static str) {
+    match action {
         BulkAction::Cancel => ("Cancel", "Cancelled"),
         BulkAction::Replay => ("Replay", "Replayed"),
         BulkAction::Priority => ("Reprioritise", "Reprioritised"),
@@ -56,7 +57,12 @@ fn progress(job: &BulkReport) -> Markup {
 fn terms(cx: &Cx, job: &BulkReport) -> Vec<String> {
     let list = cx.links.within(None).search(&job.filter.clone().into());
     let terms = list.query().iter().filter(|(name, _)| !["state", "since", "until"].contains(&name.as_str()));
-    terms.map(|(name, value)| format!("{}:{value}", if name == "in" { "namespace" } else { name.as_str() })).collect()
+    let shown = terms.map(|(name, value)| match name.as_str() {
+        "in" => format!("namespace:{value}"),
+        "error" => format!("error:{}", shown_error(value)),
+        _ => format!("{name}:{value}"),
+    });
+    shown.collect()
 }
 
 fn stopper(cx: &Cx, job: &BulkReport) -> Markup {
@@ -81,7 +87,7 @@ async fn list(cx: &Cx) -> Answer {
             @let terms = terms(cx, job);
             tr id={ "job-" (job.bulk_id) } {
                 th.two.wrap scope="row" {
-                    (mark(name, tone, "")) a href=(cx.links.bulk(job.bulk_id)) { (words(job).0) }
+                    (mark(name, tone, "")) a href=(cx.links.bulk(job.bulk_id)) { (words(job.action).0) }
                     small { (word) span.narrow { " · " (cx.ago(job.created_at.0)) } }
                 }
                 td.clip.part.extra {
@@ -116,12 +122,14 @@ async fn list(cx: &Cx) -> Answer {
 }
 
 async fn read(cx: &Cx) -> EngineResult<BulkReport> {
-    cx.engine.describe_bulk(DescribeBulk::new(cx.path.need("id")?)).await
+    // The engine refuses nothing else of these arguments.
+    let job = cx.engine.describe_bulk(DescribeBulk::new(cx.path.need("id")?)).await;
+    job.map_err(|error| if error.root().code() == "invalid_input" { absent("job") } else { error })
 }
 
 async fn one(cx: &Cx) -> Answer {
     let job = read(cx).await?;
-    let ((verb, past), (name, tone, word)) = (words(&job), job_look(&job));
+    let ((verb, past), (name, tone, word)) = (words(job.action), job_look(&job));
     let heading = match job.filter.limit.filter(|_| job.state != BulkState::Completed) {
         Some(most) => format!("{verb} {}", plural(most.into(), "execution")),
         None if job.state == BulkState::Completed => format!("{verb} {}", plural(job.matched, "execution")),
@@ -228,7 +236,7 @@ fn incomplete(cx: &Cx, job: &BulkReport) -> Markup {
 
 async fn question(cx: &Cx) -> Answer {
     let job = read(cx).await?;
-    let (verb, past) = words(&job);
+    let (verb, past) = words(job.action);
     let body = html! {
         p {
             "It has " (past.to_lowercase()) " " b { (plural(job.changed, "execution")) } ", and that stays. "

@@ -1,6 +1,7 @@
 //! The pages, each with its routes.
 
 mod access;
+mod actors;
 mod approvals;
 mod bulk;
 mod errors;
@@ -13,18 +14,21 @@ mod overview;
 mod schedules;
 mod submit;
 mod system;
+mod tasks;
 mod workers;
 
 use crate::route::Route;
 
 /// Returns all routes. The first that matches a path serves it.
 pub(crate) fn routes() -> impl Iterator<Item = &'static Route> {
-    const PAGES: [&[Route]; 14] = [
+    const PAGES: [&[Route]; 16] = [
         overview::ROUTES,
         executions::ROUTES,
         execution::ROUTES,
         submit::ROUTES,
+        tasks::ROUTES,
         flows::ROUTES,
+        actors::ROUTES,
         schedules::ROUTES,
         approvals::ROUTES,
         errors::ROUTES,

@@ -1,11 +1,14 @@
-//! Submits an execution from a form, which is empty or holds a copy of another execution.
+//! Submits an execution from a form, which is empty, or holds a declared task or a copy of another execution.
 
+use super::tasks;
 use crate::fields::{Fields, refused};
 use crate::parts::refusal::status;
 use crate::prelude::*;
 use bytes::Bytes;
-use leasehold_contract::{CreateExecution, CreateOutcome, ReadExecutionPolicy};
+use leasehold_contract::{CreateExecution, CreateOutcome, ReadExecutionPolicy, ReadStats, TaskEntry};
 use leasehold_core::ids::{ExecutionId, FlowId, LaneId, Namespace};
+use leasehold_core::mailbox::{ADDRESS_TAG, MailboxAddress};
+use leasehold_core::partition::PartitionConfig;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -25,13 +28,6 @@ struct Original {
     encoding: Option<String>,
 }
 
-/// Returns a policy without the members that are `null` or empty.
-pub(super) fn tidied(policy: &Value) -> Value {
-    let Value::Object(members) = policy else { return policy.clone() };
-    let is_set = |value: &Value| !value.is_null() && value.as_array().is_none_or(|items| !items.is_empty());
-    members.iter().filter(|(_, value)| is_set(value)).map(|(name, value)| (name.clone(), tidied(value))).collect()
-}
-
 /// Returns a payload as a text area can hold it.
 fn editable(payload: &[u8]) -> Option<&str> {
     str::from_utf8(payload).ok().filter(|text| text.len() <= EDITED_MAX && !text.contains('\0'))
@@ -49,12 +45,12 @@ async fn original(cx: &Cx) -> EngineResult<Option<Original>> {
     let (info, snapshot) = info.zip(snapshot).ok_or_else(EngineError::execution_not_found)?;
     let payload =
         if cx.has(Scope::Payloads) { Some(cx.engine.read_execution_context(id).await?.input_payload) } else { None };
-    let mut policy = tidied(&terms.policy);
+    let mut policy = json::tidied(&terms.policy);
     if let Some(members) = policy.as_object_mut() {
         members.retain(|name, _| name != "delay_until" && name != "priority");
     }
-    // A copy is no run of a schedule.
-    let tags = snapshot.tags.iter().filter(|(key, _)| !key.starts_with("schedule."));
+    // A copy is no run of a schedule, and the engine tags a message itself.
+    let tags = snapshot.tags.iter().filter(|(key, _)| !key.starts_with("schedule.") && *key != ADDRESS_TAG);
     let is_json = payload.as_ref().is_none_or(|bytes| bytes.is_empty() || json::describe(bytes).starts_with("JSON"));
     let fields = [
         ("kind", info.execution_kind),
@@ -71,11 +67,19 @@ async fn original(cx: &Cx) -> EngineResult<Option<Original>> {
 }
 
 async fn form(cx: &Cx) -> Answer {
-    let original = original(cx).await?;
-    page(cx, original.as_ref().map_or(&cx.query, |original| &original.fields), original.as_ref(), None).reply()
+    let (original, task) = (original(cx).await?, tasks::declared(cx).await?);
+    let draft = task.as_ref().map(|task| tasks::draft(cx, task));
+    let fields = original.as_ref().map(|original| &original.fields).or(draft.as_ref()).unwrap_or(&cx.query);
+    page(cx, fields, original.as_ref(), task.as_ref(), None).reply()
 }
 
-fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, error: Option<&EngineError>) -> Page {
+fn page(
+    cx: &Cx,
+    fields: &Fields,
+    original: Option<&Original>,
+    task: Option<&TaskEntry>,
+    error: Option<&EngineError>,
+) -> Page {
     let value = |name| fields.raw(name).unwrap_or_default();
     let namespace = fields.get("in").or(cx.namespace.as_ref().map(Namespace::as_str)).unwrap_or("default");
     let own_lane = cx.caller.namespace().map_or_else(|| "default".to_owned(), |own| format!("{own}:default"));
@@ -105,18 +109,21 @@ fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, error: Option<&En
     let policy =
         fields.get("policy").and_then(|text| serde_json::from_str::<Value>(text).ok()).map(|it| it.to_string());
     words.extend(policy.iter().flat_map(|policy| ["--policy", policy]));
-    let heading = if original.is_some() { "Submit a copy" } else { "Submit an execution" };
+    let what = if original.is_some() { "a copy" } else { task.map_or("an execution", |task| &task.execution_kind) };
+    let heading = format!("Submit {what}");
     let sentence_below = html! {
         @if let Some(original) = original {
             "This creates a new execution. " a.link href=(cx.links.execution(original.id)) {
                 "The original"
             } " stays as it is."
+        } @else if let Some(task) = task {
+            (task.description.as_deref().unwrap_or("The form has the options that its worker has declared."))
         } @else {
             "Try a handler: name its kind and its lane, and give it a payload."
         }
     };
     let body = html! {
-        (title(heading, html! {}, sentence_below))
+        (title(&heading, html! {}, sentence_below))
         form.card.submit method="post" action=(cx.here) {
             @if let Some(error) = error { div role="alert" { (notice(Tone::Bad, html! { (sentence(error)) })) } }
             div {
@@ -148,8 +155,9 @@ fn page(cx: &Cx, fields: &Fields, original: Option<&Original>, error: Option<&En
             }
             (shell(&command(&words)))
         }
+        @if let Some(task) = task { (tasks::about(task)) }
     };
-    Page::new(Section::Executions, heading, body)
+    Page::new(if task.is_some() { Section::Tasks } else { Section::Executions }, heading, body)
 }
 
 /// Returns the payload and its encoding. One that was not edited keeps its bytes.
@@ -202,15 +210,27 @@ fn request(cx: &Cx, original: Option<&Original>) -> EngineResult<CreateExecution
     })
 }
 
+/// Creates the execution. A message must lie in the partition of its mailbox.
+async fn create(cx: &Cx, original: Option<&Original>) -> EngineResult<CreateOutcome> {
+    let mut create = request(cx, original)?;
+    if let Some(mailbox) = create.mailbox()? {
+        let stats = cx.engine.read_stats(ReadStats { limit: Some(1), ..ReadStats::default() }).await?;
+        let config = PartitionConfig { num_flow_partitions: stats.partitions, ..PartitionConfig::default() };
+        let address = MailboxAddress::new(create.namespace.clone(), &mailbox.name, &mailbox.key)?;
+        create.execution_id = address.place(create.execution_id.uuid(), &config);
+    }
+    cx.engine.create_execution(create).await
+}
+
 async fn submit(cx: &Cx) -> Answer {
-    let original = original(cx).await?;
-    match async { cx.engine.create_execution(request(cx, original.as_ref())?).await }.await {
+    let (original, task) = (original(cx).await?, tasks::declared(cx).await?);
+    match create(cx, original.as_ref()).await {
         Ok(CreateOutcome::Created { execution_id, .. }) => {
             Reply::done(cx.links.execution(execution_id), "Submitted the execution.")
         }
         Ok(CreateOutcome::Duplicate { execution_id }) => {
             Reply::done(cx.links.execution(execution_id), "That form was sent before, and created this execution.")
         }
-        Err(error) => page(cx, &cx.form, original.as_ref(), Some(&error)).status(status(&error)).reply(),
+        Err(error) => page(cx, &cx.form, original.as_ref(), task.as_ref(), Some(&error)).status(status(&error)).reply(),
     }
 }

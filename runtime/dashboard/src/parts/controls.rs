@@ -52,7 +52,7 @@ pub(crate) fn hidden(of: &Link) -> Markup {
     html! { @for (name, value) in of.query() { input type="hidden" name=(name) value=(value); } }
 }
 
-/// Draws an icon that copies a text. It needs script, and is hidden without.
+/// Draws an icon that copies a text, or without one the block beside it. It needs script, and is hidden without.
 pub(crate) fn copy(label: &str, text: &str) -> Markup {
     html! { button.plain.scripted type="button" data-copy=(text) aria-label=(label) title=(label) { (icon("copy")) } }
 }

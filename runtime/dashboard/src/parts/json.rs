@@ -1,11 +1,13 @@
 //! Shows a user's bytes. JSON is indented as text, so no number loses a digit and no key moves.
 
+use super::controls::copy;
 use super::mark::Tone;
 use super::number::size;
 use super::refusal::notice;
 use crate::links::Link;
 use maud::{Markup, Render, html};
 use serde::de::IgnoredAny;
+use serde_json::Value;
 
 /// The most text that a block shows.
 const SHOWN_MAX: usize = 64 * 1024;
@@ -13,7 +15,10 @@ const SHOWN_MAX: usize = 64 * 1024;
 /// Deeper values are indented no further.
 const DEPTH_MAX: usize = 24;
 
-fn as_json(bytes: &[u8]) -> Option<&str> {
+/// Objects and arrays fold down to this depth.
+const FOLDS_MAX: usize = 3;
+
+pub(crate) fn as_json(bytes: &[u8]) -> Option<&str> {
     let text = str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}');
     serde_json::from_str::<IgnoredAny>(text).is_ok().then_some(text)
 }
@@ -40,7 +45,7 @@ pub(crate) fn value(bytes: &[u8], download: Option<&Link>) -> Markup {
         }
     };
     html! {
-        @if !bytes.is_empty() { pre tabindex="0" { (shown) } }
+        @if !bytes.is_empty() { div.value { pre tabindex="0" { (shown) } @if !is_cut { (copy("Copy", "")) } } }
         @if is_cut {
             (notice(Tone::Idle, html! {
                 "This is the start of " (size(bytes.len())) ". "
@@ -50,48 +55,89 @@ pub(crate) fn value(bytes: &[u8], download: Option<&Link>) -> Markup {
     }
 }
 
-/// Indents valid JSON. Returns true with it if it was cut.
-fn indented(json: &str) -> (Markup, bool) {
-    let mut out = html! {};
-    let (mut rest, mut depth, mut room) = (json.trim(), 0_usize, SHOWN_MAX);
-    let line = |depth: usize| format!("\n{}", "  ".repeat(depth.min(DEPTH_MAX)));
-    while let Some(first) = rest.bytes().next() {
-        let length = match first {
+/// Returns JSON as people edit it. A text that is too long to show stays as it is.
+pub(crate) fn editable(bytes: &[u8]) -> String {
+    match as_json(bytes).filter(|json| json.len() <= SHOWN_MAX) {
+        Some(json) => tokens(json).map(|token| format!("{}{}", token.space, token.text)).collect(),
+        None => String::from_utf8_lossy(bytes).into_owned(),
+    }
+}
+
+/// Returns typed JSON without the space between its tokens.
+pub(crate) fn compact(text: &str) -> serde_json::Result<String> {
+    let json = text.trim_start_matches('\u{feff}');
+    serde_json::from_str::<IgnoredAny>(json).map(|_| tokens(json).map(|token| token.text).collect())
+}
+
+struct Token<'a> {
+    /// The line end and the indentation before it.
+    space: String,
+    /// A sign, a plain value, or an empty object or array.
+    text: &'a str,
+    /// The number of brackets around it.
+    depth: usize,
+    is_key: bool,
+}
+
+/// Splits valid JSON.
+fn tokens(json: &str) -> impl Iterator<Item = Token<'_>> {
+    let (mut rest, mut depth, mut last) = (json.trim(), 0_usize, "");
+    std::iter::from_fn(move || {
+        let length = match rest.bytes().next()? {
             b'"' => string_length(rest),
             b'{' | b'[' | b'}' | b']' | b',' | b':' => 1,
             _ => rest.find(|c: char| ",]}".contains(c) || c.is_ascii_whitespace()).unwrap_or(rest.len()),
         };
-        let (token, mut after) = (&rest[..length], rest[length..].trim_start());
-        let text = match first {
-            b'{' | b'[' if after.starts_with(['}', ']']) => {
-                let closed = format!("{token}{}", &after[..1]);
-                after = after[1..].trim_start();
-                closed
-            }
-            b'{' | b'[' => {
-                depth += 1;
-                format!("{token}{}", line(depth))
-            }
-            b'}' | b']' => {
-                depth -= 1;
-                format!("{}{token}", line(depth))
-            }
-            b',' => format!(",{}", line(depth)),
-            b':' => ": ".to_owned(),
-            _ => token.to_owned(),
-        };
-        let shown = &text[..text.floor_char_boundary(room)];
-        match first {
-            b'"' if after.starts_with(':') => html! { b { (shown) } },
-            b'"' => html! { q { (shown) } },
-            b'{' | b'[' | b'}' | b']' | b',' | b':' => html! { (shown) },
-            _ => html! { i { (shown) } },
+        let mut text = &rest[..length];
+        rest = rest[length..].trim_start();
+        if matches!(text, "{" | "[") && rest.starts_with(['}', ']']) {
+            (text, rest) = (if text == "{" { "{}" } else { "[]" }, rest[1..].trim_start());
         }
-        .render_to(&mut out.0);
-        let Some(left) = room.checked_sub(text.len()) else { return (out, true) };
-        (rest, room) = (after, left);
+        depth = depth + usize::from(matches!(last, "{" | "[")) - usize::from(matches!(text, "}" | "]"));
+        let space = match (std::mem::replace(&mut last, text), text) {
+            ("{" | "[" | ",", _) | (_, "}" | "]") => format!("\n{}", "  ".repeat(depth.min(DEPTH_MAX))),
+            (":", _) => " ".to_owned(),
+            _ => String::new(),
+        };
+        Some(Token { space, text, depth, is_key: rest.starts_with(':') })
+    })
+}
+
+/// Indents valid JSON. Returns true with it if it was cut.
+fn indented(json: &str) -> (Markup, bool) {
+    // `outer` holds the markup before each open bracket that folds.
+    let (mut out, mut outer, mut room) = (html! {}, Vec::new(), SHOWN_MAX);
+    for Token { space, text, depth, is_key } in tokens(json) {
+        let shown = &text[..text.floor_char_boundary(room.saturating_sub(space.len()))];
+        space[..space.len().min(room)].render_to(&mut out.0);
+        match shown {
+            "{" | "[" if depth < FOLDS_MAX => {
+                html! { button.hinge type="button" aria-label="Fold" aria-expanded="true" { (shown) } }
+                    .render_to(&mut out.0);
+                outer.push(std::mem::take(&mut out));
+            }
+            "}" | "]" if depth < FOLDS_MAX => {
+                out = enclosed(out, outer.pop().unwrap_or_default());
+                shown.render_to(&mut out.0);
+            }
+            _ if text.starts_with(['{', '[', '}', ']', ',', ':']) => shown.render_to(&mut out.0),
+            _ => html! {
+                @if is_key { b { (shown) } } @else if text.starts_with('"') { q { (shown) } } @else { i { (shown) } }
+            }
+            .render_to(&mut out.0),
+        }
+        let Some(left) = room.checked_sub(space.len() + text.len()) else {
+            return (outer.into_iter().rfold(out, enclosed), true);
+        };
+        room = left;
     }
     (out, false)
+}
+
+/// Appends the content of a bracket to the markup before it.
+fn enclosed(content: Markup, mut before: Markup) -> Markup {
+    html! { span { (content) } }.render_to(&mut before.0);
+    before
 }
 
 /// Returns the length of the string that opens a text, with both quotes.
@@ -103,4 +149,11 @@ fn string_length(text: &str) -> usize {
         ends
     });
     end.map_or(text.len(), |end| end + 1)
+}
+
+/// Returns a policy without the members that are `null` or empty.
+pub(crate) fn tidied(policy: &Value) -> Value {
+    let Value::Object(members) = policy else { return policy.clone() };
+    let is_set = |value: &Value| !value.is_null() && value.as_array().is_none_or(|items| !items.is_empty());
+    members.iter().filter(|(_, value)| is_set(value)).map(|(name, value)| (name.clone(), tidied(value))).collect()
 }

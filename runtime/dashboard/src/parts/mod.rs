@@ -1,6 +1,7 @@
 //! The parts that pages share.
 
 pub(crate) mod card;
+pub(crate) mod cause;
 pub(crate) mod chart;
 pub(crate) mod confirm;
 pub(crate) mod controls;
@@ -10,4 +11,5 @@ pub(crate) mod mark;
 pub(crate) mod number;
 pub(crate) mod paging;
 pub(crate) mod refusal;
+pub(crate) mod sieve;
 pub(crate) mod time;

@@ -72,3 +72,9 @@ pub(crate) fn size(bytes: usize) -> String {
 pub(crate) fn short_id(id: ExecutionId) -> String {
     format!("{:08x}", id.uuid().as_u128() as u32)
 }
+
+/// Returns the last eight digits of the id of a budget or a quota policy.
+pub(crate) fn short(id: &dyn std::fmt::Display) -> String {
+    let text = id.to_string();
+    text[text.floor_char_boundary(text.len().saturating_sub(8))..].to_owned()
+}

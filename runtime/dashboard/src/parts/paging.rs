@@ -10,11 +10,12 @@ use std::ops::Range;
 /// Draws the foot of a card whose list the engine pages. `name` is the cursor's word in the query.
 pub(crate) fn by_cursor(cx: &Cx, name: &str, next: Option<&dyn Display>) -> Markup {
     let is_later = cx.query.get(name).is_some();
+    let first = cx.here.clone().without("page").without(name);
     html! {
         @if is_later || next.is_some() {
             div.foot.pages {
-                @if is_later { a.button.small href=(cx.here.clone().without(name)) { "First page" } }
-                @if let Some(next) = next { a.button.small href=(cx.here.clone().with(name, next)) { "Next page" } }
+                @if is_later { a.button.small href=(first) { "First page" } }
+                @if let Some(next) = next { a.button.small href=(first.with(name, next)) { "Next page" } }
             }
         }
     }

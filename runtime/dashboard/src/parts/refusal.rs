@@ -15,10 +15,7 @@ pub(crate) fn sentence(error: &EngineError) -> String {
         EngineError::Unavailable { op } => (*op).to_owned(),
         _ => root.to_string(),
     };
-    let text = text.strip_prefix(root.code()).and_then(|rest| rest.strip_prefix(": ")).unwrap_or(&text);
-    let mut letters = text.chars();
-    let first = letters.next().into_iter().flat_map(char::to_uppercase);
-    first.chain(letters).chain((!text.ends_with('.')).then_some('.')).collect()
+    as_sentence(text.strip_prefix(root.code()).and_then(|rest| rest.strip_prefix(": ")).unwrap_or(&text))
 }
 
 /// Draws a line inside a card: a warning, or a fact about what is shown.
@@ -43,6 +40,13 @@ pub(crate) fn needs(things: &str, scope: Scope) -> Markup {
     notice(Tone::Idle, html! { (things) " need the scope " code { (scope.name()) } "." })
 }
 
+const ABSENT: &str = "there is no such ";
+
+/// Returns the error for an unknown thing that the engine's `not_found` cannot name. Its page has the status 404.
+pub(crate) fn absent(thing: &str) -> EngineError {
+    EngineError::invalid_input(format!("{ABSENT}{thing}; it may have been deleted"))
+}
+
 /// Returns the status of the page that shows an error.
 pub(crate) fn status(error: &EngineError) -> StatusCode {
     if let Some(denial) = Denial::of(error) {
@@ -51,6 +55,7 @@ pub(crate) fn status(error: &EngineError) -> StatusCode {
     match error.root() {
         EngineError::NotFound { .. } => StatusCode::NOT_FOUND,
         EngineError::Validation { kind: ValidationKind::Unauthorized, .. } => StatusCode::FORBIDDEN,
+        EngineError::Validation { detail, .. } if detail.starts_with(ABSENT) => StatusCode::NOT_FOUND,
         EngineError::Validation { .. } => StatusCode::BAD_REQUEST,
         EngineError::Contention { .. } | EngineError::Conflict { .. } | EngineError::State { .. } => {
             StatusCode::CONFLICT
@@ -59,4 +64,11 @@ pub(crate) fn status(error: &EngineError) -> StatusCode {
         EngineError::Bug { .. } => StatusCode::INTERNAL_SERVER_ERROR,
         _ => StatusCode::SERVICE_UNAVAILABLE,
     }
+}
+
+/// Gives the engine's clause a capital and a full stop.
+pub(crate) fn as_sentence(clause: &str) -> String {
+    let mut letters = clause.chars();
+    let first = letters.next().into_iter().flat_map(char::to_uppercase);
+    first.chain(letters).chain((!clause.ends_with(['.', '!', '?'])).then_some('.')).collect()
 }

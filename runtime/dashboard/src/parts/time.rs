@@ -47,6 +47,11 @@ impl Cx {
     }
 
     fn dated(&self, at: TimestampMs, time: &str) -> Markup {
+        self.time(at, &self.dated_text(at, time))
+    }
+
+    /// Writes the time of day by a format, after the date unless that is today.
+    pub fn dated_text(&self, at: TimestampMs, time: &str) -> String {
         let shares = |format| self.format(at, format) == self.format(self.now, format);
         let date = if shares("%F") {
             ""
@@ -55,7 +60,7 @@ impl Cx {
         } else {
             "%-d %b %Y "
         };
-        self.time(at, &self.format(at, &format!("{date}{time}")))
+        self.format(at, &format!("{date}{time}"))
     }
 
     fn time(&self, at: TimestampMs, text: &str) -> Markup {

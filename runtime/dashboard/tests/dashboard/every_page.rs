@@ -4,8 +4,8 @@ use crate::site::{PREFIX, Seen, Site, Visitor, eventually};
 use crate::world::{SECRET, fill};
 use axum::http::{Method, StatusCode};
 use leasehold_contract::{
-    Budgets, Bulk, Controls, ListApiKeys, ListApprovals, ListBudgets, ListBulks, ListQuotaPolicies, ListSchedules,
-    Looking, Quotas, ReadStats, SearchExecutions, Stats, Upkeep,
+    Budgets, Bulk, Controls, ListActors, ListApiKeys, ListApprovals, ListBudgets, ListBulks, ListQuotaPolicies,
+    ListSchedules, Looking, Quotas, ReadActor, ReadStats, SearchExecutions, Stats, Streams, Upkeep,
 };
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -60,9 +60,20 @@ async fn markup_of_users_stays_text_and_every_link_keeps_the_prefix() {
     site.advance(Duration::from_secs(70));
     let pages = root.crawl(10).await;
     pages.iter().for_each(check);
-    for path in
-        ["", "/executions", "/flows", "/schedules", "/approvals", "/errors", "/lanes", "/workers", "/limits", "/bulk"]
-    {
+    for path in [
+        "",
+        "/executions",
+        "/tasks",
+        "/flows",
+        "/actors",
+        "/schedules",
+        "/approvals",
+        "/errors",
+        "/lanes",
+        "/workers",
+        "/limits",
+        "/bulk",
+    ] {
         let page = pages.iter().find(|page| page.address == format!("{PREFIX}{path}")).unwrap();
         page.says(MARKUP);
     }
@@ -119,7 +130,12 @@ async fn stored(site: &Site) -> String {
         let args = leasehold_contract::DescribeLane { lane_id: lane.lane_id.unwrap(), limit: None };
         lanes.push(engine.describe_lane(args).await.unwrap());
     }
-    format!("{text} {lanes:?}")
+    let mut actors = Vec::new();
+    for mailbox in engine.list_actors(ListActors::default()).await.unwrap().items {
+        let args = ReadActor::new(&mailbox.name, &mailbox.key).in_namespace(mailbox.namespace.clone());
+        actors.push((engine.read_actor(args).await.unwrap(), mailbox));
+    }
+    format!("{text} {lanes:?} {actors:?}")
 }
 
 type Form = (String, Vec<(String, String)>);

@@ -4,13 +4,14 @@ use crate::site::{PREFIX, Seen, Site, Visitor, eventually};
 use axum::http::StatusCode;
 use leasehold_contract::{Bulk, ListBulks, Looking, SearchExecutions};
 use leasehold_core::state::PublicState;
+use leasehold_sdk::{HandlerError, Steps};
 use std::time::Duration;
 
 fn kinds(page: &Seen) -> Vec<String> {
     page.all("tbody th .name")
 }
 
-async fn find(visitor: &Visitor, text: &str) -> Seen {
+pub async fn find(visitor: &Visitor, text: &str) -> Seen {
     visitor.get(&format!("/find?q={}", form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>())).await
 }
 
@@ -51,6 +52,7 @@ async fn typed_terms_become_chips_and_the_words_of_a_search() {
     for (text, found) in [
         ("tag:\"shop.order=A 1\"", &["resize"][..]),
         ("shop.order=A 1", &["resize"]),
+        ("A 1", &["resize"]),
         (short, &["resize"]),
         ("mail", &["mail.send", "old"]),
         ("mail.send", &["mail.send"]),
@@ -190,5 +192,65 @@ async fn json_keeps_its_digits_and_its_order_and_is_cut_at_64_kib() {
     for payload in [long.as_bytes(), deep.as_bytes(), &long.as_bytes()[1..], &[0xff; 300]] {
         let (text, is_cut) = shown(payload.to_vec()).await;
         assert!(text.len() <= 65_536 && is_cut, "{}", text.len());
+    }
+}
+
+#[tokio::test]
+async fn a_payload_folds_at_its_brackets_and_is_copied_unless_it_is_cut() {
+    let site = Site::new().await;
+    let root = site.root().await;
+    for (payload, folds, copies) in
+        [(r#"{"a":[1],"b":{}}"#.to_owned(), 2, 1), (format!("[{:?}]", "x".repeat(70_000)), 1, 0)]
+    {
+        let id = site.submit(site.client.submit("job", payload)).await;
+        let page = root.get(&format!("/executions/{}", id.plain())).await;
+        assert_eq!((page.all("pre .hinge + span").len(), page.all(".value [data-copy]").len()), (folds, copies));
+    }
+}
+
+#[tokio::test]
+async fn the_value_of_a_tag_is_found_without_its_key() {
+    let site = Site::new().await;
+    let root = site.root().await;
+    // The second looks like a part of an id.
+    for (kind, value) in [("refund", "A-20417"), ("ship", "20417000")] {
+        site.submit(site.client.submit(kind, "").tag("shop.order", value)).await;
+        assert_eq!(kinds(&find(&root, value).await), [kind]);
+    }
+}
+
+async fn nap(steps: Steps) -> Result<(), HandlerError> {
+    // tidy: sleep because this step parks the execution, and the test only looks at it
+    Ok(steps.sleep("nap", Duration::from_hours(1)).await?)
+}
+
+async fn listen(steps: Steps) -> Result<String, HandlerError> {
+    Ok(steps.receive("hear", "verdict").await?)
+}
+
+#[tokio::test]
+async fn a_row_names_its_wait_its_due_time_its_duration_and_its_namespace_and_an_error_hides_no_tag() {
+    let site = Site::new().await;
+    site.submit(site.client.submit("broken", "").lane("mail").namespace("shop").tag("shop.order", "A-1")).await;
+    site.fail("mail", "No route").await;
+    site.submit(site.client.submit("slow", "").lane("mail")).await;
+    let handle = site.claim("mail").await;
+    site.advance(Duration::from_millis(1500));
+    leasehold_contract::Leases::complete(&site.engine, &handle, None).await.unwrap();
+    site.submit(site.client.submit("later", "").lane("mail").delay(Duration::from_hours(24))).await;
+    let _worker = site.worker("shop").on("nap", nap).on("listen", listen).start().await.unwrap();
+    for kind in ["nap", "listen"] {
+        site.until(site.submit(site.client.submit(kind, "")).await, PublicState::Delayed).await;
+    }
+    let viewer = site.role("viewer").await;
+    for (query, cell, text) in [
+        ("kind=broken", ".clip", "No route shop.order=A-1"),
+        ("kind=broken", ".clip + td", "mail in shop"),
+        ("kind=slow", ".took", "1.5 s"),
+        ("kind=later", ".standing", "Delayed until 15 Nov 22:13"),
+        ("kind=nap", ".standing", "Sleeping until 23:13"),
+        ("waits_for=waits_for_message", ".standing", "Waiting for a message"),
+    ] {
+        assert_eq!(viewer.get(&format!("/executions?{query}")).await.all(cell), [text]);
     }
 }

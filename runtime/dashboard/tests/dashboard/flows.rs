@@ -126,3 +126,19 @@ async fn ten_thousand_members_open_with_at_most_three_hundred_boxes() {
     assert_eq!(boxes(&around).len(), 300);
     assert!(around.all(".box.chosen > title")[0].starts_with(&leaf));
 }
+
+#[tokio::test]
+async fn flows_are_filtered_beyond_the_first_page() {
+    let site = Site::new().await;
+    for kind in ["album"].into_iter().chain(["report"; 52]) {
+        site.client.flow(kind).node("only", site.client.submit("work", "").lane(kind)).send().await.unwrap();
+        site.advance(std::time::Duration::from_millis(1));
+    }
+    site.fail("album", "broken").await;
+    let root = site.root().await;
+    for typed in ["ALB", "failed+default"] {
+        assert_eq!(root.get(&format!("/flows?q={typed}")).await.says("album").all("tbody tr").len(), 1);
+    }
+    assert_eq!(root.get(&root.get("/flows?q=report").await.link("Older")).await.all("tbody tr").len(), 2);
+    root.get("/flows?q=report+failed").await.says("Nothing matches.");
+}

@@ -3,6 +3,7 @@
 mod site;
 mod world;
 
+mod changes;
 mod cost;
 mod every_page;
 mod execution;

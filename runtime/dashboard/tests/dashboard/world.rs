@@ -2,15 +2,15 @@
 
 use crate::site::Site;
 use leasehold_contract::{
-    Budgets, Bulk, BulkAction, Controls, CreateBudget, CreateQuotaPolicy, DescribeBulk, Quotas, SearchExecutions,
-    SetLaneState, StartBulk,
+    Budgets, Bulk, BulkAction, Controls, CreateBudget, CreateQuotaPolicy, DescribeBulk, JsonText, PutActor, Quotas,
+    SearchExecutions, SetLaneState, StartBulk, Streams,
 };
-use leasehold_core::ids::{BudgetId, ExecutionId, FlowId, QuotaPolicyId};
+use leasehold_core::ids::{BudgetId, ExecutionId, FlowId, Namespace, QuotaPolicyId};
 use leasehold_core::state::{LaneState, PublicState};
 use leasehold_sdk::{Child, Frames, HandlerError, Json, Payload, Schedule, Steps, TimeoutBehavior, Wait, Worker};
 use std::time::Duration;
 
-/// Stands in every payload, result, frame and value of a step, and nowhere else.
+/// Stands in every payload, result, frame, subject, state and value of a step, and nowhere else.
 pub const SECRET: &str = "s3cr3t-value";
 
 pub struct World {
@@ -31,10 +31,13 @@ async fn order(Payload(given): Payload<[String; 2]>, steps: Steps, frames: Frame
     };
     steps.run(format!("load {word}"), stored).await?;
     steps.call::<String>(format!("child {word}"), Child::json(format!("echo {word}"), &value)).await?;
-    frames.send(value).await?;
+    frames.send(value.clone()).await?;
     let voters = [format!("ann {word}"), format!("ben {word}"), "root".to_owned()];
     steps
-        .wait(format!("sign {word}"), Wait::quorum(2, voters).timeout(Duration::from_hours(4), TimeoutBehavior::Fail))
+        .wait(
+            format!("sign {word}"),
+            Wait::quorum(2, voters).subject(value).timeout(Duration::from_hours(4), TimeoutBehavior::Fail),
+        )
         .await?;
     Ok(word)
 }
@@ -94,6 +97,11 @@ pub async fn fill(site: &Site, namespace: &str, word: &str) -> World {
     let mut drain = SetLaneState::new(lane("mail").parse().unwrap(), LaneState::Draining);
     drain.reason = Some(word.to_owned());
     site.engine.set_lane_state(drain).await.unwrap();
+
+    let state = JsonText::new(serde_json::json!({ "note": value }).to_string()).unwrap();
+    let actor =
+        PutActor::new(format!("{namespace}:cart"), word, state).in_namespace(namespace.parse::<Namespace>().unwrap());
+    site.engine.put_actor(actor).await.unwrap();
 
     let worker = site.worker(&format!("worker {word}")).version(word).lanes([lane("order")]);
     let worker = worker.on(format!("order {word}"), order).on(format!("echo {word}"), echo).start().await.unwrap();

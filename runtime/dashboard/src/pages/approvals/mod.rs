@@ -2,7 +2,7 @@
 
 mod vote;
 
-pub(super) use vote::{buttons, terms, votes};
+pub(super) use vote::{buttons, command_line, terms, votes};
 
 use crate::parts::figures::tags;
 use crate::parts::paging::by_number;
@@ -96,9 +96,9 @@ async fn inbox(cx: &Cx) -> Answer {
                 }))
             }
         } @else {
-            div.inbox data-rows="Approvals" {
+            div.cards { div.inbox data-rows="Approvals" {
                 @for (item, matter) in items.iter().zip(&matters) { (entry(cx, item, matter)) }
-            }
+            } }
             (foot)
         }
     };
@@ -123,6 +123,18 @@ fn approvers(cx: &Cx, all: &ApprovalPage, chosen: Option<&str>) -> Markup {
     tabs("Approver", &[("All", cx.links.approvals(), chosen.is_none())].into_iter().chain(named).collect::<Vec<_>>())
 }
 
+/// Shows the matter that the handler has named. The guard hides it from a caller who may not read payloads.
+pub(super) fn subject(item: &PendingApproval) -> Markup {
+    html! {
+        @if let Some(text) = item.subject.as_ref().filter(|text| !text.is_empty()) {
+            div.decided {
+                @if json::as_json(text.as_bytes()).is_some() { (json::value(text.as_bytes(), None)) }
+                @else { p.subject tabindex="0" { (text) } }
+            }
+        }
+    }
+}
+
 fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<Matter>>) -> Markup {
     let to = cx.links.execution(item.execution_id);
     let (tone, left) = match item.deadline_at.map(|at| at.0.since(cx.now)) {
@@ -142,6 +154,7 @@ fn entry(cx: &Cx, item: &PendingApproval, matter: &EngineResult<Arc<Matter>>) ->
                 }
             }
             div.matter {
+                (subject(item))
                 @match matter {
                     Ok(matter) => {
                         (matter.payload)

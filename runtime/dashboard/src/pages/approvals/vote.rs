@@ -117,6 +117,14 @@ pub(crate) fn buttons(cx: &Cx, item: &PendingApproval, back: &Link) -> Markup {
     }
 }
 
+/// Returns the command for a vote that the page offers too. It never suggests another person's name.
+pub(crate) fn command_line(cx: &Cx, item: &PendingApproval) -> Option<String> {
+    let key = own_keys(cx, item).into_iter().find(|key| !key.starts_with('-'))?;
+    let by = Some(cx.caller.name()).filter(|name| *name != Caller::anybody().name()).unwrap_or("NAME");
+    let is_offered = cx.may(Scope::Approve) && !has_voted(cx, item);
+    is_offered.then(|| command(&["approve", &item.execution_id.plain(), key, "--by", by]))
+}
+
 /// Returns the name of the signal, and the word of its button.
 fn answer(cx: &Cx) -> EngineResult<(&'static str, &'static str)> {
     match cx.path.get("answer").unwrap_or_default() {
@@ -135,7 +143,7 @@ async fn open(cx: &Cx) -> EngineResult<Option<PendingApproval>> {
 
 fn closed() -> EngineError {
     EngineError::invalid_input(
-        "this wait has ended, so your vote was not cast; load the page again to see what became of it",
+        "this wait has ended, so this click has changed nothing; the execution shows the votes that have counted",
     )
 }
 
@@ -175,6 +183,29 @@ pub(super) async fn cast(cx: &Cx) -> Answer {
     let (signal, _) = answer(cx)?;
     let execution_id: ExecutionId = cx.path.need("id")?;
     let key = cx.form.raw("at").or(cx.query.raw("at")).ok_or_else(|| refused("at", &"name the approver"))?;
+    let said = match deliver(cx, execution_id, key, signal).await {
+        Ok(said) => said,
+        Err(_) if has_counted(cx, execution_id, key, signal).await? => {
+            format!("You had already {signal} it, and that vote has counted.")
+        }
+        Err(error) => return Err(error),
+    };
+    Reply::done(cx.back(cx.links.approvals()), said)
+}
+
+/// Returns true if the wait that the address names has this very vote of the caller.
+async fn has_counted(cx: &Cx, id: ExecutionId, key: &str, signal: &str) -> EngineResult<bool> {
+    let (since, own) = (cx.query.need::<i64>("since")?, (key, signal, cx.caller.name()));
+    if let Some(item) = open(cx).await? {
+        return Ok(item.votes.iter().any(|it| it.counted && (&*it.waitpoint_key, &*it.vote, &*it.by) == own));
+    }
+    let wait = cx.engine.read_suspension(id).await?.filter(|wait| wait.created_at.0 == since);
+    let mut votes = wait.iter().flat_map(|wait| &wait.signals);
+    Ok(votes.any(|it| (&*it.waitpoint_key, &*it.signal.signal_name, &*it.signal.source_identity) == own))
+}
+
+/// Votes, and returns the message that says so.
+async fn deliver(cx: &Cx, execution_id: ExecutionId, key: &str, signal: &str) -> EngineResult<String> {
     // The waitpoints are read first. If the wait is still open after that, they are its own.
     let args = ListPendingWaitpoints { execution_id, after: None, limit: Some(1000) };
     let waitpoints = cx.engine.list_pending_waitpoints(args).await?.entries;
@@ -194,5 +225,5 @@ pub(super) async fn cast(cx: &Cx) -> Answer {
         Err(_) => String::new(),
     };
     let already = if matches!(outcome, SignalOutcome::Duplicate { .. }) { "had already " } else { "" };
-    Reply::done(cx.back(cx.links.approvals()), format!("You {already}{signal} {}.{rest}", item.kind))
+    Ok(format!("You {already}{signal} {}.{rest}", item.kind))
 }

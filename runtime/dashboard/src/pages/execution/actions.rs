@@ -5,7 +5,7 @@ use crate::fields::refused;
 use crate::prelude::*;
 use leasehold_contract::{
     CancelExecution, ChangePriority, CommandSource, FenceTriple, HoldExecution, JsonText, ReleaseHold, ReplayExecution,
-    ReplaySteps, RescheduleExecution, ResumeExecution, SendMessage,
+    ReplayKeepingSteps, ReplaySteps, RescheduleExecution, ResumeExecution, SendMessage,
 };
 use leasehold_core::ids::{ExecutionId, SignalId};
 use leasehold_core::record::ResumeTrigger;
@@ -75,7 +75,7 @@ impl Action {
         cx.may(self.row().2)
             && match self {
                 Self::Cancel => is_open,
-                Self::Replay => !is_open && !is_barred,
+                Self::Replay => !is_open && !is_barred && (state != PublicState::Completed || !subject.is_for_actor()),
                 Self::Promote => state == Delayed && subject.status.delay_until < Some(leasehold_core::steps::NEVER),
                 Self::Reschedule => matches!(state, Waiting | Delayed | RateLimited) && !is_held && !has_steps,
                 Self::Priority => is_open && state != Active,
@@ -243,6 +243,11 @@ pub(super) async fn change(cx: &Cx) -> Answer {
                     let mut args = ReplaySteps::new(execution_id, from);
                     (args.requested_by, args.reason) = (requested_by, reason);
                     engine.replay_steps(args).await?
+                }
+                None if cx.form.get("keep").is_some() => {
+                    let mut args = ReplayKeepingSteps::new(execution_id);
+                    (args.requested_by, args.reason) = (requested_by, reason);
+                    engine.replay_keeping_steps(args).await?.into()
                 }
                 None => engine.replay_execution(ReplayExecution { execution_id, requested_by, reason }).await?,
             };

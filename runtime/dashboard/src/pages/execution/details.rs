@@ -1,6 +1,7 @@
 //! Shows the payload, the result, the facts and the policy of an execution.
 
 use super::Subject;
+use crate::parts::number::short;
 use crate::prelude::*;
 use bytes::Bytes;
 use leasehold_contract::{AttachedLimit, FindExecutions, GetBudgetStatus};
@@ -40,6 +41,12 @@ pub(super) async fn show(cx: &Cx, subject: &Subject) -> Markup {
     for attached in subject.explanation.iter().flat_map(|explanation| &explanation.limits) {
         limits.push(limit(cx, attached).await);
     }
+    let canceller = match subject.status.completed_at_ms.filter(|_| subject.state() == PublicState::Cancelled) {
+        Some(at) => Some(
+            cx.cached(&format!("{} {at}", subject.id), SHARED_MS, Box::pin(cx.guard.cancelled_by(subject.id))).await,
+        ),
+        None => None,
+    };
     let search = |set: &dyn Fn(&mut FindExecutions)| {
         let mut filter = FindExecutions::default();
         set(&mut filter);
@@ -66,6 +73,9 @@ pub(super) async fn show(cx: &Cx, subject: &Subject) -> Markup {
         @if let Some(name) = subject.snapshot.tags.get("schedule.name") {
             dt { "Schedule" } dd.wrap { a.link href=(cx.links.schedule(&info.namespace, name)) { (name) } }
         }
+        @if let Some((address, to)) = subject.mailbox(cx) {
+            dt { @if subject.is_for_actor() { "Actor" } @else { "Mailbox" } } dd.wrap { a.link href=(to) { (address) } }
+        }
         dt { "Created" }
         dd.wrap {
             (cx.exact(status.created_at_ms))
@@ -74,6 +84,10 @@ pub(super) async fn show(cx: &Cx, subject: &Subject) -> Markup {
             }
         }
         @if let Some(at) = status.completed_at_ms { dt { "Ended" } dd { (cx.exact(at)) } }
+        @if let Some(read) = canceller.as_ref().and_then(|read| read.as_deref().map(Option::as_ref).transpose()) {
+            dt { "Cancelled by" }
+            dd.wrap { @match read { Ok(name) => (name), Err(error) => span title=(sentence(error)) { (dash()) }, } }
+        }
         @if info.priority != 0 { dt { "Priority" } dd { (info.priority) } }
         @if let Some(terms) = terms {
             dt { "Retries" }
@@ -109,7 +123,7 @@ pub(super) async fn show(cx: &Cx, subject: &Subject) -> Markup {
 
 /// Names a limit. A budget also shows its fullest dimension, if the caller may read it.
 async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
-    let (is_budget, name) = (limit.kind == "budget", limit.id.get(..8).unwrap_or(&limit.id));
+    let (is_budget, name) = (limit.kind == "budget", short(&limit.id));
     let is_readable = limit.exists && (!cx.is_confined() || cx.caller.limits().contains(&limit.id));
     let status = match limit.id.parse() {
         Ok(budget_id) if is_budget && is_readable => {
@@ -132,6 +146,7 @@ async fn limit(cx: &Cx, limit: &AttachedLimit) -> Markup {
                     (percent(used, most)) span.faint { " of " (dimension) }
                 }
             } @else if is_readable { a.link href=(link) { code { (name) } } } @else { code { (name) } }
+            @if let Some(Err(error)) = &status { span.faint title=(sentence(error)) { " · usage unknown" } }
             @if let Some(key) = &limit.key { span.faint { " key " } (key) }
             @if !limit.exists { span.faint { " does not exist, and limits nothing" } }
         }
@@ -155,7 +170,7 @@ pub(super) fn policy(cx: &Cx, subject: &Subject, switch: Markup) -> Markup {
             @if terms.policy.is_null() {
                 (notice(Tone::Idle, html! { "It was submitted without a policy." }))
             } @else {
-                (json::value(crate::pages::submit::tidied(&terms.policy).to_string().as_bytes(), None))
+                (json::value(json::tidied(&terms.policy).to_string().as_bytes(), None))
             }
             (shell(&command(&["policy", &subject.id.plain()])))
         },

@@ -4,6 +4,7 @@
 //! and in `from` the first entry of a journal that is too long to read whole.
 
 mod actions;
+mod answers;
 mod bars;
 mod chosen;
 mod details;
@@ -18,6 +19,7 @@ mod scale;
 mod timeline;
 mod why;
 
+use crate::parts::refusal::as_sentence;
 use crate::prelude::*;
 use actions::Action;
 use axum::http::StatusCode;
@@ -26,6 +28,7 @@ use leasehold_contract::{
     ReadExecutionPolicy,
 };
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::mailbox::ADDRESS_TAG;
 use leasehold_core::state::PublicState;
 use std::sync::Arc;
 
@@ -85,6 +88,17 @@ impl Subject {
 
     fn has_ended(&self) -> bool {
         self.status.completed_at_ms.is_some()
+    }
+
+    /// Returns the address of a message's mailbox, and its page.
+    fn mailbox(&self, cx: &Cx) -> Option<(String, Link)> {
+        let (name, key) = self.snapshot.tags.get(ADDRESS_TAG)?.split_once('/')?;
+        Some((format!("{name}/{key}"), cx.links.actor(&self.status.info.namespace, name, key)))
+    }
+
+    /// Returns true for a message to an actor.
+    fn is_for_actor(&self) -> bool {
+        self.terms.as_ref().is_ok_and(|terms| terms.policy["mailbox"]["actor"] == true)
     }
 
     /// Returns true if the explanation has a blocker with this code.
@@ -204,11 +218,4 @@ async fn unknown(cx: &Cx) -> Answer {
         section.card { (empty(&format!("Not found. {rule}"), button("Search the executions", &cx.links.executions()))) }
     };
     Page::new(Section::Executions, "No such execution", body).status(StatusCode::NOT_FOUND).reply()
-}
-
-/// Gives the engine's clause a capital and a full stop.
-fn as_sentence(clause: &str) -> String {
-    let mut letters = clause.chars();
-    let first = letters.next().into_iter().flat_map(char::to_uppercase);
-    first.chain(letters).chain((!clause.ends_with(['.', '!', '?'])).then_some('.')).collect()
 }

@@ -4,6 +4,7 @@ use super::journal::KEPT;
 use super::timeline::step_look;
 use super::{Subject, as_sentence, history, reason_field};
 use crate::fields::refused;
+use crate::pages::actors;
 use crate::prelude::*;
 use leasehold_core::state::PublicState;
 
@@ -29,6 +30,8 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
     let at_least = if history.is_partial { "At least " } else { "" };
     let warnings = |cause: &'static str| explanation.warnings.iter().filter(move |warning| warning.cause == cause);
     let ask = cx.links.execution(subject.id).at("replay");
+    let reasons = journal.steps.iter().filter_map(|step| step.error.as_deref());
+    let has_stale_child = reasons.chain(subject.status.failure_reason.as_deref()).any(|it| it.contains("--keep-steps"));
     let body = html! {
         @for warning in warnings("undo_failed").chain(warnings("journal_unchecked")) {
             (notice(Tone::Bad, html! { (as_sentence(&warning.detail)) }))
@@ -63,6 +66,10 @@ pub(super) async fn question(cx: &Cx, subject: &Subject, name: &str) -> Answer {
         @if again.iter().any(|step| !step.has_failed()) {
             p.soft { "A step that had a result gets a new idempotency key, so its effect happens again." }
         }
+        @if subject.mailbox(cx).is_some() {
+            p.soft { "It joins the end of its mailbox, unless its failure has paused that." }
+        }
+        @if from.is_none() && (has_stale_child || kept > 0 && subject.is_for_actor()) { (actors::keep_steps()) }
         (reason_field())
     };
     let (question, line) = match from {

@@ -1,6 +1,7 @@
 //! Draws one page of the rows of a timeline.
 
 use super::Subject;
+use super::answers::answers;
 use super::bars::{Bar, Form, Ruler};
 use super::history::{CHILDREN_MAX, turned};
 use super::journal::{Kind, Step, failure};
@@ -250,7 +251,7 @@ impl Timeline<'_> {
             let counted = approval.votes.iter().filter(|vote| vote.counted).count();
             line.note(approval.missing > 0, format!("{counted} of {}", counted + approval.missing as usize));
         }
-        line.note(!wait.signals.is_empty(), plural(wait.signals.len() as u64, "signal"));
+        line.notes.extend(answers(wait));
         line
     }
 

@@ -5,12 +5,22 @@ use super::journal::Kind;
 use super::rows::History;
 use super::{Subject, as_sentence};
 use crate::pages::approvals;
+use crate::parts::cause;
 use crate::prelude::*;
 use leasehold_contract::{Blocker, PendingApproval};
+use leasehold_core::explain::Cause;
 use leasehold_core::state::PublicState;
 
-/// The causes for which a parked execution is `delayed` to the engine.
-const PARKS: [&str; 4] = ["waits_for_children", "waits_for_message", "step_backoff", "sleeping"];
+/// The causes that the engine's states `delayed` and `waiting_children` misname.
+const PARKS: [&str; 7] = [
+    "waits_for_children",
+    "waits_for_message",
+    "step_backoff",
+    "step_misused",
+    "sleeping",
+    "behind_in_mailbox",
+    "mailbox_paused",
+];
 
 /// The headline of an execution, and the blockers behind it.
 pub(super) struct Reason<'a> {
@@ -22,35 +32,7 @@ pub(super) struct Reason<'a> {
 }
 
 fn heading(blocker: &Blocker, state: PublicState) -> (&'static str, Tone) {
-    match blocker.cause.as_str() {
-        "approval_missing" => ("Waits for approval", Tone::Ask),
-        "needs_review" => ("Waits for an operator's review", Tone::Ask),
-        "signal_missing" => ("Waits for a signal", Tone::Ask),
-        "waits_for_message" => ("Waits for a message", Tone::Ask),
-        "paused" => ("Paused", Tone::Ask),
-        "held" => ("Held by an operator", Tone::Late),
-        "sleeping" => ("Sleeping", Tone::Idle),
-        "delayed" => ("Waits for its start time", Tone::Idle),
-        "waits_for_children" => ("Waits for children", Tone::Idle),
-        "waits_for_predecessor" => ("Waits for the execution before it", Tone::Idle),
-        "dependency_open" => ("Waits for members of its flow", Tone::Idle),
-        "flow_incomplete" => ("Its flow is incomplete", Tone::Late),
-        "queued" | "granted" => ("Waits for its turn", Tone::Idle),
-        "retry_backoff" => ("Waits for a retry", Tone::Late),
-        "step_backoff" => ("Waits to try a step again", Tone::Late),
-        "lease_expired" | "lease_revoked" => ("Its worker lost the lease", Tone::Late),
-        "no_worker" | "no_worker_for_kind" | "handler_missing" | "capability_missing" | "workers_draining" => {
-            ("No worker can run it", Tone::Late)
-        }
-        "workers_busy" => ("All its workers are busy", Tone::Late),
-        "budget_spent" | "budget_reserved" | "stopped_by_budget" => ("Waits for a budget", Tone::Late),
-        "concurrency_limit" | "rate_limit" | "limit_queue" => ("Waits for a limit", Tone::Late),
-        "limit_stopped" => ("One of its limits is stopped", Tone::Late),
-        "lane_paused" => ("Its lane is paused", Tone::Late),
-        "lane_disabled" => ("Its lane is disabled", Tone::Late),
-        "dependency_failed" => ("Skipped, because an upstream did not succeed", Tone::Idle),
-        _ => (look(state).2, look(state).1),
-    }
+    Cause::parse(&blocker.cause).and_then(cause::heading).unwrap_or((look(state).2, look(state).1))
 }
 
 impl<'a> Reason<'a> {
@@ -70,6 +52,10 @@ impl<'a> Reason<'a> {
                     missing => format!("Waits for {missing} {more}approvals"),
                 }
             }
+            (Some("sleeping"), _) => match blockers[0].changes_at {
+                Some(at) => format!("Sleeping until {}", cx.dated_text(at.0, "%H:%M")),
+                None => words.to_owned(),
+            },
             (Some("waits_for_children"), _) if children == 1 => "Waits for 1 child".to_owned(),
             (Some("waits_for_children"), _) if children > 1 => {
                 format!("Waits for {} children", grouped(children as u64))
@@ -93,7 +79,7 @@ impl<'a> Reason<'a> {
     /// Shows the state, or the reason of a park in its place.
     pub fn pill(&self, subject: &Subject) -> Markup {
         let park = self.blockers.first().map(|first| first.cause.as_str()).filter(|cause| PARKS.contains(cause));
-        match park.filter(|_| subject.state() == PublicState::Delayed) {
+        match park.filter(|_| matches!(subject.state(), PublicState::Delayed | PublicState::WaitingChildren)) {
             Some(cause) => {
                 let name = if cause == "waits_for_children" { "waiting_children" } else { "delayed" };
                 html! { span.pill.(self.tone) { (mark(name, self.tone, "")) (self.headline) } }
@@ -108,12 +94,10 @@ impl<'a> Reason<'a> {
         let deadline = subject.explanation.as_ref().ok().and_then(|explanation| explanation.deadline_at);
         // The causes of an ended execution share one remedy, and it is shown once.
         let is_new = |blocker: &Blocker| first.is_none_or(|first| first.command != blocker.command);
-        // A waitpoint's key tells people more than its id.
-        let key = self.approval.filter(|it| !it.needs_review).and_then(|approval| approval.waiting_for.first());
-        let vote = key
-            .filter(|key| !key.starts_with('-'))
-            .map(|key| command(&["approve", &subject.id.plain(), key, "--by", "NAME"]));
-        let line = vote.or_else(|| first?.command.clone());
+        let line = match self.approval {
+            Some(approval) if !approval.needs_review => approvals::command_line(cx, approval),
+            _ => first.and_then(|first| first.command.clone()),
+        };
         let error = status.failure_reason.as_ref().or(status.cancellation_reason.as_ref());
         let error =
             error.filter(|text| !text.is_empty() && first.is_some_and(|it| it.cause == subject.state().as_str()));
@@ -133,6 +117,7 @@ impl<'a> Reason<'a> {
                             @if let Some(at) = deadline { " It expires " (cx.ago(at.0)) "." }
                         }
                     }
+                    @if let Some(approval) = self.approval { (approvals::subject(approval)) }
                     @if let Some(bytes) = payload.filter(|bytes| self.approval.is_some() && !bytes.is_empty()) {
                         div.asked { (json::value(bytes, None)) }
                     }
@@ -230,7 +215,9 @@ fn remedy(cx: &Cx, subject: &Subject, blocker: &Blocker, is_main: bool) -> Marku
                 if blocker.cause.starts_with("dependency_") { "Show that member" } else { "Show that execution" };
             shows(if is_parent { "Show its parent" } else { other }, cx.links.executions().at(id))
         }
-        (["workers" | "tasks", ..], _) => shows("Show the workers", cx.links.workers()),
+        (["actor", ..], _) => html! { @if let Some((_, to)) = subject.mailbox(cx) { (shows("Show the mailbox", to)) } },
+        (["tasks", ..], _) => shows("Show the tasks", cx.links.tasks()),
+        (["workers", ..], _) => shows("Show the workers", cx.links.workers()),
         (["budget", _, id, ..], _) => shows("Show the budget", cx.links.budget(id)),
         (["quota", "key", _, id, ..] | ["quota", _, id, ..], _) => shows("Show the quota", cx.links.quota(id)),
         _ if !cx.caller.owns_lane(lane) => html! {},

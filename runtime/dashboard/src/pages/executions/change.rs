@@ -3,18 +3,56 @@
 //! The form carries the preview's times, its count and the job's id. So the job reaches nothing newer than the
 //! preview and no more than it has named, and a second click starts no second job.
 
-use super::filter::{Filter, OF_JOBS};
+use super::filter::{Filter, OF_JOBS, shown_error};
 use super::search::has_time;
 use crate::fields::refused;
 use crate::prelude::*;
-use leasehold_contract::{BulkAction, SearchExecutions, StartBulk};
+use leasehold_contract::{BulkAction, ListErrors, SearchExecutions, StartBulk};
+use leasehold_core::search::IN_GROUP;
 use leasehold_core::time::Rfc3339;
 use tokio::time::Instant;
 
-fn order(cx: &Cx) -> EngineResult<StartBulk> {
+pub(super) fn action(cx: &Cx) -> EngineResult<BulkAction> {
     let actions = ["cancel", "replay", "priority"];
     let name = cx.path.get("action").unwrap_or_default();
-    let action = BulkAction::parse(name).ok_or_else(|| leasehold_input::unknown("action", name, &actions))?;
+    BulkAction::parse(name).ok_or_else(|| leasehold_input::unknown("action", name, &actions).into())
+}
+
+/// Returns the verb of a change, and its effect.
+pub(super) const fn words(action: BulkAction) -> (&'static str, &'static str) {
+    match action {
+        BulkAction::Cancel => (
+            "Cancel",
+            "They end at once, and their handlers are told to stop. Open children are cancelled, and undos run.",
+        ),
+        BulkAction::Replay => (
+            "Replay",
+            "Each runs again, and keeps the results of its finished steps. \
+             One that another execution has started is left out: replay that parent.",
+        ),
+        BulkAction::Priority => {
+            ("Reprioritise", "A higher priority starts sooner. Running and suspended executions stay as they are.")
+        }
+    }
+}
+
+/// Returns the question and the button of a change to so many.
+pub(super) fn counted(verb: &str, number: u64) -> (String, Option<String>) {
+    match number {
+        0 => (format!("Nothing to {}", verb.to_lowercase()), None),
+        _ => (format!("{verb} {}?", plural(number, "execution")), Some(format!("{verb} {}", grouped(number)))),
+    }
+}
+
+pub(super) fn fields(action: BulkAction) -> Markup {
+    if action != BulkAction::Priority {
+        return field("Reason", "reason", "", "Optional. Each execution keeps it.");
+    }
+    html! { label.field { span { "Priority" } input type="number" name="priority" min="0" required autofocus; } }
+}
+
+fn order(cx: &Cx) -> EngineResult<StartBulk> {
+    let action = action(cx)?;
     // A condition that is dropped would widen the change.
     if let Some((word, _)) =
         cx.query.pairs().iter().find(|(word, _)| word != "back" && !OF_JOBS.contains(&word.as_str()))
@@ -39,29 +77,15 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
         report = cx.engine.start_bulk(order.clone()).await?;
         (matched, incomplete) = (matched + report.matched, incomplete + report.incomplete_flows);
     }
-    let (verb, effect) = match order.action {
-        BulkAction::Cancel => (
-            "Cancel",
-            "They end at once, and their handlers are told to stop. Open children are cancelled, and undos run.",
-        ),
-        BulkAction::Replay => (
-            "Replay",
-            "Each runs again, and keeps the results of its finished steps. \
-             One that another execution has started is left out: replay that parent.",
-        ),
-        BulkAction::Priority => {
-            ("Reprioritise", "A higher priority starts sooner. Running and suspended executions stay as they are.")
-        }
-    };
+    let (verb, effect) = words(order.action);
     let is_counted = report.next.is_none();
     let is_none = is_counted && matched == 0;
     let filter = &report.filter;
-    let has_list = [filter.lane.as_ref().map(AsRef::as_ref), filter.kind.as_deref()]
-        .iter()
-        .flatten()
-        .any(|name: &&str| name.contains(','));
+    let has_list = Filter::read(cx)?.has_list();
+    let group = group(cx, filter).await;
     let body = html! {
         @if !is_none { p.soft { (effect) } }
+        (group)
         (conditions(cx, filter))
         @if has_list {
             (notice(Tone::Late, html! {
@@ -77,21 +101,15 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
             (notice(Tone::Late, html! { "In " (plural(incomplete, "flow")) " other members stay failed or skipped." }))
         }
         @if !is_none {
-            @if order.action == BulkAction::Priority {
-                label.field { span { "Priority" } input type="number" name="priority" min="0" required autofocus; }
-            } @else {
-                (field("Reason", "reason", "", "Optional. Each execution keeps it."))
-            }
+            (fields(order.action))
             input type="hidden" name="job" value=(report.bulk_id);
             input type="hidden" name="since" value=[filter.since];
             input type="hidden" name="until" value=[filter.until];
             @if is_counted { input type="hidden" name="most" value=(matched); }
         }
     };
-    let (question, button) = if is_none {
-        (format!("Nothing to {}", verb.to_lowercase()), None)
-    } else if is_counted {
-        (format!("{verb} {}?", plural(matched, "execution")), Some(format!("{verb} {}", grouped(matched))))
+    let (question, button) = if is_counted {
+        counted(verb, matched)
     } else {
         (format!("{verb} at least {}?", plural(matched, "execution")), Some(format!("{verb} all")))
     };
@@ -99,6 +117,24 @@ pub(super) async fn preview(cx: &Cx) -> Answer {
         (order.action == BulkAction::Cancel, Some(command_line(order.action, filter)).filter(|_| !is_none));
     let back = cx.links.executions().with_all(cx.query.pairs()).without("back");
     Confirm { question, body, button, destroys, command, back }.reply(cx, Section::Executions)
+}
+
+/// Shows the pattern of the group of errors that a filter names, while the nodes remember it.
+async fn group(cx: &Cx, filter: &SearchExecutions) -> Markup {
+    if !filter.error.as_ref().is_some_and(|error| error.starts_with(IN_GROUP)) {
+        return html! {};
+    }
+    let mut args = ListErrors::default();
+    (args.namespace, args.window_ms, args.limit) = (filter.namespace.clone(), Some(86_400_000), Some(1000));
+    match cx
+        .engine
+        .list_errors(args)
+        .await
+        .map(|page| page.items.into_iter().find(|it| it.search.error == filter.error))
+    {
+        Ok(group) => html! { @if let Some(group) = group { p { code.cause.bad { (group.pattern) } } } },
+        Err(error) => failed(&error),
+    }
 }
 
 /// Returns the conditions by their flags in the command line.
@@ -131,6 +167,7 @@ pub(in crate::pages) fn conditions(cx: &Cx, filter: &SearchExecutions) -> Markup
                     @match (name, filter.since, filter.until) {
                         ("since", Some(at), _) | ("until", _, Some(at)) => (cx.exact(at.0)),
                         ("state", ..) => (value.replace(',', ", ").replace('_', " ")),
+                        ("error", ..) => (shown_error(&value)),
                         _ => (value),
                     }
                 }

@@ -4,15 +4,18 @@ use crate::fields::refused;
 use crate::prelude::*;
 use jiff::civil::{DateTime, Time};
 use leasehold_contract::{FindExecutions, SearchExecutions};
+use leasehold_core::ids::LaneId;
+use leasehold_core::search::{IGNORE_CASE, IN_GROUP};
 use leasehold_core::time::{Rfc3339, TimestampMs};
 
 /// Each term with its word in the query, and what it selects.
-pub(super) const TERMS: [(&str, &str, &str); 15] = [
+pub(super) const TERMS: [(&str, &str, &str); 16] = [
     ("state", "state", "One or more states"),
     ("lane", "lane", "One or more lanes"),
     ("kind", "kind", "One or more kinds"),
-    ("tag", "tag", "A key, or key=value"),
+    ("tag", "tag", "A key, key=value or *=value"),
     ("error", "error", "A part of the error"),
+    ("waits_for", "waits_for", "The cause of a wait"),
     ("since", "since", "2h, 13:20 or 2027-01-05"),
     ("until", "until", "2h, 13:20 or 2027-01-05"),
     ("payload", "payload", "A part of the payload; reads 500 at a time"),
@@ -39,19 +42,31 @@ pub(super) struct Filter {
 }
 
 impl Filter {
+    /// Returns true if it names several lanes or kinds. A bulk job would read them as one name.
+    pub fn has_list(&self) -> bool {
+        let names = [self.search.lane.as_ref().map(LaneId::as_str), self.search.kind.as_deref()];
+        names.into_iter().flatten().any(|name| name.contains(','))
+    }
+
     pub fn read(cx: &Cx) -> EngineResult<Self> {
         let query = &cx.query;
+        for (_, word, _) in TERMS {
+            if let Some(pair) = query.all(word).windows(2).find(|pair| pair[0] != pair[1]) {
+                return Err(repeated(word, pair[0], pair[1]));
+            }
+        }
+        // Space at the ends of a user's name is part of it.
+        let exact = |name| query.raw(name).filter(|part| !part.trim().is_empty()).map(str::to_owned);
         let text = |name| query.get(name).map(str::to_owned);
         let time = |name| query.get(name).map(|text| instant(cx, name, text).map(Rfc3339)).transpose();
         let search = SearchExecutions {
             state: text("state"),
             lane: query.parse("lane")?,
-            kind: text("kind"),
+            kind: exact("kind"),
             namespace: query.parse("in")?.or_else(|| cx.namespace.clone()),
-            tag: text("tag"),
+            tag: exact("tag"),
             flow_id: query.parse("flow_id")?,
-            // Space at the ends of a part narrows the search.
-            error: query.raw("error").filter(|part| !part.trim().is_empty()).map(str::to_owned),
+            error: exact("error"),
             since: time("since")?,
             until: time("until")?,
             cursor: text("cursor"),
@@ -61,9 +76,27 @@ impl Filter {
         let mut search = FindExecutions::from(search);
         (search.budget, search.quota) = (query.parse("budget")?, query.parse("quota")?);
         (search.slot_of, search.held) = (query.parse("slot_of")?, query.parse("held")?.unwrap_or(false));
+        search.waits_for = text("waits_for");
         let lower = |name| query.get(name).map(str::to_lowercase);
         Ok(Self { search, payload: lower("payload"), id: lower("id") })
     }
+}
+
+/// Refuses a term with two values. Dropping either would widen the list, and each change to all its matches.
+pub(super) fn repeated(word: &str, first: &str, second: &str) -> EngineError {
+    let name = TERMS.iter().find(|term| term.1 == word).map_or(word, |term| term.0);
+    let [first, second] = [first, second].map(|value| leasehold_input::shown(value.trim_start_matches(IGNORE_CASE)));
+    let further =
+        if ["state", "lane", "kind"].contains(&name) { ", or join them with a comma to get both" } else { "" };
+    EngineError::invalid_input(format!(
+        "the filter takes the term {name} once, but has `{first}` and `{second}`; drop one{further}"
+    ))
+}
+
+/// Returns the value of the term `error` as people read it.
+pub(in crate::pages) fn shown_error(value: &str) -> String {
+    let text = || value.trim_start_matches(IGNORE_CASE).to_owned();
+    value.strip_prefix(IN_GROUP).map_or_else(text, |id| format!("group {id}"))
 }
 
 /// Reads a time before now, an instant, or a date or a time of day in the viewer's zone.

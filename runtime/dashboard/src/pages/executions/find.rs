@@ -1,14 +1,14 @@
 //! Finds out what a typed text means: an id, an idempotency key, a lane, a kind, a tag or a part of an error.
 
-use super::filter::split;
+use super::filter::{repeated, split};
 use crate::prelude::*;
-use leasehold_contract::{FindExecution, ListErrors, ReadStats};
+use leasehold_contract::{FindExecution, FindExecutions, ListErrors, ListKinds, ReadStats};
 use leasehold_core::ids::{ExecutionId, FlowId};
-use leasehold_core::search::IGNORE_CASE;
+use leasehold_core::search::{ANY_KEY, IGNORE_CASE};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// The names that a filter may take. Nothing lists kinds, so they come from workers and errors.
+/// The names that a filter may take. The kinds are those of workers, recent work and errors.
 #[derive(Default)]
 pub(super) struct Names {
     pub lanes: BTreeSet<String>,
@@ -25,6 +25,11 @@ pub(super) async fn names(cx: &Cx) -> Arc<Names> {
         if let Ok(workers) = cx.workers().await {
             names.kinds.extend(workers.items.iter().flat_map(|worker| worker.kinds.iter().cloned()));
         }
+        let mut recent = ListKinds::default();
+        recent.namespace.clone_from(&cx.namespace);
+        if let Ok(recent) = cx.engine.list_kinds(recent).await {
+            names.kinds.extend(recent.items.into_iter().map(|stats| stats.kind));
+        }
         let mut errors = ListErrors::default();
         errors.namespace.clone_from(&cx.namespace);
         if let Ok(errors) = cx.engine.list_errors(errors).await {
@@ -39,8 +44,12 @@ pub(super) async fn names(cx: &Cx) -> Arc<Names> {
 pub(super) async fn go(cx: &Cx) -> Answer {
     let typed = split(cx.query.get("q").unwrap_or_default());
     let mut list = cx.links.executions().with_all(cx.query.pairs()).without("q").without("cursor");
-    for (name, value) in &typed.terms {
-        list = list.with(name, value);
+    // A typed state leaves the tab.
+    if typed.terms.iter().any(|(word, _)| *word == "state") {
+        list = list.without("state");
+    }
+    for (word, value) in &typed.terms {
+        list = narrowed(list, word, value)?;
     }
     let text = typed.rest.as_str();
     if text.is_empty() {
@@ -52,13 +61,31 @@ pub(super) async fn go(cx: &Cx) -> Answer {
     let names = names(cx).await;
     let is_hex = text.len() >= 8 && text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
     let is_tag = text.split_once('=').is_some_and(|(key, _)| leasehold_core::tags::validate_tag_key(key).is_ok());
-    Reply::go(match text {
-        _ if names.lanes.contains(text) => list.with("lane", text),
-        _ if names.kinds.contains(text) => list.with("kind", text),
-        _ if is_hex => list.with("id", text),
-        _ if is_tag => list.with("tag", text),
-        _ => list.with("error", format!("{IGNORE_CASE}{text}")),
-    })
+    let as_value = format!("{ANY_KEY}={text}");
+    let (word, value) = match text {
+        _ if names.lanes.contains(text) => ("lane", text.to_owned()),
+        _ if names.kinds.contains(text) => ("kind", text.to_owned()),
+        _ if is_tag => ("tag", text.to_owned()),
+        _ if has_tag(cx, &as_value).await? => ("tag", as_value),
+        _ if is_hex => ("id", text.to_owned()),
+        _ => ("error", format!("{IGNORE_CASE}{text}")),
+    };
+    Reply::go(narrowed(list, word, &value)?)
+}
+
+/// Adds a term to a list that does not have it yet.
+fn narrowed(list: Link, word: &str, value: &str) -> EngineResult<Link> {
+    match list.query().iter().find(|(given, old)| given == word && old != value && !old.is_empty()) {
+        Some((_, old)) => Err(repeated(word, old, value)),
+        None => Ok(list.with(word, value)),
+    }
+}
+
+/// Returns true if one page of a search finds a tag. The list of errors offers to look further.
+async fn has_tag(cx: &Cx, tag: &str) -> EngineResult<bool> {
+    let mut args = FindExecutions::default();
+    (args.namespace, args.tag, args.limit) = (cx.namespace.clone(), Some(tag.to_owned()), Some(1));
+    Ok(args.search().filter().is_ok() && !cx.engine.find_executions(args).await?.items.is_empty())
 }
 
 async fn named(cx: &Cx, text: &str) -> EngineResult<Option<Link>> {

@@ -1,12 +1,13 @@
 //! Draws the list of executions: its tabs, its filter with chips and suggestions, and its rows.
 
-use super::filter::{Filter, OF_JOBS, TERMS};
+use super::filter::{Filter, OF_JOBS, TERMS, shown_error};
 use super::find::{Names, names};
 use super::search::{self, Found};
+use super::{choice, row};
 use crate::parts::refusal::status;
 use crate::prelude::*;
-use leasehold_contract::FoundExecution;
-use leasehold_core::search::{IGNORE_CASE, Place, is_end};
+use leasehold_contract::BulkAction;
+use leasehold_core::search::{ANY_KEY, IGNORE_CASE, Place, is_end};
 use leasehold_core::state::PublicState;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -71,14 +72,16 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
     let lanes: BTreeSet<_> = names.lanes.iter().cloned().chain(rows().map(|row| row.lane_id.to_string())).collect();
     let tags: BTreeSet<_> = rows().flat_map(|row| &row.tags).map(|(key, value)| format!("{key}={value}")).collect();
     let spaces: BTreeSet<_> = rows().map(|row| row.namespace.to_string()).collect();
+    let causes: BTreeSet<_> = rows().filter_map(|row| row.waits_for.clone()).collect();
     let states = PublicState::ALL.iter().map(|state| state.as_str()).chain(["open", "ended"]);
     let times = ["15m", "1h", "2h", "12h", "1d", "7d"].map(str::to_owned);
-    let values: [(&str, Vec<String>); 8] = [
+    let values: [(&str, Vec<String>); 9] = [
         ("state", states.map(str::to_owned).collect()),
         ("lane", lanes.into_iter().collect()),
         ("kind", kinds.into_iter().collect()),
         ("tag", tags.into_iter().collect()),
         ("namespace", spaces.into_iter().collect()),
+        ("waits_for", causes.into_iter().collect()),
         ("since", times.to_vec()),
         ("until", times.to_vec()),
         ("held", vec!["true".to_owned()]),
@@ -88,7 +91,7 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
             (icon("filter"))
             @for (name, word, value) in terms(cx) {
                 @let value = value.parse().ok().filter(|_| name == "since" || name == "until").map_or_else(
-                    || value.trim_start_matches(IGNORE_CASE).to_owned(),
+                    || if name == "error" { shown_error(value) } else { value.to_owned() },
                     |at: jiff::Timestamp| cx.format(leasehold_core::time::TimestampMs(at.as_millisecond()), "%-d %b %H:%M"),
                 );
                 a.chip href=(first.clone().without(word)) title={ "Drop " (name) ":" (value) } {
@@ -118,7 +121,6 @@ fn field_with_chips(cx: &Cx, first: &Link, names: &Names, found: Option<&Found>)
 fn matches(cx: &Cx, first: &Link, filter: &Filter, found: &Found, is_live: bool) -> Markup {
     let is_all = found.next.is_none() && filter.search.cursor.is_none();
     let reached = found.next.as_ref().and_then(|next| next.parse::<Place>().ok()).filter(|_| !found.is_full());
-    let rows = html! { @for row in &found.rows { (show_row(cx, first, row)) } };
     html! {
         @if found.rows.is_empty() {
             (nothing(cx, first, filter, is_all))
@@ -128,9 +130,8 @@ fn matches(cx: &Cx, first: &Link, filter: &Filter, found: &Found, is_live: bool)
                 small { "newest first" }
                 div.row.end { (changes(cx, first, filter, found)) }
             }
-            div.executions {
-                (table("Executions", &["Execution", "~Error or tags", "~Lane", "~>Attempts", ">Age"], rows))
-            }
+            (row::all(cx, first, &found.rows))
+            @if cx.may(Scope::Operate) { (choice::bar(cx, &found.rows)) }
         }
         @if !is_all || !is_live {
             div.foot {
@@ -166,23 +167,35 @@ fn nothing(cx: &Cx, first: &Link, filter: &Filter, is_all: bool) -> Markup {
         (_, Some(_)) => "Nothing has failed.".to_owned(),
         (_, None) => "No executions yet.".to_owned(),
     };
+    let guessed = filter.search.error.as_deref().and_then(|error| error.strip_prefix(IGNORE_CASE));
+    let as_tag = guessed.filter(|_| !is_all && filter.search.tag.is_none());
+    let as_tag = as_tag.map(|text| first.clone().without("error").with("tag", format!("{ANY_KEY}={text}")));
     let (step, to) = match terms.last() {
         _ if filter.search.since.is_some() => ("Search all times".to_owned(), first.clone().without("since")),
         Some((name, word, _)) => (format!("Drop the term {name}"), first.clone().without(word)),
         None if filter.search.state.is_some() => ("Show all executions".to_owned(), first.clone().without("state")),
         None => ("See the first steps".to_owned(), cx.links.overview()),
     };
-    empty(&text, html! { a.link href=(to) { (step) } })
+    empty(
+        &text,
+        html! {
+            a.link href=(to) { (step) }
+            @if let Some(to) = as_tag { " · " a.link href=(to) { "Search the tags instead" } }
+        },
+    )
 }
 
 /// Offers the changes that may apply to a match, if a bulk job can take the filter.
 fn changes(cx: &Cx, first: &Link, filter: &Filter, found: &Found) -> Markup {
-    use PublicState::{Delayed, Expired, Failed, RateLimited, Resumable, Waiting};
+    use PublicState::{Expired, Failed};
     if !cx.may(Scope::Operate) {
         return html! {};
     }
     if let Some((name, ..)) = terms(cx).iter().find(|(_, word, _)| !OF_JOBS.contains(word)) {
         return html! { small { "No bulk job takes the term " (name) } };
+    }
+    if filter.has_list() {
+        return html! { small { "A bulk job takes one lane and one kind" } };
     }
     let states = match filter.search.search().filter() {
         _ if found.next.is_none() && filter.search.cursor.is_none() => found.rows.iter().map(|row| row.state).collect(),
@@ -194,45 +207,10 @@ fn changes(cx: &Cx, first: &Link, filter: &Filter, found: &Found) -> Markup {
     let replays =
         any(&|state| if filter.search.state.is_some() { is_end(state) } else { matches!(state, Failed | Expired) });
     html! {
-        @if any(&|state| matches!(state, Waiting | Delayed | Resumable | RateLimited)) {
+        @if any(&|state| choice::applies(BulkAction::Priority, state)) {
             (ask("Set priority", &to("priority")))
         }
         @if replays { (ask(if filter.search.state.is_some() { "Replay all" } else { "Replay failed" }, &to("replay"))) }
         @if any(&|state| !is_end(state)) { (ask("Cancel all", &to("cancel"))) }
-    }
-}
-
-fn show_row(cx: &Cx, first: &Link, row: &FoundExecution) -> Markup {
-    let tone = if matches!(row.state, PublicState::Failed | PublicState::Expired) {
-        "bad"
-    } else if is_end(row.state) {
-        "idle"
-    } else {
-        "late"
-    };
-    let error = row.error.as_deref().and_then(|error| error.lines().next());
-    html! {
-        tr id={ "row-" (row.id) } {
-            th scope="row" {
-                a.lead href=(cx.links.execution(row.execution_id)) title=(look(row.state).2) {
-                    (state_mark(row.state)) span.name { (row.kind) } " " code.faint { (short_id(row.execution_id)) }
-                }
-                @if let Some(error) = error { small.below.cause.(tone) { (error) } }
-            }
-            td.clip.extra {
-                @if let Some(error) = error {
-                    span.cause.(tone) title=[&row.error] { (error) }
-                } @else {
-                    @for (key, value) in row.tags.iter().take(3) {
-                        @let tag = format!("{key}={value}");
-                        a href=(first.clone().with("tag", &tag)) { code.tag { (tag) } } " "
-                    }
-                    @if row.tags.len() > 3 { small { "and " (row.tags.len() - 3) " more" } }
-                }
-            }
-            td.extra { a.name.soft href=(first.clone().with("lane", &row.lane_id)) { (row.lane_id) } }
-            td.num.extra { (count(row.attempts.into())) }
-            td.num.soft { (cx.ago(row.ended_at.unwrap_or(row.created_at).0)) }
-        }
     }
 }

@@ -1,13 +1,15 @@
-//! The list of executions with its filter, the field that finds anything, and changes to all matches.
+//! The list of executions with its filter, the field that finds anything, and changes to many.
 
 mod change;
+mod choice;
 mod filter;
 mod find;
 mod list;
+mod row;
 mod search;
 
 pub(super) use change::conditions;
-pub(super) use filter::instant;
+pub(super) use filter::{instant, shown_error};
 
 use crate::prelude::*;
 
@@ -19,5 +21,11 @@ pub(super) const ROUTES: &[Route] = &[
         Scope::Operate,
         |cx| Box::pin(change::preview(cx)),
         |cx| Box::pin(change::start(cx)),
+    ),
+    Route::action(
+        "/rows/{action}",
+        Scope::Operate,
+        |cx| Box::pin(choice::question(cx)),
+        |cx| Box::pin(choice::change(cx)),
     ),
 ];

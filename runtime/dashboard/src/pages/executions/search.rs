@@ -9,7 +9,7 @@ use leasehold_core::search::Place;
 use std::time::Duration;
 use tokio::time::Instant;
 
-const ROWS_MAX: usize = 50;
+pub(super) const ROWS_MAX: usize = 50;
 
 /// No further page is asked for after this time.
 const TIME_MAX: Duration = Duration::from_secs(2);

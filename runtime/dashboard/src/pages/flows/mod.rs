@@ -8,6 +8,7 @@ mod one;
 mod picture;
 mod read;
 
+use crate::parts::sieve::{self, SIFTED_MAX, Sieve};
 use crate::prelude::*;
 use leasehold_core::flow::PublicFlowState;
 use leasehold_core::ids::FlowId;
@@ -51,13 +52,22 @@ fn short(id: FlowId) -> String {
 
 async fn list(cx: &Cx) -> Answer {
     let cursor = cx.query.parse::<FlowId>("after")?;
+    let sieve = Sieve::read(cx);
+    let limit = if sieve.is_set() { SIFTED_MAX as usize } else { PAGE };
     let read = match &cx.namespace {
-        Some(namespace) => cx.engine.list_recent_flows_of(namespace, cursor, PAGE),
-        None => cx.engine.list_recent_flows(cursor, PAGE),
+        Some(namespace) => cx.engine.list_recent_flows_of(namespace, cursor, limit),
+        None => cx.engine.list_recent_flows(cursor, limit),
     };
-    let page = cx.cached(&format!("{cursor:?}"), SHARED_MS, read).await?;
+    let page = cx.cached(&format!("{cursor:?} {limit}"), SHARED_MS, read).await?;
+    let mut kept = page.flows.iter().filter(|flow| {
+        let (state, id) = (flow_look(flow.public_flow_state).2, short(flow.flow_id));
+        sieve.keeps(&[&flow.flow_kind, state, flow.namespace.as_str()]) || cx.query.get("q") == Some(&id)
+    });
+    let flows: Vec<_> = kept.by_ref().take(PAGE).collect();
+    let next = kept.next().and(flows.last()).map(|last| last.flow_id).or(page.next_cursor);
+    let first = cx.here.clone().without("after");
     let rows = html! {
-        @for flow in &page.flows {
+        @for flow in &flows {
             @let (symbol, tone, word) = flow_look(flow.public_flow_state);
             tr id={ "flow-" (flow.flow_id) } {
                 th.clip.marked scope="row" {
@@ -71,9 +81,11 @@ async fn list(cx: &Cx) -> Answer {
             }
         }
     };
-    let has_pages = cursor.is_some() || page.next_cursor.is_some();
+    let has_pages = cursor.is_some() || next.is_some();
     let content = html! {
-        @if page.flows.is_empty() && !has_pages {
+        @if flows.is_empty() && sieve.is_set() {
+            (sieve::nothing(&cx.links.flows(), has_pages))
+        } @else if flows.is_empty() && !has_pages {
             (empty("No flows yet.", html! { "Describe executions and their order in a file, and submit it." }))
             (shell(&command(&["flow", "submit", "FILE"])))
         } @else {
@@ -81,14 +93,17 @@ async fn list(cx: &Cx) -> Answer {
         }
         @if has_pages {
             nav.foot aria-label="Pages of flows" { div.row.end {
-                @if cursor.is_some() { (button("Newest", &cx.links.flows())) }
-                @if let Some(next) = page.next_cursor { (button("Older", &cx.links.flows().with("after", next))) }
+                @if cursor.is_some() { (button("Newest", &first)) }
+                @if let Some(next) = next { (button("Older", &first.with("after", next))) }
             } }
         }
     };
     let body = html! {
         (title("Flows", html! {}, html! { "Executions that depend on one another." }))
+        (sieve::field(cx, &cx.links.flows(), "kind, state or namespace"))
         (card("Recent flows", html! { small { "newest first" } }, content))
     };
-    Page::new(Section::Flows, "Flows", body).every(5000).reply()
+    // A filter reads too many flows to be repeated unasked.
+    let page = Page::new(Section::Flows, "Flows", body);
+    if sieve.is_set() { page } else { page.every(5000) }.reply()
 }

@@ -11,7 +11,7 @@ use leasehold_contract::{EngineStats, LaneStats};
 use leasehold_core::access::lane_owner;
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::LaneState;
-use leasehold_core::state::PublicState::{Active, Delayed, Suspended};
+use leasehold_core::state::PublicState::{Active, Delayed, RateLimited, Suspended, WaitingChildren};
 use std::collections::BTreeSet;
 
 pub(super) const ROUTES: &[Route] = &[
@@ -50,6 +50,7 @@ async fn list(cx: &Cx) -> Answer {
         "Lane",
         ">Oldest",
         ">Waiting",
+        "~>Blocked",
         "~Busy slots",
         "~>Delayed",
         "~>Suspended",
@@ -130,12 +131,17 @@ fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
     });
     let list = |state| cx.links.executions().with("state", state).with("lane", &lane.id);
     let busy = in_states(stats, &[Active]);
-    let is_late = lane.waits_long() && !lane.is_stopped();
+    let stopped = [(in_states(stats, &[RateLimited]), Tone::Late, "at a limit"), (stats.held, Tone::Idle, "held")];
+    let is_late = matches!(lane.trouble, Some(Trouble::NoWorker | Trouble::Behind));
     html! {
         tr id={ "lane-" (lane.id) } {
             th scope="row" {
                 a.name href=(cx.links.lane(lane.id.as_str())) { (lane.id) }
                 @for (tone, text) in state.into_iter().chain(trouble) { " " (pill(tone, text)) }
+                @if lane.is_fair { " " span.pill.idle title="Its keys take turns" { "Fair" } }
+                @for (number, tone, text) in stopped {
+                    @if number > 0 { " " (pill(tone, &format!("{} {text}", grouped(number)))) }
+                }
             }
             td.num {
                 @match stats.oldest_runnable_ms {
@@ -144,6 +150,11 @@ fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
                 }
             }
             td.num { a href=(list("waiting,resumable")) { (count(stats.runnable)) } }
+            td.num.extra {
+                a href=(list("rate_limited,waiting_children")) {
+                    (count(in_states(stats, &[RateLimited, WaitingChildren])))
+                }
+            }
             td.extra {
                 (gauge(busy, lane.slots.map_or(busy, |slots| slots.all), Tone::Run))
                 @match lane.slots {

@@ -28,9 +28,9 @@ pub(super) async fn show(cx: &Cx) -> Answer {
     );
     let failures = failures(cx, &lane).await;
     let (about, total) = (about?, &stats.total);
-    let mut own = total.clone();
-    own.lane_id = Some(lane.clone());
-    let trouble = facts::lane(own, listed.as_deref().ok(), &[]).and_then(|lane| lane.trouble);
+    let found = facts::findings(cx, &stats).await?;
+    let trouble =
+        found.items.iter().filter(|found| found.lane_id.as_ref() == Some(&lane)).filter_map(Trouble::of).min();
     let cell = |label, number, state, note: Markup| {
         (
             label,
@@ -142,6 +142,7 @@ async fn failures(cx: &Cx, lane: &LaneId) -> Markup {
 }
 
 fn details(cx: &Cx, lane: &LaneId, about: &LaneDescription) -> Markup {
+    let weights: Vec<_> = about.weights.iter().map(|(key, weight)| format!("{key} ×{weight}")).collect();
     html! {
         section.card {
             header {
@@ -156,6 +157,11 @@ fn details(cx: &Cx, lane: &LaneId, about: &LaneDescription) -> Markup {
                 }
                 @if let Some(at) = about.state_set_at { dt { "Since" } dd { (cx.exact(at.0)) } }
                 @if let Some(reason) = &about.reason { dt { "Reason" } dd { (reason) } }
+                dt { "Order" }
+                dd { @if about.fair { "By priority, then keys take fair turns" } @else { "By priority, then by age" } }
+                @if about.fair && !weights.is_empty() {
+                    dt { "Weights" } dd { (tags(&weights, 20)) " " small { "Other keys have 1." } }
+                }
                 dt { "Open" }
                 dd { @match about.open { Some(open) => (plural(open, "execution")), None => "Still counting", } }
                 @if about.groups.iter().any(|group| !group.requires.is_empty()) {

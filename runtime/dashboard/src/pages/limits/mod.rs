@@ -1,12 +1,16 @@
 //! Lists the budgets and the quota policies with their load.
 
 mod budget;
+mod load;
 mod quota;
 
 use crate::fields::refused;
+use crate::parts::number::short;
 use crate::parts::paging::by_cursor;
 use crate::prelude::*;
+use futures::future::join_all;
 use leasehold_contract::{ListBudgets, ListQuotaPolicies};
+use load::Load;
 use std::fmt::Display;
 
 pub(super) const ROUTES: &[Route] = &[
@@ -43,12 +47,6 @@ fn action<'a>(cx: &'a Cx, known: &[&str]) -> EngineResult<&'a str> {
         action if known.contains(&action) => Ok(action),
         other => Err(leasehold_input::unknown("action", other, known).into()),
     }
-}
-
-/// Returns the last eight digits of an id.
-fn short(id: &dyn Display) -> String {
-    let text = id.to_string();
-    text[text.len().saturating_sub(8)..].to_owned()
 }
 
 /// Shows an amount against its limit. The limit 0 is none.
@@ -139,13 +137,15 @@ async fn list(cx: &Cx) -> Answer {
             (by_cursor(cx, "budgets", page.next.as_ref().map(|next| next as &dyn Display)))
         },
     };
+    let policies = quotas.as_ref().map_or(&[][..], |page| &page.items[..]).iter();
+    let loads = join_all(policies.map(|quota| Box::pin(Load::read(cx, quota))).collect::<Vec<_>>()).await;
     let quotas = match &quotas {
         Err(error) => failed(error),
         Ok(page) => html! {
             @if page.items.is_empty() {
                 (none("quota", "quotas", page.next.is_some(), "It caps how much runs at once, or how often."))
             }
-            @else { (quota::rows(cx, &page.items)) }
+            @else { (quota::rows(cx, &page.items, &loads)) }
             (by_cursor(cx, "quotas", page.next.as_ref().map(|next| next as &dyn Display)))
         },
     };

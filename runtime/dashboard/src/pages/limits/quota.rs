@@ -1,6 +1,6 @@
 //! Shows a quota policy with its keys, and changes the limits of either.
 
-use super::{ROWS, action, amount, ask_switch, changed, may_change, said, share, short};
+use super::{Load, ROWS, action, amount, ask_switch, changed, may_change, said, share, short};
 use crate::fields::refused;
 use crate::parts::figures::figures;
 use crate::parts::paging::by_cursor;
@@ -20,12 +20,12 @@ fn window(seconds: u64) -> String {
 }
 
 /// Shows the starts within a window. They are counted only under a rate limit.
-fn rate(started: u64, most: u64, seconds: u64) -> Markup {
+fn rate(started: Markup, most: u64, seconds: u64) -> Markup {
     html! {
         @if most == 0 {
             span.faint { "no limit" }
         } @else {
-            (share(started, most, false)) span.faint { " in " (window(seconds)) }
+            (started) span.faint { " in " (window(seconds)) }
         }
     }
 }
@@ -34,27 +34,27 @@ fn link(cx: &Cx, id: QuotaPolicyId, action: &str) -> Link {
     cx.links.quota(id).at(action).back_to(&cx.here)
 }
 
-fn waiting(cx: &Cx, quota: &QuotaStatus) -> Markup {
+fn waiting(cx: &Cx, quota: &QuotaStatus, load: &Load) -> Markup {
     let to = cx.links.executions().with("state", "open").with("quota", quota.quota_policy_id);
-    html! { a.late.toned[quota.waiting > 0] href=(to) { (count(quota.waiting)) } }
+    html! { a.late.toned[load.waiting > 0] href=(to) { (load.show(load.waiting)) } }
 }
 
-pub(super) fn rows(cx: &Cx, quotas: &[QuotaStatus]) -> Markup {
+pub(super) fn rows(cx: &Cx, quotas: &[QuotaStatus], loads: &[Load]) -> Markup {
     let rows = html! {
-        @for quota in quotas {
-            @let id = quota.quota_policy_id;
+        @for (quota, load) in quotas.iter().zip(loads) {
+            @let (id, starts) = (quota.quota_policy_id, quota.max_requests_per_window);
             tr id={ "quota-" (id) } {
                 th.first scope="row" {
                     a href=(cx.links.quota(id)) { (short(&id)) } @if quota.stopped { " " (pill(Tone::Late, "Stopped")) }
                 }
-                td { (share(quota.active, quota.max_concurrent, false)) }
-                td.extra { (rate(quota.in_window, quota.max_requests_per_window, quota.window_seconds)) }
-                td.num.extra { (waiting(cx, quota)) }
+                td.wrap { (load.against(load.active, quota.max_concurrent)) }
+                td.extra { (rate(load.against(load.in_window, starts), starts, quota.window_seconds)) }
+                td.num { (waiting(cx, quota, load)) }
                 td.num.extra.last { @if may_change(cx) { (ask("Change limits", &link(cx, id, "update"))) } }
             }
         }
     };
-    table("Quotas", &["Quota", "Running", "~Started", "~>Waiting", "~_Actions"], rows)
+    table("Quotas", &["Quota", "Running", "~Started", ">Waiting", "~_Actions"], rows)
 }
 
 async fn read(cx: &Cx) -> EngineResult<QuotaStatus> {
@@ -77,20 +77,22 @@ pub(super) async fn show(cx: &Cx) -> Answer {
                 .await,
         )
     };
-    let bound = |most: u64| html! { @if most == 0 { "without a limit" } @else { "of at most " (grouped(most)) } };
+    let load = Load::read(cx, &quota).await;
+    let within = if load.is_keyless() { "of at most " } else { "each key up to " };
+    let bound = |most: u64| html! { @if most == 0 { "without a limit" } @else { (within) (grouped(most)) } };
     let has_rate = quota.max_requests_per_window > 0;
     let cells = [
         (
-            "Running without a key",
-            html! { a href=(cx.links.executions().with("slot_of", id)) { (count(quota.active)) } },
+            "Running",
+            html! { a href=(cx.links.executions().with("slot_of", id)) { (load.show(load.active)) } },
             bound(quota.max_concurrent),
         ),
         (
-            "Started without a key",
-            if has_rate { count(quota.in_window) } else { dash() },
+            "Started",
+            if has_rate { load.show(load.in_window) } else { dash() },
             html! { (bound(quota.max_requests_per_window)) @if has_rate { " in " (window(quota.window_seconds)) } },
         ),
-        ("Waiting without a key", waiting(cx, &quota), html! { "for a slot or for the window" }),
+        ("Waiting", waiting(cx, &quota, &load), html! { "for a slot or for the window" }),
     ];
     let name = format!("Quota {}", short(&id));
     let body = html! {
@@ -123,13 +125,14 @@ fn keys(cx: &Cx, page: &QuotaKeyPage) -> Markup {
     let rows = html! {
         @for key in &page.items {
             @let to = |action| link(cx, key.quota_policy_id, action).with("key", &key.key);
+            @let starts = key.max_requests_per_window;
             tr id={ "key-" (key.key) } {
                 th.wrap scope="row" {
                     span.name title=(key.key) { (key.key) }
                     @if !key.own.is_empty() { " " (pill(Tone::Idle, "Own limits")) }
                 }
                 td { (share(key.active, key.max_concurrent, false)) }
-                td.extra { (rate(key.in_window, key.max_requests_per_window, key.window_seconds)) }
+                td.extra { (rate(share(key.in_window, starts, false), starts, key.window_seconds)) }
                 td.num.extra { span.late.toned[key.waiting > 0] { (count(key.waiting)) } }
                 td.num { @if may_change(cx) { div.buttons {
                     @if !key.own.is_empty() { (ask("Unset", &to("unset-key"))) }
@@ -193,7 +196,11 @@ pub(super) async fn question(cx: &Cx) -> Answer {
             let line = command(&["quota", "key", "unset", &id.to_string(), key]);
             Confirm::new(format!("Let the key {key} follow the quota?"), "Follow the quota", back, body).command(line)
         }
-        _ => ask_switch(&name, action, quota.waiting, back).command(command(&["quota", action, &id.to_string()])),
+        _ => ask_switch(&name, action, Load::read(cx, &quota).await.waiting, back).command(command(&[
+            "quota",
+            action,
+            &id.to_string(),
+        ])),
     };
     question.reply(cx, Section::Limits)
 }

@@ -1,11 +1,12 @@
-//! Pauses, resumes, triggers and backfills a schedule.
+//! Pauses, resumes, triggers, backfills and deletes a schedule.
 
 use crate::fields::refused;
 use crate::pages::executions::instant;
+use crate::parts::refusal::absent;
 use crate::prelude::*;
 use leasehold_contract::{
-    BACKFILL_TIMES_MAX, BackfillSchedule, GetSchedule, PauseSchedule, ResumeSchedule, ScheduleAnswer, ScheduleOutcome,
-    ScheduleState, ScheduleView, TriggerSchedule,
+    BACKFILL_TIMES_MAX, BackfillSchedule, DeleteSchedule, GetSchedule, PauseSchedule, ResumeSchedule, ScheduleAnswer,
+    ScheduleOutcome, ScheduleState, ScheduleView, TriggerSchedule,
 };
 use leasehold_core::calendar::Calendar;
 use leasehold_core::ids::{Namespace, SignalId};
@@ -17,7 +18,7 @@ fn named(cx: &Cx) -> EngineResult<(Option<Namespace>, &str)> {
 }
 
 fn gone() -> EngineError {
-    EngineError::invalid_input("there is no such schedule; it may have been deleted")
+    absent("schedule")
 }
 
 fn found(outcome: ScheduleOutcome) -> EngineResult<()> {
@@ -84,6 +85,22 @@ pub(super) async fn resume(cx: &Cx) -> Answer {
     args.namespace = namespace;
     found(cx.engine.resume_schedule(args).await?.outcome)?;
     Reply::done(cx.back(cx.links.schedules()), format!("Resumed the schedule {name}."))
+}
+
+pub(super) async fn ask_delete(cx: &Cx) -> Answer {
+    let (schedule, _) = read(cx).await?;
+    let heading = format!("Delete the schedule {}?", schedule.name);
+    let body = html! { p { "It creates no further run. " span.soft { "Its runs stay, and open ones go on." } } };
+    let question = Confirm::new(heading, "Delete", page(cx, &schedule), body);
+    question.destroys().command(line(&schedule, "delete", &[])).reply(cx, Section::Schedules)
+}
+
+pub(super) async fn delete(cx: &Cx) -> Answer {
+    let (namespace, name) = named(cx)?;
+    let mut args = DeleteSchedule::new(name);
+    args.namespace = namespace;
+    found(cx.engine.delete_schedule(args).await?.outcome)?;
+    Reply::done(cx.links.schedules(), format!("Deleted the schedule {name}."))
 }
 
 pub(super) async fn ask_trigger(cx: &Cx) -> Answer {

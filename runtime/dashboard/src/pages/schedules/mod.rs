@@ -5,7 +5,8 @@ mod one;
 pub(super) mod words;
 
 use super::flows::flow_look;
-use crate::parts::paging::by_cursor;
+use crate::parts::paging::{by_cursor, by_number};
+use crate::parts::sieve::{self, SIFTED_MAX, Sieve};
 use crate::prelude::*;
 use futures::future::try_join_all;
 use leasehold_contract::{ListSchedules, ScheduleRun, ScheduleState, ScheduleView};
@@ -32,6 +33,12 @@ pub(super) const ROUTES: &[Route] = &[
         Scope::Submit,
         |cx| Box::pin(actions::ask_backfill(cx)),
         |cx| Box::pin(actions::backfill(cx)),
+    ),
+    Route::action(
+        "/schedule/delete",
+        Scope::Submit,
+        |cx| Box::pin(actions::ask_delete(cx)),
+        |cx| Box::pin(actions::delete(cx)),
     ),
 ];
 
@@ -89,41 +96,54 @@ const fn label(schedule: &ScheduleView) -> Option<(&'static str, Tone, &'static 
 /// A page of schedules, each with the outcome of its last run.
 struct Listed {
     rows: Vec<(ScheduleView, Outcome)>,
+    /// The number of schedules that the filter has kept, of which the rows are one page.
+    kept: usize,
     next: Option<String>,
 }
 
-async fn read(cx: &Cx) -> EngineResult<Listed> {
+async fn read(cx: &Cx, sieve: &Sieve) -> EngineResult<Listed> {
     let mut args = ListSchedules::default();
-    (args.namespace, args.limit) = (cx.namespace.clone(), Some(ROWS));
+    (args.namespace, args.limit) = (cx.namespace.clone(), Some(if sieve.is_set() { SIFTED_MAX } else { ROWS }));
     args.cursor = cx.query.raw("cursor").map(str::to_owned);
-    let page = cx.engine.list_schedules(args).await?;
+    let mut page = cx.engine.list_schedules(args).await?;
+    page.items
+        .retain(|item| sieve.keeps(&[&item.name, item.namespace.as_str(), label(item).map_or("active", |it| it.2)]));
+    let kept = page.items.len();
+    page.items = page.items.drain(by_number(cx, kept, ROWS as usize)?.0).collect();
     let outcomes = try_join_all(page.items.iter().map(|item| Box::pin(outcome(cx, item.runs.first())))).await?;
-    Ok(Listed { rows: page.items.into_iter().zip(outcomes).collect(), next: page.next })
+    Ok(Listed { rows: page.items.into_iter().zip(outcomes).collect(), kept, next: page.next })
 }
 
 async fn list(cx: &Cx) -> Answer {
     let cursor = cx.query.raw("cursor");
-    let page = cx.cached(cursor.unwrap_or_default(), SHARED_MS, read(cx)).await?;
+    let sieve = Sieve::read(cx);
+    let key = format!("{cursor:?} {sieve:?} {:?}", cx.query.get("page"));
+    let page = cx.cached(&key, SHARED_MS, read(cx, &sieve)).await?;
+    let (shown, numbers) = by_number(cx, page.kept, ROWS as usize)?;
     let rows = html! { @for (schedule, outcome) in &page.rows { (row(cx, schedule, *outcome)) } };
     let foot = by_cursor(cx, "cursor", page.next.as_ref().map(|next| next as &dyn Display));
     let body = html! {
         (title("Schedules", html! {}, html! { "Each creates an execution or a flow at set times." }))
+        (sieve::field(cx, &cx.links.schedules(), "name, state or namespace"))
         section.card {
             @if !page.rows.is_empty() {
                 header {
-                    h2 { "All schedules" }
+                    h2 { @if sieve.is_set() { "Matches" } @else { "All schedules" } }
                     small {
                         @if cursor.is_some() || page.next.is_some() { "sorted within this page" } @else { "by name" }
                     }
                 }
                 (table("Schedules", &HEADINGS, rows))
+            } @else if sieve.is_set() {
+                (sieve::nothing(&cx.links.schedules(), cursor.is_some() || page.next.is_some()))
             } @else if cursor.is_some() || page.next.is_some() {
                 (empty("No schedule on this page.", html! {}))
             } @else {
                 (empty("No schedule yet.", html! { "Declare one beside your handlers, or run this command." }))
                 (shell("leasehold schedule set nightly report --cron '30 2 * * *' --time-zone Europe/Berlin"))
             }
-            (foot)
+            (numbers)
+            @if shown.end == page.kept { (foot) }
         }
     };
     Page::new(Section::Schedules, "Schedules", body).every(5000).reply()

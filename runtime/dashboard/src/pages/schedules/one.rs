@@ -5,7 +5,7 @@ use crate::parts::figures::figures;
 use crate::prelude::*;
 use futures::future::try_join_all;
 use jiff::Timestamp;
-use leasehold_contract::{CatchUp, Overlap, RunCause, SCHEDULE_NAME_TAG, ScheduleAnswer, ScheduleView};
+use leasehold_contract::{CatchUp, Overlap, RunCause, SCHEDULE_NAME_TAG, ScheduleAnswer, ScheduleState, ScheduleView};
 use leasehold_core::ids::LaneId;
 use leasehold_core::time::Rfc3339;
 
@@ -32,6 +32,10 @@ pub(super) async fn show(cx: &Cx) -> Answer {
             @if cx.may(Scope::Submit) {
                 div.row.end {
                     (ask("Backfill", &actions::link(cx, schedule, "backfill"))) (actions::buttons(cx, schedule))
+                    // The engine keeps a schedule that its owner still declares.
+                    @if schedule.owner.is_none() || schedule.state == ScheduleState::Retired {
+                        (ask("Delete", &actions::link(cx, schedule, "delete")))
+                    }
                 }
             }
             p { (timing(schedule)) @if let Some(zone) = zone(schedule) { ", by the clock of " (zone) } "." }

@@ -68,7 +68,7 @@ async fn a_message_that_is_sent_twice_arrives_once() {
     run.append(json!([{"kind": "result", "name": "greet", "value": 1}]), Some(1)).await;
     let root = site.root().await;
     let page = root.get(&path(run.id)).await;
-    assert_eq!(page.text(".title .pill"), "Waits for a message");
+    assert_eq!(page.text(".title .pill"), "Waiting for a message");
     assert_eq!(page.says("Its handler listens on").text("#why .tag"), "the user's");
     page.says(r"'the user'\''s' --value JSON");
     let question = root.get(&page.link("Send a message")).await;

@@ -45,7 +45,7 @@ async fn tries_stand_below_their_attempt_and_a_long_sleep_is_folded() {
     ];
     assert_eq!(rows(&page), expected);
     page.says("long waits are folded").says("1 of 3 used");
-    assert_eq!([page.text(".title .pill"), page.text("#why h2")], ["Sleeping", "Sleeping"]);
+    assert_eq!([page.text(".title .pill"), page.text("#why h2")], ["Sleeping until 18 Nov 22:13"; 2]);
     let load: f64 = page.attrs(".trace .fill", "width")[0].trim_end_matches('%').parse().unwrap();
     assert!(load > 5.0, "84 ms take {load} % beside three days");
 

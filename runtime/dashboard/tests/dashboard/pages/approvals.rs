@@ -10,12 +10,16 @@ use leasehold_sdk::{HandlerError, Steps, TimeoutBehavior, Wait, Worker};
 use std::time::Duration;
 
 async fn single(steps: Steps) -> Result<String, HandlerError> {
-    Ok(steps.wait("release", Wait::approval()).await?.is_approved().to_string())
+    Ok(steps
+        .wait("release", Wait::approval().subject(format!("Refund 49 € to {MARKUP}")))
+        .await?
+        .is_approved()
+        .to_string())
 }
 
 async fn quorum(steps: Steps) -> Result<String, HandlerError> {
     let wait = Wait::quorum(2, ["finance", "risk", MARKUP]).timeout(Duration::from_hours(4), TimeoutBehavior::Escalate);
-    Ok(steps.wait("sign", wait).await?.is_approved().to_string())
+    Ok(steps.wait("sign", wait.subject(r#"{"cents":4900}"#)).await?.is_approved().to_string())
 }
 
 async fn twice(steps: Steps) -> Result<String, HandlerError> {
@@ -100,7 +104,7 @@ async fn an_old_page_does_not_answer_a_later_wait_of_the_same_approver() {
     press(&root, &old, "Approve").await;
     eventually("the second wait has begun", async || pending(&site).await.len() == 1).await;
     let refused = press(&root, &old, "Approve").await;
-    assert_eq!(refused.says("your vote was not cast").status, StatusCode::BAD_REQUEST);
+    assert_eq!(refused.says("this click has changed nothing").status, StatusCode::BAD_REQUEST);
     assert!(pending(&site).await[0].votes.is_empty());
 }
 
@@ -127,4 +131,50 @@ async fn the_inbox_is_paged_and_has_a_tab_for_each_approver() {
     site.advance(Duration::from_hours(5));
     eventually("it is in review", async || pending(&site).await[0].needs_review).await;
     root.get("/approvals").await.says("In review").link("Review");
+}
+
+#[tokio::test]
+async fn a_repeated_vote_hears_that_it_has_counted_and_the_execution_names_its_voters() {
+    let site = Site::new().await;
+    let (_worker, id) = waiting(&site, "quorum").await;
+    let mut last = String::new();
+    // The first vote leaves the wait open, and the second ends it.
+    for (name, group) in [("ann", "finance"), ("ben", "risk")] {
+        let voter = site.person(name, &[group], "approver");
+        last = action(&voter.get("/approvals").await, &format!("Approve as {group}"));
+        assert!(voter.post(&last, &[]).await.said().starts_with("You approved"));
+        assert_eq!(voter.post(&last, &[]).await.said(), "You had already approved it, and that vote has counted.");
+        let reversed = voter.post(&last.replace("/approve?", "/reject?"), &[]).await;
+        assert_eq!(reversed.status, StatusCode::BAD_REQUEST);
+    }
+    assert_eq!(result(&site, id).await, "true");
+    let late = site.person("cy", &["risk"], "approver");
+    late.post(&last, &[]).await.says("this click has changed nothing");
+    late.get(&format!("/executions/{}", id.plain())).await.says("Approval approved by ann and ben");
+}
+
+#[tokio::test]
+async fn the_command_of_a_vote_is_shown_only_to_who_may_cast_it() {
+    let site = Site::new().await;
+    let (_worker, id) = waiting(&site, "quorum").await;
+    let (path, ann) = (format!("/executions/{}", id.plain()), site.person("ann", &["finance", "risk"], "approver"));
+    let page = ann.get(&path).await;
+    assert_eq!(page.text("#why .shell"), format!("leasehold approve {} finance --by ann", id.plain()));
+    for page in [site.role("approver").await.get(&path).await, press(&ann, &page, "Approve as risk").await] {
+        assert!(!page.says("Waits for").body.contains("leasehold approve"));
+    }
+}
+
+#[tokio::test]
+async fn a_subject_is_shown_to_those_who_may_read_payloads() {
+    for (kind, subject) in [("single", format!("Refund 49 € to {MARKUP}")), ("quorum", r#"{ "cents" : 4900 }"#.into())]
+    {
+        let site = Site::new().await;
+        let (_worker, id) = waiting(&site, kind).await;
+        let (approver, viewer) = (site.role("approver").await, site.role("viewer").await);
+        for path in ["/approvals".to_owned(), format!("/executions/{}", id.plain())] {
+            assert_eq!(approver.get(&path).await.text(".decided"), subject);
+            assert!(viewer.get(&path).await.says("Waits for").all(".decided").is_empty());
+        }
+    }
 }

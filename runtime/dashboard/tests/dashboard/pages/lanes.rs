@@ -3,7 +3,7 @@
 use super::{MARKUP, click};
 use crate::site::Site;
 use axum::http::StatusCode;
-use leasehold_contract::{Controls, DescribeLane, SetLaneState};
+use leasehold_contract::{Controls, DescribeLane, SetLaneShares, SetLaneState};
 use leasehold_core::state::{LaneState, PublicState};
 use std::time::Duration;
 
@@ -44,7 +44,7 @@ async fn lanes_are_paged_worst_first_and_a_paused_one_without_work_is_among_them
         site.submit(site.client.submit("later", "").lane(format!("lane-{number:02}")).delay(Duration::from_hours(9)))
             .await;
     }
-    site.submit(site.client.submit("now", "").lane("shop:media")).await;
+    site.submit(site.client.submit("now", "").namespace("shop").lane("shop:media")).await;
     site.engine.set_lane_state(SetLaneState::new("idle".parse().unwrap(), LaneState::Paused)).await.unwrap();
     let root = site.root().await;
     let first = root.get("/lanes").await;
@@ -76,4 +76,18 @@ async fn a_worker_shows_its_slots_and_the_work_in_its_hands() {
     viewer.get("/lane?name=default").await.says("version 2.1");
     viewer.get("/workers?lane=other").await.says("No worker is listed.");
     assert_eq!(viewer.get("/worker?in=default&instance=gone").await.says("not listed").status, StatusCode::NOT_FOUND);
+}
+
+#[tokio::test]
+async fn a_fair_lane_says_so_and_shows_its_weights() {
+    let site = Site::new().await;
+    for lane in ["mail", "media"] {
+        site.submit(site.client.submit("later", "").lane(lane).delay(Duration::from_hours(9))).await;
+    }
+    site.engine.set_lane_shares(SetLaneShares::new("mail".parse().unwrap()).weight(MARKUP, 5)).await.unwrap();
+    let viewer = site.role("viewer").await;
+    let list = viewer.get("/lanes").await;
+    assert_eq!(list.all("tbody th"), ["mail Fair", "media"]);
+    click(&viewer, &list, "mail").await.says("keys take fair turns").says(&format!("Weights {MARKUP} ×5"));
+    click(&viewer, &list, "media").await.says("By priority, then by age");
 }

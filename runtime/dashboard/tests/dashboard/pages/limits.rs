@@ -1,12 +1,13 @@
 //! Budgets, quotas and their keys.
 
 use super::{MARKUP, click};
-use crate::site::Site;
+use crate::site::{Site, eventually};
 use axum::http::StatusCode;
 use leasehold_contract::{
     Budgets, CreateBudget, CreateQuotaPolicy, GetBudgetStatus, Quotas, ReadQuotaKey, ReadQuotaPolicyLimits,
     ReportUsageAdmin, UpdateBudget,
 };
+use leasehold_core::state::PublicState;
 
 const ID: &str = "00000000-0000-4000-8000-0000000000ab";
 
@@ -82,4 +83,49 @@ async fn a_quota_and_its_keys_get_other_limits() {
     root.confirm(&click(&root, &page, "Resume").await, &[]).await;
     assert!(!stored().await.stopped);
     assert_eq!(root.get(&format!("/quotas/{}", ID.replace("ab", "cd"))).await.status, StatusCode::NOT_FOUND);
+}
+
+async fn endless() -> String {
+    std::future::pending().await
+}
+
+#[tokio::test]
+async fn a_quota_sums_its_keys_and_has_one_name_on_all_pages() {
+    let site = Site::new().await;
+    let (id, root) = (ID.parse().unwrap(), site.root().await);
+    site.engine
+        .create_quota_policy(CreateQuotaPolicy { max_concurrent: 1, ..CreateQuotaPolicy::new(id) })
+        .await
+        .unwrap();
+    let _worker = site.worker("shop").slots(8).on("sync", endless).start().await.unwrap();
+    for (key, number, running, waiting) in [("acme", 40, 1, 39), ("zeta", 3, 2, 41)] {
+        for _ in 0..number {
+            site.submit(site.client.submit("sync", "").quota(id).quota_key(key)).await;
+        }
+        let all_wait =
+            async || site.engine.read_quota_key(ReadQuotaKey::new(id, key)).await.unwrap().waiting == number - 1;
+        eventually("all but one wait", all_wait).await;
+        let root = Site::over(site.engine.clone(), site.clock.clone(), |_| {}).root().await;
+        let list = root.get("/limits").await;
+        list.says(&format!("000000ab {running} · each key up to 1 no limit {waiting}"));
+        click(&root, &list, "000000ab").await.says(&format!("Running {running} ")).says(&format!("Waiting {waiting} "));
+    }
+    click(&root, &root.get("/executions").await, "sync").await.says("Quota 000000ab key");
+}
+
+#[tokio::test]
+async fn lanes_show_the_work_that_a_spent_budget_or_an_operator_stops() {
+    use leasehold_contract::{Engine, HoldExecution};
+    let site = Site::new().await;
+    let (id, amounts) = (ID.parse().unwrap(), || [("tokens".to_owned(), 1)].into());
+    site.engine.create_budget(CreateBudget { hard_limits: amounts(), ..CreateBudget::new(id) }).await.unwrap();
+    site.engine.report_usage_admin(ReportUsageAdmin::new(id, amounts())).await.unwrap();
+    let _worker = site.worker("shop").on("ask", endless).start().await.unwrap();
+    for _ in 0..3 {
+        site.until(site.submit(site.client.submit("ask", "").budget(id)).await, PublicState::RateLimited).await;
+    }
+    let (engine, execution_id): (&dyn Engine, _) =
+        (&site.engine, site.submit(site.client.submit("cut", "").lane("media")).await);
+    engine.hold_execution(HoldExecution { execution_id, reason: None }).await.unwrap();
+    site.root().await.get("/lanes").await.says("default 3 at a limit – 0 3").says("media 1 held");
 }

@@ -1,11 +1,14 @@
 //! Reads the pages about errors, approvals, capacity and the server, and performs each of their actions.
 
 mod access;
+mod actors;
 mod approvals;
 mod errors;
+mod frame;
 mod lanes;
 mod limits;
 mod schedules;
+mod tasks;
 
 use crate::site::{Seen, Site, Visitor};
 use axum::http::StatusCode;
@@ -43,6 +46,9 @@ async fn each_page_of_a_new_store_says_what_it_will_hold() {
         ("/errors?window=24H", "No failures since 22:13."),
         ("/approvals", "Nobody is waiting for you."),
         ("/schedules", "No schedule yet."),
+        ("/tasks", "No task yet."),
+        ("/actors", "No actor yet."),
+        ("/actors?stuck=true", "No mailbox is stuck."),
         ("/lanes", "No lane yet."),
         ("/workers", "No worker is listed."),
         ("/limits", "No budget yet."),

@@ -1,7 +1,7 @@
 //! Schedules, their words and their actions.
 
 use super::{MARKUP, click, press};
-use crate::site::{Site, eventually};
+use crate::site::{START, Site, eventually};
 use axum::http::StatusCode;
 use leasehold_contract::Engine;
 use leasehold_contract::{GetSchedule, ScheduleState, ScheduleView};
@@ -56,6 +56,7 @@ async fn a_schedule_shows_its_times_in_its_zone_and_its_runs_with_their_outcomes
     let list = root.get("/schedules").await;
     let page = click(&root, list.says(&format!("declared by {MARKUP}")).says("None yet"), MARKUP).await;
     page.says("At 02:30 every day, by the clock of Europe/Berlin.").says(&format!("Owner {MARKUP}")).says("A-20417");
+    assert!(!page.page().contains("Delete"));
     assert_eq!((page.all(".times li").len(), &*page.all(".times li")[0]), (5, "Wed 15 Nov 02:30 in 3 h"));
     assert!(
         !site.role("viewer").await.get(&page.address).await.says("Targets need the scope").body.contains("A-20417")
@@ -102,4 +103,35 @@ async fn a_schedule_is_paused_resumed_triggered_once_and_backfilled_after_a_coun
     assert_eq!(producer.confirm(&counted, &[]).await.said(), "Created 3 runs. 0 times had one already.");
     assert_eq!(producer.confirm(&counted, &[]).await.said(), "Created 0 runs. 3 times had one already.");
     producer.post("/schedule/resume?in=default&name=other", &[]).await.says("There is no such schedule");
+}
+
+#[tokio::test]
+async fn a_schedule_is_found_by_a_filter_and_deleted_and_is_then_not_found() {
+    let site = Site::new().await;
+    for number in 0..55 {
+        let schedule = Schedule::every(format!("sync-{number:02}"), Duration::from_hours(1));
+        site.client.put_schedule(schedule.submit("sync", &1)).await.unwrap();
+    }
+    let root = site.root().await;
+    assert_eq!(click(&root, &root.get("/schedules?q=sync").await, "Next page").await.all("tbody tr").len(), 5);
+    root.get("/schedules?q=sync+paused").await.says("Nothing matches.");
+    let list = root.get("/schedules?q=SYNC-54").await;
+    assert_eq!(list.all("tbody th a"), ["sync-54"]);
+    let page = click(&root, &list, "sync-54").await;
+    assert_eq!(root.confirm(&click(&root, &page, "Delete").await, &[]).await.said(), "Deleted the schedule sync-54.");
+    for address in [&page.address, "/bulk/00000000-0000-4000-8000-000000000001"] {
+        assert_eq!(root.get(address).await.says("There is no such").status, StatusCode::NOT_FOUND);
+    }
+}
+
+#[test]
+fn a_backfill_and_a_search_take_milliseconds_but_no_seconds() {
+    use leasehold_contract::{BackfillSchedule, SearchExecutions};
+    use serde_json::{from_value, json};
+    let range = |from| {
+        from_value::<BackfillSchedule>(json!({"name": "a", "from_at": from, "until_at": "2024-01-01T00:00:00Z"}))
+    };
+    assert_eq!(range(START.0).unwrap().from_at.0, START);
+    assert!(range(START.0 / 1000).unwrap_err().to_string().contains("is 1970-01-20T16:13:20.000Z as milliseconds"));
+    assert_eq!(from_value::<SearchExecutions>(json!({"since": START.to_string()})).unwrap().since.unwrap().0, START);
 }

@@ -1,0 +1,98 @@
+//! Pauses and resumes a mailbox, and retries or skips the message whose failure has paused it.
+//!
+//! The form names that message. So an old page never skips one that has failed since.
+
+use super::{address, line, page, read};
+use crate::prelude::*;
+use leasehold_contract::{MailboxView, PauseMailbox, PoisonChoice, ReplayKeepingSteps, ResumeMailbox};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::mailbox::ORDERED;
+
+fn action(cx: &Cx) -> EngineResult<&str> {
+    const ACTIONS: [&str; 4] = ["pause", "resume", "retry", "skip"];
+    match cx.path.get("action").unwrap_or_default() {
+        action if ACTIONS.contains(&action) => Ok(action),
+        other => Err(leasehold_input::unknown("action", other, &ACTIONS).into()),
+    }
+}
+
+fn poison(mailbox: &MailboxView) -> Option<ExecutionId> {
+    mailbox.paused.as_ref()?.poison
+}
+
+fn passed() -> EngineError {
+    EngineError::invalid_input("that message no longer pauses the mailbox, so nothing has changed; load the page again")
+}
+
+/// Draws the choice that a replay needs once the state of an actor has changed.
+pub(crate) fn keep_steps() -> Markup {
+    html! {
+        label.check { input type="checkbox" name="keep"; "Keep finished steps even if the actor's state has changed" }
+    }
+}
+
+pub(super) async fn question(cx: &Cx) -> Answer {
+    let (action, mailbox) = (action(cx)?, &read(cx).await?);
+    let (address, back) = (address(mailbox), page(cx, mailbox));
+    let waiting = html! { b { (plural(mailbox.count, "message")) } };
+    let question = match action {
+        "pause" => {
+            let body = html! {
+                p {
+                    "It holds " (waiting) ". "
+                    span.soft { "The first goes on. All others, and new ones, wait until a resume." }
+                }
+                (field("Reason", "reason", "", "Optional. Everybody who looks at the mailbox sees it."))
+            };
+            Confirm::new(format!("Pause {address}?"), "Pause", back, body).command(line(mailbox, &[action])?)
+        }
+        "resume" => {
+            let body = html! { p { "Its " (waiting) " may then run, in order." } };
+            Confirm::new(format!("Resume {address}?"), "Resume", back, body).command(line(mailbox, &[action])?)
+        }
+        _ => {
+            let (id, skips) = (poison(mailbox).ok_or_else(passed)?, action == "skip");
+            let info = cx.engine.read_execution_info(id).await?;
+            let body = html! {
+                p {
+                    @if skips { "It stays failed. " } @else { "It runs again, before all others. " }
+                    (address) " then goes on with " (waiting) "."
+                }
+                @if !skips && mailbox.name != ORDERED { (keep_steps()) }
+                input type="hidden" name="poison" value=(id.plain());
+            };
+            let (verb, flag) = if skips { ("Skip", "--skip") } else { ("Retry", "--retry") };
+            let kind = info.as_ref().map_or("the message", |info| &info.execution_kind);
+            let question = Confirm::new(format!("{verb} {kind} {}?", short_id(id)), verb, back, body);
+            Confirm { destroys: skips, ..question }.command(line(mailbox, &["resume", flag])?)
+        }
+    };
+    question.reply(cx, Section::Actors)
+}
+
+pub(super) async fn change(cx: &Cx) -> Answer {
+    let (action, mailbox) = (action(cx)?, &read(cx).await?);
+    let resume = |poison| {
+        let mut args = ResumeMailbox::new(&mailbox.name, &mailbox.key).in_namespace(mailbox.namespace.clone());
+        args.poison = poison;
+        cx.engine.resume_mailbox(args)
+    };
+    let retried = "The message runs again. Resumed";
+    let done = match action {
+        "pause" => {
+            let mut args = PauseMailbox::new(&mailbox.name, &mailbox.key).in_namespace(mailbox.namespace.clone());
+            args.reason = cx.form.parse("reason")?;
+            cx.engine.pause_mailbox(args).await.map(|_| "Paused")
+        }
+        "resume" => resume(None).await.map(|_| "Resumed"),
+        _ if poison(mailbox) != Some(cx.form.need("poison")?) => Err(passed()),
+        "skip" => resume(Some(PoisonChoice::Skip)).await.map(|_| "Skipped the message. Resumed"),
+        _ if cx.form.get("keep").is_some() => {
+            let mut args = ReplayKeepingSteps::new(cx.form.need("poison")?);
+            args.requested_by = Some(cx.caller.name().to_owned());
+            cx.engine.replay_keeping_steps(args).await.map(|_| retried)
+        }
+        _ => resume(Some(PoisonChoice::Retry)).await.map(|_| retried),
+    }?;
+    Reply::done(cx.back(page(cx, mailbox)), format!("{done} {}.", address(mailbox)))
+}

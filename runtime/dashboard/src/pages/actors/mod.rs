@@ -1,0 +1,144 @@
+//! Lists the durable actors, and the mailboxes of ordered tasks.
+
+mod actions;
+mod one;
+mod state;
+
+pub(super) use actions::keep_steps;
+
+use crate::fields::refused;
+use crate::parts::paging::by_cursor;
+use crate::parts::sieve;
+use crate::prelude::*;
+use leasehold_contract::{DescribeMailbox, ListActors, MailboxAddress, MailboxView};
+use leasehold_core::explain::actor_command;
+use leasehold_core::mailbox::ADDRESS_TAG;
+use std::fmt::Display;
+
+pub(super) const ROUTES: &[Route] = &[
+    Route::get("/actors", |cx| Box::pin(list(cx))),
+    Route::get("/actor", |cx| Box::pin(one::show(cx))),
+    Route::get("/actor/download", |cx| Box::pin(state::download(cx))),
+    Route::action("/actor/edit", Scope::Operate, |cx| Box::pin(state::ask_edit(cx)), |cx| Box::pin(state::edit(cx))),
+    Route::action(
+        "/actor/delete",
+        Scope::Operate,
+        |cx| Box::pin(state::ask_delete(cx)),
+        |cx| Box::pin(state::delete(cx)),
+    ),
+    Route::action(
+        "/actor/{action}",
+        Scope::Operate,
+        |cx| Box::pin(actions::question(cx)),
+        |cx| Box::pin(actions::change(cx)),
+    ),
+];
+
+const ROWS: u32 = 50;
+
+/// Describes the mailbox that the query names. One that has no record is empty.
+async fn read(cx: &Cx) -> EngineResult<MailboxView> {
+    let text = |name| cx.query.raw(name).ok_or_else(|| refused(name, &"give a value"));
+    let namespace = cx.query.parse("in")?.or_else(|| cx.namespace.clone());
+    cx.engine.describe_mailbox(DescribeMailbox::new(text("name")?, text("key")?).in_namespace(namespace)).await
+}
+
+fn address(mailbox: &MailboxView) -> String {
+    format!("{}/{}", mailbox.name, mailbox.key)
+}
+
+fn page(cx: &Cx, mailbox: &MailboxView) -> Link {
+    cx.links.actor(&mailbox.namespace, &mailbox.name, &mailbox.key)
+}
+
+/// Writes the command line of a verb with its flags.
+fn line(mailbox: &MailboxView, words: &[&str]) -> EngineResult<String> {
+    Ok(actor_command(words, &MailboxAddress::new(mailbox.namespace.clone(), &mailbox.name, &mailbox.key)?))
+}
+
+/// Returns the symbol, the tone and the word of a mailbox.
+const fn label(mailbox: &MailboxView) -> (&'static str, Tone, &'static str) {
+    match &mailbox.paused {
+        Some(pause) if pause.poison.is_some() => ("failed", Tone::Bad, "Paused by a failure"),
+        Some(_) => ("suspended", Tone::Late, "Paused"),
+        None if mailbox.stuck_since.is_some() => ("warning", Tone::Late, "Stuck"),
+        None if mailbox.count > 0 => ("active", Tone::Run, "Has messages"),
+        None => ("waiting", Tone::Idle, "At rest"),
+    }
+}
+
+async fn list(cx: &Cx) -> Answer {
+    let (typed, cursor) = (cx.query.get("q"), cx.query.raw("cursor"));
+    let (name, prefix) = typed.map_or(("", ""), |text| text.split_once('/').unwrap_or((text, "")));
+    let given = |text: &str| (!text.is_empty()).then(|| text.to_owned());
+    let is_stuck = cx.query.parse("stuck")?.unwrap_or(false);
+    let mut args = ListActors::default();
+    (args.namespace, args.name, args.prefix) = (cx.namespace.clone(), given(name), given(prefix));
+    (args.stuck, args.cursor, args.limit) = (is_stuck, cursor.map(str::to_owned), Some(ROWS));
+    let listed = cx.cached(&format!("{args:?}"), SHARED_MS, async { cx.engine.list_actors(args).await }).await;
+    let to = |is_stuck: bool| cx.links.actors().maybe("stuck", is_stuck.then_some(true));
+    let choices = [("All", false), ("Stuck", true)].map(|(text, it)| (text, to(it).maybe("q", typed), it == is_stuck));
+    let content = listed.as_ref().map_or_else(failed, |listed| {
+        let has_pages = cursor.is_some() || listed.next.is_some();
+        let headings = ["Actor", "~Mailbox", "~Namespace", "~State", "~Next reminder", ">Messages"];
+        html! {
+            @if !listed.items.is_empty() {
+                header {
+                    h2 { @if is_stuck { "Paused or held up" } @else { "Actors and ordered keys" } }
+                    small { @if has_pages { "sorted within this page" } @else { "by name and key" } }
+                }
+                (table("Actors", &headings, html! { @for mailbox in &listed.items { (row(cx, mailbox)) } }))
+            } @else if typed.is_some() {
+                (sieve::nothing(&to(is_stuck), has_pages))
+            } @else if has_pages {
+                (empty("No actor on this page.", html! {}))
+            } @else if is_stuck {
+                (empty("No mailbox is stuck.", html! {}))
+            } @else {
+                (empty("No actor yet.", html! { "An actor comes with the first message to its key." }))
+            }
+            (by_cursor(cx, "cursor", listed.next.as_ref().map(|next| next as &dyn Display)))
+        }
+    });
+    let body = html! {
+        (title("Actors", html! {}, html! { "Each keeps a state, and takes its messages one at a time, in order." }))
+        div.sieve {
+            (tabs("Mailboxes", &choices)) (sieve::field(cx, &to(is_stuck), "name and key, as cart, cart/an or /an"))
+        }
+        section.card { (content) }
+    };
+    Page::new(Section::Actors, "Actors", body).every(5000).reply()
+}
+
+fn row(cx: &Cx, mailbox: &MailboxView) -> Markup {
+    let (symbol, tone, word) = label(mailbox);
+    let next = mailbox.reminders.iter().filter_map(|reminder| Some((reminder.due_at?.0, &reminder.name))).min();
+    html! {
+        tr id={ "actor-" (mailbox.namespace) "/" (address(mailbox)) } {
+            th.clip.two.part scope="row" {
+                (mark(symbol, tone, word)) a href=(page(cx, mailbox)) { (address(mailbox)) }
+                small.narrow { (word) }
+            }
+            td.extra {
+                @match mailbox.stuck_since {
+                    Some(at) => { span.toned.(tone) { (word) } span.faint { " · for " (rough(cx.now.since(at.0))) } },
+                    None => span.soft { (word) },
+                }
+            }
+            td.extra.soft { span.name { (mailbox.namespace) } }
+            td.extra.soft { @if mailbox.has_state { "Stored" } @else { span.faint { "None" } } }
+            td.extra {
+                @match next {
+                    Some((at, name)) => { span.name { (name) } " " span.faint { (cx.ago(at)) } },
+                    None => (dash()),
+                }
+            }
+            td.num { (count(mailbox.count)) }
+        }
+    }
+}
+
+/// Returns the list of all messages of a mailbox.
+fn history(cx: &Cx, mailbox: &MailboxView) -> Link {
+    cx.links.executions().with("tag", format!("{ADDRESS_TAG}={}", address(mailbox))).with("in", &mailbox.namespace)
+}

@@ -1,0 +1,148 @@
+//! Shows one actor: what holds it up, its state, its messages and its reminders.
+
+use super::{address, history, label, line, page, read, state};
+use crate::pages::schedules::words;
+use crate::parts::refusal::as_sentence;
+use crate::prelude::*;
+use futures::future::try_join_all;
+use leasehold_contract::{ExecutionStatus, ExplainExecution, MailboxView};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::mailbox::ORDERED;
+use leasehold_core::state::PublicState;
+
+/// The most messages that are read.
+const MESSAGES_MAX: usize = 20;
+
+pub(super) async fn show(cx: &Cx) -> Answer {
+    let mailbox = &read(cx).await?;
+    let line = line(mailbox, &["show"])?;
+    let (why, messages, state) = futures::join!(
+        Box::pin(why(cx, mailbox)),
+        Box::pin(messages(cx, mailbox, &line)),
+        Box::pin(state::show(cx, mailbox))
+    );
+    let ((symbol, tone, word), address) = (label(mailbox), address(mailbox));
+    let is_actor = mailbox.name != ORDERED;
+    let body = html! {
+        div.title {
+            h1.wrap { (address) }
+            span.pill.(tone) { (mark(symbol, tone, "")) (word) }
+            div.row.end {
+                @if mailbox.paused.is_none() { (asks(cx, mailbox, "Pause", "pause")) }
+                @if is_actor && cx.has(Scope::Payloads) {
+                    (asks(cx, mailbox, "Edit the state", "edit"))
+                    @if mailbox.has_state || !mailbox.reminders.is_empty() { (asks(cx, mailbox, "Delete", "delete")) }
+                }
+            }
+            p { @if is_actor { "An actor" } @else { "Ordered tasks" } " of the namespace " (mailbox.namespace) "." }
+        }
+        (why)
+        @if is_actor { div.halves { (state) div.stack { (messages) (reminders(cx, mailbox)) } } } @else { (messages) }
+    };
+    Page::new(Section::Actors, address, body).live().reply()
+}
+
+fn asks(cx: &Cx, mailbox: &MailboxView, text: &str, action: &str) -> Markup {
+    html! { @if cx.may(Scope::Operate) { (ask(text, &page(cx, mailbox).at(action))) } }
+}
+
+/// Says why a message waits or has failed.
+async fn cause(cx: &Cx, id: ExecutionId) -> Markup {
+    let read = cx.cached(&id.plain(), SHARED_MS, cx.engine.explain_execution(ExplainExecution::new(id))).await;
+    let text = match &read {
+        Ok(found) => found.blockers.first().map_or_else(|| "It still runs.".to_owned(), |it| as_sentence(&it.detail)),
+        Err(error) => format!("The cause is unknown. {}", sentence(error)),
+    };
+    html! { (text) " " a.link href=(cx.links.execution(id)) { "Open the message" } }
+}
+
+/// Draws the card of a mailbox that is paused or stuck.
+async fn why(cx: &Cx, mailbox: &MailboxView) -> Markup {
+    let pause = mailbox.paused.as_ref();
+    let Some(since) = pause.map(|pause| pause.since).or(mailbox.stuck_since) else { return html! {} };
+    let (heading, text, buttons) = match (pause, pause.and_then(|pause| pause.poison), mailbox.front) {
+        (_, Some(poison), _) => {
+            let buttons = html! { (asks(cx, mailbox, "Skip it", "skip")) (asks(cx, mailbox, "Retry it", "retry")) };
+            ("A message has failed, and nothing passes it", cause(cx, poison).await, buttons)
+        }
+        (Some(pause), ..) => {
+            let text = pause.reason.as_deref().unwrap_or("It takes new messages, and starts none.");
+            ("An operator has paused it", html! { (text) }, asks(cx, mailbox, "Resume", "resume"))
+        }
+        (.., Some(front)) => ("Its first message does not end", cause(cx, front).await, html! {}),
+        _ => return html! {},
+    };
+    html! {
+        section #why .card.why.(label(mailbox).1) aria-label="Why" {
+            div {
+                div { h2 { (heading) " " small { "since " (cx.minute(since.0)) } } p.soft { (text) } }
+                div.row.end { (buttons) }
+            }
+        }
+    }
+}
+
+async fn messages(cx: &Cx, mailbox: &MailboxView, line: &str) -> Markup {
+    let ids = &mailbox.messages[..mailbox.messages.len().min(MESSAGES_MAX)];
+    let read = try_join_all(ids.iter().map(|id| cx.engine.read_execution_status(*id))).await;
+    let body = html! {
+        @match &read {
+            Err(error) => (failed(error)),
+            Ok(_) if ids.is_empty() => (empty("No message waits.", html! {})),
+            Ok(all) => (table("Messages", &["Message", "~State", ">Sent"], html! {
+                @for status in all.iter().flatten() { (message(cx, status)) }
+            })),
+        }
+        (shell(line))
+    };
+    let beside = html! {
+        @if mailbox.count > 0 {
+            small {
+                @if mailbox.count > ids.len() as u64 { "the first " (ids.len()) " of " }
+                (plural(mailbox.count, "message")) ", in order"
+            }
+        }
+        (more("All its messages", &history(cx, mailbox)))
+    };
+    card("Mailbox", beside, body)
+}
+
+fn message(cx: &Cx, status: &ExecutionStatus) -> Markup {
+    let (id, state) = (status.info.execution_id, status.info.public_state);
+    let word = match state {
+        PublicState::WaitingChildren => "In line",
+        PublicState::Delayed if status.failure_reason.is_some() => "Waits for a retry",
+        PublicState::Delayed => "Waits within its steps",
+        _ => look(state).2,
+    };
+    html! {
+        tr id={ "message-" (status.id) } {
+            th.clip.two scope="row" {
+                (state_mark(state))
+                a href=(cx.links.execution(id)) { (status.info.execution_kind) " " code.faint { (short_id(id)) } }
+                @if let Some(error) = &status.failure_reason { small.cause.late { (error) } }
+            }
+            td.extra.soft { (word) }
+            td.num.soft { (cx.ago(status.created_at_ms)) }
+        }
+    }
+}
+
+fn reminders(cx: &Cx, mailbox: &MailboxView) -> Markup {
+    if mailbox.reminders.is_empty() {
+        return card("Reminders", html! {}, empty("No reminder is set.", html! {}));
+    }
+    let rows = html! {
+        @for reminder in &mailbox.reminders {
+            tr {
+                th.clip.two scope="row" { (reminder.name) small { (reminder.kind) } }
+                td.extra.soft { (reminder.every_ms.map_or_else(|| "Once".to_owned(), words::every)) }
+                td.num.two {
+                    @if let Some(at) = reminder.due_at { (cx.ago(at.0)) }
+                    @if let Some(id) = reminder.message { small { a.link href=(cx.links.execution(id)) { "Fired" } } }
+                }
+            }
+        }
+    };
+    card("Reminders", html! {}, table("Reminders", &["Reminder", "~Repeats", ">Due"], rows))
+}

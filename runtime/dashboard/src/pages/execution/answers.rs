@@ -1,0 +1,26 @@
+//! Words the signals that have ended a wait.
+
+use crate::parts::figures::listed;
+use crate::parts::number::plural;
+use leasehold_contract::SuspensionView;
+use leasehold_core::suspension::TIMEOUT_SIGNAL_NAME;
+
+/// More signals are only counted.
+const SIGNALS_MAX: usize = 10;
+
+/// Says how a wait was answered: `approved by ann and ben`.
+pub(super) fn answers(wait: &SuspensionView) -> Vec<String> {
+    if wait.signals.len() > SIGNALS_MAX {
+        return vec![plural(wait.signals.len() as u64, "signal")];
+    }
+    let alike = wait.signals.chunk_by(|one, next| one.signal.signal_name == next.signal.signal_name);
+    let said = alike.map(|all| {
+        let senders = all.iter().map(|it| it.signal.source_identity.clone()).filter(|name| !name.is_empty());
+        match (all[0].signal.signal_name.as_str(), listed(&senders.collect::<Vec<_>>(), "and")) {
+            (TIMEOUT_SIGNAL_NAME, _) => "timed out".to_owned(),
+            (name, senders) if senders.is_empty() => name.to_owned(),
+            (name, senders) => format!("{name} by {senders}"),
+        }
+    });
+    said.collect()
+}

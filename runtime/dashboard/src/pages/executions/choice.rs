@@ -1,0 +1,136 @@
+//! Cancels, replays or reprioritises the rows that somebody has chosen in a list.
+//!
+//! The question names each execution to which the change applies, and its form carries only those.
+
+use super::change::{action, fields, words};
+use super::search::ROWS_MAX;
+use crate::fields::{Fields, refused};
+use crate::prelude::*;
+use futures::future::{join_all, try_join_all};
+use leasehold_contract::{
+    BulkAction, CancelExecution, ChangePriority, CommandSource, FenceTriple, FoundExecution, ReplayExecution,
+};
+use leasehold_core::ids::ExecutionId;
+use leasehold_core::search::is_end;
+use leasehold_core::state::PublicState::{self, Delayed, RateLimited, Resumable, Waiting};
+
+/// Returns true if a change can apply to an execution in a state.
+pub(super) fn applies(action: BulkAction, state: PublicState) -> bool {
+    match action {
+        BulkAction::Cancel => !is_end(state),
+        BulkAction::Replay => is_end(state),
+        BulkAction::Priority => matches!(state, Waiting | Delayed | Resumable | RateLimited),
+    }
+}
+
+/// Draws the cell that chooses a row.
+pub(super) fn cell(row: &FoundExecution) -> Markup {
+    html! {
+        td.box { label {
+            input.choice id={ "choose-" (row.id) } type="checkbox" form="choice" name="row" value=(row.id)
+                aria-label={ "Choose " (row.kind) " " (short_id(row.execution_id)) };
+        } }
+    }
+}
+
+/// Draws the bar that the style sheet shows while a row is chosen.
+pub(super) fn bar(cx: &Cx, rows: &[FoundExecution]) -> Markup {
+    let offers =
+        [(BulkAction::Priority, "Set priority…"), (BulkAction::Replay, "Replay…"), (BulkAction::Cancel, "Cancel…")];
+    html! {
+        form #choice .card.row aria-label="Chosen rows" {
+            b { "chosen" } (hidden(&cx.links.executions().back_to(&cx.here)))
+            button.button.scripted type="button" data-choose-all { "Whole page" }
+            button.button type="reset" { "Clear" }
+            @for (action, text) in offers {
+                @if rows.iter().any(|row| applies(action, row.state)) {
+                    button.button.main formaction=(cx.links.bare("/rows").at(action.as_str())) { (text) }
+                }
+            }
+        }
+    }
+}
+
+fn chosen(fields: &Fields) -> EngineResult<Vec<ExecutionId>> {
+    let (given, mut ids) = (fields.all("row"), Vec::new());
+    if !(1..=ROWS_MAX).contains(&given.len()) {
+        return Err(EngineError::invalid_input(format!("choose 1 to {ROWS_MAX} rows of the list")));
+    }
+    for text in given {
+        let id = text.parse::<ExecutionId>().map_err(|error| refused("row", &error))?;
+        if !ids.contains(&id) {
+            ids.push(id);
+        }
+    }
+    Ok(ids)
+}
+
+pub(super) async fn question(cx: &Cx) -> Answer {
+    let (action, ids) = (action(cx)?, chosen(&cx.query)?);
+    let read = try_join_all(ids.iter().map(|id| cx.engine.read_execution_info(*id))).await?;
+    let taken: Vec<_> = read.into_iter().flatten().filter(|info| applies(action, info.public_state)).collect();
+    let ((verb, effect), number) = (words(action), taken.len() as u64);
+    let body = html! {
+        @if number > 0 {
+            p.soft { (effect) }
+            ul.named tabindex="0" { @for info in &taken {
+                li {
+                    (state_mark(info.public_state)) " " (info.execution_kind)
+                    " " code.faint { (short_id(info.execution_id)) }
+                    input type="hidden" name="row" value=(info.execution_id.plain());
+                }
+            } }
+        }
+        @if taken.len() < ids.len() {
+            (notice(Tone::Idle, html! {
+                "This leaves out " (plural(ids.len() as u64 - number, "chosen row")) ", whose state does not allow it."
+            }))
+        }
+        @if number > 0 { (fields(action)) }
+    };
+    let (question, button) = super::change::counted(verb, number);
+    let (destroys, back) = (action == BulkAction::Cancel, cx.links.executions());
+    Confirm { question, body, button, destroys, command: None, back }.reply(cx, Section::Executions)
+}
+
+async fn change_one(cx: &Cx, action: BulkAction, execution_id: ExecutionId) -> EngineResult<()> {
+    let reason = cx.form.parse::<String>("reason")?;
+    match action {
+        BulkAction::Cancel => {
+            let (reason, source, fence) =
+                (reason.unwrap_or_default(), CommandSource::OperatorOverride, FenceTriple::NONE);
+            cx.engine.cancel_execution(CancelExecution { execution_id, reason, source, fence }).await.map(drop)
+        }
+        BulkAction::Replay => {
+            let requested_by = Some(cx.caller.name().to_owned());
+            cx.engine.replay_execution(ReplayExecution { execution_id, requested_by, reason }).await.map(drop)
+        }
+        BulkAction::Priority => {
+            let given = leasehold_input::priority(cx.form.need("priority")?);
+            let new_priority = given.map_err(|error| refused("priority", &error))?;
+            cx.engine.change_priority(ChangePriority { execution_id, new_priority }).await.map(drop)
+        }
+    }
+}
+
+pub(super) async fn change(cx: &Cx) -> Answer {
+    let (action, ids) = (action(cx)?, chosen(&cx.form)?);
+    let outcomes = join_all(ids.iter().map(|id| Box::pin(change_one(cx, action, *id)))).await;
+    let mut failures: Vec<_> =
+        ids.iter().zip(outcomes).filter_map(|(id, outcome)| Some((*id, outcome.err()?))).collect();
+    let (changed, back) = ((ids.len() - failures.len()) as u64, cx.back(cx.links.executions()));
+    let done = format!("{} {}", crate::pages::bulk::words(action).1, plural(changed, "execution"));
+    if failures.is_empty() {
+        return Reply::done(back, done + ".");
+    }
+    if changed == 0 {
+        return Err(failures.swap_remove(0).1);
+    }
+    let body = html! {
+        ul.named tabindex="0" { @for (id, error) in &failures {
+            li { a.link href=(cx.links.execution(*id)) { code { (short_id(*id)) } } " " (sentence(error)) }
+        } }
+    };
+    let question = format!("{done}, but not {}", if failures.len() == 1 { "this one" } else { "these" });
+    Confirm { question, body, button: None, destroys: false, command: None, back }.reply(cx, Section::Executions)
+}

@@ -1,0 +1,78 @@
+//! Draws the rows of the list of executions.
+
+use super::choice;
+use crate::parts::cause;
+use crate::prelude::*;
+use leasehold_contract::FoundExecution;
+use leasehold_core::explain::Cause;
+use leasehold_core::search::is_end;
+use leasehold_core::state::PublicState;
+
+const HEADINGS: [&str; 8] =
+    ["_Choice", "Execution", "~State", "~Error and tags", "~Lane", "~>Attempts", "~>Took", ">Age"];
+const TAGS_MAX: usize = 3;
+
+/// Draws the table. `list` is the address to which a tag, a lane or a namespace adds its term.
+pub(super) fn all(cx: &Cx, list: &Link, rows: &[FoundExecution]) -> Markup {
+    let headings = &HEADINGS[usize::from(!cx.may(Scope::Operate))..];
+    html! { div.executions { (table("Executions", headings, html! { @for row in rows { (one(cx, list, row)) } })) } }
+}
+
+/// Names the wait where the state would not tell it, and the time at which it ends by itself.
+fn standing(cx: &Cx, row: &FoundExecution) -> Markup {
+    let cause =
+        row.waits_for.as_deref().and_then(Cause::parse).filter(|it| !matches!(it, Cause::Queued | Cause::Delayed));
+    html! {
+        (cause.and_then(cause::heading).map_or(look(row.state).2, |(words, _)| words))
+        @if let Some(at) = row.due_at { " until " (cx.minute(at.0)) }
+    }
+}
+
+fn one(cx: &Cx, list: &Link, row: &FoundExecution) -> Markup {
+    let tone = match row.state {
+        PublicState::Failed | PublicState::Expired => Tone::Bad,
+        state if is_end(state) => Tone::Idle,
+        _ => Tone::Late,
+    };
+    let (error, standing) = (row.error.as_deref().and_then(|error| error.lines().next()), standing(cx, row));
+    html! {
+        tr id={ "row-" (row.id) } {
+            @if cx.may(Scope::Operate) { (choice::cell(row)) }
+            th scope="row" {
+                a.lead href=(cx.links.execution(row.execution_id)) title=(look(row.state).2) {
+                    (state_mark(row.state)) span.name { (row.kind) } " " code.faint { (short_id(row.execution_id)) }
+                }
+                @if !is_end(row.state) { small.below { (standing) } }
+                @if let Some(error) = error { small.below.cause.(tone) { (error) } }
+            }
+            td.standing.soft.extra { (standing) }
+            td.clip.extra {
+                @if let Some(error) = error { div.cause.(tone) title=[&row.error] { (error) } }
+                div {
+                    @for (key, value) in row.tags.iter().take(TAGS_MAX) {
+                        @let tag = format!("{key}={value}");
+                        a href=(list.clone().with("tag", &tag)) { code.tag { (tag) } } " "
+                    }
+                    @if row.tags.len() > TAGS_MAX { small { "and " (row.tags.len() - TAGS_MAX) " more" } }
+                }
+            }
+            td.extra {
+                a.name.soft href=(list.clone().with("lane", &row.lane_id)) { (row.lane_id) }
+                @if cx.namespace.is_none() && row.namespace.as_str() != "default" {
+                    " " a.name.faint href=(list.clone().with("in", &row.namespace)) title="Its namespace" {
+                        "in " (row.namespace)
+                    }
+                }
+            }
+            td.num.extra { (count(row.attempts.into())) }
+            td.took.num.extra {
+                @match (row.started_at, row.ended_at) {
+                    (Some(start), Some(end)) => (duration(end.0.since(start.0))),
+                    (Some(start), None) => span.faint { (rough(cx.now.since(start.0))) " so far" },
+                    (None, _) => (dash()),
+                }
+            }
+            td.num.soft { (cx.ago(row.ended_at.unwrap_or(row.created_at).0)) }
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Filters a list by typed words, where the engine has no filter for it.
+
+use super::card::empty;
+use super::controls::hidden;
+use super::mark::icon;
+use crate::context::Cx;
+use crate::links::Link;
+use maud::{Markup, html};
+
+/// The most entries that a page reads to filter them.
+pub(crate) const SIFTED_MAX: u32 = 1000;
+
+/// The words of `q` in the query, in lower case.
+#[derive(Debug)]
+pub(crate) struct Sieve(Vec<String>);
+
+impl Sieve {
+    pub fn read(cx: &Cx) -> Self {
+        Self(cx.query.get("q").into_iter().flat_map(str::split_whitespace).map(str::to_lowercase).collect())
+    }
+
+    pub const fn is_set(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    /// Returns true if each word is part of one of a row's texts.
+    pub fn keeps(&self, texts: &[&str]) -> bool {
+        let row = texts.join(" ").to_lowercase();
+        self.0.iter().all(|word| row.contains(word))
+    }
+}
+
+/// Draws the field above a list. `by` names the texts that it searches.
+pub(crate) fn field(cx: &Cx, list: &Link, by: &str) -> Markup {
+    html! {
+        form.terms role="search" aria-label="This list" action=(list.path()) {
+            (icon("filter")) (hidden(list))
+            input #filter type="search" name="q" value=[cx.query.get("q")] aria-label="Filter" autocomplete="off"
+                autocapitalize="none" spellcheck="false" placeholder={ "Filter by " (by) };
+        }
+    }
+}
+
+/// Says that the filter has kept no row.
+pub(crate) fn nothing(list: &Link, has_pages: bool) -> Markup {
+    let text = if has_pages { "Nothing matches in this stretch." } else { "Nothing matches." };
+    empty(text, html! { a.link href=(list) { "Drop the filter" } })
+}
