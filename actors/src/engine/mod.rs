@@ -18,10 +18,10 @@ mod start;
 mod tenure;
 
 use crate::env::Env;
-use crate::services::actors::finishes::Finishes;
-use crate::services::actors::watch::Watches;
 pub use crate::services::events::LogTrimmed;
 use crate::services::events::trimmer::Trimmer;
+use crate::shared::finishes::Finishes;
+use crate::shared::relays::Relays;
 use crate::write::router::Router;
 use futures::FutureExt;
 use leasehold_backend::{Loaded, StoreError};
@@ -52,7 +52,7 @@ pub struct EngineHandle {
     /// True once the search for stranded executions has begun.
     pub(crate) stranded: Arc<AtomicBool>,
     pub(crate) finishes: Finishes,
-    pub(crate) watches: Watches,
+    pub(crate) relays: Relays,
 }
 
 impl std::fmt::Debug for EngineHandle {
@@ -72,7 +72,7 @@ impl EngineHandle {
             rotation: Arc::new(Rotation::default()),
             stranded: Arc::default(),
             finishes: Finishes::default(),
-            watches: Watches::default(),
+            relays: Relays::default(),
         }
     }
 

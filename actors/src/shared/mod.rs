@@ -2,9 +2,11 @@
 //!
 //! It is the lowest layer of the crate: `Env` owns these values, so they name neither it nor any actor.
 
+pub(crate) mod finishes;
 pub mod hub;
 pub(crate) mod logs;
 pub(crate) mod meters;
+pub(crate) mod relays;
 pub(crate) mod retention;
 pub(crate) mod search;
 pub(crate) mod shares;

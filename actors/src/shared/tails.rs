@@ -34,24 +34,20 @@ const BUFFER_BYTES: usize = 64 << 10;
 pub enum Notice {
     /// A frame was appended.
     Frame(Arc<StoredFrame>),
-    /// A stream of the execution was closed, or the execution ended.
+    /// A stream of the execution was closed, the execution ended, or the state of an actor changed.
     Closed(ExecutionId),
-    /// The state of an actor was stored or removed.
-    State(Box<MailboxAddress>),
 }
 
-/// The thing that a tail follows.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Source {
-    Execution(ExecutionId),
-    Actor(Box<MailboxAddress>),
+/// Returns the id under which the tails of an actor wait. No execution has its partition.
+fn id_of(address: &MailboxAddress) -> ExecutionId {
+    ExecutionId::from_parts(u16::MAX, MailboxAddress::group_of(&address.namespace, &address.to_string()))
 }
 
 impl Notice {
     /// Returns the notice of a change. The end of an execution is announced with its watchers instead.
     pub(crate) fn of(change: &Change) -> Option<Self> {
         if let Some(state) = change.new.as_ref().or(change.old.as_ref())?.named::<ActorState>() {
-            return Some(Self::State(Box::new(state.address.clone())));
+            return Some(Self::Closed(id_of(&state.address)));
         }
         match (&change.old, change.new.as_ref()?) {
             (Some(Record::Execution(old)), Record::Execution(new)) => {
@@ -68,6 +64,7 @@ impl Notice {
 /// The newest frames of an execution, without gaps, and its tails.
 #[derive(Default)]
 struct Buffer {
+    /// The partition of an actor, which its id does not name.
     home: Option<Partition>,
     /// Counts the changes after which a tail must read the store.
     version: u64,
@@ -104,7 +101,7 @@ impl Buffer {
 
 /// The tails and stream readers of a node.
 pub(crate) struct Tails {
-    buffers: Mutex<BTreeMap<Source, Buffer>>,
+    buffers: Mutex<BTreeMap<ExecutionId, Buffer>>,
     places: Semaphore,
     reads: Semaphore,
     catch_ups: Semaphore,
@@ -122,7 +119,7 @@ const fn exhausted(pool: &'static str, max: usize) -> EngineError {
 }
 
 impl Tails {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Source, Buffer>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<ExecutionId, Buffer>> {
         self.buffers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -148,65 +145,67 @@ impl Tails {
 
     /// Registers a tail. It reads the store only afterwards, so that it misses nothing.
     pub(crate) fn open(self: &Arc<Self>, execution_id: ExecutionId) -> Result<Seat, EngineError> {
-        self.seat(execution_id.home(), Source::Execution(execution_id))
+        self.seat(None, execution_id)
     }
 
     /// Registers a tail of an actor's state.
-    pub(crate) fn open_actor(self: &Arc<Self>, home: Partition, address: MailboxAddress) -> Result<Seat, EngineError> {
-        self.seat(home, Source::Actor(Box::new(address)))
+    pub(crate) fn open_actor(self: &Arc<Self>, home: Partition, address: &MailboxAddress) -> Result<Seat, EngineError> {
+        self.seat(Some(home), id_of(address))
     }
 
-    fn seat(self: &Arc<Self>, home: Partition, source: Source) -> Result<Seat, EngineError> {
+    fn seat(self: &Arc<Self>, home: Option<Partition>, execution_id: ExecutionId) -> Result<Seat, EngineError> {
         self.places.try_acquire().map_err(|_| exhausted("stream_tails", TAILS_MAX))?.forget();
         let mut buffers = self.lock();
-        let tails = &mut buffers
-            .entry(source.clone())
-            .or_insert_with(|| Buffer { home: Some(home), ..Buffer::default() })
-            .tails;
+        let buffer = buffers.entry(execution_id).or_default();
+        buffer.home = home.or(buffer.home);
+        let tails = &mut buffer.tails;
         let number = tails.last_key_value().map_or(0, |(last, _)| last + 1);
         tails.insert(number, None);
-        Ok(Seat { tails: self.clone(), source, number })
+        Ok(Seat { tails: self.clone(), execution_id, number })
     }
 
     /// Passes a durable change on. Takes no lock on a node without tails.
     pub(crate) fn publish(&self, notice: Notice) {
-        let (source, frame) = match notice {
-            Notice::Frame(frame) => (Source::Execution(frame.stream.execution_id), Some(frame)),
-            Notice::Closed(id) => (Source::Execution(id), None),
-            Notice::State(address) => (Source::Actor(address), None),
+        let id = match &notice {
+            Notice::Frame(frame) => frame.stream.execution_id,
+            Notice::Closed(id) => *id,
         };
         if self.count() > 0
-            && let Some(buffer) = self.lock().get_mut(&source)
+            && let Some(buffer) = self.lock().get_mut(&id)
         {
-            match frame {
-                Some(frame) => buffer.push(frame),
-                None => buffer.reset(),
+            match notice {
+                Notice::Frame(frame) => buffer.push(frame),
+                Notice::Closed(_) => buffer.reset(),
             }
         }
     }
 
     /// Sends the tails of a partition to the store, because its actor has started or ended.
     pub(crate) fn reload(&self, partition: Partition) {
-        self.lock().values_mut().filter(|buffer| buffer.home == Some(partition)).for_each(Buffer::reset);
+        for (id, buffer) in self.lock().iter_mut() {
+            if buffer.home.unwrap_or(id.home()) == partition {
+                buffer.reset();
+            }
+        }
     }
 }
 
 /// The registration of one tail. Dropping it frees its place.
 pub(crate) struct Seat {
     tails: Arc<Tails>,
-    source: Source,
+    execution_id: ExecutionId,
     number: u64,
 }
 
 impl Seat {
     /// Returns the version of the buffer. A tail takes it before it reads the store.
     pub(crate) fn version(&self) -> u64 {
-        self.tails.lock().get(&self.source).map_or(0, |buffer| buffer.version)
+        self.tails.lock().get(&self.execution_id).map_or(0, |buffer| buffer.version)
     }
 
     /// Waits for another version than `seen`, and returns it.
     pub(crate) async fn changed(&self, seen: u64) -> u64 {
-        std::future::poll_fn(|context| match self.tails.lock().get_mut(&self.source) {
+        std::future::poll_fn(|context| match self.tails.lock().get_mut(&self.execution_id) {
             Some(buffer) if buffer.version == seen => {
                 buffer.tails.insert(self.number, Some(context.waker().clone()));
                 Poll::Pending
@@ -220,7 +219,7 @@ impl Seat {
     pub(crate) async fn pushed(&self, version: u64, stream: StreamId, seen: u64) -> Option<Vec<Arc<StoredFrame>>> {
         std::future::poll_fn(|context| {
             let mut buffers = self.tails.lock();
-            let Some(buffer) = buffers.get_mut(&self.source).filter(|buffer| buffer.version == version) else {
+            let Some(buffer) = buffers.get_mut(&self.execution_id).filter(|buffer| buffer.version == version) else {
                 return Poll::Ready(None);
             };
             let newest = buffer.frames.back().filter(|frame| frame.stream == stream).map_or(0, |frame| frame.id.seq);
@@ -242,10 +241,10 @@ impl Seat {
 impl Drop for Seat {
     fn drop(&mut self) {
         let mut buffers = self.tails.lock();
-        if let Some(buffer) = buffers.get_mut(&self.source) {
+        if let Some(buffer) = buffers.get_mut(&self.execution_id) {
             buffer.tails.remove(&self.number);
             if buffer.tails.is_empty() {
-                buffers.remove(&self.source);
+                buffers.remove(&self.execution_id);
             }
         }
         self.tails.places.add_permits(1);

@@ -4,7 +4,9 @@ use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
 use crate::{ClientCommand, output};
 use clap::{Arg, ArgAction, Args, Command};
-use leasehold_contract::{Executions, ReplayExecution, ReplayKeepingSteps, ReplaySteps, Streams, find_step};
+use leasehold_contract::{
+    Executions, ReplayAnswer, ReplayExecution, ReplayKeepingSteps, ReplaySteps, Streams, find_step,
+};
 use serde_json::json;
 
 /// Run an ended execution once more.
@@ -44,8 +46,7 @@ impl ReplayArgs {
     pub(crate) async fn keep_steps(&self) -> Result<(), CliError> {
         let (mut args, server) = (ReplayKeepingSteps::new(execution_id(&self.id)?), self.connection.server()?);
         (args.requested_by, args.reason) = (Some("cli".to_owned()), self.reason.clone());
-        let done = server.ask(server.engine.replay_keeping_steps(args)).await?;
-        output::outcome(&json!(done), &[&done.execution_id, &done.public_state], self.connection.json);
+        self.show(&server.ask(server.engine.replay_keeping_steps(args)).await?);
         Ok(())
     }
 
@@ -63,11 +64,14 @@ impl ReplayArgs {
                 server.engine.replay_execution_with_warnings(ReplayExecution { execution_id, requested_by, reason })
             }
         };
-        let done = server.ask(call).await?;
+        self.show(&server.ask(call).await?);
+        Ok(())
+    }
+
+    fn show(&self, done: &ReplayAnswer) {
         output::outcome(&json!(done), &[&done.execution_id, &done.public_state], self.connection.json);
         for warning in done.warnings.iter().filter(|_| !self.connection.json) {
             output::note(&format!("warning: {}", output::printable(warning)));
         }
-        Ok(())
     }
 }

@@ -81,7 +81,12 @@ impl ExecutionTerms {
         let quota_key = quota_key.map(|key| key.name.to_string());
         let mut policy = serde_json::to_value(&spec.policy)
             .map_err(|error| EngineError::corruption("execution", "policy", &error.to_string()))?;
+        let mailbox = execution.message()?.map(|message| {
+            let (to, on_failure) = (message.address, message.on_failure);
+            serde_json::json!({"name": to.name, "key": to.key, "actor": message.is_actor, "on_failure": on_failure})
+        });
         let further = [
+            ("mailbox", mailbox),
             ("quota_policy_id", quota_policy_id.map(|id| Value::from(id.to_string()))),
             ("quota_key", quota_key.as_deref().map(Value::from)),
             ("fair_key", execution.fair_key()?.as_deref().map(Value::from)),

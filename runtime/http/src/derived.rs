@@ -95,7 +95,10 @@ async fn arguments<A: DeserializeOwned>(row: &Operation, request: Request, api: 
     let fields = serde_path_to_error::Deserializer::new(fields, &mut track);
     let read = leasehold_input::known_fields(fields, "field", IGNORED)
         .map_err(|(_, unknown)| Refusal::invalid_input(unknown.to_string()))?;
-    read.map_err(|error| Refusal::invalid_input(format!("{}: {error}", track.path())))
+    read.map_err(|error| match track.path().to_string().as_str() {
+        "." => Refusal::invalid_input(error.to_string()),
+        path => Refusal::invalid_input(format!("{path}: {error}")),
+    })
 }
 
 /// The arguments of a request, before they have a type.
@@ -185,5 +188,7 @@ mod tests {
             let answer = api.send(Method::POST, &format!("/v1/executions/{id}/{action}"), None).await;
             assert_eq!(answer.body, json!({"outcome": outcome}));
         }
+        let respelled = json!({"execution_id": crate::testing::plain(&id)});
+        assert_eq!(api.post(&id, "hold", respelled).await.body["outcome"], "held");
     }
 }

@@ -61,8 +61,11 @@ impl Api {
         fields: &mut Map<String, Value>,
     ) -> Result<(), Refusal> {
         for (name, text) in path {
-            if fields.insert(name.clone(), text.as_str().into()).is_some_and(|given| !given.is_null() && given != text)
-            {
+            // An execution's id has several spellings.
+            let id = |text: &str| (name == "execution_id").then(|| ExecutionId::parse(text).ok()).flatten();
+            let agrees = |given: &str| given == text || id(given).is_some_and(|given| Some(given) == id(&text));
+            let given = fields.insert(name.clone(), text.as_str().into()).filter(|given| !given.is_null());
+            if given.is_some_and(|given| !given.as_str().is_some_and(agrees)) {
                 return Err(Refusal::invalid_input(format!("{name}: the body differs from the path; leave it out")));
             }
         }

@@ -13,7 +13,7 @@ async fn flaws(case: &Case) -> String {
     page.flaws.into_iter().map(|flaw| flaw.place).collect()
 }
 
-pub async fn a_lost_state_or_timer_is_reported(case: &mut Case) {
+pub async fn a_lost_state_timer_or_mailbox_is_reported(case: &mut Case) {
     put(case, "{}").await.unwrap();
     send(case, json!([{"method": "add"}, {"method": "add"}])).await;
     assert_eq!(flaws(case).await, "");
@@ -23,10 +23,15 @@ pub async fn a_lost_state_or_timer_is_reported(case: &mut Case) {
         assert_eq!(flaws(case).await, format!("the mailbox cart/ann of tenant ({what} is missing)"));
         replace(case, key, |_| lost).await;
     }
+    let key = address().record_key(KeptKind::Mailbox);
+    let lost = replace(case, key.clone(), |_| None).await;
+    assert_eq!(case.engine.check_journals(read_as(&json!({}))).await.unwrap().flaws.len(), 2);
+    replace(case, key, |_| lost).await;
+    assert_eq!(case.engine.check_journals(read_as(&json!({}))).await.unwrap().flaws, []);
     case.code(case.engine.check_mailboxes(read_as(&json!({"cursor": "1.x"}))).await, "invalid_input");
 }
 
 crate::suite::cases! {
     codes [invalid_input]
-    a_lost_state_or_timer_is_reported
+    a_lost_state_timer_or_mailbox_is_reported
 }

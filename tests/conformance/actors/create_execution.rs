@@ -23,7 +23,8 @@ pub async fn only_the_front_runs_whatever_the_priorities(case: &mut Case) {
         (PublicState::WaitingChildren, "behind_in_mailbox")
     );
     case.other_refused(urgent, case.engine.issue_claim_grant(case.grant(urgent)), "execution_not_eligible").await;
-    case.other_refused(urgent, case.engine.issue_grant_and_claim(case.seize(urgent)), "execution_not_eligible").await;
+    case.other_refused(urgent, case.engine.issue_grant_and_claim(case.seize(urgent)), "execution_not_in_eligible_set")
+        .await;
     case.kill().await;
     let task = claim(case).await;
     assert_eq!(

@@ -1,14 +1,14 @@
 //! `finish_messages`: ends messages, and stores the state, the tells and the reminders together.
 
 use super::{
-    about, ask, automatic, claim, fail_for_good, finish, finishing, listed, mailbox, pause, put, send, stored, tell,
-    text, to, write_step,
+    about, ask, automatic, claim, fail_for_good, finish, finishing, listed, mailbox, pause, poll, put, send, stored,
+    tell, text, to, write_step,
 };
 use crate::case::Case;
 use crate::controls::hold_execution::{hold, polled};
 use crate::flows::graph::cancel;
 use crate::journal::{result, state};
-use crate::retention::set_retention::{left, set};
+use crate::retention::set_retention::{age, left, set};
 use leasehold_contract::{Assignment, FinishOutcome, MailboxView, PollTasks, ReleaseHold, SetRetention};
 use leasehold_core::ids::LaneId;
 use leasehold_core::state::PublicState;
@@ -28,6 +28,8 @@ pub async fn all_is_stored_once_and_survives_a_crash(case: &mut Case) {
     let now = stored(case).await;
     assert_eq!((text(&now), now.schema), (r#"{"n":1}"#, Some(2)));
     assert_eq!(case.engine.get_execution_result(id).await.unwrap().unwrap(), "7");
+    let entries = case.log(id.partition()).await.iter().filter(|logged| logged.event.execution_id == id).count();
+    assert_eq!((entries, case.story(id).await.join(", ").as_str()), (1, "completed success"));
     let bob = case.engine.describe_mailbox(about(json!({"key": "bob"}))).await.unwrap();
     assert_eq!(kinds(case, bob).await, "cart.a cart.b");
     assert_eq!([polled(case).await.len(), polled(case).await.len()], [1, 0]);
@@ -52,6 +54,7 @@ pub async fn no_other_end_changes_the_state_and_a_rejection_stops_nobody(case: &
 }
 
 pub async fn a_repeated_poll_and_a_reclaim_get_the_stored_state(case: &mut Case) {
+    automatic(case).await;
     let before = put(case, r#"{"z": 1.10, "a": 123456789012345678901234567890}"#).await.unwrap();
     let id = tell(case).await;
     let (args, mut tasks) = (PollTasks { request_id: Some(case.request_id()), ..poll(case) }, Vec::new());
@@ -82,6 +85,7 @@ fn pure(task: &Assignment) -> Value {
 }
 
 pub async fn batches_double_while_the_methods_are_pure(case: &mut Case) {
+    automatic(case).await;
     let ids = send(case, json!(vec![json!({"method": "add", "payload": 1}); 128])).await;
     for expected in [0, 2, 6, 14, 30, 62] {
         let task = claim(case).await;

@@ -1,6 +1,6 @@
 //! `send_to_actor`: stores messages in order, and waits for the outcomes of asks.
 
-use super::{about, address, automatic, claim, finish, mailbox, replace, send, tell, to};
+use super::{about, address, automatic, claim, finish, mailbox, poll, replace, send, tell, to};
 use crate::case::Case;
 use leasehold_contract::{OnFailure, PollTasks, SendToActor};
 use leasehold_core::capability::CapabilitySet;

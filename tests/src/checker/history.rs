@@ -34,6 +34,8 @@ struct Lease {
 /// The history of one execution, derived from its events.
 #[derive(Default)]
 struct History {
+    /// True for an actor's message. The log leaves out its first leases, so only its other events are judged.
+    is_thinned: bool,
     leases: Vec<Lease>,
     /// Leases that were given back together with the attempts that they began.
     withdrawn: Vec<Lease>,
@@ -53,7 +55,11 @@ struct History {
 
 /// Checks the log of a partition.
 pub fn check(contents: &Contents, journals: &Journals, assumptions: Assumptions, report: &mut Report) {
-    let mut histories: BTreeMap<Uuid, History> = BTreeMap::new();
+    let histories = contents.executions.iter().map(|(id, stored)| {
+        let is_thinned = matches!(stored.execution.message(), Ok(Some(message)) if message.is_actor);
+        (*id, History { is_thinned, ..History::default() })
+    });
+    let mut histories: BTreeMap<Uuid, History> = histories.collect();
     let mut last: Option<TimestampMs> = None;
     for logged in &contents.events {
         let event = &logged.event;
@@ -74,7 +80,11 @@ pub fn check(contents: &Contents, journals: &Journals, assumptions: Assumptions,
         if !contents.may_lack_events(*id, assumptions) {
             let history = histories.remove(id).unwrap_or_default();
             history.compare(stored, report);
-            history.compare_reclaims(stored, journals.get(id).map_or(&[], Vec::as_slice), assumptions, report);
+            if !history.is_thinned {
+                history.compare_lease(stored, report);
+                history.compare_attempts(stored, report);
+                history.compare_reclaims(stored, journals.get(id).map_or(&[], Vec::as_slice), assumptions, report);
+            }
         }
     }
 }
@@ -131,6 +141,10 @@ impl History {
 
     fn lease(&mut self, event: &Event, what: &LeaseFact, told: Told, report: &mut Report) {
         let id = event.execution_id;
+        self.retries += u32::from(matches!(what, LeaseFact::Released { reason } if reason == "failed_retry_scheduled"));
+        if self.is_thinned {
+            return;
+        }
         if matches!(what, LeaseFact::Acquired { .. } | LeaseFact::Reclaimed { .. }) {
             return self.open(event, what, told, report);
         }
@@ -148,7 +162,6 @@ impl History {
             LeaseFact::Revoked { .. } => lease.revoked = true,
             LeaseFact::Released { reason } => {
                 lease.released = true;
-                self.retries += u32::from(reason == "failed_retry_scheduled");
                 let before = self.leases.iter().rev().nth(1);
                 if reason == UNCLAIMED && before.is_none_or(|before| before.told.attempt_id != told.attempt_id) {
                     if before.is_some_and(|before| !before.released) {
@@ -210,8 +223,6 @@ impl History {
             Rule::CompletionOutcome,
             || format!("{:?} told, {} stored", self.outcome, vector.terminal_outcome()),
         );
-        self.compare_lease(stored, report);
-        self.compare_attempts(stored, report);
         for (rule, told, counted) in [
             (Rule::RetryCount, self.retries, execution.retry_count),
             (Rule::ReplayCount, self.replays, execution.replay_count),

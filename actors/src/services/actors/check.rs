@@ -9,7 +9,7 @@ use leasehold_contract::{CheckMailboxes, EngineResult, IndexFlaw, IndexFlawKind,
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::mailbox::{Mailbox, MailboxPage};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{KeptKind, Named, Record, RecordKey, Timer};
+use leasehold_core::record::{Execution, KeptKind, Named, Record, RecordKey, Timer};
 use std::collections::BTreeSet;
 
 const OP: &str = "check_mailboxes";
@@ -46,6 +46,16 @@ async fn flaw_of(engine: &EngineHandle, home: Partition, mailbox: &Mailbox) -> E
         Err(StoreError::Corrupt(error)) => Ok(Some(error.to_string())),
         other => other.map_err(engine.store_failed(OP)),
     }
+}
+
+/// Returns true for an open message that its mailbox does not list, so that it would never run.
+pub(crate) async fn is_unlisted(engine: &EngineHandle, execution: &Execution) -> EngineResult<bool> {
+    let Some(link) = execution.message()?.filter(|_| !execution.vector().is_terminal()) else { return Ok(false) };
+    let keys = [link.address.record_key(KeptKind::Mailbox), MailboxPage::key_of(&link.address, link.page.unwrap_or(0))];
+    let records = engine.read(OP, execution.id.home(), &keys).await?;
+    let Some(mailbox) = records.iter().flatten().find_map(Record::named::<Mailbox>) else { return Ok(true) };
+    let page = records.iter().flatten().find_map(Record::named::<MailboxPage>);
+    Ok(!mailbox.first.contains(&execution.id) && page.is_none_or(|page| !page.ids.contains(&execution.id)))
 }
 
 /// Returns the first contradiction between a mailbox and the records that it names.

@@ -1,15 +1,14 @@
 //! Sends messages to durable actors, and reads and controls their states and mailboxes.
 
 pub(crate) mod check;
-pub(crate) mod finishes;
 mod list;
 pub(crate) mod order;
 mod records;
 mod send;
 pub(crate) mod watch;
 
+pub(crate) use super::executions::replays::replay_keeping_steps;
 pub(crate) use check::check_mailboxes;
-pub(crate) use finishes::finish_messages;
 pub(crate) use list::list_actors;
 pub(crate) use records::task_of;
 pub(crate) use send::send_to_actor;
@@ -17,8 +16,8 @@ pub(crate) use watch::watch_actor;
 
 use crate::engine::EngineHandle;
 use leasehold_contract::{
-    ActorSnapshot, DeleteActor, DescribeMailbox, EngineResult, MailboxView, PauseMailbox, PoisonChoice, PutActor,
-    ReadActor, ReplayKeepingSteps, Replayed, ResumeMailbox,
+    ActorSnapshot, DeleteActor, DescribeMailbox, EngineResult, FinishMessages, MailboxView, MessagesFinished,
+    PauseMailbox, PoisonChoice, PutActor, ReadActor, ResumeMailbox,
 };
 use leasehold_core::command::{EditActor, ReadMailbox, RemoveActor, StartMailbox, StopMailbox};
 
@@ -59,7 +58,7 @@ pub(crate) async fn resume_mailbox(engine: &EngineHandle, args: ResumeMailbox) -
     Ok(MailboxView::of(&mailbox))
 }
 
-pub(crate) async fn replay_keeping_steps(engine: &EngineHandle, args: ReplayKeepingSteps) -> EngineResult<Replayed> {
-    super::steps::check_replay(engine, args.execution_id).await?;
+pub(crate) async fn finish_messages(engine: &EngineHandle, args: FinishMessages) -> EngineResult<MessagesFinished> {
+    let _under_way = engine.finishes.begin();
     engine.submit(args.execution_id, args).await
 }

@@ -45,7 +45,7 @@ pub(crate) async fn create_in_order(
 }
 
 /// Returns the address of a create, if it is a message.
-pub(crate) fn address_of(create: &CreateExecution) -> EngineResult<Option<MailboxAddress>> {
+fn address_of(create: &CreateExecution) -> EngineResult<Option<MailboxAddress>> {
     create.mailbox()?.map(|mailbox| mailbox.address(&create.namespace)).transpose()
 }
 

@@ -6,17 +6,15 @@
 use super::records::state_of;
 use crate::cluster::Peer;
 use crate::engine::{EngineHandle, remote_calls};
+use crate::shared::relays::{Reads, Relay};
 use crate::shared::tails::Seat;
-use crate::shared::watched::{Changes, Watched};
 use futures::{StreamExt, stream};
 use leasehold_contract::{ActorFeed, ActorSnapshot, EngineError, EngineResult, Feed, MailboxAddress, WatchActor};
 use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
-use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio_util::task::AbortOnDropHandle;
 use uuid::Uuid;
 
 /// The pause between two failures. After the first, a relay tries again at once.
@@ -26,58 +24,10 @@ const FAILURES_MAX: u32 = 30;
 /// The most reports of changes that one read answers.
 const CHANGES_AT_ONCE: usize = 1024;
 
-/// The relays of a node. Clones share them.
-#[derive(Clone, Default)]
-pub(crate) struct Watches(Arc<Mutex<BTreeMap<MailboxAddress, Weak<Relay>>>>);
-
-/// Runs a reader until the last watcher has gone.
-struct Relay {
-    reader: Reader,
-    task: AbortOnDropHandle<()>,
-}
-
-#[derive(Clone)]
 struct Reader {
     engine: EngineHandle,
     address: MailboxAddress,
-    /// Counts the watchers that have joined. Each begins with a read that started after it came.
-    joins: Changes,
-    /// The last read with the joins before it, or the error that has ended the relay.
-    latest: Watched<Option<(u64, EngineResult<ActorSnapshot>)>>,
-}
-
-impl Watches {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<MailboxAddress, Weak<Relay>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn relay(&self, engine: &EngineHandle, address: MailboxAddress) -> Arc<Relay> {
-        let mut relays = self.lock();
-        let known = relays.get(&address).and_then(Weak::upgrade);
-        if let Some(relay) = known.as_ref().filter(|relay| !relay.task.is_finished()) {
-            return Arc::clone(relay);
-        }
-        let reader = Reader {
-            engine: engine.clone(),
-            address: address.clone(),
-            joins: Changes::default(),
-            latest: Watched::default(),
-        };
-        let relay = Arc::new(Relay { task: AbortOnDropHandle::new(tokio::spawn(reader.clone().run())), reader });
-        relays.insert(address, Arc::downgrade(&relay));
-        // Dropping the relay that has ended takes this lock.
-        drop(relays);
-        relay
-    }
-}
-
-impl Drop for Relay {
-    fn drop(&mut self) {
-        let mut relays = self.reader.engine.watches.lock();
-        if relays.get(&self.reader.address).is_some_and(|relay| relay.strong_count() == 0) {
-            relays.remove(&self.reader.address);
-        }
-    }
+    reads: Reads,
 }
 
 impl Reader {
@@ -87,7 +37,7 @@ impl Reader {
             () = self.engine.node.stopped.cancelled() => EngineError::StreamDisconnected { cursor: Vec::new() },
             error = self.follow_owners() => error,
         };
-        self.latest.change(|latest| *latest = Some((u64::MAX, Err(error))));
+        self.reads.latest.change(|latest| *latest = Some((u64::MAX, Err(error))));
     }
 
     async fn follow_owners(&self) -> EngineError {
@@ -107,7 +57,7 @@ impl Reader {
 
     /// Listens to the present owner before it reads, so that it misses no change.
     async fn follow(&self, failures: &mut u32) -> EngineResult<Infallible> {
-        let Self { engine, address, joins, latest } = self;
+        let Self { engine, address, reads: Reads { joins, latest } } = self;
         let open = |peer: Option<Arc<Peer>>| async move {
             match peer {
                 Some(peer) => remote_calls::open(&peer, remote_calls::ACTOR_CHANGES, address).await,
@@ -138,7 +88,7 @@ fn beside(engine: &EngineHandle, address: &MailboxAddress) -> ExecutionId {
 /// Yields an item whenever the state of an actor of this node may have changed. Fails once its partition has gone.
 pub(crate) async fn changes_here(engine: &EngineHandle, address: MailboxAddress) -> EngineResult<Feed<()>> {
     let (id, router) = (beside(engine, &address), engine.router.clone());
-    let seat = engine.env.tails.open_actor(id.home(), address)?;
+    let seat = engine.env.tails.open_actor(id.home(), &address)?;
     let version = seat.version();
     // An answer proves that the partition's actor lives, and its end changes the version.
     router.lease_expires_here(id).await?;
@@ -159,7 +109,7 @@ struct Watcher {
 impl Watcher {
     /// Waits for a read that is wanted, given the joins before it.
     async fn read(&self, is_wanted: impl Fn(u64, &ActorSnapshot) -> bool) -> EngineResult<ActorSnapshot> {
-        let read = self.relay.reader.latest.until(|latest| match latest.as_ref()? {
+        let read = self.relay.reads.latest.until(|latest| match latest.as_ref()? {
             (joins, Ok(stored)) if !is_wanted(*joins, stored) => None,
             (_, read) => Some(read.clone()),
         });
@@ -170,12 +120,13 @@ impl Watcher {
 pub(crate) async fn watch_actor(engine: &EngineHandle, args: WatchActor) -> EngineResult<ActorFeed> {
     engine.env.format.in_force().require(Format::FIVE, "watch_actor")?;
     let address = args.address()?;
-    let watcher = Watcher {
-        _seat: engine.env.tails.open(beside(engine, &address))?,
-        relay: engine.watches.relay(engine, address),
-    };
-    watcher.relay.reader.joins.note();
-    let joined = watcher.relay.reader.joins.count();
+    let seat = engine.env.tails.open(beside(engine, &address))?;
+    let relay = engine
+        .relays
+        .of(address.clone(), |reads| tokio::spawn(Reader { engine: engine.clone(), address, reads }.run()));
+    let watcher = Watcher { relay, _seat: seat };
+    watcher.relay.reads.joins.note();
+    let joined = watcher.relay.reads.joins.count();
     let first = watcher.read(|joins, _| joins >= joined).await?;
     let later = stream::try_unfold((watcher, first.version), |(watcher, seen)| async move {
         let stored = watcher.read(|_, stored| stored.version != seen).await?;

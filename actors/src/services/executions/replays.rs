@@ -2,7 +2,9 @@
 
 use crate::engine::EngineHandle;
 use crate::services::search::replay_warnings;
-use leasehold_contract::{EngineResult, Executions, ReplayAnswer, ReplayExecution, ReplaySteps, Replayed, Streams};
+use leasehold_contract::{
+    EngineResult, Executions, ReplayAnswer, ReplayExecution, ReplayKeepingSteps, ReplaySteps, Replayed, Streams,
+};
 use leasehold_core::state::PublicState;
 
 pub(super) async fn replay_with_warnings(engine: &EngineHandle, args: ReplayExecution) -> EngineResult<ReplayAnswer> {
@@ -13,6 +15,15 @@ pub(super) async fn replay_with_warnings(engine: &EngineHandle, args: ReplayExec
 pub(crate) async fn replay_steps_with_warnings(engine: &EngineHandle, args: ReplaySteps) -> EngineResult<ReplayAnswer> {
     let warnings = replay_warnings(engine, args.execution_id, Some(args.from)).await?;
     Ok(answer(engine, engine.replay_steps(args).await?, warnings).await)
+}
+
+pub(crate) async fn replay_keeping_steps(
+    engine: &EngineHandle,
+    args: ReplayKeepingSteps,
+) -> EngineResult<ReplayAnswer> {
+    crate::services::steps::check_replay(engine, args.execution_id).await?;
+    let warnings = replay_warnings(engine, args.execution_id, None).await?;
+    Ok(answer(engine, engine.submit(args.execution_id, args).await?, warnings).await)
 }
 
 /// Adds a warning if a message has lost its place in the order.

@@ -2,7 +2,6 @@
 //!
 //! Such entries go to their partition one at a time. If one stays in the inbox, so do all after it.
 
-use crate::services::actors::order::address_of;
 use leasehold_core::command::Admit;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::fnv1a64;
@@ -18,10 +17,11 @@ type Key = u64;
 /// The most messages that a sweep notes for the next.
 const MET_MAX: usize = 1 << 16;
 
-/// Returns the key of an entry that is a message. The rule refuses one whose address is invalid.
+/// Returns the key of an entry that is a message. The rule refuses one whose policy is invalid.
 fn mailbox_of(admit: &Admit) -> Option<Key> {
-    let address = address_of(admit.create().ok()?).ok()??;
-    Some(fnv1a64(format!("{} {address}", address.namespace).as_bytes()))
+    let create = admit.create().ok()?;
+    let mailbox = create.mailbox().ok()??;
+    Some(fnv1a64(format!("{} {}/{}", create.namespace, mailbox.name, mailbox.key).as_bytes()))
 }
 
 /// Returns the key of an entry whose order matters.

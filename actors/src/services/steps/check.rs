@@ -4,6 +4,7 @@
 
 use super::page::{READ_ENTRIES, whole};
 use crate::engine::EngineHandle;
+use crate::services::actors::check::is_unlisted;
 use crate::services::limits::pages::page_limit;
 use leasehold_contract::{CheckJournals, EngineError, EngineResult, IndexFlaw, IndexFlawKind, IndexReconciled};
 use leasehold_core::ids::ExecutionId;
@@ -38,6 +39,13 @@ pub(crate) async fn check_journals(engine: &EngineHandle, args: CheckJournals) -
                     let place = format!("the journal ({flaw})");
                     outcome.flaws.push(IndexFlaw::new(IndexFlawKind::Damaged, place, Some(execution.id), false));
                 }
+            }
+            // Only a walk over executions finds the messages of a lost mailbox.
+            if is_unlisted(engine, &execution).await?
+                && stored(engine, execution.id).await?.as_ref() == Some(&execution)
+            {
+                let place = "the mailbox, which does not list".to_owned();
+                outcome.flaws.push(IndexFlaw::new(IndexFlawKind::Damaged, place, Some(execution.id), false));
             }
             left -= 1;
             if left == 0 || entries >= ENTRIES_MAX {

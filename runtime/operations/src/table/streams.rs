@@ -133,7 +133,7 @@ macro_rules! rows_of_streams {
                         holder, repeatable, touches_flow
                     ];
                 /// Run an ended execution again with its finished steps, although an actor's state has changed.
-                call replay_keeping_steps(ReplayKeepingSteps) -> Replayed:
+                call replay_keeping_steps(ReplayKeepingSteps) -> ReplayAnswer:
                     POST "/v1/executions/{execution_id}/replay-keeping-steps" [
                         needs(Operate, Execution), topic(actors), added, touches_flow
                     ];

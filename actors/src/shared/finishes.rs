@@ -1,12 +1,11 @@
-//! Ends messages, and lets a poll of the same batch claim the next front in that commit.
+//! Lets a poll claim an actor's next message in the commit of a finish from the same batch.
 //!
 //! A poll in a batch does not wait for work, so it would close before the finish is decided. A busy actor would then
 //! cost one more request and one more commit for each message.
 
-use crate::engine::EngineHandle;
-use crate::shared::watched::Watched;
+use super::watched::Watched;
 use leasehold_backend::Clock;
-use leasehold_contract::{EngineResult, FinishMessages, MailboxAddress, MessagesFinished};
+use leasehold_contract::MailboxAddress;
 use leasehold_core::capability::CapabilitySet;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,7 +24,7 @@ struct Numbers {
 }
 
 /// Counts a finish as under way while it lives.
-struct UnderWay<'a>(&'a Finishes, u64);
+pub(crate) struct UnderWay<'a>(&'a Finishes, u64);
 
 impl Drop for UnderWay<'_> {
     fn drop(&mut self) {
@@ -36,7 +35,7 @@ impl Drop for UnderWay<'_> {
 }
 
 impl Finishes {
-    fn begin(&self) -> UnderWay<'_> {
+    pub fn begin(&self) -> UnderWay<'_> {
         let mut number = 0;
         self.0.change(|numbers| {
             numbers.last += 1;
@@ -61,9 +60,4 @@ impl Finishes {
             () = async { clock.sleep(WAIT_MAX).await } => {}
         }
     }
-}
-
-pub(crate) async fn finish_messages(engine: &EngineHandle, args: FinishMessages) -> EngineResult<MessagesFinished> {
-    let _under_way = engine.finishes.begin();
-    engine.submit(args.execution_id, args).await
 }

@@ -1,0 +1,60 @@
+//! Shares one reader of an actor's state among all who watch it on a node.
+
+use super::watched::{Changes, Watched};
+use leasehold_contract::{ActorSnapshot, EngineResult, MailboxAddress};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use tokio::task::JoinHandle;
+
+/// The relays of a node. Clones share them.
+#[derive(Clone, Default)]
+pub(crate) struct Relays(Arc<Mutex<BTreeMap<MailboxAddress, Weak<Relay>>>>);
+
+/// Runs a reader until the last watcher has gone.
+pub(crate) struct Relay {
+    pub reads: Reads,
+    relays: Relays,
+    address: MailboxAddress,
+    task: JoinHandle<()>,
+}
+
+/// The exchange between a reader and its watchers. Clones share it.
+#[derive(Clone, Default)]
+pub(crate) struct Reads {
+    /// Counts the watchers that have joined. Each begins with a read that started after it came.
+    pub joins: Changes,
+    /// The last read with the joins before it, or the error that has ended the relay.
+    pub latest: Watched<Option<(u64, EngineResult<ActorSnapshot>)>>,
+}
+
+impl Relays {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<MailboxAddress, Weak<Relay>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the relay of an actor. Calls `start` for a reader unless one is running.
+    pub fn of(&self, address: MailboxAddress, start: impl FnOnce(Reads) -> JoinHandle<()>) -> Arc<Relay> {
+        let mut relays = self.lock();
+        let known = relays.get(&address).and_then(Weak::upgrade);
+        if let Some(relay) = known.as_ref().filter(|relay| !relay.task.is_finished()) {
+            return Arc::clone(relay);
+        }
+        let reads = Reads::default();
+        let relay =
+            Arc::new(Relay { task: start(reads.clone()), reads, relays: self.clone(), address: address.clone() });
+        relays.insert(address, Arc::downgrade(&relay));
+        // Dropping the relay that has ended takes this lock.
+        drop(relays);
+        relay
+    }
+}
+
+impl Drop for Relay {
+    fn drop(&mut self) {
+        self.task.abort();
+        let mut relays = self.relays.lock();
+        if relays.get(&self.address).is_some_and(|relay| relay.strong_count() == 0) {
+            relays.remove(&self.address);
+        }
+    }
+}
