@@ -16,7 +16,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 /// The time for which a request waits for results. A longer one would hold later sends back.
-const WAIT_MS: u64 = 100;
+const WAIT: Duration = Duration::from_millis(100);
 
 /// The time for which a generated idempotency key counts.
 const KEY_MS: u64 = 3_600_000;
@@ -82,6 +82,8 @@ impl<T: Send + 'static> Sending<T> {
 
 impl<O> Sending<Result<O, AskError>> {
     /// Sets the longest wait for the result; the default is 60 s. A timeout cancels nothing.
+    ///
+    /// It never cuts the sending short, which is repeated for 30 s during an outage.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.unsent = self.unsent.map(|unsent| Unsent { timeout, ..unsent });
         self
@@ -118,7 +120,7 @@ impl Unsent {
     }
 
     pub async fn send(self) -> EngineResult<SentMessage> {
-        let Self { target, to, verb, mut message, mut child, line, .. } = self;
+        let Self { target, to, verb, mut message, mut child, timeout, line } = self;
         check_send(line, (verb == Verb::Ask).then_some((to.namespace.as_ref(), &*to.name, &*to.key)))?;
         if message.idempotency_key.is_none() {
             message.idempotency_key = Some(target.entropy().uuid().simple().to_string());
@@ -132,7 +134,7 @@ impl Unsent {
         message.execution_deadline_at = request.execution_deadline_at;
         let (sender, args) = (target.clone(), SendToActor::new(&to.name, &to.key).in_namespace(to.namespace.clone()));
         let send = move |letters| deliver(sender.clone(), args.clone(), letters).boxed();
-        target.outboxes().messages.push(to, ((message, verb == Verb::Ask), bytes), send).await
+        target.outboxes().messages.push(to, ((message, (verb == Verb::Ask).then_some(timeout)), bytes), send).await
     }
 }
 
@@ -142,7 +144,8 @@ async fn deliver(
     mut args: SendToActor,
     letters: Vec<Letter>,
 ) -> Vec<EngineResult<SentMessage>> {
-    args.wait_ms = letters.iter().any(|(_, waits)| *waits).then_some(WAIT_MS);
+    args.wait_ms =
+        letters.iter().filter_map(|(_, timeout)| *timeout).min().map(|least| least.min(WAIT).as_millis() as u64);
     args.items = letters.into_iter().map(|(message, _)| message).collect();
     let (clock, began, mut is_repeat) = (target.clock(), target.clock().monotonic(), false);
     loop {

@@ -16,8 +16,8 @@ const WAIT_PAUSE: Duration = Duration::from_millis(50);
 /// Keeps `Duration::MAX` within the range of a clock.
 const WAIT_MAX: Duration = Duration::from_secs(u32::MAX as u64);
 
-/// A message, with true if its sender waits for the result.
-pub(super) type Letter = (ActorMessage, bool);
+/// A message, with the time for which its sender waits for the result.
+pub(super) type Letter = (ActorMessage, Option<Duration>);
 
 /// The sends of one client that keep their order.
 #[derive(Default)]

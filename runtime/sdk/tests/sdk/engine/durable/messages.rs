@@ -33,7 +33,8 @@ async fn an_unknown_method_waits_and_a_timeout_names_the_cause() {
     let rig = Rig::start().await;
     let old = rig.worker().pure_method(PUSH, push).start().await.unwrap();
     let unknown = rig.list("a").submit(ACT, REJECTS).await.unwrap();
-    let late = rig.until(rig.list("a").ask(PUSH, 1).timeout(SECOND)).await;
+    let late = rig.at_once(rig.list("a").ask(PUSH, 1).timeout(Duration::ZERO)).await;
+    rig.pass(SECOND).await;
     let Err(AskError::Timeout { execution_id, cause, .. }) = late else { panic!("{late:?}") };
     assert!(cause.starts_with("behind_in_mailbox"), "{cause}");
     rig.until(old.drain(SECOND)).await;
