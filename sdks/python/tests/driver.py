@@ -2,7 +2,7 @@
 
 import asyncio
 import base64
-import inspect
+import importlib
 import itertools
 import json
 import logging
@@ -12,7 +12,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 
-from driver_handler import IS_ASYNC, Interpreter, answers, braced, done, native, policy, say, span
+from driver_handler import IS_ASYNC, Interpreter, answers, braced, done, native, policy, say, span, styled
 from pydantic import BaseModel, StrictInt
 
 import leasehold
@@ -23,6 +23,11 @@ workers = {}
 
 class Count(BaseModel):
     count: StrictInt
+
+
+def actors():
+    """Imports them late, so that the driver also runs on a release without actors."""
+    return importlib.import_module("driver_actor")
 
 
 def start_worker(start):
@@ -64,18 +69,12 @@ def start_worker(start):
         "without_the_handler": {"other": other},
     }
     for task, handler in handlers[start["handlers"]].items():
-        worker.on(task)(handler if IS_ASYNC else plain_def(handler))
+        worker.on(task)(styled(handler))
+    if start.get("actors"):
+        worker.actor(actors().define(start))
     if declared := start.get("schedules"):
         worker.schedules(declared["owner"], map(schedule, declared["schedules"]))
     workers[start["worker"]] = worker, asyncio.run_coroutine_threadsafe(worker.serve(), worker_loop)
-
-
-def plain_def(handler):
-    def call(*args, **kwargs):
-        return native(handler(*args, **kwargs))
-
-    call.__signature__ = inspect.signature(handler)
-    return call
 
 
 def schedule(given):
@@ -85,6 +84,7 @@ def schedule(given):
 
 def submission(given):
     same = ("lane", "priority", "tags", "idempotency_key", "keep_key", "quota", "quota_key", "singleton", "replacing")
+    same += ("ordered_by", "fair_key")
     options = {name: given[name] for name in same if name in given} | policy(given.get("policy") or {})
     if "delay_ms" in given:
         options["delay"] = span(given["delay_ms"])
@@ -112,6 +112,8 @@ async def serve(call):
     client = client_of(call["url"]) if "url" in call else None
     run = client.execution(call["execution"]) if "execution" in call else None
     match call["call"]:
+        case _ if "actor" in call:
+            return await actors().serve(client, call)
         case "start_worker":
             start_worker(call)
         case "stop_worker":

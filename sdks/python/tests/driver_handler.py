@@ -52,6 +52,16 @@ def native(coroutine):
     raise AssertionError("a blocking call has suspended")
 
 
+def styled(handler):
+    """Returns a coroutine function for asyncio, and else a plain function with its name and its arguments."""
+
+    def call(*args, **kwargs):
+        return native(handler(*args, **kwargs))
+
+    call.__name__, call.__signature__ = handler.__name__, inspect.signature(handler)
+    return handler if IS_ASYNC else call
+
+
 def braced(id):
     """Returns the spelling of an id that the runner uses."""
     return re.sub(r"^fp(\d+)-", r"{fp:\1}:", id)
@@ -222,6 +232,13 @@ class Interpreter:
                 await done(steps.sleep(name, datetime.fromtimestamp(0, UTC) + span(ms)))
             case {"spawn": name, "child": child}:
                 await done(steps.spawn(name, "scenario", child, detached=line.get("detached", False)).id())
+            case {"ask": name, "key": key, "do": lines}:
+                to, undo = (leasehold.Address("list", key), line.get("method", "plain")), line.get("undo") and "back"
+                return [await done(steps.ask(name, *to, lines, undo=undo))]
+            case {"tell": name, "key": key, "do": lines}:
+                await done(steps.tell(name, leasehold.Address("list", key), line.get("method", "plain"), lines))
+            case {"call": name, "child": child, "spread": True}:
+                return [await done(steps.call(name, "scenario", child, spread=True))]
             case {"call": name, "child": child}:
                 return [await done(steps.call(name, "scenario", child))]
             case {"all": children}:

@@ -3,6 +3,7 @@ import { openSync, closeSync } from "node:fs";
 import { createInterface } from "node:readline";
 import * as leasehold from "leasehold";
 import { z } from "zod";
+import { at, callActor, methodOf, registerActor } from "./driver-actor.js";
 
 const { bytes, child, Client, fairLanes, Permanent, schedule, StepFailed, task, Transient, Wait, Worker } = leasehold;
 
@@ -138,7 +139,13 @@ const LINES = {
     await steps.spawn(line.spawn, KIND, line.child, { detached: line.detached });
   },
   async call(line, steps) {
-    return [await steps.call(line.call, KIND, line.child)];
+    return [await steps.call(line.call, KIND, line.child, line.spread ? { spread: true } : {})];
+  },
+  async ask(line, steps) {
+    return [await steps.ask(line.ask, at(line.key))(methodOf(line), line.do, { undo: line.undo ? "back" : null })];
+  },
+  async tell(line, steps) {
+    await steps.tell(line.tell, at(line.key))(methodOf(line), line.do);
   },
   async all({ all }, steps) {
     return [await steps.all(byName(all).map(([name, lines]) => steps.spawn(name, KIND, lines)))];
@@ -209,7 +216,8 @@ const LINES = {
   },
 };
 
-function register(worker, { worker: name, version, handlers }) {
+function register(worker, { worker: name, version, handlers, actors }) {
+  if (actors) registerActor(worker, version, (ctx) => new Interpreter(name, version, ctx));
   if (handlers === "all") {
     worker.on(KIND, (lines, steps, ctx) => new Interpreter(name, version, ctx).handle(steps, lines));
     worker.on("plain", (lines, _steps, ctx) => new Interpreter(name, version, ctx).handle(undefined, lines), {
@@ -248,6 +256,8 @@ async function submit(client, given) {
     ...{ idempotencyKey: idempotency_key, delay: ms(delay_ms), singleton, replacing, fairBy: fair_by },
     debounce: debounce && { key: debounce.key, wait: ms(debounce.ms), ...option("afterEnd", debounce.after_end) },
     ...option("keepKey", given.keep_key),
+    ...option("orderedBy", given.ordered_by),
+    ...option("fairKey", given.fair_key),
   });
   return canonical(run.id);
 }
@@ -328,6 +338,7 @@ async function serve(call) {
   try {
     if (!clients.has(call.url)) clients.set(call.url, new Client({ url: call.url }));
     const client = clients.get(call.url);
+    if ("actor" in call) return write({ id: call.id, ok: await callActor(call, client, canonical) });
     write({ id: call.id, ok: (await CALLS[call.call](call, client, client.execution(call.execution))) ?? null });
   } catch (error) {
     const { name, message, code, state, reason } = error;

@@ -1,7 +1,7 @@
 //! Makes the calls of a client.
 
 use super::handler::KIND;
-use super::{Answer, member, worker};
+use super::{Answer, actor, member, worker};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use leasehold_sdk::contract::{DeliverApproval, Suspension, WaitpointName};
@@ -16,6 +16,7 @@ use std::time::Duration;
 pub async fn call(call: &Value) -> Answer {
     let client = addresses(call, |url| RemoteClient::new(url, None), RemoteClient::or)?;
     let answer = match member::<String>(call, "call").as_str() {
+        _ if call["actor"].is_string() => return actor::call(&client, call).await,
         "result" => result(&client, call).await,
         name => other(&client, name, call).await.map(Ok),
     };
@@ -33,7 +34,7 @@ pub fn addresses<T>(
     first(urls.next().unwrap_or_default()).and_then(|one| urls.try_fold(one, or)).map_err(worker::error)
 }
 
-fn error(error: EngineError) -> Value {
+pub fn error(error: EngineError) -> Value {
     let kind = match error.code() {
         "transport" => "unreachable",
         "outcome_unknown" => "outcome_unknown",
@@ -116,6 +117,8 @@ fn submission(client: &RemoteClient, members: &Value) -> Submission {
             "budget" => submission.budget(member(members, name)),
             "quota" => submission.quota(member(members, name)),
             "quota_key" => submission.quota_key(text()),
+            "ordered_by" => submission.ordered_by(text()),
+            "fair_key" => submission.fair_key(text()),
             "singleton" => submission.singleton(text()),
             "replacing" => submission.replacing(text()),
             "debounce" => {

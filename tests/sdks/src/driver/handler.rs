@@ -1,11 +1,12 @@
 //! The one handler of all scenarios. It interprets its payload.
 
+use super::actor::{self, List};
 use super::lines::{Body, Info, Line, Plain, Rival, Stepped};
 use futures::future::{BoxFuture, FutureExt, join_all, select_all, try_join_all};
 use leasehold_sdk::time::TimestampMs;
 use leasehold_sdk::{
-    Branch, Call, Cancel, Child, Data, Frames, FromCall, HandlerError, HandlerOutcome, IntoOutcome, Json, Payload,
-    Rejection, Spend, Step, StepFailed, Steps, TaskInfo, TimeoutBehavior, Wait,
+    Branch, Call, Cancel, Child, Data, DurableActor, Frames, FromCall, HandlerError, HandlerOutcome, IntoOutcome, Json,
+    Payload, Rejection, Spend, Step, StepFailed, Steps, TaskInfo, TimeoutBehavior, Wait,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -114,6 +115,16 @@ impl Driver {
         result.map(Json).into_outcome()
     }
 
+    /// Runs lines that cannot end their handler.
+    pub(super) async fn inner(&self, steps: Option<Steps>, lines: &[Line]) -> Result<Vec<Value>, HandlerError> {
+        self.lines(steps, lines).await.or_else(|stop| match stop {
+            Stop::Return(value) => Ok(vec![value]),
+            Stop::Cancelled => Err(HandlerError::transient("cancelled")),
+            Stop::Step(failed) => Err(failed.into()),
+            Stop::Handler(error) => Err(error),
+        })
+    }
+
     /// Runs lines in order, and returns their values.
     fn lines<'a>(&'a self, steps: Option<Steps>, lines: &'a [Line]) -> BoxFuture<'a, Result<Vec<Value>, Stop>> {
         async move {
@@ -177,7 +188,18 @@ impl Driver {
                 let child = Child::json(KIND, child);
                 steps.spawn(spawn, if *detached { child.detached() } else { child }).await?;
             }
-            Stepped::Call { call, child } => values.push(steps.call(call, Child::json(KIND, child)).await?),
+            Stepped::Call { call, child, spread } => {
+                let child = Child::json(KIND, child);
+                values.push(steps.call(call, if *spread { child.spread() } else { child }).await?);
+            }
+            Stepped::Ask { ask, key, method, r#do, undo } => {
+                let asked = steps.ask(ask, List::<1>::at(key), actor::method(method.as_deref()), r#do.clone());
+                values
+                    .push(if *undo { asked.undo(actor::method(Some("back"))) } else { asked.no_undo() }.await?.into());
+            }
+            Stepped::Tell { tell, key, method, r#do } => {
+                steps.tell(tell, List::<1>::at(key), actor::method(method.as_deref()), r#do.clone()).await?;
+            }
             Stepped::All { all } => {
                 let children: Vec<_> =
                     all.iter().map(|(name, child)| steps.spawn(name, Child::json(KIND, child))).collect();
@@ -293,12 +315,7 @@ impl Driver {
         if let Some(gate) = &body.gate {
             self.ask(json!({"gate": gate})).await;
         }
-        match self.lines(Some(steps.clone()), &body.inner).await {
-            Ok(_) | Err(Stop::Return(_)) => {}
-            Err(Stop::Cancelled) => return Err(HandlerError::transient("cancelled")),
-            Err(Stop::Step(failed)) => return Err(failed.into()),
-            Err(Stop::Handler(error)) => return Err(error),
-        }
+        self.inner(Some(steps.clone()), &body.inner).await?;
         judge(effect, count, [body.refuses, body.fails, body.throws])?;
         let text = || body.bytes.map_or_else(|| format!("{effect}#{count}"), |bytes| "x".repeat(bytes)).into();
         Ok(serde_json::from_value(body.value.clone().unwrap_or_else(text))?)

@@ -1,5 +1,6 @@
 //! The driver of the Rust SDK. It uses only the public API.
 
+mod actor;
 mod client;
 mod handler;
 mod lines;

@@ -2,7 +2,7 @@
 
 use super::client::{addresses, schedule};
 use super::handler::{Deployment, Driver, KIND, World, handler, plain};
-use super::{Answer, member};
+use super::{Answer, actor, member};
 use leasehold_sdk::{Json, OnBug, Payload, PayloadBytes, RemoteError, RemoteWorker, StepDefaults, Steps};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -53,6 +53,9 @@ impl Workers {
         if let Some(set) = call.get("schedules") {
             let schedules: Vec<Value> = member(set, "schedules");
             worker = worker.schedules(member::<String>(set, "owner"), schedules.iter().map(schedule));
+        }
+        if call["actors"] == true {
+            worker = if call["version"] == 1 { actor::register::<1>(worker) } else { actor::register::<2>(worker) };
         }
         let stop = CancellationToken::new();
         let ended = tokio::spawn(with_handlers(worker, &member::<String>(call, "handlers")).run(stop.clone()));

@@ -100,6 +100,11 @@ impl Draw {
     /// Returns a line, and at times another after it that leads to a new run.
     fn lines(&mut self, place: Place) -> Vec<Line> {
         let mut lines = vec![self.line(place)];
+        if !self.is_released && place.is_in_root() && self.percent(18) {
+            let send =
+                if self.percent(65) { Line::Ask(self.name(place, 'q')) } else { Line::Tell(self.name(place, 't')) };
+            lines.insert(self.pick([0, 1]), send);
+        }
         if self.percent(20) {
             lines.push(Line::Sleep(self.name(place, 'z'), self.pick([1, 50])));
         } else if !self.is_released && place.prefix.is_empty() && self.percent(12) {
@@ -154,8 +159,13 @@ impl Draw {
         if self.percent(50) { Line::Join(branches) } else { Line::Group(branches) }
     }
 
+    fn child_name(&mut self, place: Place) -> String {
+        let letter = if self.is_released { 'c' } else { self.pick(['c', 'd', 'a']) };
+        self.name(place, letter)
+    }
+
     fn child(&mut self, outer: Place, refuses: bool) -> Line {
-        let name = self.name(outer, 'c');
+        let name = self.child_name(outer);
         let place = Place { prefix: &format!("{name}."), is_loose: false, ..outer };
         let mut lines = self.lines(place);
         lines.push(Line::Run(Body { refuses: refuses.into(), ..self.body(place) }));
@@ -194,7 +204,7 @@ impl Draw {
                 Line::Receive(name)
             }
             2 if place.is_in_root() => {
-                let name = self.name(place, 'c');
+                let name = self.child_name(place);
                 let step = Line::Run(self.body(Place { prefix: &format!("{name}."), ..place }));
                 Line::Child(name, vec![step])
             }

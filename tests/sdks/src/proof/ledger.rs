@@ -23,6 +23,8 @@ pub struct Ledger {
     pub(crate) has_new_code: bool,
     /// The end of each execution, by its id.
     pub(crate) ends: BTreeMap<String, End>,
+    /// The state of the actor that the root asks and tells.
+    pub(crate) items: Vec<String>,
     /// The result of the root, if it has completed.
     pub(crate) result: Value,
 }

@@ -2,7 +2,7 @@
 
 use super::judge::Findings;
 use super::ledger::{Call, Ledger};
-use super::program::{BATCH, Choice, Line, ROUNDS, body};
+use super::program::{BATCH, Choice, Line, ROUNDS, UNDONE, body};
 use std::slice;
 
 pub struct Walk<'a> {
@@ -24,6 +24,8 @@ impl<'a> Walk<'a> {
                 Line::Receive(topic) if is_passed => self.received(topic),
                 Line::Close(_) if is_passed => self.received(BATCH),
                 Line::Run(_) | Line::Pause(_) | Line::Sleep(..) | Line::Receive(_) | Line::Close(_) => {}
+                Line::Ask(name) => self.asked(name, is_passed),
+                Line::Tell(name) => self.told(name, is_passed),
                 Line::Child(_, lines) => self.lines(lines, scope, is_passed),
                 Line::Loop(lines) => (0..ROUNDS).for_each(|round| self.lines(lines, &format!("{round}/"), is_passed)),
                 Line::Join(branches) | Line::Group(branches) => {
@@ -69,6 +71,30 @@ impl<'a> Walk<'a> {
             {
                 self.findings.add("stale step", format!("{kept} after {undone}"));
             }
+        }
+    }
+
+    /// Checks that an ask and its undo take turns in the actor's state, and that it stands only after a success.
+    fn asked(&mut self, name: &str, is_passed: bool) {
+        let (items, turns) = (&self.ledger.items, [name.to_owned(), format!("{name}{UNDONE}")]);
+        let own: Vec<_> = items.iter().filter(|item| turns.contains(item)).collect();
+        let (stands, evidence) = (own.len() % 2 == 1, format!("{name} in {items:?}"));
+        self.findings.seen.extend((own.len() > 1).then_some("undone ask"));
+        if own.iter().zip(turns.iter().cycle()).any(|(item, turn)| *item != turn) {
+            self.findings.add("ask and undo out of turn", evidence);
+        } else if stands && !self.ledger.ends[&self.ledger.root].is_completed() {
+            self.findings.add("no undo", evidence);
+        } else if is_passed && !stands {
+            self.findings.add("missing effect", evidence);
+        }
+    }
+
+    /// Checks that a tell has arrived once, and once more for each replay that has chosen to repeat it.
+    fn told(&mut self, name: &str, is_passed: bool) {
+        let Ledger { items, replays, .. } = self.ledger;
+        let repeats = replays.iter().filter(|replay| replay.repeats.iter().any(|step| step == name)).count();
+        if !(usize::from(is_passed)..=1 + repeats).contains(&items.iter().filter(|item| *item == name).count()) {
+            self.findings.add("tell lost or repeated", format!("{name} in {items:?}"));
         }
     }
 

@@ -25,13 +25,24 @@ pub const LIMIT_MS: u64 = 100;
 
 /// All kinds of lines, as `Line::kind` names them.
 #[rustfmt::skip]
-pub const KINDS: [&str; 18] = [
+pub const KINDS: [&str; 22] = [
     "step", "step with undo", "retried step", "pause", "retried handler", "sleep", "message", "close", "child", "loop",
     "join", "task group", "branch", "caught error", "time limit", "race", "race to the end", "changed code",
+    "ask", "tell", "spread child", "method with steps",
 ];
 
 /// The kinds that the SDKs of 0.2.0 cannot run.
-pub const NEW_KINDS: [&str; 4] = ["pause", "retried handler", "close", "time limit"];
+pub const NEW_KINDS: [&str; 9] = [
+    "pause",
+    "retried handler",
+    "close",
+    "time limit",
+    "ask",
+    "tell",
+    "spread child",
+    "method with steps",
+    "undone ask",
+];
 
 /// A handler, and all that the outside does to it.
 pub struct Program {
@@ -78,7 +89,11 @@ pub enum Line {
     Receive(String),
     /// Closes a topic, and takes its messages.
     Close(String),
-    /// Calls a child.
+    /// Asks the program's actor to note its name, which begins with `q`. The undo notes that too.
+    Ask(String),
+    /// Tells the program's actor to note its name, which begins with `t`.
+    Tell(String),
+    /// Calls a child. The letter of its name places it: `c` beside its parent, `d` anywhere, and `a` in an actor.
     Child(String, Vec<Line>),
     /// Repeats lines, each round in a scope.
     Loop(Vec<Line>),
@@ -136,7 +151,13 @@ impl Line {
             Self::Sleep(..) => "sleep",
             Self::Receive(_) => "message",
             Self::Close(_) => "close",
-            Self::Child(..) => "child",
+            Self::Ask(_) => "ask",
+            Self::Tell(_) => "tell",
+            Self::Child(name, _) => match letter(name) {
+                Some('a') => "method with steps",
+                Some('d') => "spread child",
+                _ => "child",
+            },
             Self::Loop(_) => "loop",
             Self::Join(_) => "join",
             Self::Group(_) => "task group",
@@ -171,7 +192,19 @@ impl Line {
             Self::Sleep(name, ms) => json!({"sleep": name, "ms": ms}),
             Self::Receive(name) => json!({"receive": name, "topic": name}),
             Self::Close(name) => json!({"close": name, "topic": BATCH}),
-            Self::Child(name, lines) => json!({"call": name, "child": handler(lines, number)}),
+            Self::Ask(name) => {
+                let lines = json!([{"push": name}, {"back": [{"push": format!("{name}{UNDONE}")}]}]);
+                json!({"ask": name, "key": number.to_string(), "do": lines, "undo": true})
+            }
+            Self::Tell(name) => {
+                json!({"tell": name, "key": number.to_string(), "method": "pure", "do": [{"push": name}]})
+            }
+            Self::Child(name, lines) if letter(name) == Some('a') => {
+                json!({"ask": name, "key": format!("{number}:{name}"), "method": "stepped", "do": handler(lines, number)})
+            }
+            Self::Child(name, lines) => {
+                json!({"call": name, "child": handler(lines, number), "spread": letter(name) == Some('d')})
+            }
             Self::Loop(lines) => json!({"repeat": ROUNDS, "do": handler(lines, number)}),
             Self::Join(branches) => json!({"join": each(branches)}),
             Self::Group(branches) => json!({"parallel": each(branches)}),
@@ -201,6 +234,15 @@ impl Body {
     }
 }
 
+fn letter(name: &str) -> Option<char> {
+    name.rsplit('.').next()?.chars().next()
+}
+
+/// Returns true for the name of an ask or a tell.
+pub fn is_send(name: &str) -> bool {
+    matches!(letter(name), Some('q' | 't'))
+}
+
 /// Returns a policy with a backoff that costs no time.
 pub fn retries(count: u32) -> Value {
     json!({"max_retries": count, "backoff": {"type": "fixed", "delay_ms": 5}})
@@ -216,7 +258,7 @@ pub fn body<'a>(lines: &'a [Line], name: &str) -> Option<&'a Body> {
     let among = |lists: &'a [Vec<Line>]| lists.iter().find_map(|lines| body(lines, name));
     lines.iter().find_map(|line| match line {
         Line::Run(body) | Line::Pause(body) => Some(body).filter(|body| body.name == name),
-        Line::Sleep(..) | Line::Receive(_) | Line::Close(_) => None,
+        Line::Sleep(..) | Line::Receive(_) | Line::Close(_) | Line::Ask(_) | Line::Tell(_) => None,
         Line::Child(_, lines) | Line::Loop(lines) => body(lines, name),
         Line::Join(lists) | Line::Group(lists) => among(lists),
         Line::Fork(_, heads, arms) => body(heads, name).or_else(|| among(arms)),

@@ -82,6 +82,9 @@ pub async fn compare(stage: &Stage<'_>, executions: &Executions, expected: &Expe
             return Err(format!("explain: no {cause} in {answer}"));
         }
     }
+    for (key, expected) in expected.items.iter().flatten() {
+        same(key, expected, server.items_of(key).await?)?;
+    }
     for (path, part) in expected.reads.iter().flatten() {
         let answer = server.get(&path.replace("{id}", &encoded(id))).await?;
         if !contains(&answer, part) {

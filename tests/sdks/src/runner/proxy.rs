@@ -140,6 +140,7 @@ fn route(method: &Method, name: &str) -> String {
     let name = match name {
         "poll_tasks" | "claim" => "poll-tasks",
         "write_steps" => "steps",
+        "finish_messages" => "finish",
         "bulk" => "executions",
         "spend" => "usage",
         other => other,
@@ -218,6 +219,7 @@ impl Relay {
         let wait = Duration::from_millis(poll["max_wait_ms"].as_u64().unwrap_or(POLL_WAIT_MS));
         let (end, name) = (Instant::now() + wait, self.worker.as_deref().ok_or("a client polls")?);
         poll["max_wait_ms"] = 0.into();
+        let is_of_actors = poll.to_string().contains("leasehold.actors");
         loop {
             let look = |state: &State| (state.round, self.phase(state));
             let (round, phase) = look(&self.world.state.borrow());
@@ -230,7 +232,7 @@ impl Relay {
                     if !is_empty {
                         return Ok(reply);
                     }
-                    self.world.change(|state| state.worker(name).idle_in = round);
+                    self.world.change(|state| state.worker(name).idle_in[usize::from(is_of_actors)] = round);
                 }
             }
             if timeout_at(end, self.world.when(|state| look(state) != (round, phase))).await.is_err() {

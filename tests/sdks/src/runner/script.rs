@@ -82,6 +82,7 @@ impl<'a> Play<'a> {
             Action::ReplayFrom(step) => _ = self.call("replay_from", &merged(json!({"step": step}), &[])).await?,
             Action::TurnTo(name) => self.executions.turn_to(name, &self.stage.server).await?,
             Action::Post { path, body } => _ = self.stage.server.post(path, body).await?,
+            Action::Edit { actor, state, schema } => self.stage.server.edit(actor, state, *schema).await?,
             Action::StartWorker => self.stage.start_worker(self.worker("all")).await?,
             Action::StartStranger(handlers) => self.stage.start_worker(self.worker(handlers)).await?,
             Action::BeginStop => self.stage.begin_stop().await?,

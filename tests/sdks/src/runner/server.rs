@@ -107,6 +107,19 @@ impl Server {
         self.get(&format!("/v1/executions/{}{route}", encoded(id))).await
     }
 
+    /// Returns the stored items of an actor, or null without a state.
+    pub async fn items_of(&self, key: &str) -> Verdict<Value> {
+        Ok(self.get(&state_path(key)).await?["state"]["items"].take())
+    }
+
+    /// Replaces the state of an actor, whatever it does.
+    pub async fn edit(&self, key: &str, state: &Value, schema: Option<u32>) -> Verdict {
+        let path = state_path(key);
+        let version = self.get(&path).await?["version"].take();
+        let body = serde_json::json!({"state": state, "schema": schema, "if_version": version, "force": true});
+        self.send(&path, Request::new(Method::PUT, &path).json(body.to_string())).await.map(drop)
+    }
+
     /// Counts all executions.
     pub async fn executions(&self) -> Verdict<usize> {
         let (mut count, mut cursor) = (0, String::new());
@@ -125,6 +138,10 @@ impl Server {
             _ => Err(format!("{path}: {} {}", response.status, brief(String::from_utf8_lossy(&response.bytes)))),
         }
     }
+}
+
+fn state_path(key: &str) -> String {
+    format!("/v1/actors/list/state?key={}", encoded(key))
 }
 
 /// Returns the items of a list, and none for any other value.

@@ -39,6 +39,8 @@ struct Started {
     driver: usize,
     slots: usize,
     prefetches: bool,
+    /// A worker with actors has a second poll.
+    polls: usize,
     _proxy: Proxy,
 }
 
@@ -145,11 +147,12 @@ impl<'a> Stage<'a> {
         let proxy = Proxy::start(&self.world, Some(&name), Faults::Scripted).await?;
         let slots = members["slots"].as_u64().unwrap_or_default() as usize;
         let prefetches = members.get("prefetch").is_some_and(|count| *count != 0);
+        let polls = 1 + usize::from(members.contains_key("actors"));
         members.insert("worker".to_owned(), name.clone().into());
         self.wait("start_worker", self.send("start_worker", members, &proxy))
             .await?
             .map_err(|error| error.to_string())?;
-        self.workers.push(Started { name, driver: self.driver, slots, prefetches, _proxy: proxy });
+        self.workers.push(Started { name, driver: self.driver, slots, prefetches, polls, _proxy: proxy });
         Ok(())
     }
 
@@ -270,7 +273,7 @@ impl<'a> Stage<'a> {
             let worker = &state.workers[&started.name];
             let held = self.leases.iter().filter(|lease| lease["worker_id"] == started.name).count();
             let could = worker.phase == Phase::Working && worker.block.is_none() && held < started.slots;
-            could && worker.idle_in < state.round
+            could && worker.idle_in[..started.polls].iter().any(|round| *round < state.round)
         };
         self.workers.iter().filter(lags).map(|started| started.name.as_str()).collect()
     }

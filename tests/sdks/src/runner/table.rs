@@ -60,6 +60,7 @@ pub enum Action {
     ReplayFrom(String),
     TurnTo(String),
     Post { path: String, body: Value },
+    Edit { actor: String, state: Value, schema: Option<u32> },
     StartWorker,
     StartStranger(String),
     BeginStop,
@@ -137,6 +138,7 @@ pub struct Expected {
     pub children: Option<BTreeMap<String, String>>,
     pub explain: Option<String>,
     pub frames: Option<Value>,
+    pub items: Option<Members>,
     pub reads: Option<Members>,
 }
 

@@ -50,8 +50,8 @@ pub struct State {
 #[derive(Default)]
 pub struct Worker {
     pub phase: Phase,
-    /// The last round in which its open poll found no work.
-    pub idle_in: u64,
+    /// The last round in which its open poll found no work, for tasks and for the messages of actors.
+    pub idle_in: [u64; 2],
     pub renewals: u64,
     /// The executions of its handlers that have come to a gate, each with that gate.
     pub gates: BTreeSet<(String, String)>,

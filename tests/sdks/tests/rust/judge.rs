@@ -192,3 +192,23 @@ fn a_program_fails_only_by_the_outside() {
     failed("KeyError").shows(&["end without a cause"]);
     failed("pay#1 refuses").entry(json!({"category": "step_misused"})).shows(&["misuse"]);
 }
+
+#[test]
+fn asks_and_tells_are_judged_by_the_state_of_their_actor() {
+    for (state, items, expected) in [
+        ("completed", "q,t", None),
+        ("completed", "q,t,q undone,q", None),
+        ("cancelled", "q,q undone", None),
+        ("cancelled", "q", Some("no undo")),
+        ("cancelled", "q undone", Some("ask and undo out of turn")),
+        ("completed", "q,q,t", Some("ask and undo out of turn")),
+        ("completed", "q,t,q undone", Some("missing effect")),
+        ("completed", "q", Some("tell lost or repeated")),
+        ("completed", "q,t,t", Some("tell lost or repeated")),
+    ] {
+        let (mut case, mut findings) = (Case::new(json!([{"ask": "q"}, {"tell": "t"}]), state), Findings::default());
+        case.ledger["items"] = items.split(',').collect();
+        judge(&from_value::<Vec<Line>>(case.lines).unwrap(), &from_value(case.ledger).unwrap(), &mut findings);
+        assert_eq!(Vec::from_iter(findings.violations.into_keys()), Vec::from_iter(expected), "{state}: {items}");
+    }
+}

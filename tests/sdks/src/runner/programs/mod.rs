@@ -16,9 +16,9 @@ use trial::Trial;
 
 /// The faults and their consequences that each run must meet.
 #[rustfmt::skip]
-const FAULTS: [&str; 10] = [
+const FAULTS: [&str; 11] = [
     "lost lease", "lost answer", "cancel", "replacement", "new code", "replay", "replay from a step", "undo",
-    "failed undo", "untaken message",
+    "failed undo", "untaken message", "undone ask",
 ];
 
 /// The choices of `sdks programs`.
@@ -89,7 +89,7 @@ async fn run(
     numbers: Range<u64>,
     tally: &mut Tally,
 ) -> Verdict {
-    let site = &Site::start(options, language, is_cluster, plan.jobs).await?;
+    let site = &Site::start(options, language, is_cluster, plan).await?;
     let trials = stream::iter(numbers).map(|number| async move {
         let seed = plan.repeat.unwrap_or(number);
         let program = draw::program(seed, plan.released);

@@ -63,7 +63,11 @@ impl Operator<'_> {
     pub async fn ends(self, mut ids: Vec<String>, takes_open: bool) -> Verdict<Option<BTreeMap<String, End>>> {
         let mut ends = BTreeMap::new();
         while let Some(id) = ids.pop() {
-            let explain = self.0.about(&id, "/explain").await?;
+            let explain = match self.0.about(&id, "/explain").await {
+                // A child in another partition is unknown until its post has landed.
+                Err(fault) if fault.contains("not_found") && !takes_open => return Ok(None),
+                answer => answer?,
+            };
             if !is_settled(&explain) && !takes_open {
                 return Ok(None);
             }

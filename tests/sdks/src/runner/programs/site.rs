@@ -1,5 +1,6 @@
 //! The nodes and the workers that the programs of one driver share.
 
+use super::Plan;
 use crate::runner::process::{Outside, Process};
 use crate::runner::proxy::{Faults, Proxy, Targets};
 use crate::runner::server::Server;
@@ -55,7 +56,7 @@ pub struct Site {
 
 impl Site {
     /// Starts one node with two workers, or three nodes with one each. So a run often finds an outdated cache.
-    pub async fn start(options: &Options, language: Language, is_cluster: bool, jobs: u16) -> Verdict<Self> {
+    pub async fn start(options: &Options, language: Language, is_cluster: bool, plan: &Plan) -> Verdict<Self> {
         let (router, targets, mut proxies) = (Arc::new(Router::default()), Targets::default(), Vec::new());
         let driver = Process::start(language, options, router.clone())?;
         let store = is_cluster.then(|| Postgres::start(&PostgresConfig::default()));
@@ -69,8 +70,8 @@ impl Site {
             world.change(|state| state.server = node.url());
             let proxy = Proxy::start(&world, None, Faults::Aimed(targets.clone())).await?;
             let members = json!({
-                "worker": format!("w{place}"), "url": proxy.url, "version": 1, "handlers": "all",
-                "slots": 2 * u32::from(jobs) + 2, "lease_ms": LONG_MS, "grace_ms": LONG_MS,
+                "worker": format!("w{place}"), "url": proxy.url, "version": 1, "handlers": "all", "actors": !plan.released,
+                "slots": 2 * u32::from(plan.jobs) + 2, "lease_ms": LONG_MS, "grace_ms": LONG_MS,
             });
             let started = within(options.patience(), "start_worker", driver.call("start_worker", members)).await?;
             started.map_err(|fault| format!("{fault}:\n{}", driver.log.take()))?.map_err(|error| error.to_string())?;

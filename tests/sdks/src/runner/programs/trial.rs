@@ -3,8 +3,9 @@
 use super::operator::{Operator, text};
 use super::site::{Question, Site};
 use crate::proof::ledger::Call;
-use crate::proof::program::{Body, CODE, Cue, Fault, Line, Program, SUCCESSOR, UNDONE, body, handler};
+use crate::proof::program::{Body, CODE, Cue, Fault, Line, Program, SUCCESSOR, UNDONE, body, handler, is_send};
 use crate::proof::{Findings, Ledger, judge};
+use crate::runner::server::items;
 use crate::runner::{Language, Verdict, brief};
 use serde_json::{Value, json};
 use std::collections::{BTreeSet, HashMap};
@@ -160,6 +161,9 @@ impl<'a> Trial<'a> {
         let (ledger, driver) = (&mut self.ledger, &self.site.driver);
         if ledger.ends[&ledger.root].is_completed() {
             ledger.result = self.operator.0.about(&ledger.root, "/result").await?;
+        }
+        if ledger.ends[&ledger.root].journal.iter().any(|entry| is_send(&text(&entry["name"]))) {
+            ledger.items = items(&self.operator.0.items_of(&self.number.to_string()).await?).iter().map(text).collect();
         }
         if driver.language == Language::Rust {
             let drops = driver.log.lines_with("dropped");
