@@ -25,6 +25,7 @@ const KEPT: &[(&str, &str)] = &[
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/steps/stored.rs"),
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/log/start.rs"),
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/catalogue/records.rs"),
+    ("runtime/core/src/record/kinds.rs", "runtime/core/src/mailbox/records.rs"),
     // The same line gives the type its stored form.
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/codec.rs"),
     ("runtime/core/src/record/kinds.rs", "runtime/core/src/wire/stored.rs"),

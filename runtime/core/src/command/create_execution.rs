@@ -223,7 +223,21 @@ impl CreateExecution {
     #[doc(hidden)]
     pub fn preview(&self, now: TimestampMs) -> Result<Execution, EngineError> {
         let mut execution = self.execution(self.policy()?, self.extras()?, self.duplicates()?.latest(now), now);
-        mailbox::enrol(self, &mut execution, None).map(|()| execution)
+        self.enrol(&mut execution, None).map(|()| execution)
+    }
+
+    /// Makes its execution a message if it names a mailbox.
+    fn enrol(&self, next: &mut Execution, key_until: Option<TimestampMs>) -> Result<(), EngineError> {
+        let Some(to) = self.mailbox()? else { return Ok(()) };
+        if self.delay_until.or(next.spec.policy.as_ref().and_then(|policy| policy.delay_until)).is_some() {
+            let detail = "policy.mailbox: a start date would hold up all later messages; use an actor's reminder";
+            return Err(EngineError::invalid_input(detail));
+        }
+        if self.changes_holder() {
+            let detail = "policy.mailbox: `replace` and `debounce` would break the order; use an actor's reminder";
+            return Err(EngineError::invalid_input(detail));
+        }
+        mailbox::enrol(next, &to, self.input_payload.len(), key_until)
     }
 
     fn create_once(
@@ -260,10 +274,16 @@ impl CreateExecution {
         }
         let mut execution = self.execution(policy, extras, duplicates.latest(now), now);
         let key_until = if duplicates.keeps_key() { NEVER } else { now.plus(dedup_window_ms) };
-        mailbox::enrol(self, &mut execution, key.as_ref().map(|_| key_until))?;
-        mailbox::check_room(view, &execution, writer)?;
+        self.enrol(&mut execution, key.as_ref().map(|_| key_until))?;
+        mailbox::check_room(view, &execution, writer == Writer::Waits)?;
         if let Some(holder) = known.and_then(|known| holder_of(view, &known))
-            && duplicates.meet(view, context, &holder, &execution, self)?
+            && duplicates.meet(
+                view,
+                context,
+                &holder,
+                &execution,
+                (&self.input_payload, self.policy_json.as_deref()),
+            )?
         {
             return Ok(CreateOutcome::Duplicate { execution_id: holder.id });
         }

@@ -9,7 +9,7 @@ use crate::event::Fact;
 use crate::ids::ExecutionId;
 use crate::mailbox::ReplayKeepingSteps;
 use crate::record::flow::Beneath;
-use crate::record::{BlobKey, BlobKind, Execution, Pending, Progress, ResultRef};
+use crate::record::{BlobKey, BlobKind, Execution, Pending, Progress, Replay, ResultRef};
 use crate::state::{PublicState, TerminalOutcome};
 use crate::steps::{NEVER, ReplaySteps};
 use crate::view::View;
@@ -134,7 +134,8 @@ impl ReplayExecution {
             return Err(StateKind::MaxReplaysExhausted.into());
         }
         let from = if let Steps::From(from) = choice { Some(from) } else { None };
-        if steps::posted::ask_replay(view, &execution, (self, from, choice == Steps::Keep), context.now)? {
+        let (Self { requested_by, reason, .. }, keeps_steps) = (self.clone(), choice == Steps::Keep);
+        if steps::ask_replay(view, &execution, Replay { requested_by, reason, from, keeps_steps }, context.now)? {
             return Ok(Replayed { execution_id: self.execution_id, public_state: execution.vector().public_state() });
         }
         duplicates::take_key_back(view, &execution, is_named)?;

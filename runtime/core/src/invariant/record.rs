@@ -146,7 +146,9 @@ fn counters(execution: &Execution) -> Result<(), Violation> {
     let policy = execution.spec.policy.as_ref();
     let replays = policy.map_or(DEFAULT_MAX_REPLAY_COUNT, |policy| policy.max_replay_count);
     rule((0..=PRIORITY_MAX).contains(&execution.priority), "a priority lies between 0 and 9000")?;
-    rule(execution.replay_count <= replays, "replays stay within their limit")?;
+    // A parent adopts its child, and an operator retries poison, as often as it takes.
+    let is_spared = execution.has_parent() || execution.is_message();
+    rule(execution.replay_count <= replays || is_spared, "replays stay within their limit")?;
     rule(
         policy.is_none_or(|policy| execution.lease_reclaim_count <= policy.max_reclaim_count),
         "reclaims stay within their cap",

@@ -55,7 +55,7 @@ pub use lane_order::{LaneOrder, LaneVersion};
 pub use lane_shares::{FairRound, Fairness, LaneShares};
 pub use lease::{Holder, Lease, renewal_advice_ms};
 pub use named::{Kinded, Named, NamedKey};
-pub(crate) use post::{Hop, PostBody, Remains, Replay};
+pub(crate) use post::{Hop, PostBody, Replay};
 #[doc(hidden)]
 pub use post::{Post, PostMark, PostPlace};
 pub use signal::{

@@ -1,26 +1,23 @@
 //! `finish_messages`: end a front and its followers, and store their state, tells and reminders in one commit.
 
-use super::create::check_size;
+use super::ending::{begin, end};
+use super::enrol::check_size;
 use super::{Sender, open, reminders, state};
-use crate::backoff::FailureClass;
 use crate::command::create_execution::Writer;
 use crate::command::fencing::{self, OnLapse, Override};
-use crate::command::leasing::{self, FreshAttempt, Grantee};
-use crate::command::{CommandSource, CompleteExecution, CreateExecution, Decide, FailExecution, FenceTriple, posts};
+use crate::command::{CommandSource, CreateExecution, Decide, posts};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
-use crate::handle::HandleKind;
-use crate::ids::{ExecutionId, WorkerId, WorkerInstanceId};
+use crate::ids::ExecutionId;
 use crate::mailbox::{
     FINISH_BYTES_MAX, FINISH_ITEMS_MAX, FOLLOWERS_MAX, FinishMessages, FinishOutcome, FinishedMessage, MailboxAddress,
-    Message, MessagesFinished, OnFailure, REJECTED, digest, is_rejection, may_follow,
+    Message, MessagesFinished, OnFailure, digest, may_follow,
 };
-use crate::record::{Execution, Holder, Lease, RecordKey};
+use crate::record::RecordKey;
 use crate::state::PublicState;
 use crate::steps::{ChildRequest, JsonText};
 use crate::view::View;
 use std::sync::Arc;
-use uuid::Uuid;
 
 impl FinishMessages {
     fn check(&self) -> Result<(), EngineError> {
@@ -144,67 +141,4 @@ impl Decide for FinishMessages {
         }
         Ok(finished)
     }
-}
-
-/// Starts the attempt of a message that ends in the same decision, for the holder of the front's lease or for nobody.
-fn begin(
-    view: &mut View<'_>,
-    context: &Context,
-    id: ExecutionId,
-    front: Option<&Lease>,
-) -> Result<FenceTriple, EngineError> {
-    let waiting = Execution { blocked_at: None, delay_until: None, ..(*view.execution(id)?).clone() };
-    let uuid: Uuid = digest(&[id.uuid().as_bytes(), &waiting.total_attempt_count.to_be_bytes()]);
-    let grantee = Grantee {
-        worker_id: front.map_or_else(|| WorkerId::new("engine"), |lease| lease.worker_id.clone()),
-        worker_instance_id: front
-            .map_or_else(|| WorkerInstanceId::new("engine"), |lease| lease.worker_instance_id.clone()),
-        holder: Holder::Remote,
-        request_id: None,
-        lease_id: uuid.into(),
-        lease_ttl_ms: 1,
-    };
-    let fresh = FreshAttempt {
-        attempt_id: uuid.into(),
-        policy_json: None,
-        attempt_timeout_ms: None,
-        execution_deadline_at: None,
-    };
-    Ok(leasing::start_attempt(view, &waiting, &grantee, fresh, HandleKind::Fresh, None, context.now).fence().into())
-}
-
-fn end(view: &mut View<'_>, context: &Context, message: &FinishedMessage, fence: FenceTriple) -> Result<(), Rejection> {
-    let (execution_id, source) = (message.execution_id, CommandSource::LeaseHolder);
-    let Some(rejected) = &message.rejected else {
-        let result_payload = message.result.as_ref().map(|json| json.bytes().clone());
-        let result_encoding = message.result.as_ref().map(|_| "json".to_owned());
-        let complete =
-            CompleteExecution { execution_id, fence, attempt_index: None, result_payload, result_encoding, source };
-        return complete.decide(view, context).map(drop);
-    };
-    let mark = if is_rejection(&rejected.category) { "" } else { REJECTED };
-    let fail = FailExecution {
-        execution_id,
-        fence,
-        attempt_index: None,
-        failure_reason: rejected.reason.clone(),
-        failure_category: format!("{mark}{}", rejected.category),
-        failure_class: Some(FailureClass::Permanent),
-        retry_policy_json: None,
-        source,
-    };
-    fail.decide(view, context).map(drop)
-}
-
-/// Rejects a message that has no lease. It gets an attempt, which is where readers find the category.
-pub(in crate::command) fn fail_unrun(
-    view: &mut View<'_>,
-    context: &Context,
-    id: ExecutionId,
-    category: &str,
-    reason: String,
-) -> Result<(), Rejection> {
-    let rejected = Some(crate::mailbox::MessageRejection { reason, category: category.to_owned() });
-    let fence = begin(view, context, id, None)?;
-    end(view, context, &FinishedMessage { rejected, ..FinishedMessage::new(id) }, fence)
 }

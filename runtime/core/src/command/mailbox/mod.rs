@@ -8,21 +8,25 @@
 //! [`follow`] judges the states that any command leaves, so every end of a message frees the next.
 
 mod create;
+mod ending;
+mod enrol;
 mod finish;
 mod operate;
 mod queue;
 mod reminders;
 mod replay;
+mod send;
 mod state;
 mod turns;
 
-pub use create::{SendMessages, Sender};
+pub use create::Sender;
 pub use operate::{StartMailbox, StopMailbox};
 pub use reminders::FireReminder;
+pub use send::SendMessages;
 pub use state::{ActorRecords, EditActor, ReadMailbox, RemoveActor};
 pub use turns::LookAtMailbox;
 
-pub(super) use create::{check_room, enrol};
-pub(super) use finish::fail_unrun;
+pub(super) use ending::fail_unrun;
+pub(super) use enrol::{check_room, enrol};
 pub(super) use replay::{after_adoption, after_replay, check_replay};
 pub(super) use turns::{follow, is_poison, join, open};

@@ -1,6 +1,6 @@
-//! Pauses and resumes a mailbox for an operator.
+//! Pauses and resumes a mailbox for an operator, and finds one that needs an operator.
 
-use super::open;
+use super::{LookAtMailbox, open};
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::{Decide, ReplayExecution, Step, Subject, text};
 use crate::error::EngineError;
@@ -65,5 +65,21 @@ impl Step for StartMailbox {
             }
         }
         Ok(Arc::new(open(view, address)))
+    }
+}
+
+impl Step for LookAtMailbox {
+    fn subject(&self) -> Subject {
+        self.address.subject()
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
+        let (view, now) = (&mut view.view, on.context.now);
+        let mut mailbox = open(view, &self.address);
+        let Some((_, front)) = mailbox.look.take_if(|(at, _)| *at <= now) else { return Ok(()) };
+        if mailbox.front() == Some(front) && (mailbox.count > 1 || mailbox.has_failed) {
+            mailbox.mark_stuck(view, now);
+        }
+        Ok(mailbox.close(view, now)?)
     }
 }

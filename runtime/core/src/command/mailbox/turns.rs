@@ -1,7 +1,6 @@
 //! Lets messages join and leave, frees each front in its turn, and notices one that is stuck.
 
-use crate::command::flow::{FlowView, Halt, On};
-use crate::command::{Step, Subject, standing};
+use crate::command::standing;
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
@@ -144,7 +143,7 @@ impl Mailbox {
         }
     }
 
-    fn mark_stuck(&mut self, view: &mut View<'_>, now: TimestampMs) {
+    pub(super) fn mark_stuck(&mut self, view: &mut View<'_>, now: TimestampMs) {
         if self.stuck_since.is_none() {
             let MailboxAddress { namespace, name, key } = self.address.clone();
             view.notify(now, Notice::MailboxStuck { namespace, name, key, front: self.front() });
@@ -205,20 +204,4 @@ fn free(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<bool, 
 pub struct LookAtMailbox {
     /// The mailbox.
     pub address: MailboxAddress,
-}
-
-impl Step for LookAtMailbox {
-    fn subject(&self) -> Subject {
-        self.address.subject()
-    }
-
-    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<(), Halt> {
-        let (view, now) = (&mut view.view, on.context.now);
-        let mut mailbox = open(view, &self.address);
-        let Some((_, front)) = mailbox.look.take_if(|(at, _)| *at <= now) else { return Ok(()) };
-        if mailbox.front() == Some(front) && (mailbox.count > 1 || mailbox.has_failed) {
-            mailbox.mark_stuck(view, now);
-        }
-        Ok(mailbox.close(view, now)?)
-    }
 }

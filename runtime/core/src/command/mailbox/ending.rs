@@ -1,0 +1,80 @@
+//! Ends one message, also one that has no lease of its own.
+
+use crate::backoff::FailureClass;
+use crate::command::leasing::{self, FreshAttempt, Grantee};
+use crate::command::{CommandSource, CompleteExecution, Decide, FailExecution, FenceTriple};
+use crate::decision::{Context, Rejection};
+use crate::error::EngineError;
+use crate::handle::HandleKind;
+use crate::ids::{ExecutionId, WorkerId, WorkerInstanceId};
+use crate::mailbox::{FinishedMessage, MessageRejection, REJECTED, digest, is_rejection};
+use crate::record::{Execution, Holder, Lease};
+use crate::view::View;
+
+/// Starts the attempt of a message that ends in the same decision, for the holder of the front's lease or for nobody.
+pub(super) fn begin(
+    view: &mut View<'_>,
+    context: &Context,
+    id: ExecutionId,
+    front: Option<&Lease>,
+) -> Result<FenceTriple, EngineError> {
+    let waiting = Execution { blocked_at: None, delay_until: None, ..(*view.execution(id)?).clone() };
+    let uuid = digest(&[id.uuid().as_bytes(), &waiting.total_attempt_count.to_be_bytes()]);
+    let grantee = Grantee {
+        worker_id: front.map_or_else(|| WorkerId::new("engine"), |lease| lease.worker_id.clone()),
+        worker_instance_id: front
+            .map_or_else(|| WorkerInstanceId::new("engine"), |lease| lease.worker_instance_id.clone()),
+        holder: Holder::Remote,
+        request_id: None,
+        lease_id: uuid.into(),
+        lease_ttl_ms: 1,
+    };
+    let fresh = FreshAttempt {
+        attempt_id: uuid.into(),
+        policy_json: None,
+        attempt_timeout_ms: None,
+        execution_deadline_at: None,
+    };
+    Ok(leasing::start_attempt(view, &waiting, &grantee, fresh, HandleKind::Fresh, None, context.now).fence().into())
+}
+
+pub(super) fn end(
+    view: &mut View<'_>,
+    context: &Context,
+    message: &FinishedMessage,
+    fence: FenceTriple,
+) -> Result<(), Rejection> {
+    let (execution_id, source) = (message.execution_id, CommandSource::LeaseHolder);
+    let Some(rejected) = &message.rejected else {
+        let result_payload = message.result.as_ref().map(|json| json.bytes().clone());
+        let result_encoding = message.result.as_ref().map(|_| "json".to_owned());
+        let complete =
+            CompleteExecution { execution_id, fence, attempt_index: None, result_payload, result_encoding, source };
+        return complete.decide(view, context).map(drop);
+    };
+    let mark = if is_rejection(&rejected.category) { "" } else { REJECTED };
+    let fail = FailExecution {
+        execution_id,
+        fence,
+        attempt_index: None,
+        failure_reason: rejected.reason.clone(),
+        failure_category: format!("{mark}{}", rejected.category),
+        failure_class: Some(FailureClass::Permanent),
+        retry_policy_json: None,
+        source,
+    };
+    fail.decide(view, context).map(drop)
+}
+
+/// Rejects a message that has no lease. It gets an attempt, which is where readers find the category.
+pub(in crate::command) fn fail_unrun(
+    view: &mut View<'_>,
+    context: &Context,
+    id: ExecutionId,
+    category: &str,
+    reason: String,
+) -> Result<(), Rejection> {
+    let rejected = Some(MessageRejection { reason, category: category.to_owned() });
+    let fence = begin(view, context, id, None)?;
+    end(view, context, &FinishedMessage { rejected, ..FinishedMessage::new(id) }, fence)
+}

@@ -1,0 +1,78 @@
+//! Checks a new message, and gives it its defaults.
+
+use super::open;
+use crate::capability::CapabilitySet;
+use crate::error::{EngineError, ValidationKind};
+use crate::mailbox::{
+    ADDRESS_TAG, MESSAGE_BYTES_MAX, MailboxAddress, MailboxPolicy, Message, OPEN_MESSAGES_MAX, OnFailure,
+};
+use crate::policy::{Backoff, ExecutionPolicy, RetryPolicy};
+use crate::record::Execution;
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::sync::Arc;
+
+/// Refuses an actor's message or result above its limit.
+pub(super) fn check_size(what: &str, bytes: usize) -> Result<(), EngineError> {
+    if bytes <= MESSAGE_BYTES_MAX {
+        return Ok(());
+    }
+    let detail = format!("an actor's {what} of {bytes} bytes, at most {MESSAGE_BYTES_MAX}; pass a reference instead");
+    Err(EngineError::validation(ValidationKind::PayloadTooLarge, detail))
+}
+
+/// Makes a new execution a message.
+pub(in crate::command) fn enrol(
+    next: &mut Execution,
+    mailbox: &MailboxPolicy,
+    payload_bytes: usize,
+    key_until: Option<TimestampMs>,
+) -> Result<(), EngineError> {
+    let (address, on_failure) = (mailbox.address(&next.spec.namespace)?, mailbox.on_failure.unwrap_or_default());
+    let spec = Arc::make_mut(&mut next.spec);
+    let policy = spec.policy.get_or_insert_with(ExecutionPolicy::default);
+    if on_failure == OnFailure::Pause {
+        // These last about a day, in which a deployment can mend the cause.
+        let backoff =
+            Backoff::Exponential { initial_delay_ms: 1000, max_delay_ms: 600_000, multiplier: 2.0, jitter: false };
+        policy.retry_policy.get_or_insert(RetryPolicy { max_retries: 150, backoff, retryable_categories: Vec::new() });
+    }
+    if mailbox.actor {
+        check_size("message", payload_bytes)?;
+        if spec.kind.strip_prefix(&address.name).and_then(|rest| rest.strip_prefix('.')).is_none_or(str::is_empty) {
+            let detail = format!("execution_kind: found {:?}, expected {}.METHOD", spec.kind, address.name);
+            return Err(EngineError::invalid_input(detail));
+        }
+        let capability = MailboxAddress::capability_of(&address.name);
+        spec.requirements = CapabilitySet::parse_required(spec.requirements.iter().chain([capability.as_str()]))?;
+    }
+    Arc::make_mut(&mut next.tags).insert(ADDRESS_TAG.to_owned(), address.to_string());
+    crate::tags::validate_tags(&next.tags)?;
+    let is_actor = mailbox.actor;
+    next.set_extension(&Message {
+        address,
+        is_actor,
+        on_failure,
+        page: None,
+        has_cut_in: false,
+        version: None,
+        key_until,
+    })
+}
+
+/// Refuses a message in another partition than its mailbox, and a client's message to a full one.
+pub(in crate::command) fn check_room(view: &mut View<'_>, new: &Execution, is_client: bool) -> Result<(), EngineError> {
+    let Some(Message { address, .. }) = new.message()? else { return Ok(()) };
+    if address.place(new.id.uuid(), &view.partitions()) != new.id {
+        let detail = format!("execution_id: {} lies in another partition than {address}; leave the id out", new.id);
+        return Err(EngineError::invalid_input(detail));
+    }
+    if is_client && open(view, &address).count >= OPEN_MESSAGES_MAX {
+        let full =
+            EngineError::ResourceExhausted { pool: "mailbox", max: OPEN_MESSAGES_MAX, retry_after_ms: Some(1000) };
+        return Err(
+            full.with_context(format!("the mailbox {address} is full; `leasehold actor show` says what holds it up"))
+        );
+    }
+    Ok(())
+}

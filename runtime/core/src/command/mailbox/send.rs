@@ -1,0 +1,45 @@
+//! `send_to_actor`: create several messages in their order.
+
+use crate::command::create_execution::Writer;
+use crate::command::deferred::is_fault;
+use crate::command::flow::{FlowView, Halt, On};
+use crate::command::{CreateExecution, CreateOutcome, Decide, Step, Subject};
+use crate::error::EngineError;
+use crate::mailbox::MailboxAddress;
+use crate::record::RecordKey;
+
+/// Creates messages of one address in one decision. Separate commands could overtake each other while they load.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct SendMessages {
+    /// The mailbox.
+    pub address: MailboxAddress,
+    /// The messages, in order.
+    pub creates: Vec<CreateExecution>,
+}
+
+impl Step for SendMessages {
+    fn subject(&self) -> Subject {
+        self.address.subject()
+    }
+
+    fn keys(&self) -> Vec<RecordKey> {
+        self.creates.iter().flat_map(|create| create.further_keys().into_iter().chain(create.minted())).collect()
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<Vec<Result<CreateOutcome, EngineError>>, Halt> {
+        let mut outcomes = Vec::new();
+        for create in &self.creates {
+            if create.execution_id != self.address.place(create.execution_id.uuid(), &view.view.partitions()) {
+                let detail = format!("execution_id: it lies in another partition than {}; leave it out", self.address);
+                outcomes.push(Err(EngineError::invalid_input(detail)));
+                continue;
+            }
+            // A create stages nothing before a refusal, but may have before a fault.
+            match create.create(&mut view.view, on.context, Writer::Waits) {
+                Err(refused) if is_fault(&refused.error) => return Err(refused.into()),
+                outcome => outcomes.push(outcome.map_err(|refused| refused.error)),
+            }
+        }
+        Ok(outcomes)
+    }
+}
