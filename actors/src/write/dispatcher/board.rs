@@ -16,7 +16,7 @@ use leasehold_core::ids::LaneId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::limits::LimitId;
 use leasehold_core::record::{band, last_of_band};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use tokio::sync::mpsc;
@@ -64,6 +64,8 @@ pub(super) struct Board {
     refusals: BTreeMap<LimitId, usize>,
     /// Counts the claims at other nodes.
     fetched: usize,
+    /// The fair lanes of the workers whose last claim went to another node. A poll does not remember that itself.
+    were_away: BTreeSet<LaneId>,
     line: Arc<Line>,
     workers: BTreeMap<WorkerKey, Worker>,
     /// Of all workers together.
@@ -88,6 +90,7 @@ impl Default for Board {
             fair: FairLanes::default(),
             refusals: BTreeMap::new(),
             fetched: 0,
+            were_away: BTreeSet::new(),
             line: Arc::default(),
             workers: BTreeMap::new(),
             credits: 0,
@@ -266,6 +269,7 @@ impl Board {
         let is_ahead =
             |home: i64| behind.map_or(rank < home - AHEAD_MS, |found| found.is_some() && band(rank) == band(home));
         let lane = behind.flatten().cloned().unwrap_or(lane);
+        let was_away = worker.was_away || lanes.iter().any(|lane| self.were_away.contains(lane));
         match self.heads.best(lanes, offered) {
             _ if band(rank) > self.heads.read_until(&lane, offered) => {}
             None => return Some(Choice::Away(lane, worker.credits)),
@@ -274,7 +278,7 @@ impl Board {
                     return Some(Choice::Away(lane, worker.credits));
                 }
             }
-            Some((home, _)) if is_ahead(home) && !worker.was_away => {
+            Some((home, _)) if is_ahead(home) && !was_away => {
                 return Some(Choice::Away(lane, worker.credits.div_ceil(2)));
             }
             Some(_) => {}
@@ -327,6 +331,7 @@ impl Board {
             sink: worker.sink.clone(),
         };
         let found = portions.iter().map(claim).collect();
+        self.were_away.retain(|lane| !spec.lanes.contains(lane));
         worker.was_away = false;
         let left = worker.credits - portions.iter().map(|portion| portion.count).sum::<u32>();
         self.set_credits(key, left);
@@ -340,6 +345,7 @@ impl Board {
         let (Some(away), Some(worker)) = (&mut self.away, self.workers.get_mut(&key)) else { return };
         let Some((node, need)) = away.best(std::slice::from_ref(lane), &worker.spec.capabilities) else { return };
         let credits = need.spend(most);
+        self.were_away.extend(worker.spec.lanes.iter().filter(|lane| self.fair.contains(lane)).cloned());
         let joins = |fetch: &&mut Fetch| {
             // A claim does not wait for those of its own priority, so a lower one must not join it behind them.
             let is_in_order = fetch.place.as_ref().map_or(!need.has_limit, |(place, rank)| {
