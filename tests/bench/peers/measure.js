@@ -74,7 +74,7 @@ export async function bulk(jobs, submit) {
  * @param {(data: Payload) => Promise<unknown>} call
  * @returns {Promise<Figure>}
  */
-export async function calls(most, call, ms = CALLS_MS) {
+export async function calls(most, call, ms = CALLS_MS, callers = CALLERS) {
   let started = 0;
   const began = performance.now();
   const caller = async () => {
@@ -84,7 +84,7 @@ export async function calls(most, call, ms = CALLS_MS) {
       await call(data);
     }
   };
-  await Promise.all(Array.from({ length: CALLERS }, caller));
+  await Promise.all(Array.from({ length: callers }, caller));
   return { finished: started, seconds: secondsSince(began) };
 }
 
@@ -109,4 +109,28 @@ export async function drain(jobs, start, recorded) {
   while (!cut && finished < jobs) finished = await sleep(2).then(recorded);
   assert.ok(finished <= ran && ran <= jobs, `of ${jobs} jobs, ${ran} have run and ${finished} are recorded`);
   return { finished, seconds: secondsSince(began), cut };
+}
+
+/** The method `hold` of a counter waits for it, so that a backlog forms. */
+export const held = Promise.withResolvers();
+
+/**
+ * Measures durable counters, whose method `add` returns the new count.
+ * @param {(key: string) => Promise<number>} add Calls `add` and waits for its result.
+ * @param {(key: string, method: "add" | "hold") => Promise<unknown>} send Stores a message.
+ * @returns {Promise<Record<string, Figure>>}
+ */
+export async function counters(add, send) {
+  let [used, asked] = [0, 0];
+  const newKey = async () => assert.equal(await add(`key-${used++}`), 1);
+  await calls(warmUp, newKey, 1000);
+  const keys = await calls(count, newKey);
+  const ask = await calls(count, async () => assert.equal(await add("warm"), ++asked), CALLS_MS, 1);
+
+  await send("hot", "hold");
+  await calls(count - 1, () => send("hot", "add"), Infinity);
+  const began = performance.now();
+  held.resolve(undefined);
+  assert.equal(await add("hot"), count);
+  return { keys, ask, hot: { finished: count, seconds: secondsSince(began) } };
 }

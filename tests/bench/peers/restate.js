@@ -1,4 +1,4 @@
-// Measures Restate: submissions, the drain of their backlog, and handlers of ten steps.
+// Measures Restate: submissions, the drain of their backlog, handlers of ten steps, and virtual objects.
 //
 // This process is caller and service, and starts the server in the folder that its last argument names.
 // It must be the first process of namespaces of its own: every port is then free, and the server ends with it.
@@ -10,8 +10,20 @@ import { Agent, request } from "node:http";
 import { createServer } from "node:http2";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
-import { createEndpointHandler, service } from "@restatedev/restate-sdk";
-import { STEPS, address, calls, check, count, fastest, finish, secondsSince, warmUp } from "./measure.js";
+import { createEndpointHandler, object, service } from "@restatedev/restate-sdk";
+import {
+  STEPS,
+  address,
+  calls,
+  check,
+  count,
+  counters,
+  fastest,
+  finish,
+  held,
+  secondsSince,
+  warmUp,
+} from "./measure.js";
 
 /** @import { Payload } from "./measure.js" */
 
@@ -102,7 +114,18 @@ async function settled(jobs) {
   });
 }
 
-const server = createServer(createEndpointHandler({ services: [service({ name: "bench", handlers })], logger() {} }));
+const counter = {
+  /** @type {(context: { get(name: string): Promise<number | null>, set(name: string, to: number): void }) => Promise<number>} */
+  add: async (context) => {
+    const next = ((await context.get("count")) ?? 0) + 1;
+    context.set("count", next);
+    return next;
+  },
+  hold: () => held.promise,
+};
+
+const services = [service({ name: "bench", handlers }), object({ name: "counter", handlers: counter })];
+const server = createServer(createEndpointHandler({ services, logger() {} }));
 await once(server.listen(0, "127.0.0.1"), "listening");
 const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
 await eventually(() => post(`${admin}/deployments`, { uri: `http://127.0.0.1:${port}` }));
@@ -112,11 +135,17 @@ await settled(0);
 await calls(warmUp, ten, 1000);
 const steps = await calls(count, ten);
 
+const objects = () =>
+  counters(
+    async (key) => Number(await post(`${ingress}/counter/${key}/add`, null)),
+    (key, method) => post(`${ingress}/counter/${key}/${method}/send`, null),
+  );
+
 if (!fastest) {
   // By default Restate starts each invocation at once, so there is no backlog to drain.
   const submit = await calls(count, send);
   await settled(submit.finished);
-  finish({ steps, submit });
+  finish({ steps, submit, ...(await objects()) });
 }
 
 // Jobs that wait at the gate fill all slots. They are not counted, and the submissions behind them form the backlog.
@@ -131,4 +160,5 @@ assert.equal(entered, SLOTS);
 const began = performance.now();
 open();
 await settled(SLOTS + submit.finished);
-finish({ steps, submit, drain: { finished: submit.finished, seconds: (lastEntry - began) / 1000 } });
+const drain = { finished: submit.finished, seconds: (lastEntry - began) / 1000 };
+finish({ steps, submit, drain, ...(await objects()) });

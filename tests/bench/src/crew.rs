@@ -7,6 +7,7 @@ use leasehold_http::{HttpOptions, router, serve};
 use leasehold_sdk::worker::KindHandler;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -18,6 +19,7 @@ pub(super) type Handlers = Vec<(&'static str, Arc<dyn KindHandler>)>;
 /// The node's HTTP server on the loopback interface. It ends with this value.
 pub(super) struct Door {
     pub address: SocketAddr,
+    requests: Arc<AtomicU64>,
     _server: AbortOnDropHandle<std::io::Result<()>>,
     _close: tokio_util::sync::DropGuard,
 }
@@ -28,8 +30,25 @@ impl Door {
         let options = HttpOptions::new(engine.env().options.partitions, rig.entropy.clone());
         let (listener, close) = (TcpListener::bind("127.0.0.1:0").await?, CancellationToken::new());
         let address = listener.local_addr()?;
-        let server = serve(listener, router(Arc::new(engine.clone()), options), close.clone().cancelled_owned());
-        Ok(Self { address, _server: AbortOnDropHandle::new(tokio::spawn(server)), _close: close.drop_guard() })
+        let requests = Arc::<AtomicU64>::default();
+        let counted = requests.clone();
+        let count = axum::middleware::map_request(move |request: axum::extract::Request| {
+            counted.fetch_add(1, Ordering::Relaxed);
+            std::future::ready(request)
+        });
+        let routes = router(Arc::new(engine.clone()), options).layer(count);
+        let server = serve(listener, routes, close.clone().cancelled_owned());
+        Ok(Self {
+            address,
+            requests,
+            _server: AbortOnDropHandle::new(tokio::spawn(server)),
+            _close: close.drop_guard(),
+        })
+    }
+
+    /// Returns the number of requests since the last call.
+    pub fn take_requests(&self) -> f64 {
+        self.requests.swap(0, Ordering::Relaxed) as f64
     }
 
     pub fn url(&self) -> String {

@@ -3,14 +3,32 @@
 //! counts them; of Valkey the commands that functions call are among them.
 
 use super::options::Idle;
+use super::report::Report;
 use super::rig::{self, KIND, Rig};
 use super::{BenchResult, machine, stores};
 use leasehold::PayloadBytes;
 use serde_json::json;
+use std::num::NonZeroU32;
 use std::time::Duration;
 
 /// Time for startup work to finish and to appear in the server's statistics.
-const SETTLE: Duration = Duration::from_secs(12);
+pub(super) const SETTLE: Duration = Duration::from_secs(12);
+
+/// The requests of a heartbeat or a duty that may fall into the measurement on one node only.
+const EDGE: f64 = 6.0;
+
+/// Requires that a node at rest sends no more requests than one on an empty store, in the same seconds.
+pub(super) async fn compare(rig: &Rig, empty: &Rig, seconds: NonZeroU32, report: &mut Report) -> BenchResult<()> {
+    let meters = [rig.store.meter()?, empty.store.meter()?];
+    let look = || meters.each_ref().map(|meter| meter().requests as f64);
+    let before = look();
+    rig.pause(Duration::from_secs(seconds.get().into())).await;
+    let after = look();
+    let (with, without) = (after[0] - before[0], after[1] - before[1]);
+    report.add("idle_requests_without", without, "requests", &[("seconds", json!(seconds))]);
+    report.must("idle_requests", with, "requests", ..=without + EDGE);
+    Ok(())
+}
 
 /// Runs the bench.
 ///

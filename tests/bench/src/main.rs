@@ -6,11 +6,13 @@
 //! is a test: a slow machine fails nothing. What fails a bench is a store that
 //! does not show what the bench believes to have done, or a count beyond its bound.
 
+mod actors;
 mod admission;
 mod cancel;
 mod children;
 mod cluster;
 mod crew;
+mod fair;
 mod fill;
 mod flow;
 mod history;
@@ -29,6 +31,7 @@ mod rig;
 mod schedules;
 mod search;
 mod shape;
+mod spread;
 mod steps;
 mod stores;
 mod streams;
@@ -105,6 +108,10 @@ async fn run(options: Options) -> BenchResult<()> {
         Command::Children(args) => children::run(args).await,
         Command::Schedules(args) => schedules::run(args).await,
         Command::Keys(args) => keys::run(args).await,
+        Command::Actors(args) => Box::pin(actors::run(args)).await,
+        Command::IdleActors(args) => Box::pin(actors::idle::run(args)).await,
+        Command::Spread(args) => Box::pin(spread::run(args)).await,
+        Command::Fair(args) => Box::pin(fair::run(args)).await,
         Command::Suspend(args) => suspend::run(args).await,
         Command::Suspended(args) => suspended::run(args),
         Command::SuspendedNode(args) => suspended::node(args).await,

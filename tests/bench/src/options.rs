@@ -57,6 +57,14 @@ pub(super) enum Command {
     Schedules(super::schedules::Args),
     /// Drains under a limit for each key.
     Keys(super::keys::Args),
+    /// One ask, one hot key, many keys, and posts that have waited.
+    Actors(super::actors::Args),
+    /// Very many actors at rest.
+    IdleActors(super::actors::idle::Args),
+    /// Very many children that spread over the partitions.
+    Spread(super::spread::Args),
+    /// Small keys beside a flood, and backlogs with weights.
+    Fair(super::fair::Args),
     /// Suspend, signal, resume and complete.
     Suspend(Suspend),
     /// Resident memory with suspended executions at rest, and one deadline that

@@ -13,6 +13,7 @@ use leasehold_core::time::TimestampMs;
 pub(super) use leasehold_proofs::rig::lock;
 use leasehold_sdk::worker::KindHandler;
 use leasehold_sdk::{HandlerError, IntoHandler, Outcome, Submission, Submitted};
+use leasehold_tests::harness::counted::Counter;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -73,8 +74,24 @@ impl Rig {
     /// Opens a node on a store, as the member of a cluster if there are settings for one.
     pub(super) async fn open_as(mut store: Box<dyn Store>, cluster: Option<ClusterOptions>) -> BenchResult<Self> {
         let clock: Arc<dyn Clock> = Arc::new(SystemClock::default());
-        let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy::default());
         let backend = store.open(clock.clone()).await?;
+        Self::start(store, backend, clock, cluster).await
+    }
+
+    /// Opens a node whose reads and writes are counted by the kind of record.
+    pub(super) async fn counted(mut store: Box<dyn Store>) -> BenchResult<(Self, Arc<Counter>)> {
+        let (clock, counter) = (Arc::new(SystemClock::default()), Arc::<Counter>::default());
+        let backend = counter.before(store.open(clock.clone()).await?);
+        Ok((Self::start(store, backend, clock, None).await?, counter))
+    }
+
+    async fn start(
+        store: Box<dyn Store>,
+        backend: Arc<dyn Backend>,
+        clock: Arc<dyn Clock>,
+        cluster: Option<ClusterOptions>,
+    ) -> BenchResult<Self> {
+        let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy::default());
         let node = Node::builder().backend(backend.clone()).clock(clock.clone()).entropy(entropy.clone());
         let node = if let Some(cluster) = cluster { node.cluster(cluster) } else { node };
         let node = node.open().await?;
@@ -224,6 +241,14 @@ pub(super) fn completed(outcome: Outcome) -> BenchResult<()> {
 pub(super) async fn submit_all(client: &Client, submissions: Vec<Submission>) -> BenchResult<()> {
     let answers = client.submit_many(submissions).await;
     answers.into_iter().collect::<EngineResult<Vec<Submitted>>>()?;
+    Ok(())
+}
+
+/// Submits so many executions in order, 500 a call.
+pub(super) async fn submit_each(client: &Client, count: usize, one: impl Fn(usize) -> Submission) -> BenchResult<()> {
+    for first in (0..count).step_by(BULK) {
+        submit_all(client, (first..count.min(first + BULK)).map(&one).collect()).await?;
+    }
     Ok(())
 }
 

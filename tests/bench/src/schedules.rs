@@ -5,7 +5,7 @@
 
 use super::options::Common;
 use super::rig::{KIND, PAYLOAD_BYTES, Rig, rate};
-use super::{BenchResult, machine, stores, verify};
+use super::{BenchResult, idle, machine, stores, verify};
 use futures::future::try_join_all;
 use leasehold::Schedule;
 use leasehold_contract::{SCHEDULE_NAME_TAG, SCHEDULE_TIME_TAG};
@@ -21,9 +21,6 @@ const DAY: Duration = Duration::from_hours(24);
 
 /// The time after the last write from which a node counts as idle.
 const SETTLE: Duration = Duration::from_secs(3);
-
-/// The requests of a heartbeat or a duty that may fall into the measurement on one node only.
-const EDGE: f64 = 6.0;
 
 #[derive(Debug, clap::Args)]
 pub(super) struct Args {
@@ -46,15 +43,8 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
     let took = put_all(&rig, count, rig.clock.now().plus(DAY.as_millis() as u64)).await?;
     report.add("puts_per_s", rate(count, took), "1/s", &[("schedules", json!(count))]);
 
-    let meters = [rig.store.meter()?, empty.store.meter()?];
-    let look = || meters.each_ref().map(|meter| meter().requests as f64);
     rig.pause(SETTLE).await;
-    let before = look();
-    rig.pause(Duration::from_secs(args.seconds.get().into())).await;
-    let after = look();
-    let (with, without) = (after[0] - before[0], after[1] - before[1]);
-    report.add("idle_requests_without", without, "requests", &[("seconds", json!(args.seconds))]);
-    report.must("idle_requests", with, "requests", ..=without + EDGE);
+    idle::compare(&rig, &empty, args.seconds, &mut report).await?;
     let submissions = empty.submit_singly(count).await?;
     empty.remove().await?;
 
@@ -62,8 +52,8 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
     put_all(&rig, count, due).await?;
     let ahead = u64::try_from(due.0 - rig.clock.now().0).map_err(|_| "the schedules were due before all were put")?;
     rig.pause(Duration::from_millis(ahead)).await;
-    let mut commits = None;
-    while commits.replace(meters[0]().commits) != commits {
+    let (meter, mut commits) = (rig.store.meter()?, None);
+    while commits.replace(meter().commits) != commits {
         rig.pause(SETTLE).await;
     }
     let runs = verify::executions(&*rig.backend, rig.partitions()).await?;

@@ -50,7 +50,8 @@ pub(super) fn run(args: &Waiting) -> BenchResult<()> {
     Ok(())
 }
 
-fn child(dir: &Path, file: &Path, submit: usize) -> BenchResult<f64> {
+/// Returns the MiB of a node on a file, in a process of its own.
+pub(super) fn child(dir: &Path, file: &Path, submit: usize) -> BenchResult<f64> {
     let mut command = Command::new(std::env::current_exe()?);
     command.arg("waiting-node").arg("--json").arg("--dir").arg(dir).arg("--file").arg(file);
     let output = command.arg("--submit").arg(submit.to_string()).output()?;

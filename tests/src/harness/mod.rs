@@ -18,6 +18,7 @@
 //! read what it has left.
 
 pub mod act;
+pub mod counted;
 mod door;
 mod entropy;
 mod http;

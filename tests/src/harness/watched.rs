@@ -195,6 +195,5 @@ macro_rules! delegate_backend {
 
 delegate_backend!(Watched);
 
-#[cfg(test)]
 pub(crate) use delegate_backend;
 pub(crate) use delegated;

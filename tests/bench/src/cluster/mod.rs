@@ -13,6 +13,7 @@ mod restarts;
 mod scale;
 
 pub(super) use options::Command;
+pub(super) use scale::three_in_memory;
 
 use super::BenchResult;
 use leasehold_actors::cluster::ClusterOptions;

@@ -83,6 +83,11 @@ pub(super) async fn run(args: &Scale) -> BenchResult<()> {
     Ok(())
 }
 
+/// Opens a cluster of three on a store in memory, whose commits take 20 ms.
+pub(crate) async fn three_in_memory() -> BenchResult<Vec<Node>> {
+    open(&Data::Memory(MemoryStore::new()), NODES).await
+}
+
 /// Opens nodes, and waits until each serves its share.
 async fn open(data: &Data, count: usize) -> BenchResult<Vec<Node>> {
     let mut nodes = Vec::new();

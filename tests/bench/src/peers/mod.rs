@@ -3,6 +3,7 @@
 //! A round runs our settings and then those of the peers, on the same private server or disk and on new data each.
 //! The peers are programs in `tests/bench/peers`, which are installed outside the workspace.
 
+mod from_node;
 mod install;
 mod ours;
 mod roster;
@@ -84,6 +85,9 @@ async fn measure(args: &Args, backend: BackendName, installed: &Installed, repor
     let mut results = Results::default();
     for round in 1..=args.rounds.get() {
         let mut samples = ours::round(&*place, backend, args.executions.get()).await?;
+        if backend == BackendName::Sqlite {
+            samples.extend(from_node::round(&*place, installed, args.executions.get()).await?);
+        }
         for peer in roster::on(backend) {
             samples.extend(theirs::round(peer, &site, installed, args.executions.get()).await?);
         }

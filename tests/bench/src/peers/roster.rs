@@ -1,6 +1,6 @@
 //! Lists the peers, their settings, and what each side stores and syncs.
 
-use super::table::Figure::{self, Bulk, Drain, Steps, Submit};
+use super::table::Figure::{self, Ask, Bulk, Drain, HotKey, Keys, Steps, Submit};
 use crate::options::BackendName;
 
 /// A system that is measured beside Leasehold.
@@ -76,8 +76,11 @@ static PEERS: [Peer; 5] = [
         launch: Launch::Offline("restate.js"),
         keeps: "keeps the journal of a finished invocation for a day by default. Each append waits for the sync of \
                 its log in RocksDB. Its drain ends at the last handler, before that completion is stored.",
-        default: Setting { text: "default (24 partitions)", figures: &[Submit, Steps] },
-        fastest: Setting { text: "1 partition, 256 invocations, no journal kept", figures: &[Drain, Submit, Steps] },
+        default: Setting { text: "default (24 partitions)", figures: &[Submit, Steps, Ask, HotKey, Keys] },
+        fastest: Setting {
+            text: "1 partition, 256 invocations, no journal kept",
+            figures: &[Drain, Submit, Steps, Ask, HotKey, Keys],
+        },
     },
 ];
 

@@ -20,9 +20,14 @@ pub(super) enum Figure {
     Bulk,
     Submit,
     Steps,
+    Ask,
+    HotKey,
+    Keys,
 }
 
 impl Figure {
+    pub const OF_ACTORS: [Self; 3] = [Self::Ask, Self::HotKey, Self::Keys];
+
     /// Returns its name in JSON and in the output of a peer.
     pub const fn name(self) -> &'static str {
         match self {
@@ -30,6 +35,9 @@ impl Figure {
             Self::Bulk => "bulk",
             Self::Submit => "submit",
             Self::Steps => "steps",
+            Self::Ask => "ask",
+            Self::HotKey => "hot",
+            Self::Keys => "keys",
         }
     }
 
@@ -39,6 +47,9 @@ impl Figure {
             Self::Bulk => "bulk submit",
             Self::Submit => "submit, 16 callers",
             Self::Steps => "ten steps, 16 callers",
+            Self::Ask => "ask, 1 caller",
+            Self::HotKey => "backlog of one key",
+            Self::Keys => "ask of a new key, 16 callers",
         }
     }
 }
@@ -93,7 +104,8 @@ impl Results {
     /// Of the other peers, a default meets our first setting, and a fastest setting meets our best.
     pub fn rows(&self) -> Vec<Row<'_>> {
         let mut rows = Vec::new();
-        for figure in [Figure::Drain, Figure::Bulk, Figure::Submit, Figure::Steps] {
+        for figure in [Figure::Drain, Figure::Bulk, Figure::Submit, Figure::Steps].into_iter().chain(Figure::OF_ACTORS)
+        {
             let (ours, theirs): (Vec<_>, Vec<_>) =
                 self.0.iter().filter(|series| series.figure == figure).partition(|series| series.system == OURS);
             let (Some(our_best), Some(their_best)) = (best(&ours), best(&theirs)) else { continue };

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The longest run of one program, for each 10,000 jobs.
-const PATIENCE: Duration = Duration::from_mins(2);
+const PATIENCE: Duration = Duration::from_mins(5);
 
 /// Starts a program as the first process of new namespaces. All processes in them end with it.
 const OFFLINE: [&str; 10] = [
@@ -97,7 +97,7 @@ pub(super) async fn round(peer: &Peer, site: &Site, installed: &Installed, count
 }
 
 /// Returns all output of a program. It inherits no variable, so that none points it to another server.
-async fn run(command: Vec<String>, patience: Duration) -> BenchResult<String> {
+pub(super) async fn run(command: Vec<String>, patience: Duration) -> BenchResult<String> {
     let words: Vec<_> = command.iter().map(String::as_str).collect();
     let variables = [("PATH".to_owned(), "/usr/sbin:/usr/bin:/sbin:/bin".to_owned())];
     let program = Program::start(Path::new(words[0]), &words[1..], &variables)?;
@@ -112,7 +112,7 @@ async fn run(command: Vec<String>, patience: Duration) -> BenchResult<String> {
 }
 
 /// Reads `figure NAME FINISHED SECONDS whole|cut`. Returns the rate, and whether the run was cut off.
-fn parse(output: &str, figure: Figure, count: usize) -> BenchResult<(f64, bool)> {
+pub(super) fn parse(output: &str, figure: Figure, count: usize) -> BenchResult<(f64, bool)> {
     let (name, opening) = (figure.name(), format!("figure {} ", figure.name()));
     let line = output.lines().find_map(|line| line.strip_prefix(&opening)).ok_or(format!("no figure of {name}"))?;
     let [finished, seconds, end @ ("whole" | "cut")] = line.split(' ').collect::<Vec<_>>()[..] else {

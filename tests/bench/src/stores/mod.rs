@@ -85,6 +85,11 @@ pub(super) trait Store: Send + Sync {
     /// Returns the write counts so far. Cheap, and exact while nothing is being written.
     async fn counts(&self) -> BenchResult<Counts>;
 
+    /// Returns its file, if it is one.
+    fn file(&self) -> Option<std::path::PathBuf> {
+        None
+    }
+
     /// Returns the meter of the open store.
     fn meter(&self) -> BenchResult<Meter>;
 

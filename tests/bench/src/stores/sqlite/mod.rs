@@ -137,6 +137,10 @@ impl Store for File {
         })
     }
 
+    fn file(&self) -> Option<PathBuf> {
+        Some(self.path())
+    }
+
     fn meter(&self) -> BenchResult<Meter> {
         let backend = self.backend.clone().ok_or("the store is not open")?;
         Ok(Arc::new(move || {

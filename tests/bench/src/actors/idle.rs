@@ -1,0 +1,63 @@
+//! `bench idle-actors`: a node that starts on very many actors at rest, beside one that starts on none.
+//!
+//! Each actor has had one message, and every tenth has a reminder for the next day. Memory is measured on SQLite,
+//! in a new process for each store.
+
+use super::tally::{self, ADD, ADD_TOMORROW_TOO};
+use crate::options::Common;
+use crate::rig::Rig;
+use crate::{BenchResult, idle, machine, stores, waiting};
+use leasehold_core::record::KeptKind;
+use serde_json::json;
+use std::num::{NonZeroU32, NonZeroUsize};
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Args {
+    #[command(flatten)]
+    common: Common,
+    /// The number of actors.
+    #[arg(long, default_value = "1000000")]
+    actors: NonZeroUsize,
+    /// The time for which idle requests are counted.
+    #[arg(long, default_value = "60")]
+    seconds: NonZeroU32,
+}
+
+/// Runs the bench. Fails if actors at rest cost requests, or if the node reads one of them.
+pub(crate) async fn run(args: &Args) -> BenchResult<()> {
+    let (place, count) = (stores::open(&args.common)?, args.actors.get());
+    let mut report = args.common.report("idle-actors");
+    report.note(&place.settings().await?);
+    let (rig, counter) = Rig::counted(place.fresh().await?).await?;
+    let fill = async {
+        let first = |key: usize| (key.to_string(), if key.is_multiple_of(10) { ADD_TOMORROW_TOO } else { ADD }, 0);
+        tally::tell(&rig, 0..count, first).await?;
+        tally::ended(&counter, count).await
+    };
+    tally::crew(&rig, None).await?.during(fill).await?;
+    let states = counter.take().written.get(&KeptKind::ActorState).copied().unwrap_or(0);
+    report.must("actors", states as f64, "states", count as f64..=count as f64);
+
+    let (rig, counter) = Rig::counted(rig.close().await).await?;
+    let (empty, _) = Rig::counted(Rig::fresh(&*place).await?.close().await).await?;
+    let rest = async {
+        rig.pause(idle::SETTLE).await;
+        idle::compare(&rig, &empty, args.seconds, &mut report).await
+    };
+    tally::crew(&rig, None).await?.during(tally::crew(&empty, None).await?.during(rest)).await?;
+    let (read, kinds) = (counter.take().read, [KeptKind::Mailbox, KeptKind::MailboxPage, KeptKind::ActorState]);
+    let reads: usize = kinds.iter().filter_map(|kind| read.get(kind)).sum();
+    report.must("reads_of_actors", reads as f64, "reads", ..=0.0);
+    tally::verify(&rig, "0", 1).await?;
+
+    let cache_mib = rig.node.engine().env().options.cache_bytes >> 20;
+    let (full, empty, dir) = (rig.close().await, empty.close().await, machine::durable_folder(&args.common)?);
+    if let Some((full, empty)) = full.file().zip(empty.file()) {
+        let (with, without) = (waiting::child(&dir, &full, 0)?, waiting::child(&dir, &empty, 0)?);
+        report.add("rss_mib", with, "MiB", &[("actors", json!(count))]);
+        report.add("rss_over_empty_mib", with - without, "MiB", &[("aim", json!(cache_mib))]);
+    }
+    full.remove().await?;
+    empty.remove().await?;
+    report.verdict()
+}

@@ -1,0 +1,140 @@
+//! A store that counts its reads and writes by the kind of record, for the benches.
+
+use super::watched::delegate_backend;
+use async_trait::async_trait;
+use leasehold_backend::{
+    Backend, Batch, DueEntry, Ended, ExpiredLease, ExpiredLeaseCursor, Hints, InboxEntry, Loaded, LoggedEvent, NodeRow,
+    PartOutcome, ReadyGroup, StoreIdentity, StoreResult, StoredIndex, Taken,
+};
+use leasehold_core::event::EventId;
+use leasehold_core::handle::BackendTag;
+use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, NodeId};
+use leasehold_core::partition::{Partition, PartitionConfig};
+use leasehold_core::record::{Attempt, BlobKey, Execution, KeptKind, KeptRange, Record, RecordKey};
+use leasehold_core::time::TimestampMs;
+use std::collections::BTreeMap;
+use std::ops::Deref;
+use std::sync::Arc;
+use tokio::sync::{RwLock, watch};
+use uuid::Uuid;
+
+/// The counts since they were last taken.
+#[derive(Debug, Default)]
+pub struct Traffic {
+    /// Calls of `commit`.
+    pub commits: usize,
+    /// The commits in which each partition had a part.
+    pub parts: BTreeMap<Partition, usize>,
+    /// Writes and deletions of records and blobs. Events are left out.
+    pub rows: usize,
+    /// The writes and deletions of each kind of kept record.
+    pub written: BTreeMap<KeptKind, usize>,
+    /// The loads and scans of each kind.
+    pub read: BTreeMap<KeptKind, usize>,
+    /// New executions.
+    pub created: usize,
+    /// Executions that have ended.
+    pub ended: usize,
+}
+
+impl Traffic {
+    fn count(&mut self, batch: &Batch) {
+        self.commits += 1;
+        for part in &batch.parts {
+            *self.parts.entry(part.expected.partition).or_default() += 1;
+            self.rows += part.changes.changes.len() + part.changes.blobs.len();
+            for change in &part.changes.changes {
+                if let RecordKey::Named(key) = &change.key {
+                    *self.written.entry(key.kind).or_default() += 1;
+                }
+                let [old, new] = [&change.old, &change.new]
+                    .map(|record| Some(record.as_ref()?.as_execution()?.vector().is_terminal()));
+                self.created += usize::from(old.is_none() && new.is_some());
+                self.ended += usize::from(old != new && new == Some(true));
+            }
+        }
+    }
+}
+
+/// The counts of one store.
+#[derive(Debug, Default)]
+pub struct Counter {
+    traffic: watch::Sender<Traffic>,
+    /// While it is locked for writing, no partition can load the mark that it needs to receive posts.
+    pub post_marks: RwLock<()>,
+}
+
+impl Counter {
+    /// Returns a store whose calls it counts.
+    pub fn before(self: &Arc<Self>, store: Arc<dyn Backend>) -> Arc<dyn Backend> {
+        Arc::new(Counted { store: Counting(store, self.clone()) })
+    }
+
+    /// Returns the counts, and begins anew.
+    pub fn take(&self) -> Traffic {
+        self.traffic.send_replace(Traffic::default())
+    }
+
+    /// Waits until the counts meet a condition.
+    pub async fn until(&self, is_met: impl Fn(&Traffic) -> bool) {
+        self.traffic.subscribe().wait_for(is_met).await.expect("the sender lives as long as the counter");
+    }
+
+    fn read(&self, kind: KeptKind) {
+        self.traffic.send_modify(|traffic| *traffic.read.entry(kind).or_default() += 1);
+    }
+}
+
+/// Its methods come before those of the store.
+struct Counting(Arc<dyn Backend>, Arc<Counter>);
+
+impl Deref for Counting {
+    type Target = dyn Backend;
+
+    fn deref(&self) -> &Self::Target {
+        self.0.as_ref()
+    }
+}
+
+impl Counting {
+    async fn commit(&self, batch: &Batch) -> StoreResult<Vec<PartOutcome>> {
+        let outcomes = self.0.commit(batch).await?;
+        self.1.traffic.send_modify(|traffic| traffic.count(batch));
+        Ok(outcomes)
+    }
+
+    async fn load(&self, partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {
+        for key in keys {
+            let RecordKey::Named(key) = key else { continue };
+            self.1.read(key.kind);
+            if key.kind == KeptKind::PostMark {
+                drop(self.1.post_marks.read().await);
+            }
+        }
+        self.0.load(partition, keys, blobs).await
+    }
+
+    async fn scan_kept(
+        &self,
+        partition: Partition,
+        range: KeptRange,
+        after: Option<&RecordKey>,
+        limit: usize,
+    ) -> StoreResult<Vec<Record>> {
+        self.1.read(range.kind);
+        self.0.scan_kept(partition, range, after, limit).await
+    }
+}
+
+struct Counted {
+    store: Counting,
+}
+
+impl Counted {
+    /// Holds nothing during a call.
+    const fn enter(&self) -> &Self {
+        self
+    }
+}
+
+delegate_backend!(Counted);
