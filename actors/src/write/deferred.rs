@@ -7,9 +7,9 @@ use crate::env::store_error::engine_error;
 use futures::future::join_all;
 use leasehold_contract::{EngineError, EngineResult};
 use leasehold_core::command::limits::{ApplyEffects, StopLease};
-use leasehold_core::command::{Command, Defer, Operation, RunDeferred};
+use leasehold_core::command::{Command, Defer, Operation, ReceivePosts, RunDeferred};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::{Effect, KeptKind, Named, Record, Timer};
+use leasehold_core::record::{Effect, Intent, KeptKind, Named, PostPlace, Record, Timer};
 use leasehold_core::time::TimestampMs;
 use leasehold_protocol::decode_command;
 use std::sync::Arc;
@@ -20,11 +20,29 @@ const TIMERS: usize = 128;
 /// The time after which a due timer that did not fire is tried again.
 pub(crate) const RETRY_MS: u64 = 1000;
 
-/// Returns once the target has stored the effects, in their order.
-pub(crate) async fn deliver(router: &Router, home: Partition, effects: Vec<Effect>) -> EngineResult<()> {
+/// Returns once the target has stored the effects. Posts keep their order, and so do all others.
+///
+/// Posts go last, because a full store holds them up.
+pub(crate) async fn deliver(
+    router: &Router,
+    sender: Partition,
+    home: Partition,
+    intents: &[Arc<Intent>],
+) -> EngineResult<()> {
     if !router.env().options.partitions.contains(home) {
         tracing::warn!(partition = %home, "an intent is dropped, because its partition does not exist");
         return Ok(());
+    }
+    let (mut effects, mut posts) = (Vec::new(), Vec::new());
+    for intent in intents {
+        for (index, effect) in (0..).zip(&intent.effects) {
+            match effect.clone() {
+                Effect::Post(post) => {
+                    posts.push((PostPlace { epoch: intent.epoch, number: intent.number, index }, post))
+                }
+                other => effects.push(other),
+            }
+        }
     }
     let is_on_limit = |effect: &Effect| !matches!(effect, Effect::Stop(_) | Effect::Command(_));
     for effects in effects.chunk_by(|one, next| is_on_limit(one) && is_on_limit(next)) {
@@ -33,6 +51,10 @@ pub(crate) async fn deliver(router: &Router, home: Partition, effects: Vec<Effec
             [Effect::Command(command)] => _ = run(router, decode_command(command.bytes())?, None).await?,
             _ => router.submit(ApplyEffects { home, effects: effects.to_vec() }).await?,
         }
+    }
+    while !posts.is_empty() {
+        let count = router.submit(ReceivePosts { home, sender, posts: posts.clone() }).await?;
+        posts.drain(..count);
     }
     Ok(())
 }

@@ -32,6 +32,7 @@ pub(crate) fn count_fitting(tasks: &[Assignment]) -> usize {
         bytes += task.payload.len() + task.tags.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>();
         bytes += task.suspension.as_deref().map_or(0, crate::write::last_suspension::bytes);
         bytes += task.steps.as_ref().map_or(0, crate::write::task_steps::bytes);
+        bytes += task.actor.as_ref().map_or(0, |actor| actor.size());
         bytes <= POLL_BYTES_MAX
     };
     tasks.iter().take_while(fits).count()

@@ -5,7 +5,7 @@ use crate::inbox::InboxRows;
 use crate::nodes::Nodes;
 use crate::partition::PartitionData;
 use leasehold_backend::upgrade::{FORMAT, FORMAT_BEFORE_SWITCH};
-use leasehold_backend::{Batch, Clock, NodeRow, PartOutcome, Setting, StoreError, StoreIdentity, StoreResult};
+use leasehold_backend::{Batch, Clock, NodeRow, Part, PartOutcome, Setting, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::{BlobKey, RecordKey};
@@ -61,6 +61,8 @@ pub(crate) struct Data {
     pub inbox: Option<InboxRows>,
     late: Vec<Late>,
     counts: LateCommits,
+    /// The applied parts, once a test has asked for them.
+    history: Option<Vec<Part>>,
 }
 
 impl MemoryStore {
@@ -83,8 +85,19 @@ impl MemoryStore {
             inbox: None,
             late: Vec::new(),
             counts: LateCommits::default(),
+            history: None,
         };
         Self { data: Arc::new(Mutex::new(data)) }
+    }
+
+    /// Keeps every part that is applied from now on.
+    pub fn keep_commits(&self) {
+        self.with(|data| data.history = Some(Vec::new()));
+    }
+
+    /// Returns the parts that were applied since the last call, in order.
+    pub fn take_commits(&self) -> Vec<Part> {
+        self.with(|data| data.history.as_mut().map(std::mem::take).unwrap_or_default())
     }
 
     /// The same store, open to outside writers.
@@ -230,6 +243,9 @@ impl Data {
         for (part, outcome) in batch.parts.iter().zip(&outcomes) {
             if *outcome == PartOutcome::Applied {
                 self.partitions.entry(part.expected.partition).or_default().apply(part);
+                if let Some(history) = &mut self.history {
+                    history.push(part.clone());
+                }
                 if let Some(inbox) = &mut self.inbox {
                     inbox.remove(&part.changes.inbox);
                 }

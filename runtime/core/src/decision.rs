@@ -3,9 +3,10 @@
 use crate::error::EngineError;
 use crate::event::EventId;
 use crate::log::LogEntry;
-use crate::record::{Blob, BlobKey, Lease, Record, RecordKey, StoredCommand};
+use crate::record::{Blob, BlobKey, Lease, Post, Record, RecordKey, StoredCommand};
 use crate::time::TimestampMs;
 use std::collections::HashMap;
+use std::sync::Arc;
 
 pub use crate::command::Decision;
 
@@ -72,6 +73,8 @@ pub struct ChangeSet {
     pub inbox: Vec<i64>,
     /// Commands for other partitions, in order. The partition turns them into intents before it stages the set.
     pub sends: Vec<StoredCommand>,
+    /// Posts, in order. They become intents too.
+    pub posts: Vec<Arc<Post>>,
 }
 
 impl ChangeSet {
@@ -82,7 +85,8 @@ impl ChangeSet {
 
     /// Returns the number of rows or keys to write.
     pub fn rows(&self) -> usize {
-        self.changes.len() + self.blobs.len() + self.events.len() + self.inbox.len() + self.sends.len()
+        let effects = self.sends.len() + self.posts.len();
+        self.changes.len() + self.blobs.len() + self.events.len() + self.inbox.len() + effects
     }
 }
 
@@ -114,6 +118,7 @@ impl Merged {
         self.set.trim_log = self.set.trim_log.max(later.trim_log);
         self.set.inbox.extend(later.inbox);
         self.set.sends.extend(later.sends);
+        self.set.posts.extend(later.posts);
     }
 
     /// Returns true if there is nothing to write.

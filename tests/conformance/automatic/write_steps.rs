@@ -1,5 +1,9 @@
 //! Parks end, executions unwind and journals shrink as time passes.
 
+mod posts;
+
+pub use posts::*;
+
 use crate::case::{Case, meets};
 use crate::flows::shapes::{line, submit};
 use crate::journal::{cause, claim, entries, kinds, result, spawn, start, state};
@@ -183,6 +187,10 @@ pub async fn a_replay_resumes_the_child_that_the_unwinding_has_cancelled(case: &
 }
 
 crate::suite::cases! {
+    spread_children_enter_a_draining_lane_and_their_ends_wake_the_parent
+    a_spread_child_is_cancelled_and_resumed_with_its_parent_and_not_replayed_behind_it
+    posted_children_keep_their_order_and_only_a_completed_one_is_undone
+    one_of_two_opposite_waits_fails_as_a_deadlock
     a_replacement_starts_after_the_late_body_of_its_holder_is_undone
     a_replay_resumes_the_child_that_the_unwinding_has_cancelled
     a_sleep_ends_with_woke_and_the_timeout_bounds_one_run

@@ -9,6 +9,7 @@ pub(crate) use page::list_steps;
 use crate::engine::EngineHandle;
 use leasehold_contract::{EngineResult, MessageSent, ReplaySteps, Replayed, SendMessage, StepsWritten, WriteSteps};
 use leasehold_core::command::{AppendSteps, Minted};
+use leasehold_core::ids::ExecutionId;
 use leasehold_core::steps::WRITE_SPAWNS_MAX;
 
 pub(crate) async fn write_steps(engine: &EngineHandle, args: WriteSteps) -> EngineResult<StepsWritten> {
@@ -23,5 +24,18 @@ pub(crate) async fn send_message(engine: &EngineHandle, args: SendMessage) -> En
 }
 
 pub(crate) async fn replay_steps(engine: &EngineHandle, args: ReplaySteps) -> EngineResult<Replayed> {
+    check_replay(engine, args.execution_id).await?;
     engine.submit(args.execution_id, args).await
+}
+
+/// Refuses the replay of a posted child that would go behind its parent's back. The rule judges all other children.
+pub(crate) async fn check_replay(engine: &EngineHandle, id: ExecutionId) -> EngineResult<()> {
+    const OP: &str = "replay_execution";
+    if let Some(child) = engine.find(OP, id).await?.filter(|child| child.is_posted())
+        && let Some(link) = child.parent()?
+        && let Some(parent) = engine.find(OP, link.id).await?
+    {
+        parent.check_replay_of(&child)?;
+    }
+    Ok(())
 }

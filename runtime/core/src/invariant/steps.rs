@@ -111,10 +111,11 @@ pub fn check_journal(execution: &Execution, seqs: &[u64], has_timer: bool) -> Re
 /// The first rule that does not hold.
 pub fn check_child(child: &Execution, parent: Option<&Execution>) -> Result<(), Violation> {
     let Some(link) = readable(child, child.parent())? else { return Ok(()) };
-    ensure(child, link.id.home() == child.id.home(), "a child lies in its parent's partition")?;
+    ensure(child, child.is_posted() || link.id.home() == child.id.home(), "a child lies in its parent's partition")?;
     let Some(parent) = parent.filter(|parent| parent.spec.created_at == link.created_at) else { return Ok(()) };
     let journal = readable(parent, parent.journal())?.unwrap_or_default();
     ensure(child, link.seq <= journal.length, "a child's spawn is in its parent's journal")?;
     let is_awaited = !link.is_reported && link.role != ChildRole::Detached && link.is_heard_by(parent, &journal);
-    ensure(child, !is_awaited || journal.open_children > 0, "a parent counts its open children")
+    // A posted child may not have heard yet that its parent has stopped waiting.
+    ensure(child, !is_awaited || child.is_posted() || journal.open_children > 0, "a parent counts its open children")
 }

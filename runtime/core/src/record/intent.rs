@@ -1,10 +1,11 @@
 //! Defines the effects that one partition has on another, and the record that carries them.
 
 use super::limits::{LimitId, Slot, Stop, Waiter};
-use super::{KeptKind, Named, RecordKey, StoredCommand};
+use super::{KeptKind, Named, Post, RecordKey, StoredCommand};
 use crate::ids::{BudgetId, ExecutionId, QuotaPolicyId};
 use crate::partition::{Partition, PartitionConfig};
 use bincode::{Decode, Encode};
+use std::sync::Arc;
 
 const EFFECT_WEIGHT_MIN: usize = 2048;
 
@@ -31,9 +32,16 @@ pub enum Effect {
     Stop(Stop),
     /// Decides a command. It may arrive again, also after later ones. A refusal by its rule is final.
     Command(StoredCommand),
+    /// Applies a post. Its target recognises a repeat by the place of this effect.
+    Post(Arc<Post>),
 }
 
 impl Effect {
+    /// Returns the post, if it is one.
+    pub const fn as_post(&self) -> Option<&Arc<Post>> {
+        if let Self::Post(post) = self { Some(post) } else { None }
+    }
+
     /// Returns the partition that applies it.
     pub fn target(&self, config: &PartitionConfig) -> Partition {
         match self {
@@ -44,6 +52,7 @@ impl Effect {
             Self::Forget(id, _) | Self::Refund(id, _) => LimitId::Budget(*id).home(config),
             Self::Stop(stop) => stop.execution_id.home(),
             Self::Command(command) => command.subject().partition(config),
+            Self::Post(post) => post.to.home(),
         }
     }
 
@@ -51,6 +60,7 @@ impl Effect {
     pub fn weight(&self) -> usize {
         match self {
             Self::Command(command) => command.bytes().len().max(EFFECT_WEIGHT_MIN),
+            Self::Post(post) => post.size().max(EFFECT_WEIGHT_MIN),
             _ => EFFECT_WEIGHT_MIN,
         }
     }

@@ -1,7 +1,9 @@
 //! Defines the request for a child or an undo.
 
 use super::value::{Binary, JsonText, either, present, spell};
+use crate::error::{EngineError, ValidationKind};
 use crate::ids::LaneId;
+use crate::mailbox::MailboxPolicy;
 use crate::time::TimestampMs;
 use bincode::{Decode, Encode};
 use bytes::Bytes;
@@ -9,7 +11,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
-/// An execution that a step creates, in its parent's namespace and partition.
+/// An execution that a step creates, in its parent's namespace. It lies in its parent's partition, unless its policy
+/// has `mailbox` or `"spread": true`.
 // Stores keep the fields of an undo by position. A further one goes into a tag of `StoredStep`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema, Encode, Decode)]
 #[non_exhaustive]
@@ -52,7 +55,32 @@ pub struct ChildRequest {
     pub detached: bool,
 }
 
+/// The members of a child's policy that need format 5.
+#[derive(Default, PartialEq, Deserialize)]
+#[serde(default)]
+pub(crate) struct Routing {
+    pub mailbox: Option<MailboxPolicy>,
+    pub spread: bool,
+    fair_key: Option<String>,
+}
+
+impl Routing {
+    /// Returns true if a post creates the child.
+    pub const fn is_posted(&self) -> bool {
+        self.spread || self.mailbox.is_some()
+    }
+}
+
 impl ChildRequest {
+    /// Reads those members. It leaves a policy that is no object for the create to refuse.
+    pub(crate) fn routing(&self) -> Result<Routing, EngineError> {
+        let Some(json) = self.policy.as_ref().map(JsonText::bytes).filter(|json| json.starts_with(b"{")) else {
+            return Ok(Routing::default());
+        };
+        serde_path_to_error::deserialize(&mut serde_json::Deserializer::from_slice(json))
+            .map_err(|error| EngineError::validation(ValidationKind::InvalidPolicyJson, error.to_string()))
+    }
+
     /// Returns a request without payload.
     pub fn new(execution_kind: impl Into<String>) -> Self {
         Self { execution_kind: execution_kind.into(), ..Self::default() }

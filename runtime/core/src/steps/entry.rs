@@ -89,7 +89,8 @@ pub struct NewEntry {
     /// The duration of the try, for a `result` or an `error`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub took_ms: Option<u64>,
-    /// The child that reverses a `result` if the execution ends without success.
+    /// The child that reverses a `result` if the execution ends without success. A `spawn` whose child has
+    /// `mailbox` or `spread` in its policy may have one too. It runs only if that child has completed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo: Option<Box<ChildRequest>>,
     /// The `seq` of the message that a `result` takes, of the forgotten spawn whose child a `spawn` asks to adopt,
@@ -180,7 +181,7 @@ pub struct StepEntry {
     /// The duration of the try.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub took_ms: Option<u64>,
-    /// The child that reverses this `result`.
+    /// The child that reverses this `result` or `spawn`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo: Option<Box<ChildRequest>>,
     /// The `seq` of the message that a `result` takes, of the `spawn` of an `ended`, of the earlier spawn of an
@@ -199,7 +200,7 @@ pub struct StepEntry {
     /// The child of a `spawn`, an `ended` or a `kept`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub child_id: Option<ExecutionId>,
-    /// The `seq` of the `result` whose undo a `spawn` starts, or that is `kept`.
+    /// The `seq` of the step whose undo a `spawn` starts, or that is `kept`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undoes: Option<u64>,
     /// The steps that a `forget` names.

@@ -7,6 +7,7 @@ mod entry;
 mod head;
 mod items;
 mod marks;
+mod posted;
 mod stored;
 mod value;
 
@@ -26,6 +27,9 @@ pub use items::task_steps;
 #[doc(hidden)]
 pub use marks::KeptStep;
 pub(crate) use marks::{Awaiting, Linger, Marks, Predecessor};
+#[doc(hidden)]
+pub use posted::PostedSpawn;
+pub(crate) use posted::{BlocksMailbox, Posted, Remains, Tie};
 #[doc(hidden)]
 pub use stored::{MessageKey, PART_BYTES, StepBytes, StoredStep};
 pub use value::{Binary, JsonText};

@@ -1,7 +1,7 @@
 //! Defines the records of a journal. Their names begin with the execution's uuid.
 
 use super::head::Sums;
-use super::{Binary, EntryKind, JsonText, StepEntry};
+use super::{Binary, EntryKind, JsonText, PostedSpawn, StepEntry};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::record::{Extensions, KeptKind, Kinded, Named, Record, RecordKey};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 /// The most bytes of a value that one record holds.
 pub const PART_BYTES: usize = 64 << 10;
 
-/// The record of an entry, with the first part of its value. It never changes.
+/// The record of an entry, with the first part of its value. Only its tags change.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct StoredStep {
     execution_id: ExecutionId,
@@ -76,6 +76,17 @@ impl StoredStep {
     /// Returns the kind of the entry.
     pub const fn kind(&self) -> EntryKind {
         self.entry.kind
+    }
+
+    /// Returns what is known of its child, if it is a spawn whose child a post creates.
+    pub fn posted(&self) -> Result<Option<PostedSpawn>, EngineError> {
+        self.extensions.get()
+    }
+
+    pub(crate) fn with_posted(&self, tag: &PostedSpawn) -> Result<Self, EngineError> {
+        let mut next = self.clone();
+        next.extensions.set(tag)?;
+        Ok(next)
     }
 
     /// Returns the size of the entry with its whole value.

@@ -1,7 +1,8 @@
 //! Stages commands for a later time or for another partition.
 
 use super::View;
-use crate::record::{Kinded, StoredCommand, Timer};
+use crate::ids::ExecutionId;
+use crate::record::{Kinded, Post, PostBody, StoredCommand, Timer};
 use crate::time::TimestampMs;
 use std::sync::Arc;
 
@@ -24,5 +25,10 @@ impl View<'_> {
     /// Stages a command for another partition. It is sent at least once, so a repeat must do no harm.
     pub fn send(&mut self, command: StoredCommand) {
         self.set.sends.push(command);
+    }
+
+    /// Stages a post for an execution of any partition. It takes effect once.
+    pub(crate) fn post(&mut self, to: ExecutionId, at: TimestampMs, body: PostBody) {
+        self.set.posts.push(Arc::new(Post { to, at, body }));
     }
 }

@@ -65,6 +65,8 @@ pub struct World {
     pub asked: Vec<Vec<Need>>,
     /// The most rows any command wrote.
     pub largest: usize,
+    /// The posts that no test has delivered yet.
+    pub posts: Vec<Arc<leasehold_core::record::Post>>,
     minted: u128,
 }
 
@@ -104,6 +106,7 @@ impl World {
             last: ChangeSet::default(),
             asked: Vec::new(),
             largest: 0,
+            posts: Vec::new(),
             minted: 0,
         }
     }
@@ -180,6 +183,7 @@ impl World {
             };
         }
         self.largest = self.largest.max(set.rows());
+        self.posts.extend(set.posts.iter().cloned());
         self.last = set.clone();
         checks::check_at_rest(self, set);
     }

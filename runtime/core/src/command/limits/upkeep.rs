@@ -58,7 +58,7 @@ pub(super) fn apply(books: &mut Books<'_, '_>, effect: &Effect) -> Result<(), En
         }
         Effect::Forget(budget, id) => drop(take_ledger(books, budget, id)),
         Effect::Refund(budget, id) => refund(books, budget, id)?,
-        Effect::Stop(_) | Effect::Command(_) => {
+        Effect::Stop(_) | Effect::Command(_) | Effect::Post(_) => {
             return Err(EngineError::corruption("intent", "target", "the effect is not one on a limit"));
         }
     }

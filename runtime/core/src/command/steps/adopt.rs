@@ -1,12 +1,13 @@
 //! Runs an earlier child or undo again under a new spawn, so that it keeps its finished steps and its keys.
 
 use super::ledger::Ledger;
-use crate::command::{CreateExecution, ReplayExecution};
+use crate::command::{CreateExecution, ReplayExecution, mailbox};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::record::{BlobKey, BlobKind, Execution};
-use crate::steps::{ChildRole, EntryKind, Parent, StepEntry, StoredStep};
+use crate::state::PublicState;
+use crate::steps::{ChildRole, EntryKind, Parent, PostedSpawn, Remains, StepEntry, StoredStep};
 use crate::view::View;
 use serde_json::Value;
 use std::sync::Arc;
@@ -15,6 +16,19 @@ use std::sync::Arc;
 fn is_same_payload(first: &[u8], second: &[u8]) -> bool {
     let read = |bytes| serde_json::from_slice::<Value>(bytes).ok();
     first == second || read(first).is_some_and(|value| Some(value) == read(second))
+}
+
+/// Returns the reason why a spawn cannot adopt the posted child of an earlier one.
+fn obstacle(earlier: &PostedSpawn, wanted: &PostedSpawn) -> Option<&'static str> {
+    match earlier.end {
+        _ if earlier.is_superseded => Some("was undone or has a later spawn"),
+        _ if earlier.identity != wanted.identity => Some("had another kind, payload or mailbox"),
+        Some((_, Remains::Nothing)) => Some("could not be started"),
+        Some((outcome, Remains::Execution)) if outcome != PublicState::Completed => {
+            (earlier.options != wanted.options).then_some("had other options")
+        }
+        _ => None,
+    }
 }
 
 impl Ledger {
@@ -26,21 +40,36 @@ impl Ledger {
     }
 
     /// Resumes the child of the spawn `of`, and returns it. Otherwise returns the reason why `wanted` must be created.
+    ///
+    /// A posted child is judged by the tag of its spawn, and resumed when the post lands.
     pub(super) fn adopt(
         &mut self,
         view: &mut View<'_>,
         context: &Context,
         (name, of): (Option<&str>, u64),
-        wanted: &CreateExecution,
+        (wanted, posted): (&CreateExecution, Option<&PostedSpawn>),
     ) -> Result<Result<ExecutionId, String>, Rejection> {
         // A miss must not end the rule, so that one load serves all spawns of a write.
         let spawn = view.named::<StoredStep>(&StoredStep::key_of(self.execution.id, of));
         let fits =
             |entry: &&StepEntry| (entry.kind, entry.name.as_deref(), entry.undoes) == (EntryKind::Spawn, name, None);
-        let Some(id) = spawn.as_ref().map(|spawn| &spawn.entry).filter(fits).and_then(|entry| entry.child_id) else {
+        let id = spawn.as_ref().map(|spawn| &spawn.entry).filter(fits).and_then(|entry| entry.child_id);
+        let Some((spawn, id)) = spawn.zip(id) else {
             return Ok(Err(format!("entry {of} is no earlier spawn of this name")));
         };
         let anew = |why: &str| Ok(Err(format!("its earlier child {id} {why}, so a new one runs under new keys")));
+        match (spawn.posted()?, posted) {
+            (None, None) => {}
+            (Some(_), Some(_)) if of <= self.journal.restarted_at => return anew("is from before a restart"),
+            (Some(earlier), Some(wanted)) => {
+                if let Some(why) = obstacle(&earlier, wanted) {
+                    return anew(why);
+                }
+                self.retag(view, &spawn, |tag| tag.is_superseded = true)?;
+                return Ok(Ok(id));
+            }
+            _ => return anew("had other options"),
+        }
         let Some(child) = self.own(view, id)? else { return anew("was removed") };
         let Some(link) = child.parent()?.filter(|link| link.seq == of) else { return anew("has a later spawn") };
         let payload = view.blob(BlobKey { execution: id.uuid(), kind: BlobKind::Payload }).unwrap_or_default();
@@ -58,16 +87,23 @@ impl Ledger {
             if child.flow_id.is_some() {
                 return anew("has joined a flow");
             }
-            self.resume(view, context, &Execution { deadline_at: wanted.deadline_at, ..(*child).clone() })?;
+            let child = Execution { deadline_at: wanted.deadline_at, ..(*child).clone() };
+            resume(view, context, &child, self.execution.id, self.execution.keeps_steps())?;
         }
         self.journal.open_children -= u64::from(!link.is_reported && link.role == ChildRole::Attached);
         Ok(Ok(id))
     }
+}
 
-    /// Replays a settled child or undo, whatever its own limit of replays.
-    pub(super) fn resume(&self, view: &mut View<'_>, context: &Context, child: &Execution) -> Result<(), Rejection> {
-        let requested_by = Some(format!("its parent {}", self.execution.id));
-        let replay = ReplayExecution { execution_id: child.id, requested_by, reason: None };
-        replay.reopen(view, context, child, false).map(drop)
-    }
+/// Replays a settled child or undo, whatever its own limit of replays.
+pub(super) fn resume(
+    view: &mut View<'_>,
+    context: &Context,
+    child: &Execution,
+    parent: ExecutionId,
+    keeps_steps: bool,
+) -> Result<(), Rejection> {
+    let requested_by = Some(format!("its parent {parent}"));
+    ReplayExecution { execution_id: child.id, requested_by, reason: None }.reopen(view, context, child, false)?;
+    mailbox::after_adoption(view, context, child.id, keeps_steps)
 }

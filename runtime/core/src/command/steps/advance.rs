@@ -1,13 +1,13 @@
 //! Deletes entries below the floor, cancels children and starts undos, a few entries at a time.
 
-use super::AdvanceJournal;
 use super::ledger::{self, Ledger};
+use super::{AdvanceJournal, adopt};
 use crate::command::flow::{FlowView, Halt, On, member_step};
 use crate::command::{CancelExecution, CommandSource, FenceTriple, Step, Subject};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::partition::fnv1a64;
-use crate::record::{Named, RecordKey};
+use crate::record::{Named, PostBody, RecordKey};
 use crate::steps::{ChildRole, EntryKind, Parent, Span, StepEntry, StoredStep, Unwinding};
 use crate::view::{Need, View};
 use sha1::{Digest, Sha1};
@@ -46,29 +46,44 @@ fn trim(view: &mut View<'_>, on: &On<'_>, ledger: &mut Ledger) -> Result<(), Hal
     Ok(())
 }
 
+/// Cancels a child if it is open and attached to this spawn. Returns true if that has ended a member of a flow.
+pub(in crate::command) fn cancel_child(
+    view: &mut FlowView<'_>,
+    on: &On<'_>,
+    execution_id: ExecutionId,
+    (parent, seq): (ExecutionId, u64),
+    reason: &str,
+) -> Result<bool, Halt> {
+    let child = view.view.find_execution(execution_id);
+    let Some(child) = child.filter(|child| !child.vector().is_terminal()) else { return Ok(false) };
+    let is_own = |link: &Parent| (link.id, link.seq, link.role) == (parent, seq, ChildRole::Attached);
+    let Some(link) = child.parent()?.filter(is_own) else { return Ok(false) };
+    let mut marked = (*child).clone();
+    marked.set_extension(&Parent { by_parent: true, ..link })?;
+    view.view.put_execution(Arc::new(marked));
+    let (reason, source) = (reason.to_owned(), CommandSource::Custom("parent".to_owned()));
+    member_step::decide(&CancelExecution { execution_id, reason, source, fence: FenceTriple::NONE }, view, on)?;
+    Ok(child.flow_id.is_some())
+}
+
 fn cancel_children(view: &mut FlowView<'_>, on: &On<'_>, ledger: &mut Ledger, spawns: Span) -> Result<(), Halt> {
-    let id = ledger.execution.id;
-    let page = page(&mut view.view, id, spawns.first..=spawns.last)?;
+    let parent = ledger.execution.id;
+    let page = page(&mut view.view, parent, spawns.first..=spawns.last)?;
     let spawned = |stored: &Arc<StoredStep>| stored.entry.child_id.filter(|_| stored.kind() == EntryKind::Spawn);
-    need(&mut view.view, page.iter().filter_map(spawned).map(Need::execution))?;
+    let near = page.iter().filter_map(spawned).filter(|child| child.home() == parent.home());
+    need(&mut view.view, near.map(Need::execution))?;
+    let reason = format!("its parent {parent} ended as {}", ledger.execution.vector().public_state());
     for stored in &page {
-        ledger.journal.spawns = Span::of(stored.seq() + 1, spawns.last);
-        let child = spawned(stored).and_then(|child| view.view.find_execution(child));
-        let Some(child) = child.filter(|child| !child.vector().is_terminal()) else { continue };
-        let is_own = |link: &Parent| (link.id, link.seq, link.role) == (id, stored.seq(), ChildRole::Attached);
-        let Some(link) = child.parent()?.filter(is_own) else { continue };
-        let mut marked = (*child).clone();
-        marked.set_extension(&Parent { by_parent: true, ..link })?;
-        view.view.put_execution(Arc::new(marked));
-        let reason = format!("its parent {id} ended as {}", ledger.execution.vector().public_state());
-        let source = CommandSource::Custom("parent".to_owned());
-        member_step::decide(
-            &CancelExecution { execution_id: child.id, reason, source, fence: FenceTriple::NONE },
-            view,
-            on,
-        )?;
+        let seq = stored.seq();
+        ledger.journal.spawns = Span::of(seq + 1, spawns.last);
+        let Some(child) = spawned(stored) else { continue };
+        let posted = stored.posted()?;
+        if posted.is_some_and(|tag| tag.is_awaited()) {
+            view.view.post(child, on.context.now, PostBody::Cancel { parent, seq, reason: reason.clone() });
+        }
         // A further decision would resolve the end of a flow's member again.
-        if child.flow_id.is_some() || view.view.staged_set().rows() >= on.limits.rows {
+        let ends_member = posted.is_none() && cancel_child(view, on, child, (parent, seq), &reason)?;
+        if ends_member || view.view.staged_set().rows() >= on.limits.rows {
             break;
         }
     }
@@ -105,7 +120,7 @@ fn undo_id(view: &mut View<'_>, ledger: &Ledger, seq: u64) -> Uuid {
     }
 }
 
-/// Starts the undo of a result. `earlier` has failed in an earlier unwinding, and runs again if it is still stored.
+/// Starts the undo of a step. `earlier` has failed in an earlier unwinding, and runs again if it is still stored.
 fn start_undo(
     view: &mut View<'_>,
     on: &On<'_>,
@@ -117,12 +132,15 @@ fn start_undo(
     let fault = |why: &str| EngineError::corruption("step", "undo", why);
     let undo = result.undo.as_deref().ok_or_else(|| fault("missing on a kept step"))?;
     let entry = StepEntry { name: result.name.clone(), undoes: Some(result.seq), ..StepEntry::new(EntryKind::Spawn) };
-    let earlier = earlier.map_or(Ok(None), |id| ledger.own(view, id))?;
-    let started = if let Some(earlier) = earlier.filter(|earlier| earlier.flow_id.is_none()) {
-        let resumed = if earlier.is_settled()? { ledger.resume(view, on.context, &earlier) } else { Ok(()) };
-        resumed.and_then(|()| Ok(ledger.link(view, entry, (earlier.id, ChildRole::Undo), on.context.now)?))
+    let is_posted = undo.routing().is_ok_and(|routing| routing.is_posted());
+    let near = earlier.filter(|_| !is_posted).map_or(Ok(None), |id| ledger.own(view, id))?;
+    let started = if let Some(near) = near.filter(|near| near.flow_id.is_none()) {
+        let (id, keeps_steps) = (ledger.execution.id, ledger.execution.keeps_steps());
+        let resumed = if near.is_settled()? { adopt::resume(view, on.context, &near, id, keeps_steps) } else { Ok(()) };
+        resumed.and_then(|()| Ok(ledger.link(view, entry, (near.id, ChildRole::Undo), on.context.now)?))
     } else {
-        let uuid = undo_id(view, ledger, result.seq);
+        // A post resumes the undo that has its id.
+        let uuid = earlier.filter(|_| is_posted).map_or_else(|| undo_id(view, ledger, result.seq), |id| id.uuid());
         ledger.spawn(view, on.context, entry, (undo, uuid))
     };
     Ok(started.map_err(|refused| fault(&refused.error.to_string()))?)
@@ -139,7 +157,9 @@ fn next_undo(view: &mut View<'_>, on: &On<'_>, ledger: &mut Ledger) -> Result<()
         let (entry, journal) = (&stored.entry, &mut ledger.journal);
         journal.undos = Span::of(undos.first, entry.seq - 1);
         let is_forgotten = journal.unwinding.as_mut().is_some_and(|unwinding| unwinding.has_forgotten(entry));
-        if entry.undo.is_some() && !is_forgotten {
+        if entry.undo.is_some() && !is_forgotten && stored.posted()?.is_none_or(|tag| tag.has_effect()) {
+            // A replay must not adopt the child whose effect is undone.
+            ledger.retag(view, &stored, |tag| tag.is_superseded = true)?;
             return start_undo(view, on, ledger, entry, None);
         }
     }

@@ -15,7 +15,7 @@ fn at_most(what: &str, count: usize, max: usize) -> Result<(), EngineError> {
     if count > max { invalid(format!("{what}: {count}, at most {max} in one write")) } else { Ok(()) }
 }
 
-pub(super) fn size(what: &str, bytes: usize, max: usize) -> Result<(), EngineError> {
+pub(in crate::command) fn size(what: &str, bytes: usize, max: usize) -> Result<(), EngineError> {
     if bytes <= max {
         return Ok(());
     }
@@ -68,7 +68,7 @@ fn fields(new: &NewEntry) -> Result<(), EngineError> {
         EntryKind::Result => (&["name"], &["value", "took_ms", "undo", "of"]),
         EntryKind::Error => (&["reason"], &["name", "category", "took_ms", TIME]),
         EntryKind::Sleep => (&["name", TIME], &[]),
-        EntryKind::Spawn => (&["name", "child"], &["of"]),
+        EntryKind::Spawn => (&["name", "child"], &["of", "undo"]),
         EntryKind::GaveUp => (&["name"], &[]),
         EntryKind::Close => (&["name", "topic"], &[]),
         EntryKind::Forget if new.floor.is_some() => (&["floor"], &["value", "from"]),
@@ -114,6 +114,11 @@ fn entry(new: &NewEntry, seen: u64, is_last: bool) -> Result<(), EngineError> {
     text::optional(text::label, "category", new.category.as_deref())?;
     size("value", new.bytes().map_or(0, bytes::Bytes::len), VALUE_BYTES_MAX)?;
     size("undo", new.undo.as_deref().map_or(0, ChildRequest::size), MESSAGE_BYTES_MAX)?;
+    if let (Some(child), Some(_)) = (&new.child, &new.undo)
+        && (child.detached || !child.routing()?.is_posted())
+    {
+        return invalid("this `spawn` takes no undo; only an attached child with `mailbox` or `spread` has one");
+    }
     let names = new.names.as_deref().unwrap_or_default();
     if names.len() > FORGET_NAMES_MAX {
         return invalid(format!("names: {}, at most {FORGET_NAMES_MAX} in one entry", names.len()));

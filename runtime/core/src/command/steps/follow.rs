@@ -8,10 +8,12 @@ use crate::error::EngineError;
 use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::log::Notice;
-use crate::record::{AT_ONCE, BlobKey, BlobKind, Execution, Record, ResultRef, StoredCommand, Timer};
+use crate::record::{AT_ONCE, BlobKey, BlobKind, Execution, PostBody, Record, ResultRef, StoredCommand, Timer};
 use crate::search::last_error;
 use crate::state::{EligibilityState, PublicState};
-use crate::steps::{Awaiting, ChildRole, EntryKind, Parent, Predecessor, STEPS_2_CAPABILITY, StepEntry, timer_name};
+use crate::steps::{
+    Awaiting, ChildRole, EntryKind, Parent, Predecessor, Remains, STEPS_2_CAPABILITY, StepEntry, timer_name,
+};
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::collections::BTreeSet;
@@ -21,7 +23,11 @@ use std::sync::Arc;
 fn concerned(view: &View<'_>) -> Vec<(Option<Arc<Execution>>, Arc<Execution>)> {
     let changed = view.staged().filter_map(|change| Some((&change.old, change.new.as_ref()?.as_execution()?)));
     let concerned = changed.filter(|(_, new)| {
-        new.has_journal() || new.has_parent() || new.has_extension::<Predecessor>() || new.has_extension::<Awaiting>()
+        new.has_journal()
+            || new.has_parent()
+            || new.is_message()
+            || new.has_extension::<Predecessor>()
+            || new.has_extension::<Awaiting>()
     });
     concerned.map(|(old, new)| (old.as_ref().and_then(Record::as_execution).cloned(), Arc::clone(new))).collect()
 }
@@ -101,43 +107,47 @@ fn end_park(view: &mut View<'_>, ledger: &mut Ledger, now: TimestampMs) -> bool 
     is_delayed
 }
 
-/// Appends the end of a settled child to the journal of its parent. Returns the parent if it has changed.
+/// Passes the end of a settled child to the journal of its parent. Returns the parent if it has changed.
 fn report(view: &mut View<'_>, id: ExecutionId, now: TimestampMs) -> Result<Option<ExecutionId>, EngineError> {
     let Some(child) = view.find_execution(id) else { return Ok(None) };
     let Some(link) = child.parent()?.filter(|link| !link.is_reported) else { return Ok(None) };
     let mut reported = (*child).clone();
     reported.set_extension(&Parent { is_reported: true, ..link })?;
     view.put_execution(Arc::new(reported));
-    let Some(parent) = view.find_execution(link.id) else { return Ok(None) };
-    // `last_mutation_at` stays, because the parent's timers may still have to follow a step of the clock.
-    let mut ledger = Ledger::open(parent)?;
-    if !link.is_heard_by(&ledger.execution, &ledger.journal) {
+    if child.is_posted() {
+        let has_steps = child.journal()?.is_some_and(|journal| journal.has_steps);
+        let remains = if has_steps { Remains::Steps } else { Remains::Execution };
+        let entry = Box::new(ended(view, &child, &link));
+        view.post(link.id, now, PostBody::Ended { link, entry, remains });
         return Ok(None);
     }
+    let Some(mut parent) = Ledger::of_parent(view, &link)? else { return Ok(None) };
     let entry = ended(view, &child, &link);
-    ledger.append(view, entry, now);
-    if link.role == ChildRole::Undo && child.is_lost() && view.format() >= Format::FIVE {
-        keep_step(view, &mut ledger, &child, link.seq, now)?;
+    append_end(view, &mut parent, &entry, link.role, now)?;
+    if link.role != ChildRole::Detached {
+        parent.close_child();
     }
-    let journal = &mut ledger.journal;
-    journal.open_children = journal.open_children.saturating_sub(u64::from(link.role != ChildRole::Detached));
-    journal.spawns = journal.spawns.filter(|_| journal.open_children > 0);
-    ledger.close(view)?;
+    parent.close(view)?;
     Ok(Some(link.id))
 }
 
-/// Lets the step of a failed undo count again, so that a replay does not repeat its effect.
-fn keep_step(
+/// Appends the end of a child. The step of a failed undo counts again, so that a replay does not repeat its effect.
+///
+/// `last_mutation_at` stays, because the parent's timers may still have to follow a step of the clock.
+pub(super) fn append_end(
     view: &mut View<'_>,
     ledger: &mut Ledger,
-    undo: &Execution,
-    spawn: u64,
+    end: &StepEntry,
+    role: ChildRole,
     now: TimestampMs,
 ) -> Result<(), EngineError> {
+    ledger.append(view, end.clone(), now);
+    let keeps = role == ChildRole::Undo && end.outcome != Some(PublicState::Completed) && view.format() >= Format::FIVE;
+    let Some((spawn, undo_id)) = end.of.zip(end.child_id).filter(|_| keeps) else { return Ok(()) };
     let spawn = ledger::read(view, ledger.execution.id, spawn)?.entry.clone();
-    let reason = fitted(last_error(undo).unwrap_or_default(), NOTICE_REASON_BYTES);
-    let (name, outcome) = (spawn.name.clone().unwrap_or_default(), Some(undo.vector().public_state()));
-    view.notify_of(ledger.execution.id, now, Notice::UndoFailed { name, undo_id: undo.id, reason: reason.clone() });
+    let reason = fitted(end.reason.as_deref().unwrap_or_default(), NOTICE_REASON_BYTES);
+    let (name, outcome) = (spawn.name.clone().unwrap_or_default(), end.outcome);
+    view.notify_of(ledger.execution.id, now, Notice::UndoFailed { name, undo_id, reason: reason.clone() });
     // A full list of capabilities must not keep the undo from ending. The step then stays forgotten.
     if ledger.require(STEPS_2_CAPABILITY).is_ok() {
         ledger.append(view, StepEntry { kind: EntryKind::Kept, reason: Some(reason), outcome, ..spawn }, now);

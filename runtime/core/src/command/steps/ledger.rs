@@ -5,7 +5,7 @@ use crate::error::{EngineError, ValidationKind};
 use crate::format::Format;
 use crate::ids::ExecutionId;
 use crate::record::Execution;
-use crate::steps::{EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, Journal, Marks, StepEntry, StoredStep};
+use crate::steps::{EntryKind, JOURNAL_BYTES_MAX, JOURNAL_ENTRIES_MAX, Journal, Marks, Parent, StepEntry, StoredStep};
 use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
@@ -21,6 +21,19 @@ impl Ledger {
     pub fn open(execution: Arc<Execution>) -> Result<Self, EngineError> {
         let journal = execution.journal()?.unwrap_or_else(Journal::empty);
         Ok(Self { marks: execution.marks()?, execution: Arc::unwrap_or_clone(execution), journal })
+    }
+
+    /// Opens the parent of a child, if it lies in this partition and still takes the child's end.
+    pub fn of_parent(view: &mut View<'_>, link: &Parent) -> Result<Option<Self>, EngineError> {
+        let parent = view.find_execution(link.id).map(Self::open).transpose()?;
+        Ok(parent.filter(|parent| link.is_heard_by(&parent.execution, &parent.journal)))
+    }
+
+    /// Stops waiting for one child or undo.
+    pub fn close_child(&mut self) {
+        let journal = &mut self.journal;
+        journal.open_children = journal.open_children.saturating_sub(1);
+        journal.spawns = journal.spawns.filter(|_| journal.open_children > 0);
     }
 
     /// Numbers, dates and stages an entry. Returns its `seq`.

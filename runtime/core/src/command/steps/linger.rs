@@ -61,7 +61,8 @@ pub(super) fn begin(
     let Some(lease) = old.lease.as_ref().filter(|_| is_cut_off && !old.vector().is_reclaimable()) else {
         return Ok(());
     };
-    let is_awaited = new.journal()?.is_some_and(|journal| journal.last_write.is_some())
+    let is_awaited = new.is_message()
+        || new.journal()?.is_some_and(|journal| journal.last_write.is_some())
         || new.parent()?.is_some_and(|link| !link.is_reported && link.role != ChildRole::Detached);
     if is_awaited && context.lease_is_live(lease) && view.format() >= Format::FIVE {
         keep(view, &mut new.clone(), lease.fence(), context.lease_expires_at(lease))?;

@@ -7,8 +7,8 @@
 //! an end without success ── cancel the children, wait for them and for the worker, then start one undo after another
 //! ```
 //!
-//! A child lies in its parent's partition, so each of these is one commit. [`follow`] judges the states that any
-//! command leaves, so no path can lose a wake. Work of unbounded size is done by a timer, in bounded steps.
+//! Each of these is one commit, unless the child is [`posted`]. [`follow`] judges the states that any command leaves,
+//! so no path can lose a wake. Work of unbounded size is done by a timer, in bounded steps.
 
 mod adopt;
 mod advance;
@@ -16,16 +16,20 @@ mod check;
 mod follow;
 mod ledger;
 mod linger;
+pub(super) mod posted;
+pub(super) mod probe;
 mod replay;
 mod send_message;
 mod spawn;
 pub(super) mod succession;
 mod write;
 
+pub(super) use advance::cancel_child;
+pub(super) use check::size as check_size;
 pub(super) use follow::{follow, settle_all};
 pub(super) use ledger::forget_from;
 pub(super) use linger::let_go;
-pub(super) use replay::before_replay;
+pub(super) use replay::{ask_replay, before_replay};
 pub use write::AppendSteps;
 
 /// The most bytes of the reason in a notice. All notices of a write share one record of the log.

@@ -5,8 +5,10 @@ use super::{linger, succession};
 use crate::decision::Context;
 use crate::error::EngineError;
 use crate::format::Format;
-use crate::record::Execution;
-use crate::steps::{ChildRole, Parent};
+use crate::ids::ExecutionId;
+use crate::record::{Execution, PostBody, Replay};
+use crate::steps::{ChildRole, Parent, StepEntry};
+use crate::time::TimestampMs;
 use crate::view::View;
 use std::sync::Arc;
 
@@ -22,14 +24,16 @@ pub(in crate::command) fn before_replay(
     if view.format() < Format::FIVE {
         return execution.check_replay();
     }
-    let mut heard = None;
-    if let Some(link) = execution.parent()?
-        && let Ok(parent) = view.execution(link.id)
-    {
-        let ledger = Ledger::open(parent)?;
-        heard = link.is_heard_by(&ledger.execution, &ledger.journal).then_some((link, ledger));
-    }
-    let is_awaited = heard.as_ref().map_or(Ok(false), |(_, parent)| parent.execution.is_settled().map(|is| !is))?;
+    let (heard, is_awaited) = match execution.parent()? {
+        None => (None, false),
+        // The service has read its parent: `Execution::check_replay_of`.
+        Some(link) if execution.is_posted() => (None, !link.is_reported),
+        Some(link) => {
+            let parent = Ledger::of_parent(view, &link)?;
+            let is_settled = parent.as_ref().map_or(Ok(true), |parent| parent.execution.is_settled())?;
+            (parent.map(|parent| (link, parent)), !is_settled)
+        }
+    };
     if is_named && !is_awaited { execution.check_unwound() } else { execution.check_replay() }?;
     let mut next = execution.clone();
     linger::end(view, &mut next)?;
@@ -44,6 +48,23 @@ pub(in crate::command) fn before_replay(
     }
 }
 
+/// Passes the replay of a failed, posted undo to its parent, and then returns true.
+///
+/// A replayed parent relies on the step. Only its own partition can put the two replays in an order.
+pub(in crate::command) fn ask_replay(
+    view: &mut View<'_>,
+    undo: &Execution,
+    replay: Replay,
+    now: TimestampMs,
+) -> Result<bool, EngineError> {
+    let applies = undo.is_posted() && undo.is_lost() && undo.flow_id.is_none();
+    let Some(link) = undo.parent()?.filter(|link| applies && link.role == ChildRole::Undo && link.is_reported) else {
+        return Ok(false);
+    };
+    view.post(link.id, now, PostBody::AskReplay { link, undo: undo.id, replay });
+    Ok(true)
+}
+
 /// Gives the undo of a kept step a new spawn, so that its completion forgets the step.
 fn undo_again(
     view: &mut View<'_>,
@@ -52,18 +73,27 @@ fn undo_again(
     link: &Parent,
     mut parent: Ledger,
 ) -> Result<(), EngineError> {
-    let is_listed = parent.marks.kept.iter().any(|kept| kept.undo_id == undo.id);
-    if !(is_listed || (parent.marks.keeps_more && undo.is_lost())) {
-        return Ok(());
-    }
     let spawn = ledger::read(view, link.id, link.seq)?.entry.clone();
-    if !parent.execution.is_lost() {
-        let (id, name, parent) = (undo.id, spawn.name.unwrap_or_default(), link.id);
-        return Err(EngineError::invalid_input(format!(
-            "{id} would undo the step {name:?}, on which {parent} relies since its replay; \
-             submit the undo as a new execution if you want it regardless"
-        )));
+    if !parent.keeps_step_of(undo.id, undo.is_lost(), &spawn)? {
+        return Ok(());
     }
     parent.link(view, spawn, (undo.id, ChildRole::Undo), context.now)?;
     parent.close(view)
+}
+
+impl Ledger {
+    /// Returns true if it keeps the step of this undo. Refuses the undo's replay if it relies on that step.
+    pub(super) fn keeps_step_of(
+        &self,
+        undo: ExecutionId,
+        is_lost: bool,
+        spawn: &StepEntry,
+    ) -> Result<bool, EngineError> {
+        let keeps = self.marks.kept.iter().any(|kept| kept.undo_id == undo) || (self.marks.keeps_more && is_lost);
+        if keeps && !self.execution.is_lost() {
+            let step = format!("the step {:?}", spawn.name.as_deref().unwrap_or_default());
+            return Err(self.execution.relies_on(&step, undo));
+        }
+        Ok(keeps)
+    }
 }

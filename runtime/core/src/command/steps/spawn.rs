@@ -1,16 +1,20 @@
-//! Creates children and undos, in the partition and the commit of their entry.
+//! Creates children and undos in the commit of their entry, or posts them.
 
 use super::check;
 use super::ledger::Ledger;
 use crate::command::create_execution::Writer;
-use crate::command::{CreateExecution, CreateOutcome};
+use crate::command::{CreateExecution, CreateOutcome, Sender};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::format::Format;
-use crate::ids::ExecutionId;
+use crate::ids::{ExecutionId, LaneId};
+use crate::mailbox::OnFailure;
 use crate::policy::POLICY_BYTES_MAX;
 use crate::record::{Execution, PRIORITY_MAX};
-use crate::steps::{ChildRequest, ChildRole, DEPTH_MAX, Parent, STEPS_2_CAPABILITY, Span, StepEntry, UNDO_TAG};
+use crate::steps::{
+    BlocksMailbox, ChildRequest, ChildRole, DEPTH_MAX, Parent, Posted, PostedSpawn, STEPS_2_CAPABILITY, Span,
+    StepEntry, Tie, UNDO_TAG,
+};
 use crate::tags::MAX_TAGS;
 use crate::time::TimestampMs;
 use crate::view::View;
@@ -31,10 +35,13 @@ fn policy(parent: &Execution, child: &ChildRequest, is_undo: bool) -> Result<Opt
         },
     };
     let own = members.len();
-    if is_undo {
-        // An empty object is the default policy.
+    if let Some(key) = parent.fair_key()? {
+        members.entry("fair_key").or_insert_with(|| serde_json::json!(key));
+    }
+    if is_undo && members.get("mailbox").is_none_or(Value::is_null) {
+        // An empty object is the default policy. A mailbox has its own.
         members.entry("retry_policy").or_insert_with(|| Map::new().into());
-    } else if !parent.budget_ids().is_empty() {
+    } else if !is_undo && !parent.budget_ids().is_empty() {
         members.entry("budget_ids").or_insert_with(|| parent.budget_ids().iter().map(ToString::to_string).collect());
     }
     if let Some(id) = parent.quota_policy_id()
@@ -48,17 +55,42 @@ fn policy(parent: &Execution, child: &ChildRequest, is_undo: bool) -> Result<Opt
     Ok(if members.len() == own { given } else { Some(Value::Object(members).to_string().into()) })
 }
 
-fn create(parent: &Execution, child: &ChildRequest, uuid: Uuid, is_undo: bool) -> Result<CreateExecution, EngineError> {
+/// Returns the create of a child, and true if a post must carry it.
+fn create(
+    view: &View<'_>,
+    parent: &Execution,
+    (child, uuid): (&ChildRequest, Uuid),
+    role: ChildRole,
+) -> Result<(CreateExecution, bool), EngineError> {
+    let (routing, partitions) = (child.routing()?, view.partitions());
+    let execution_id = match &routing.mailbox {
+        Some(mailbox) if mailbox.actor => {
+            let default = if role == ChildRole::Attached { OnFailure::Skip } else { OnFailure::Pause };
+            return Ok((
+                CreateExecution::requested(child, Sender::Execution(parent), default, uuid, &partitions)?,
+                true,
+            ));
+        }
+        Some(mailbox) => mailbox.address(&parent.spec.namespace)?.place(uuid, &partitions),
+        None if routing.spread => ExecutionId::spread(uuid, &partitions),
+        None => ExecutionId::from_parts(parent.id.home().index, uuid),
+    };
+    let lane_id = match &child.lane_id {
+        Some(own) => own.clone(),
+        // The slots of an actor's lane run only methods.
+        None if parent.message()?.is_some_and(|message| message.is_actor) => LaneId::new("default"),
+        None => parent.lane_id.clone(),
+    };
     check::not_both("payload and input_payload", child.payload.is_some(), child.input_payload.is_some())?;
     let priority = child.priority.unwrap_or(parent.priority);
     if !(0..=PRIORITY_MAX).contains(&priority) {
         return Err(EngineError::invalid_input(format!("priority: {priority}, give 0 to {PRIORITY_MAX}")));
     }
     let payload_encoding = child.payload_encoding.as_deref().or(child.payload.as_ref().map(|_| "json"));
-    Ok(CreateExecution {
-        execution_id: ExecutionId::from_parts(parent.id.home().index, uuid),
+    let create = CreateExecution {
+        execution_id,
         namespace: parent.spec.namespace.clone(),
-        lane_id: child.lane_id.as_ref().unwrap_or(&parent.lane_id).clone(),
+        lane_id,
         execution_kind: child.execution_kind.as_str().into(),
         input_payload: child.bytes().cloned().unwrap_or_default(),
         payload_encoding: payload_encoding.map(Into::into),
@@ -66,15 +98,46 @@ fn create(parent: &Execution, child: &ChildRequest, uuid: Uuid, is_undo: bool) -
         creator_identity: parent.spec.creator_identity.clone(),
         idempotency_key: None,
         tags: child.tags.clone(),
-        policy_json: policy(parent, child, is_undo)?,
+        policy_json: policy(parent, child, role == ChildRole::Undo)?,
         delay_until: child.delay_until,
         execution_deadline_at: child.execution_deadline_at,
-    })
+    };
+    Ok((create, routing.is_posted()))
 }
 
 /// Refuses an undo that could not be started later.
-pub(super) fn check_undo(parent: &Execution, undo: &ChildRequest) -> Result<(), EngineError> {
-    create(parent, undo, Uuid::nil(), true)?.check()
+pub(super) fn check_undo(view: &View<'_>, parent: &Execution, undo: Option<&ChildRequest>) -> Result<(), EngineError> {
+    undo.map_or(Ok(()), |undo| create(view, parent, (undo, Uuid::nil()), ChildRole::Undo)?.0.check())
+}
+
+/// Creates a child in this partition, whatever the state of its lane.
+pub(super) fn create_new(view: &mut View<'_>, context: &Context, wanted: &CreateExecution) -> Result<(), Rejection> {
+    match wanted.create(view, context, Writer::Committed)? {
+        CreateOutcome::Created { .. } => Ok(()),
+        CreateOutcome::Duplicate { execution_id } => {
+            Err(EngineError::invalid_input(format!("the id {execution_id} is taken")).into())
+        }
+    }
+}
+
+impl Tie {
+    /// Stages the child with its tags.
+    pub(super) fn apply(&self, view: &mut View<'_>, child_id: ExecutionId) -> Result<(), EngineError> {
+        let mut child = Arc::unwrap_or_clone(view.execution(child_id)?);
+        child.set_extension(&self.link)?;
+        child.remove_extension::<BlocksMailbox>();
+        if self.blocks_mailbox {
+            child.set_extension(&BlocksMailbox)?;
+        }
+        if self.is_posted {
+            child.set_extension(&Posted)?;
+        }
+        if let Some(trace) = &self.trace {
+            child.extras.change(|extras| _ = extras.trace_context.get_or_insert_with(|| trace.clone()));
+        }
+        view.put_execution(Arc::new(child));
+        Ok(())
+    }
 }
 
 impl Ledger {
@@ -93,27 +156,33 @@ impl Ledger {
             None if child.detached => ChildRole::Detached,
             None => ChildRole::Attached,
         };
-        let mut wanted = create(&self.execution, child, uuid, role == ChildRole::Undo)?;
-        if role == ChildRole::Undo && view.format() >= Format::FIVE && wanted.tags.len() < MAX_TAGS {
+        check_undo(view, &self.execution, entry.undo.as_deref())?;
+        let (mut wanted, is_posted) = create(view, &self.execution, (child, uuid), role)?;
+        // A message also gets the tag of its address.
+        let has_room = wanted.tags.len() + usize::from(is_posted) < MAX_TAGS;
+        if role == ChildRole::Undo && view.format() >= Format::FIVE && has_room {
             wanted.tags.insert(UNDO_TAG.0.to_owned(), UNDO_TAG.1.to_owned());
         }
+        let posted = is_posted.then(|| PostedSpawn::of(&wanted, role, context.now)).transpose()?;
         if let Some(of) = entry.of {
-            match self.adopt(view, context, (entry.name.as_deref(), of), &wanted)? {
+            match self.adopt(view, context, (entry.name.as_deref(), of), (&wanted, posted.as_ref()))? {
                 Ok(id) => {
                     self.require(STEPS_2_CAPABILITY)?;
-                    return Ok(self.link(view, entry, (id, role), context.now)?);
+                    wanted.execution_id = id;
                 }
                 Err(reason) => (entry.of, entry.reason) = (None, Some(reason)),
             }
         }
-        let created = wanted.create(view, context, Writer::Committed)?;
-        let CreateOutcome::Created { execution_id, .. } = created else {
-            return Err(EngineError::invalid_input(format!("the id {} is taken", created.execution_id())).into());
-        };
-        Ok(self.link(view, entry, (execution_id, role), context.now)?)
+        if let Some(tag) = posted {
+            return Ok(self.post_child(view, entry, (&wanted, tag), context.now)?);
+        }
+        if entry.of.is_none() {
+            create_new(view, context, &wanted)?;
+        }
+        Ok(self.link(view, entry, (wanted.execution_id, role), context.now)?)
     }
 
-    /// Appends a spawn, and ties its child to it.
+    /// Appends a spawn, and ties a child of this partition to it.
     pub(super) fn link(
         &mut self,
         view: &mut View<'_>,
@@ -121,6 +190,17 @@ impl Ledger {
         (child_id, role): (ExecutionId, ChildRole),
         now: TimestampMs,
     ) -> Result<(), EngineError> {
+        self.tie(view, entry, (child_id, role), now)?.apply(view, child_id)
+    }
+
+    /// Appends a spawn, and returns the tags of its child.
+    pub(super) fn tie(
+        &mut self,
+        view: &mut View<'_>,
+        entry: StepEntry,
+        (child_id, role): (ExecutionId, ChildRole),
+        now: TimestampMs,
+    ) -> Result<Tie, EngineError> {
         let (id, created_at) = (self.execution.id, self.execution.spec.created_at);
         let depth = self.execution.parent()?.map_or(0, |link| link.depth) + u32::from(role != ChildRole::Undo);
         if depth > DEPTH_MAX {
@@ -132,12 +212,12 @@ impl Ledger {
         if role == ChildRole::Attached {
             self.journal.spawns = Span::grown(self.journal.spawns, seq);
         }
-        let mut linked = Arc::unwrap_or_clone(view.execution(child_id)?);
-        linked.set_extension(&Parent { id, created_at, seq, role, depth, by_parent: false, is_reported: false })?;
-        if let Some(trace) = self.execution.extras.get().and_then(|extras| extras.trace_context.as_ref()) {
-            linked.extras.change(|extras| _ = extras.trace_context.get_or_insert_with(|| trace.clone()));
-        }
-        view.put_execution(Arc::new(linked));
-        Ok(())
+        let blocks = self.execution.is_message() || self.execution.has_extension::<BlocksMailbox>();
+        Ok(Tie {
+            link: Parent { id, created_at, seq, role, depth, by_parent: false, is_reported: false },
+            trace: self.execution.extras.get().and_then(|extras| extras.trace_context.clone()),
+            is_posted: false,
+            blocks_mailbox: blocks && role != ChildRole::Detached,
+        })
     }
 }

@@ -102,7 +102,8 @@ impl AppendSteps {
             let appended = match &new.child {
                 Some(child) => {
                     let uuid = child_ids.next().ok_or_else(|| EngineError::invalid_input("child_ids: too few"))?;
-                    let entry = StepEntry { name: new.name.clone(), of: new.of, ..StepEntry::new(new.kind) };
+                    let (name, undo) = (new.name.clone(), new.undo.clone());
+                    let entry = StepEntry { name, undo, of: new.of, ..StepEntry::new(new.kind) };
                     ledger.spawn(view, context, entry, (child, *uuid))
                 }
                 None => append(view, ledger, new, context.now).map_err(Rejection::from),
@@ -144,9 +145,7 @@ fn append(view: &mut View<'_>, ledger: &mut Ledger, new: &NewEntry, now: Timesta
     let wake_at = wake_at(new, now);
     let NewEntry { kind, name, value, value_base64, took_ms, undo, of, reason, category, names, from, floor, .. } =
         new.clone();
-    if let Some(undo) = &undo {
-        spawn::check_undo(&ledger.execution, undo)?;
-    }
+    spawn::check_undo(view, &ledger.execution, undo.as_deref())?;
     if is_of_version_2(kind, of) {
         ledger.require(STEPS_2_CAPABILITY)?;
     }

@@ -7,6 +7,7 @@ mod kept;
 mod linger;
 mod messages;
 mod park;
+mod posts;
 mod replay;
 mod restart;
 mod retention;

@@ -1,0 +1,131 @@
+//! Applies the posts of one sender in order, and moves its mark in the same commit.
+
+use crate::command::create_execution::Writer;
+use crate::command::deferred::is_fault;
+use crate::command::flow::{FlowView, Halt, On};
+use crate::command::steps::{self, posted, probe};
+use crate::command::{Step, Subject};
+use crate::error::EngineError;
+use crate::inbox;
+use crate::log::Notice;
+use crate::partition::Partition;
+use crate::record::{Extensions, Post, PostBody, PostMark, PostPlace, RecordKey};
+use crate::steps::StoredStep;
+use crate::time::TimestampMs;
+use crate::view::View;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Applies the first of some posts, and answers with their number. Repeats count, and change nothing.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct ReceivePosts {
+    /// The partition that applies them.
+    pub home: Partition,
+    /// The partition that has stored them.
+    pub sender: Partition,
+    /// The posts, in order.
+    pub posts: Vec<(PostPlace, Arc<Post>)>,
+}
+
+fn apply(view: &mut FlowView<'_>, on: &On<'_>, post: &Post) -> Result<(), Halt> {
+    let (id, context, now) = (post.to, on.context, on.context.now);
+    let plain = &mut view.view;
+    match &post.body {
+        PostBody::Create(create) => _ = inbox::decode(create)?.create(plain, context, Writer::Committed)?,
+        PostBody::Spawn { create, tie, keeps_steps } => {
+            posted::land(plain, context, &inbox::decode(create)?, tie, *keeps_steps)?;
+        }
+        PostBody::Cancel { parent, seq, reason } => _ = steps::cancel_child(view, on, id, (*parent, *seq), reason)?,
+        PostBody::Ended { link, entry, remains } => posted::hear(plain, link, entry, *remains, now)?,
+        PostBody::AskReplay { link, undo, replay } => posted::grant_replay(plain, link, *undo, replay, now)?,
+        PostBody::GrantReplay { link, tie, replay } => {
+            posted::replay(plain, context, id, (link, tie.as_ref()), replay)?
+        }
+        PostBody::Probe { path, entries } => probe::visit(plain, id, path.clone(), *entries, now)?,
+        PostBody::Break { front, cycle } => probe::break_at(plain, context, id, *front, cycle)?,
+        PostBody::Detach(link) => posted::detach(plain, link)?,
+    }
+    Ok(())
+}
+
+/// Reports a refusal to the parent that waits for the post, or else in the log.
+fn refuse(view: &mut View<'_>, post: &Post, error: &EngineError, now: TimestampMs) {
+    if let PostBody::Spawn { tie, .. } | PostBody::GrantReplay { tie: Some(tie), .. } = &post.body {
+        posted::report_refusal(view, post.to, tie.link, error, now);
+    } else {
+        view.notify_of(post.to, now, Notice::PostRefused { code: error.code().to_owned(), message: error.to_string() });
+    }
+}
+
+/// Applies as many posts as fit into one decision, and returns their number.
+fn apply_first(view: &mut FlowView<'_>, on: &On<'_>, posts: &[(PostPlace, Arc<Post>)]) -> Result<usize, Halt> {
+    let mut reached = BTreeMap::new();
+    for (index, (_, post)) in posts.iter().enumerate() {
+        // An execution makes one transition in a decision. The ends of its children only append entries.
+        let appends = matches!(post.body, PostBody::Ended { .. });
+        if reached.insert(post.to, appends).is_some_and(|appended| !(appended && appends)) {
+            return Ok(index);
+        }
+        match apply(view, on, post) {
+            Ok(()) => {}
+            // This try counts for nothing. It goes on, so that one load serves all posts.
+            Err(_) if view.view.is_missing_something() => {}
+            // Changes can only be taken back as a whole, so a refused post gets a decision of its own.
+            Err(_) if index > 0 => {
+                view.view.take_back();
+                return apply_first(view, on, &posts[..index]);
+            }
+            Err(Halt::Refused(refused)) if !is_fault(&refused.error) => {
+                view.view.take_back();
+                refuse(&mut view.view, post, &refused.error, on.context.now);
+                return Ok(1);
+            }
+            Err(fault) => return Err(fault),
+        }
+        // A further decision would resolve the end of a flow's member again. Half the rows are for what follows.
+        let ends_member = !appends && view.view.find_execution(post.to).is_some_and(|found| found.flow_id.is_some());
+        if ends_member || 2 * view.view.staged_set().rows() >= on.limits.rows {
+            return Ok(index + 1);
+        }
+    }
+    Ok(posts.len())
+}
+
+impl ReceivePosts {
+    /// Returns true if a post may create an execution.
+    pub(in crate::command) fn grows(&self) -> bool {
+        self.posts.iter().any(|(_, post)| post.creates())
+    }
+}
+
+impl Step for ReceivePosts {
+    fn subject(&self) -> Subject {
+        Subject::Partition(self.home)
+    }
+
+    fn keys(&self) -> Vec<RecordKey> {
+        let mut keys = vec![PostMark::key_of(self.sender)];
+        for (_, post) in &self.posts {
+            keys.push(RecordKey::Execution(post.to.uuid()));
+            if let PostBody::Ended { link, .. } = &post.body {
+                keys.push(StoredStep::key_of(link.id, link.seq));
+            }
+        }
+        keys
+    }
+
+    fn decide(&self, view: &mut FlowView<'_>, on: &On<'_>) -> Result<usize, Halt> {
+        let first = || PostMark { sender: self.sender, last: None, extensions: Extensions::default() };
+        let mut mark = view.view.named(&PostMark::key_of(self.sender)).map_or_else(first, Arc::unwrap_or_clone);
+        let repeats = self.posts.iter().take_while(|(place, post)| !mark.is_new(*place, post)).count();
+        let new = &self.posts[repeats..];
+        let count = apply_first(view, on, new)?;
+        for (place, post) in &new[..count] {
+            mark.pass(*place, post);
+        }
+        if count > 0 {
+            view.view.put_named(mark);
+        }
+        Ok(repeats + count)
+    }
+}

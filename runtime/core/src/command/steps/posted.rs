@@ -1,0 +1,204 @@
+//! Keeps the rules of children where a child lies in any partition.
+//!
+//! ```text
+//! parent ── Spawn, Cancel, GrantReplay ──▶ child
+//!        ◀── Ended, AskReplay, Detach ────
+//! ```
+//!
+//! Posts keep their order, so a cancel never overtakes its spawn. Posts in opposite directions may cross, so each
+//! names its spawn. The parent decides by the tag of that spawn, and the child by its link.
+
+use super::ledger::{self, Ledger};
+use super::{adopt, follow, spawn};
+use crate::command::{CreateExecution, ReplayExecution, mailbox, posts};
+use crate::decision::{Context, Rejection};
+use crate::error::EngineError;
+use crate::ids::ExecutionId;
+use crate::mailbox::digest;
+use crate::record::{Execution, PostBody, Replay};
+use crate::state::PublicState;
+use crate::steps::{ChildRole, EntryKind, Parent, PostedSpawn, Remains, StepEntry, StoredStep, Tie};
+use crate::time::TimestampMs;
+use crate::view::View;
+use serde_json::Value;
+use std::sync::Arc;
+
+impl PostedSpawn {
+    /// Returns the tag for the spawn of this child.
+    pub(super) fn of(wanted: &CreateExecution, role: ChildRole, now: TimestampMs) -> Result<Self, EngineError> {
+        // Workers of several languages may take turns, and spell the same JSON differently.
+        let json = serde_json::from_slice::<Value>(&wanted.input_payload).map(|value| value.to_string());
+        let payload = json.as_ref().map_or(&wanted.input_payload[..], String::as_bytes);
+        let (name, key) = wanted.mailbox()?.map(|mailbox| (mailbox.name, mailbox.key)).unwrap_or_default();
+        let identity = digest(&[wanted.execution_kind.as_bytes(), name.as_bytes(), key.as_bytes(), payload]).as_u128();
+        let child = wanted.preview(now)?;
+        let options = serde_json::json!([child.lane_id, child.spec.policy, child.quota_id()]).to_string();
+        Ok(Self { role, identity, options: digest(&[options.as_bytes()]).as_u128(), end: None, is_superseded: false })
+    }
+}
+
+impl Ledger {
+    /// Appends a spawn, and posts its child.
+    pub(super) fn post_child(
+        &mut self,
+        view: &mut View<'_>,
+        entry: StepEntry,
+        (wanted, tag): (&CreateExecution, PostedSpawn),
+        now: TimestampMs,
+    ) -> Result<(), EngineError> {
+        let (create, id) = (posts::encode(wanted)?, wanted.execution_id);
+        let mut tie = self.tie_posted(view, entry, (id, tag), now)?;
+        // Actors may tell each other for ever.
+        if tag.role == ChildRole::Detached && wanted.mailbox()?.is_some_and(|mailbox| mailbox.actor) {
+            tie.link.depth = 0;
+        }
+        view.post(id, now, PostBody::Spawn { create, tie, keeps_steps: self.execution.keeps_steps() });
+        Ok(())
+    }
+
+    fn tie_posted(
+        &mut self,
+        view: &mut View<'_>,
+        entry: StepEntry,
+        (id, tag): (ExecutionId, PostedSpawn),
+        now: TimestampMs,
+    ) -> Result<Tie, EngineError> {
+        let tie = self.tie(view, entry, (id, tag.role), now)?;
+        let spawn = ledger::read(view, self.execution.id, tie.link.seq)?;
+        view.put_named(spawn.with_posted(&tag)?);
+        Ok(Tie { is_posted: true, ..tie })
+    }
+
+    /// Changes the tag of a posted spawn, and keeps the count of open children in step.
+    pub(super) fn retag(
+        &mut self,
+        view: &mut View<'_>,
+        spawn: &StoredStep,
+        change: impl FnOnce(&mut PostedSpawn),
+    ) -> Result<(), EngineError> {
+        let Some(mut tag) = spawn.posted()? else { return Ok(()) };
+        let was_awaited = tag.is_awaited();
+        change(&mut tag);
+        if was_awaited && !tag.is_awaited() {
+            self.close_child();
+        }
+        view.put_named(spawn.with_posted(&tag)?);
+        Ok(())
+    }
+}
+
+/// Returns the parent, the spawn and its tag, unless the parent is gone or has restarted.
+fn spawn_of(view: &mut View<'_>, link: &Parent) -> Result<Option<(Ledger, Arc<StoredStep>, PostedSpawn)>, EngineError> {
+    let Some(parent) = Ledger::of_parent(view, link)? else { return Ok(None) };
+    let spawn = ledger::read(view, link.id, link.seq)?;
+    Ok(spawn.posted()?.map(|tag| (parent, spawn, tag)))
+}
+
+/// Creates a child, or adopts it. One that retention has removed starts anew, and its steps get new keys.
+pub(in crate::command) fn land(
+    view: &mut View<'_>,
+    context: &Context,
+    wanted: &CreateExecution,
+    tie: &Tie,
+    keeps_steps: bool,
+) -> Result<(), Rejection> {
+    let id = wanted.execution_id;
+    let is_own = |link: Parent| (link.id, link.created_at) == (tie.link.id, tie.link.created_at);
+    match view.execution(id) {
+        Ok(child) if child.flow_id.is_none() && child.parent()?.is_some_and(is_own) => {
+            if child.is_lost() && child.is_settled()? {
+                let child = Execution { deadline_at: wanted.preview(context.now)?.deadline_at, ..(*child).clone() };
+                adopt::resume(view, context, &child, tie.link.id, keeps_steps)?;
+            }
+        }
+        _ => spawn::create_new(view, context, wanted)?,
+    }
+    Ok(tie.apply(view, id)?)
+}
+
+/// Posts a failed end for a child that could not be started.
+pub(in crate::command) fn report_refusal(
+    view: &mut View<'_>,
+    id: ExecutionId,
+    link: Parent,
+    error: &EngineError,
+    now: TimestampMs,
+) {
+    let entry = Box::new(StepEntry {
+        of: Some(link.seq),
+        child_id: Some(id),
+        outcome: Some(PublicState::Failed),
+        reason: Some(format!("the child could not be started: {error}")),
+        category: Some(error.code().to_owned()),
+        ..StepEntry::new(EntryKind::Ended)
+    });
+    view.post(link.id, now, PostBody::Ended { link, entry, remains: Remains::Nothing });
+}
+
+/// Appends the end of a child, unless a later spawn has adopted it. That one gets an end of its own.
+pub(in crate::command) fn hear(
+    view: &mut View<'_>,
+    link: &Parent,
+    entry: &StepEntry,
+    remains: Remains,
+    now: TimestampMs,
+) -> Result<(), EngineError> {
+    let is_open =
+        |(_, spawn, tag): &(_, Arc<StoredStep>, PostedSpawn)| tag.is_open() && spawn.entry.child_id == entry.child_id;
+    let Some((mut parent, spawn, tag)) = spawn_of(view, link)?.filter(is_open) else { return Ok(()) };
+    parent.retag(view, &spawn, |tag| tag.end = entry.outcome.map(|outcome| (outcome, remains)))?;
+    follow::append_end(view, &mut parent, entry, tag.role, now)?;
+    parent.close(view)
+}
+
+/// Stops waiting for an undo.
+pub(in crate::command) fn detach(view: &mut View<'_>, link: &Parent) -> Result<(), EngineError> {
+    let Some((mut parent, spawn, _)) = spawn_of(view, link)? else { return Ok(()) };
+    parent.retag(view, &spawn, |tag| tag.role = ChildRole::Detached)?;
+    parent.close(view)
+}
+
+/// Answers [`super::ask_replay`]. The undo of a kept step gets a new spawn, so that its completion forgets the step.
+pub(in crate::command) fn grant_replay(
+    view: &mut View<'_>,
+    link: &Parent,
+    undo: ExecutionId,
+    replay: &Replay,
+    now: TimestampMs,
+) -> Result<(), EngineError> {
+    let mut tie = None;
+    if let Some((mut parent, spawn, tag)) = spawn_of(view, link)?
+        && tag.role == ChildRole::Undo
+        && parent.keeps_step_of(undo, !tag.is_superseded, &spawn.entry)?
+    {
+        parent.retag(view, &spawn, |tag| tag.is_superseded = true)?;
+        tie = Some(parent.tie_posted(
+            view,
+            spawn.entry.clone(),
+            (undo, PostedSpawn { end: None, is_superseded: false, ..tag }),
+            now,
+        )?);
+        parent.close(view)?;
+    }
+    view.post(undo, now, PostBody::GrantReplay { link: *link, tie, replay: replay.clone() });
+    Ok(())
+}
+
+/// Replays an undo with its parent's consent, unless another spawn has done so since the request.
+pub(in crate::command) fn replay(
+    view: &mut View<'_>,
+    context: &Context,
+    execution_id: ExecutionId,
+    (asked, tie): (&Parent, Option<&Tie>),
+    replay: &Replay,
+) -> Result<(), Rejection> {
+    let undo = view.execution(execution_id)?;
+    let is_wanted = tie.is_some() || undo.parent()?.as_ref() == Some(asked);
+    if is_wanted && undo.is_lost() && undo.is_settled()? && undo.flow_id.is_none() {
+        let Replay { requested_by, reason, from, keeps_steps } = replay.clone();
+        ReplayExecution { execution_id, requested_by, reason }.reopen(view, context, &undo, true)?;
+        from.map_or(Ok(()), |from| ledger::forget_from(view, execution_id, from, context.now))?;
+        mailbox::after_replay(view, execution_id, keeps_steps, keeps_steps || from.is_some())?;
+    }
+    Ok(tie.map_or(Ok(()), |tie| tie.apply(view, execution_id))?)
+}

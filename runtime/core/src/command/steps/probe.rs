@@ -1,0 +1,160 @@
+//! Finds and breaks deadlocks.
+//!
+//! A message waits for its front, and an execution that has not completed waits for its open children and its undo.
+//! Only a child that joins a mailbox can close a cycle of these waits, so a probe starts there and nothing polls.
+//! All probes of one cycle choose the same message to break it.
+
+use super::ledger;
+use crate::command::{REASON_BYTES_MAX, fitted, mailbox};
+use crate::decision::{Context, Rejection};
+use crate::error::EngineError;
+use crate::ids::ExecutionId;
+use crate::log::Notice;
+use crate::mailbox::DEADLOCK;
+use crate::record::{Execution, Hop, PostBody, Record};
+use crate::state::PublicState;
+use crate::steps::{BlocksMailbox, ChildRole, EntryKind, Parent, StoredStep};
+use crate::time::TimestampMs;
+use crate::view::{Need, View};
+use std::sync::Arc;
+
+/// The most executions on the path of a probe.
+const DEPTH_MAX: usize = 64;
+
+/// The most entries that a probe and all its branches read.
+const ENTRIES_MAX: u32 = 1024;
+
+/// The entries of one load.
+const PAGE_ENTRIES: usize = 16;
+
+/// Returns the link of a child that a message still waits for.
+fn awaited(child: &Execution) -> Result<Option<Parent>, EngineError> {
+    Ok(child.parent()?.filter(|link| !link.is_reported && child.has_extension::<BlocksMailbox>()))
+}
+
+/// Returns the front that a message waits for.
+fn front_before(view: &mut View<'_>, execution: &Execution) -> Result<Option<ExecutionId>, EngineError> {
+    let Some(message) = execution.message()?.filter(|_| execution.is_behind_in_mailbox()) else { return Ok(None) };
+    Ok(mailbox::open(view, &message.address).front().filter(|front| *front != execution.id))
+}
+
+/// Returns `NAME/KEY.METHOD` for a message, and otherwise the kind.
+fn label(execution: &Execution) -> Result<String, EngineError> {
+    let kind = &*execution.spec.kind;
+    let Some(address) = execution.message()?.map(|message| message.address) else { return Ok(kind.to_owned()) };
+    Ok(format!("{address}.{}", kind.strip_prefix(&format!("{}.", address.name)).unwrap_or(kind)))
+}
+
+/// Starts a probe for each awaited child that has just joined behind a front with open children.
+pub(in crate::command) fn follow(view: &mut View<'_>, now: TimestampMs) -> Result<(), EngineError> {
+    let changed = view.staged().filter_map(|change| Some((&change.old, change.new.as_ref()?.as_execution()?)));
+    let waiting = changed.filter(|(_, new)| new.has_extension::<BlocksMailbox>() && new.is_behind_in_mailbox());
+    let waited = |old: &Arc<Execution>| old.has_extension::<BlocksMailbox>() && old.is_behind_in_mailbox();
+    let joined = waiting.filter(|(old, _)| !old.as_ref().and_then(Record::as_execution).is_some_and(waited));
+    for child in joined.map(|(_, new)| Arc::clone(new)).collect::<Vec<_>>() {
+        let front = front_before(view, &child)?.and_then(|front| view.find_execution(front));
+        if front.is_some_and(|front| front.has_open_children()) {
+            view.post(child.id, now, PostBody::Probe { path: Vec::new(), entries: ENTRIES_MAX });
+        }
+    }
+    Ok(())
+}
+
+/// Returns the child of an entry, if that is a spawn which its execution waits for.
+fn open_child(view: &mut View<'_>, stored: &StoredStep) -> Result<Option<ExecutionId>, EngineError> {
+    let Some(id) = stored.entry.child_id.filter(|_| stored.kind() == EntryKind::Spawn) else { return Ok(None) };
+    let is_open = match stored.posted()? {
+        Some(tag) => tag.is_awaited(),
+        None => {
+            let link = view.find_execution(id).map_or(Ok(None), |child| awaited(&child))?;
+            link.is_some_and(|link| link.seq == stored.seq())
+        }
+    };
+    Ok(is_open.then_some(id))
+}
+
+/// Searches a journal backwards for the children that it waits for, and takes each entry from `entries`.
+fn open_children(view: &mut View<'_>, parent: &Execution, entries: &mut u32) -> Result<Vec<ExecutionId>, EngineError> {
+    let waits = parent.vector().public_state() != PublicState::Completed;
+    let Some(journal) = parent.journal()?.filter(|journal| waits && journal.open_children > 0) else {
+        return Ok(Vec::new());
+    };
+    let seqs: Vec<_> = (journal.restarted_at + 1..=journal.length).rev().take(*entries as usize).collect();
+    let mut found = Vec::new();
+    for page in seqs.chunks(PAGE_ENTRIES) {
+        view.expect(page.iter().map(|seq| Need::Record(StoredStep::key_of(parent.id, *seq))));
+        for seq in page {
+            *entries -= 1;
+            let stored = ledger::read(view, parent.id, *seq)?;
+            found.extend(open_child(view, &stored)?);
+            if found.len() as u64 == journal.open_children {
+                return Ok(found);
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// Follows the waits of a child: to its front if it has one, and then to the open children.
+pub(in crate::command) fn visit(
+    view: &mut View<'_>,
+    id: ExecutionId,
+    mut path: Vec<Hop>,
+    mut entries: u32,
+    now: TimestampMs,
+) -> Result<(), EngineError> {
+    let Some(mut at) = view.find_execution(id) else { return Ok(()) };
+    let Some(link) = awaited(&at)? else { return Ok(()) };
+    loop {
+        if let Some(first) = path.iter().position(|hop| hop.id == at.id) {
+            choose_victim(view, &mut path[first..], now);
+            return Ok(());
+        }
+        if path.len() >= DEPTH_MAX {
+            return Ok(());
+        }
+        let behind = front_before(view, &at)?;
+        path.push(Hop { id: at.id, label: label(&at)?, behind, is_undo: at.id == id && link.role == ChildRole::Undo });
+        let Some(front) = behind else { break };
+        at = view.execution(front)?;
+    }
+    let children = open_children(view, &at, &mut entries)?;
+    for child in &children {
+        view.post(*child, now, PostBody::Probe { path: path.clone(), entries: entries / children.len() as u32 });
+    }
+    Ok(())
+}
+
+/// Posts the break of a cycle to its waiting message with the highest id. An undo comes last.
+fn choose_victim(view: &mut View<'_>, cycle: &mut [Hop], now: TimestampMs) {
+    let waiting = cycle.iter().enumerate();
+    let waiting = waiting.filter_map(|(at, hop)| Some((!hop.is_undo, hop.id.uuid(), hop.id, hop.behind?, at)));
+    if let Some((.., victim, front, at)) = waiting.max() {
+        cycle.rotate_left(at + 1);
+        let labels: Vec<_> = cycle.iter().map(|hop| hop.label.as_str()).collect();
+        view.post(victim, now, PostBody::Break { front, cycle: fitted(&labels.join(" → "), REASON_BYTES_MAX / 2) });
+    }
+}
+
+/// Fails a message that still waits behind this front. An undo must run, so its parent stops waiting instead.
+pub(in crate::command) fn break_at(
+    view: &mut View<'_>,
+    context: &Context,
+    id: ExecutionId,
+    front: ExecutionId,
+    cycle: &str,
+) -> Result<(), Rejection> {
+    let Some(victim) = view.find_execution(id) else { return Ok(()) };
+    let still_waits = front_before(view, &victim)? == Some(front);
+    let Some(link) = awaited(&victim)?.filter(|_| still_waits) else { return Ok(()) };
+    view.notify_of(id, context.now, Notice::DeadlockBroken { cycle: cycle.to_owned() });
+    if link.role != ChildRole::Undo {
+        let reason = format!("deadlock: {cycle}; ask in a fixed order of keys, or tell instead");
+        return mailbox::fail_unrun(view, context, id, DEADLOCK, reason);
+    }
+    let mut undo = Arc::unwrap_or_clone(victim);
+    undo.remove_extension::<BlocksMailbox>();
+    view.put_execution(Arc::new(undo));
+    view.post(link.id, context.now, PostBody::Detach(link));
+    Ok(())
+}

@@ -1,0 +1,134 @@
+//! Defines posts: effects on an execution of any partition that take effect once, in the order of their sender.
+
+use super::{Extensions, KeptKind, Named, RecordKey};
+use crate::codec::Stored;
+use crate::ids::ExecutionId;
+use crate::partition::Partition;
+use crate::steps::{Parent, Remains, StepEntry, Tie};
+use crate::time::TimestampMs;
+use bincode::{Decode, Encode};
+use serde::{Deserialize, Serialize};
+
+/// An effect on one execution, which need not exist yet.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct Post {
+    /// The execution.
+    pub to: ExecutionId,
+    /// The time at which it was stored.
+    pub at: TimestampMs,
+    pub(crate) body: PostBody,
+}
+
+/// The content of a post. A create has the form that it has in the inbox.
+// Stores keep the index of a variant, so a new one goes last.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum PostBody {
+    /// Creates an execution without a parent.
+    Create(Vec<u8>),
+    /// Creates a child, or resumes it if an earlier spawn has left it.
+    Spawn { create: Vec<u8>, tie: Tie, keeps_steps: bool },
+    /// Cancels the child of a spawn.
+    Cancel { parent: ExecutionId, seq: u64, reason: String },
+    /// Reports the end of a child to its parent.
+    Ended { link: Parent, entry: Box<StepEntry>, remains: Remains },
+    /// Asks a parent whether its failed undo may be replayed.
+    AskReplay { link: Parent, undo: ExecutionId, replay: Replay },
+    /// Grants that replay, under a new spawn if the parent keeps the step.
+    GrantReplay { link: Parent, tie: Option<Tie>, replay: Replay },
+    /// Follows the waits of an execution. It and its branches may still read so many entries.
+    Probe { path: Vec<Hop>, entries: u32 },
+    /// Breaks a cycle at a message, if that still waits behind this front.
+    Break { front: ExecutionId, cycle: String },
+    /// Ends a parent's wait for an undo that is part of a cycle.
+    Detach(Parent),
+}
+
+/// The arguments of a replay that waits for a parent's consent.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Replay {
+    pub requested_by: Option<String>,
+    pub reason: Option<String>,
+    pub from: Option<u64>,
+    pub keeps_steps: bool,
+}
+
+/// An execution that a probe has passed.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Hop {
+    pub id: ExecutionId,
+    /// Its name in the description of a cycle.
+    pub label: String,
+    /// The front that it waits for. Without one it waits for a child.
+    pub behind: Option<ExecutionId>,
+    pub is_undo: bool,
+}
+
+impl Post {
+    /// Returns true if it may create its execution.
+    pub const fn creates(&self) -> bool {
+        matches!(self.body, PostBody::Create(_) | PostBody::Spawn { .. })
+    }
+
+    /// Returns about its stored bytes.
+    pub fn size(&self) -> usize {
+        128 + match &self.body {
+            PostBody::Create(create) | PostBody::Spawn { create, .. } => create.len(),
+            PostBody::Cancel { reason: text, .. } | PostBody::Break { cycle: text, .. } => text.len(),
+            PostBody::Ended { entry, .. } => entry.size(),
+            PostBody::AskReplay { replay, .. } | PostBody::GrantReplay { replay, .. } => {
+                replay.reason.as_ref().map_or(0, String::len)
+            }
+            PostBody::Probe { path, .. } => path.iter().map(|hop| 64 + hop.label.len()).sum(),
+            PostBody::Detach(_) => 0,
+        }
+    }
+}
+
+impl Stored for Post {
+    const KIND: &'static str = "post";
+}
+
+crate::wire::serde_as_stored!(Post);
+
+/// The place of an effect among all of its sender. Later ones have higher places.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode, Serialize, Deserialize)]
+pub struct PostPlace {
+    /// The epoch of its intent.
+    pub epoch: u64,
+    /// The number of its intent.
+    pub number: u64,
+    /// Its index in the intent.
+    pub index: u32,
+}
+
+/// The record of the posts that a partition has received from another.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PostMark {
+    pub(crate) sender: Partition,
+    /// The place of the last post, and the latest time of any.
+    pub(crate) last: Option<(PostPlace, TimestampMs)>,
+    pub(crate) extensions: Extensions,
+}
+
+impl PostMark {
+    pub(crate) fn key_of(sender: Partition) -> RecordKey {
+        KeptKind::PostMark.key(&[&sender.number().to_be_bytes()])
+    }
+
+    /// Returns true unless the post was received before.
+    ///
+    /// The place decides while the sender's clock steps back, and the time after a failover that has lost an epoch.
+    pub(crate) fn is_new(&self, place: PostPlace, post: &Post) -> bool {
+        self.last.is_none_or(|(last, latest)| place > last || post.at > latest)
+    }
+
+    pub(crate) fn pass(&mut self, place: PostPlace, post: &Post) {
+        self.last = Some((place, self.last.map_or(post.at, |(_, latest)| latest.max(post.at))));
+    }
+}
+
+impl Named for PostMark {
+    fn key(&self) -> RecordKey {
+        Self::key_of(self.sender)
+    }
+}

@@ -1,0 +1,111 @@
+//! Defines the tags of a child that a post creates, and of its spawn. The two share no commit.
+
+use super::{ChildRole, Parent};
+use crate::error::EngineError;
+use crate::ids::ExecutionId;
+use crate::record::{Execution, Extension};
+use crate::state::PublicState;
+use crate::trace::TraceContext;
+use bincode::{Decode, Encode};
+
+/// Marks a child that deals with its parent only by posts, even if both lie in one partition.
+#[derive(Encode, Decode)]
+pub(crate) struct Posted;
+
+impl Extension for Posted {
+    const TAG: u16 = 130;
+}
+
+/// Marks a child that a message waits for through its parents. Only such a child can be part of a deadlock.
+#[derive(Encode, Decode)]
+pub(crate) struct BlocksMailbox;
+
+impl Extension for BlocksMailbox {
+    const TAG: u16 = 131;
+}
+
+/// The part of an ended child that a later spawn could resume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) enum Remains {
+    /// Its spawn was refused.
+    Nothing,
+    /// It has no stored step.
+    Execution,
+    /// It has stored steps.
+    Steps,
+}
+
+/// All that a parent knows of a posted child. It is a tag of the spawn's record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+pub struct PostedSpawn {
+    /// The tie. An undo becomes detached if it is part of a deadlock.
+    pub(crate) role: ChildRole,
+    /// The digest of the child's kind, payload and mailbox.
+    pub(crate) identity: u128,
+    /// The digest of its lane and its policy.
+    pub(crate) options: u128,
+    pub(crate) end: Option<(PublicState, Remains)>,
+    /// True once a later spawn has adopted or undone the child.
+    pub(crate) is_superseded: bool,
+}
+
+impl Extension for PostedSpawn {
+    const TAG: u16 = 132;
+}
+
+impl PostedSpawn {
+    /// Returns true while the end of its child is still to come.
+    pub const fn is_open(&self) -> bool {
+        self.end.is_none() && !self.is_superseded
+    }
+
+    /// Returns true while it counts among its parent's open children.
+    pub fn is_awaited(&self) -> bool {
+        self.is_open() && self.role != ChildRole::Detached
+    }
+
+    /// Returns true if an undo that is stored with it has something to reverse.
+    pub(crate) const fn has_effect(&self) -> bool {
+        matches!(self.end, Some((PublicState::Completed, _))) && !self.is_superseded
+    }
+}
+
+/// All that a spawn gives to its child.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct Tie {
+    pub link: Parent,
+    pub trace: Option<TraceContext>,
+    pub is_posted: bool,
+    pub blocks_mailbox: bool,
+}
+
+impl Execution {
+    /// Returns true for a child or an undo that may lie outside its parent's partition.
+    pub fn is_posted(&self) -> bool {
+        self.has_extension::<Posted>()
+    }
+
+    /// Refuses the replay of a posted child that this execution, its parent, still waits for or relies on.
+    ///
+    /// No rule can read both, so the service of a replay calls this first.
+    #[doc(hidden)]
+    pub fn check_replay_of(&self, child: &Self) -> Result<(), EngineError> {
+        let journal = self.journal()?.unwrap_or_default();
+        if !child.vector().is_terminal() || !child.parent()?.is_some_and(|link| link.is_heard_by(self, &journal)) {
+            return Ok(());
+        }
+        if !self.is_lost() && self.kept_steps()?.iter().any(|kept| kept.undo_id == child.id) {
+            return Err(self.relies_on("a step", child.id));
+        }
+        if self.is_settled()? { Ok(()) } else { child.check_replay() }
+    }
+
+    /// Returns the refusal to replay the failed undo of a step that it has kept.
+    pub(crate) fn relies_on(&self, step: &str, undo: ExecutionId) -> EngineError {
+        EngineError::invalid_input(format!(
+            "{undo} would undo {step}, on which {} relies since its replay; \
+             submit the undo as a new execution if you want it regardless",
+            self.id
+        ))
+    }
+}
