@@ -2,7 +2,7 @@
 
 use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
-use crate::list::PAGE_MAX;
+use crate::list::{PAGE_MAX, waiting};
 use crate::server::Server;
 use crate::table::Table;
 use crate::{limits, output, payload, time, wait};
@@ -10,7 +10,6 @@ use clap::Args;
 use leasehold_contract::{AttachedLimit, AttemptView, ExecutionSnapshot, ExecutionStatus, ProgressView, Reads};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
-use leasehold_core::steps::NEVER;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -81,13 +80,6 @@ async fn attempts(server: &Server, id: ExecutionId) -> Result<Vec<AttemptView>, 
             return Ok(attempts);
         }
     }
-}
-
-/// Returns the words for a delay that is a sleep or a wait. An older server has none.
-pub(crate) fn waiting(status: &ExecutionStatus) -> Option<&str> {
-    let own = status.reason.as_deref().filter(|reason| *reason != status.info.blocking_detail);
-    own.or((status.delay_until == Some(NEVER)).then_some(time::WAITING))
-        .filter(|_| status.info.public_state == PublicState::Delayed)
 }
 
 fn facts(

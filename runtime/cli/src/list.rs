@@ -8,15 +8,17 @@ use crate::connection::{Connection, execution_id};
 use crate::error::CliError;
 use crate::server::Server;
 use crate::table::Table;
-use crate::{inspect, output, time};
+use crate::{output, time};
 use clap::Args;
 use futures::{StreamExt, TryStreamExt};
 use leasehold_client::StatusCode;
 use leasehold_client::wire::ReadExecutionInfoAnswer;
-use leasehold_contract::Reads;
+use leasehold_contract::{ExecutionStatus, Reads};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::{Partition, PartitionFamily};
+use leasehold_core::state::PublicState;
+use leasehold_core::steps::NEVER;
 use serde_json::json;
 
 /// The number of executions fetched concurrently.
@@ -138,12 +140,19 @@ pub(crate) const fn partition(index: u16) -> Partition {
     Partition { family: PartitionFamily::Flow, index }
 }
 
+/// Returns the words for a delay that is a sleep or a wait. An older server has none.
+pub(crate) fn waiting(status: &ExecutionStatus) -> Option<&str> {
+    let own = status.reason.as_deref().filter(|reason| *reason != status.info.blocking_detail);
+    own.or((status.delay_until == Some(NEVER)).then_some(time::WAITING))
+        .filter(|_| status.info.public_state == PublicState::Delayed)
+}
+
 fn table(executions: &[ReadExecutionInfoAnswer]) -> Table {
     let mut table = Table::new(["EXECUTION", "STATE", "KIND", "LANE", "PRIORITY", "CREATED"]);
     for ReadExecutionInfoAnswer { status, .. } in executions {
         table.row([
             status.info.execution_id.to_string().as_str(),
-            inspect::waiting(status).unwrap_or(status.info.public_state.as_str()),
+            waiting(status).unwrap_or(status.info.public_state.as_str()),
             &status.info.execution_kind,
             status.info.lane_id.as_str(),
             &status.info.priority.to_string(),

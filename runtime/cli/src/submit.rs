@@ -118,7 +118,7 @@ struct Keys {
     /// Let the execution of --debounce start only after the running one of its key has ended.
     #[arg(long, requires = "debounce", conflicts_with_all = ["idempotency_key", "singleton", "replacing"])]
     after_end: bool,
-    /// Run it after all earlier executions of this key, one at a time. One that fails for good pauses the key.
+    /// Run it after all earlier executions of this key, one at a time. One that runs out of retries pauses the key.
     #[arg(long, value_name = "KEY", conflicts_with_all = ["replacing", "debounce"])]
     ordered_by: Option<String>,
     /// Take turns with the other keys of its lane, such as other customers.

@@ -173,7 +173,7 @@ impl Stock {
             is_open_undo.then_some(Cause::Unwinding),
         ];
         for cause in causes.into_iter().flatten() {
-            self.waits.count(execution, cause, by);
+            self.waits.count(execution, cause, since, by);
         }
         for (spans, since) in [(spans, since), (undos, is_open_undo.then_some(execution.spec.created_at))] {
             match since {

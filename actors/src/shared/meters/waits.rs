@@ -1,7 +1,6 @@
 //! Counts the executions of a partition that may need a person, in classes that one check can judge together.
 
 use super::spans::Spans;
-use super::stock::runnable_since;
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::explain::Cause;
 use leasehold_core::ids::{BudgetId, LaneId, Namespace, QuotaPolicyId};
@@ -78,10 +77,10 @@ pub(crate) struct Waits(BTreeMap<Key, (u64, Spans)>);
 
 impl Waits {
     /// Adds or removes an execution, if the cause needs a person or may hide one that does.
-    pub(super) fn count(&mut self, execution: &Execution, cause: Cause, by: i64) {
+    pub(super) fn count(&mut self, execution: &Execution, cause: Cause, runnable: Option<TimestampMs>, by: i64) {
         let since = match cause {
             Cause::Unwinding => execution.spec.created_at,
-            Cause::Queued | Cause::LimitQueue => runnable_since(execution).unwrap_or(execution.last_transition_at),
+            Cause::Queued | Cause::LimitQueue => runnable.unwrap_or(execution.last_transition_at),
             _ if cause.needs_person() => execution.last_transition_at,
             _ => return,
         };

@@ -4,10 +4,10 @@ mod causes;
 mod groups;
 
 use crate::site::{START, Seen, Site, eventually};
-use leasehold_backend::ManualClock;
+use leasehold_backend::{ManualClock, SeededEntropy};
 use leasehold_contract::{Controls, SetLaneState, Upkeep};
 use leasehold_core::state::{LaneState, PublicState};
-use leasehold_memory::{MemoryBackend, MemoryStore};
+use leasehold_memory::{MemoryBackend, MemoryStore, Rates};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
@@ -134,18 +134,18 @@ async fn errors_above_five_percent_are_a_finding_that_two_clicks_replay() {
     site.fail("mail", "SmtpError: 450 refused").await;
     let page = look().await;
     assert_eq!(page.all(".findings p"), ["mail.send has failed 4 times lately. SmtpError: 450 refused"]);
-    assert_eq!(page.all(".findings .button"), ["Pause lane…", "Replay 4…"]);
+    assert_eq!(page.all(".findings .button"), ["Pause lane…", "Replay all…"]);
     assert_eq!(site.role("viewer").await.get("").await.all(".findings .button"), ["Show the error"]);
 
     for _ in 0..4 {
         site.submit(new()).await;
         site.fail("mail", "No such user").await;
     }
-    assert_eq!(look().await.all(".findings li").len(), 1);
+    assert_eq!(look().await.says("· and 1 other error").all(".findings li").len(), 1);
 
     site.advance(Duration::from_mins(20));
     look().await.says("All is well");
-    root.confirm(root.get(&page.link("Replay 4")).await.says("Replay 4 executions?"), &[]).await;
+    root.confirm(root.get(&page.link("Replay all")).await.says("Replay 4 executions?"), &[]).await;
     site.until(first, PublicState::Waiting).await;
 }
 
@@ -160,7 +160,7 @@ async fn a_lost_store_is_a_finding_and_nothing_is_called_well() {
         if hangs {
             backend.freeze();
         } else {
-            backend.crash();
+            backend.faults().random(Rates { read_busy: 1.0, ..Rates::NONE }, Arc::new(SeededEntropy::new(1)));
             let page = site.person("ann", &[], "viewer").get("").await;
             let text = page.says("Calls to the store fail.").says("Schedules could not be checked.").page();
             assert!(!text.contains("keeps up") && !text.contains("Nothing is stuck"), "{text}");
@@ -221,7 +221,7 @@ async fn a_namespace_narrows_the_counts_to_its_private_lanes_and_stays_in_the_li
     let page = root.get("?namespace=bank").await;
     assert_eq!(page.text("h1"), "One lane needs attention");
     assert_eq!(page.says("unknown in shared lanes").all(".counts strong"), ["–"; 6]);
-    let question = root.get(&root.get(&page.link("Show all namespaces")).await.link("Replay 3")).await;
+    let question = root.get(&root.get(&page.link("Show all namespaces")).await.link("Replay all")).await;
     let job = root.confirm(question.says("Namespace bank"), &[]).await;
     assert_eq!([question.text(".switch summary"), job.text(".switch summary")], ["All namespaces"; 2]);
     assert_eq!(root.get("/find?q=namespace:bank").await.all("tbody tr").len(), 3);

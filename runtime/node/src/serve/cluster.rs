@@ -76,14 +76,14 @@ pub async fn leave(node: &Node, config: &Cluster) {
 #[cfg(all(test, feature = "memory"))]
 mod tests {
     use super::*;
-    use leasehold_memory::{MemoryBackend, MemoryStore};
+    use leasehold_memory::{CallFault, MemoryBackend, MemoryStore};
 
     #[tokio::test]
     async fn a_node_that_cannot_read_the_roster_does_not_start() {
         let backend = Arc::new(MemoryBackend::new(MemoryStore::new(), Arc::new(SystemClock::default())));
         let node = Node::builder().backend(backend.clone()).open().await.unwrap();
         assert_eq!(refuse_outsider(&node).await, Ok(()));
-        backend.crash();
+        backend.faults().next_ownership(CallFault::Busy);
         assert!(refuse_outsider(&node).await.unwrap_err().contains("its nodes cannot be read"));
     }
 }

@@ -40,7 +40,11 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
             0 => ("kind_failing", Severity::Warning, format!("{kind} was retried {} lately.", times(group.retried))),
             failed => ("kind_failing", Severity::Failure, format!("{kind} has failed {} lately.", times(failed))),
         };
-        let detail = headline(&group.sample).to_owned();
+        let alike = errors.items.iter().filter(|other| other.kind == *kind && other.namespace == group.namespace);
+        let detail = match (headline(&group.sample), alike.count() as u64 - 1) {
+            (line, 0) => line.to_owned(),
+            (line, others) => format!("{line} · and {}", counted(others, "other error", "other errors")),
+        };
         let mut found = finding(code, severity, summary, detail, &["errors", &format!("--kind={kind}")]);
         (found.count, found.execution_id) = (group.failed + group.retried, group.execution_ids.first().copied());
         (found.kind, found.subject) = (Some(kind.clone()), Some(group.id.clone()));

@@ -1,6 +1,7 @@
 //! Judges the waiting executions of all nodes by their lanes, limits and workers, as `explain` judges one.
 
-use super::{OP, Scope, words};
+use super::words::{self, Verdict};
+use super::{OP, Scope};
 use crate::engine::{EngineHandle, remote_calls};
 use crate::shared::meters::lock;
 use crate::shared::meters::waits::{Backlog, Class};
@@ -27,16 +28,6 @@ const BEHIND_MS: u64 = 60_000;
 
 /// The age from which an open undo is reported.
 const UNDO_LATE_MS: u64 = 300_000;
-
-/// The subject of one finding. Classes with the same one are summed.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Verdict {
-    /// A cause that needs a person, or `WorkersBusy` or `Unwinding` once it lasts too long.
-    pub cause: Cause,
-    pub lane: Option<LaneId>,
-    pub kind: Option<String>,
-    pub limit: Option<LimitId>,
-}
 
 /// Returns the first classes of this node.
 pub(crate) fn here(engine: &EngineHandle, args: &ListFindings) -> Vec<(Class, Backlog)> {

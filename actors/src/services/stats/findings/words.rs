@@ -1,12 +1,21 @@
 //! Words the findings about waiting work.
 
-use super::waits::Verdict;
 use crate::shared::meters::waits::Backlog;
 use leasehold_contract::{Finding, Severity};
 use leasehold_core::explain::{Cause, Need, command_line};
 use leasehold_core::ids::LaneId;
 use leasehold_core::record::limits::LimitId;
 use leasehold_core::steps::UNDO_TAG;
+
+/// The subject of one finding. Classes with the same one are summed.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Verdict {
+    /// A cause that needs a person, or `WorkersBusy` or `Unwinding` once it lasts too long.
+    pub cause: Cause,
+    pub lane: Option<LaneId>,
+    pub kind: Option<String>,
+    pub limit: Option<LimitId>,
+}
 
 pub(super) fn finding(code: &str, severity: Severity, summary: String, detail: String, command: &[&str]) -> Finding {
     let mut found = Finding::new(code, severity, summary);

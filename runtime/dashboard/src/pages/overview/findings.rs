@@ -106,7 +106,7 @@ fn of_failures(cx: &Cx, facts: &Facts, found: &Finding) -> Option<Markup> {
         }
         @if group.failed > 0 {
             @let list = cx.links.search(&group.search.clone().into());
-            (ask(&format!("Replay {}", grouped(group.failed)), &cx.links.change_all("replay", &list).back_to(&cx.here)))
+            (ask("Replay all", &cx.links.change_all("replay", &list).back_to(&cx.here)))
         } @else {
             (button("Show the error", &cx.links.errors().with("group", id)))
         }
@@ -135,7 +135,7 @@ pub(super) fn verdict(cx: &Cx, facts: &Facts) -> (String, String) {
         (0, _) if notices.is_empty() => "All is well".to_owned(),
         (0, _) => "Work waits for a decision".to_owned(),
         (_, Some(lanes)) => counted(lanes.len(), "lane", "needs attention", "need attention"),
-        (_, None) => counted(total(facts) - notices.len(), "thing", "needs attention", "need attention"),
+        (_, None) => counted(total(facts), "thing", "needs attention", "need attention"),
     };
     let mut sentences = match &facts.findings {
         Ok(page) => page.unchecked.clone(),

@@ -96,7 +96,7 @@ async fn worker(site: &Site, cause: Cause) -> Worker {
         Err(HandlerError::permanent("sold out"))
     }
     async fn trip(steps: Steps) -> Result<(), HandlerError> {
-        steps.call::<()>("book", Child::new("book", "")).await?;
+        steps.call::<()>("book", Child::new("book", "").spread()).await?;
         Ok(())
     }
     let wait = move |steps: Steps| async move {
@@ -110,6 +110,7 @@ async fn worker(site: &Site, cause: Cause) -> Worker {
         Ok::<_, HandlerError>(())
     };
     let worker = site.worker("w").on("twice", twice).on("book", book).on("trip", trip).on("wait", wait);
+    let worker = worker.wait_for_handlers(Duration::from_mins(10));
     worker.on("release", async || Err::<(), _>(HandlerError::permanent("no such seat"))).start().await.unwrap()
 }
 

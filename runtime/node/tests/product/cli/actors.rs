@@ -68,7 +68,7 @@ async fn a_state_is_edited_watched_and_deleted_only_at_its_version() {
     let told = server.json(&["actor", "tell", "wallet/ann", "add", "1"]).await;
     let delete =
         async |words: &[&str]| server.run(&[&["actor", "delete", "wallet/ann", "--if-version"], words].concat()).await;
-    delete(&[text(&stored["version"])]).await.says(1, "--cancel");
+    delete(&[text(&stored["version"])]).await.says(1, "cancel them first");
     delete(&["none", "--cancel"]).await.says(1, "nothing was cancelled");
     delete(&[text(&stored["version"]), "--cancel"]).await.says(0, "cancelled messages: 1");
     assert_eq!((next().await.as_str(), server.state(text(&told["id"])).await), ("null", json!("cancelled")));
@@ -78,15 +78,15 @@ async fn a_state_is_edited_watched_and_deleted_only_at_its_version() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failed_ordered_task_pauses_its_key_until_it_is_retried_or_skipped() {
     let server = Server::start().await;
-    let worker = server.node.worker("w").on("bad", async || Err::<(), _>(HandlerError::permanent("refused")));
+    let worker = server.node.worker("w").on("bad", async || Err::<(), _>(std::io::Error::other("refused")));
     let _worker = worker.on("good", async || ()).start().await.unwrap();
-    let bad = server.submit(&["bad", "--ordered-by", "acme"]).await;
+    let bad = server.submit(&["bad", "--ordered-by", "acme", "--policy", r#"{"max_retries": 0}"#]).await;
     let good = server.submit(&["good", "--ordered-by", "acme", "--fair-key", "eu"]).await;
     assert_eq!(server.json(&["policy", &good]).await["policy"]["fair_key"], "eu");
     server.run(&["wait", &bad]).await.says(1, "refused");
     assert!(server.run(&["actor", "list", "--stuck"]).await.data.contains("ordered/acme"));
     assert!(server.run(&["actor", "show", "ordered/acme"]).await.data.contains("--retry or --skip"));
-    server.run(&["actor", "resume", "ordered/acme"]).await.says(1, "--skip");
+    server.run(&["actor", "resume", "ordered/acme"]).await.says(1, "choose `retry` or `skip`");
 
     let explained = server.json(&["explain", &good]).await;
     server.json(&text(&explained["blockers"][0]["command"]).split(' ').skip(1).collect::<Vec<_>>()).await;
