@@ -81,7 +81,8 @@ impl Pool {
             health: FleetHealth::Claiming,
             halts: Halts { is_paused: false, is_on_standby: profile.is_single, has_no_handler: profile.has_no_handler },
             slots: options.slots,
-            prefetch: profile.prefetch,
+            // Only the first task shows whether its lane is fair.
+            prefetch: profile.prefetch.min(options.slots),
             prefetch_from: TimestampMs(0),
             fair_until: None,
             has_limited: false,

@@ -3,6 +3,7 @@
 use crate::engine::log::Log;
 use crate::engine::rig::Rig;
 use crate::engine::stage::{held, stage};
+use futures::FutureExt;
 use futures::future::try_join_all;
 use leasehold_contract::{Controls, DescribeLane, DescribeMailbox, Reads, Streams};
 use leasehold_core::ids::{ExecutionId, LaneId};
@@ -83,10 +84,13 @@ async fn children_spread_and_they_and_schedules_take_a_fair_key() {
 async fn a_fair_lane_cuts_the_prefetch_to_the_slots() {
     let (rig, log, (stage, _signals)) = (Rig::start().await, Log::start(), stage());
     let flood = rig.client.submit_many((0..30).map(|_| rig.client.submit("held", "").fair_key("acme"))).await;
+    let mut events = rig.client.subscribe().unwrap();
     rig.worker().slots(2).prefetch(20).data(stage).on("held", held).start().await.unwrap();
     rig.pass(Duration::from_secs(1)).await;
     let states = flood.into_iter().map(|one| rig.engine.read_execution_state(one.unwrap().execution_id));
     let states = try_join_all(states).await.unwrap();
     assert_eq!(states.iter().filter(|state| **state == Some(PublicState::Active)).count(), 4);
+    let seen = std::iter::from_fn(|| events.next().now_or_never()).count();
+    assert!((4..8).contains(&seen), "{seen} events; no further task is claimed, not even to be given back");
     log.has(1, &["the prefetch is cut"]);
 }
