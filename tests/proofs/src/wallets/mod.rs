@@ -71,16 +71,16 @@ impl Bank<'_> {
         let mut workers = (0..WORKERS).map(|seat| self.worker(seat, false)).collect::<Fallible<Vec<_>>>()?;
         let (mut sent, mut hits, mut old_states) = (Sent::new(), 0, 0);
         for round in 0..faults {
+            sent.extend(self.send(2 * round).await?);
+            hits += u32::from(self.busy_mailbox().await.is_ok_and(|busy| busy.is_some()));
             if round == faults / 2 {
                 old_states = self.count_old_states().await?;
                 (workers[0], workers[1]) = (self.worker(0, true)?, self.worker(1, true)?);
             } else if round == faults / 2 + 1 {
                 workers[2] = self.worker(2, true)?;
             }
-            sent.extend(self.send(2 * round).await?);
-            hits += u32::from(self.busy_mailbox().await.is_ok_and(|busy| busy.is_some()));
-            let turn = round as usize / 4;
-            let (worker, seat) = (&mut workers[turn % WORKERS], &mut seats[turn % self.urls.len()]);
+            let turn = round as usize;
+            let (worker, seat) = (&mut workers[turn % WORKERS], &mut seats[turn / 4 % self.urls.len()]);
             let fault = async {
                 match round % 8 {
                     0 | 4 => {
