@@ -125,7 +125,7 @@ test("a room passes illegal moves, piles up no ticks, and shows browsers only th
   await room.tell.open(7);
   const moves = await Promise.all([3, 3, 5, 6].map((number) => room.submit.guess({ player: "ann", number })));
   await crash("room.guess", 2);
-  await engine.advance({ hours: 1 });
+  await engine.advance({ minutes: 8 });
   await engine.start(worker);
   await engine.advance();
   expect(await Promise.all(moves.map((move) => move.wait()))).toEqual([

@@ -270,7 +270,8 @@ def test_a_replay_repeats_an_undone_ask_and_keeps_other_steps_if_told_to(leaseho
 
     calls = []
     leasehold.stub(Log.blocking, blocking)
-    assert (run := log.submit(Log.blocking)).wait() == "failed"
+    run = log.submit(Log.blocking)
+    assert run.wait() == "failed"
     leasehold.advance()
     leasehold.set_state(log.address, Log(note=10))
     with pytest.raises(Refused, match="keep"):

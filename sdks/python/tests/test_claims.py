@@ -52,7 +52,7 @@ def test_an_unknown_kind_has_ten_minutes_from_its_first_give_back(leasehold, moc
 def test_a_task_with_a_limit_does_not_wait_in_a_worker(leasehold, limit):
     client, gate, quota = leasehold.client, threading.Event(), uuid4()
     client.create_quota(quota, rate=100)
-    first = client.submit("t", priority=9)
+    first, _ = client.submit_many("t", [None, None], priority=9)  # They fill the first poll, which is small.
     limited = client.submit("t", priority=5, **{limit: 3600 if limit == "timeout" else quota})
     plain = client.submit("t")
     start(leasehold, lambda: gate.wait(PATIENCE), worker=Worker(slots=1, prefetch=10))

@@ -56,7 +56,7 @@ def test_a_key_that_may_not_tell_fails_the_message_and_stores_nothing(tmp_path):
         worker.actor(Cart)
         with working(worker):
             cart.ask(Cart.add, "shop:mail")
-            with pytest.raises(ExecutionFailed, match="lane_refused"):
+            with pytest.raises(ExecutionFailed, match="cannot submit to the lane"):
                 cart.ask(Cart.add, "other:mail")
         assert cart.state().count == 1
 

@@ -105,6 +105,6 @@ test("a key that may not tell fails the message, and stores nothing", async () =
     .start();
   const cart = new Client({ url, token }).actor(Cart, "ann");
   await cart.add("shop:mail");
-  await expect(cart.add("other:mail")).rejects.toThrow("lane_refused");
+  await expect(cart.add("other:mail")).rejects.toThrow("cannot submit to the lane");
   expect(await cart.state()).toEqual({ count: 1 });
 });

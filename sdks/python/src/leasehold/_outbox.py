@@ -30,8 +30,8 @@ class Create:
     token: str | None = None
     """Lets the server recognise a repeat where the key alone does not."""
     mailbox: Hashable = None
-    is_awaited: bool = False
-    """True for a message whose sender waits for its result."""
+    wait_ms: int = 0
+    """The time for which the sender of a message waits for its result."""
 
 
 class Outbox:

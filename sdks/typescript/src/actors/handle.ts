@@ -69,7 +69,8 @@ export type ActorHandle<State = unknown, M = unknown> = Asks<M> & {
 };
 
 interface Send extends Item {
-  waits: boolean;
+  /** The time for which its sender waits for the result. */
+  waitMs: number;
 }
 
 type Sent = Wire["SentMessage"];
@@ -89,7 +90,7 @@ export class Actors {
   handle(to: AnyAddress): ActorHandle {
     const [{ connection }, place, { actor }] = [this.link, this.#place(to), to];
     const stateOf = async (stored: Wire["ActorSnapshot"]) =>
-      actor.state ? read(actor, storedOf(stored)) : stored.state;
+      actor.state ? await read(actor, storedOf(stored)) : stored.state;
     const ask: ActorHandle["ask"] = calls(actor, (...call) => this.#ask(to, ...call));
     return {
       ...(ask as object),
@@ -116,8 +117,6 @@ export class Actors {
 
   async #ask(to: AnyAddress, method: string, argument: unknown, options: AskOptions): Promise<unknown> {
     const { timeout = { seconds: 60 }, signal, ...rest } = options;
-    // Both must fail before anything is sent.
-    toMs(timeout, "timeout");
     signal?.throwIfAborted();
     const {
       execution,
@@ -125,7 +124,7 @@ export class Actors {
       result,
       category,
       reason,
-    } = await this.#send(to, "ask", method, argument, rest);
+    } = await this.#send(to, "ask", method, argument, rest, toMs(timeout, "timeout"));
     if (!state || !ENDED.includes(state)) return execution.result({ timeout, signal });
     if (state === "completed") return decode(JSON.stringify(result), taskOf(to.actor, method).output, "the result");
     throw new ExecutionFailed(execution.id, state, category?.replace(REJECTED, "") ?? state, reason ?? "");
@@ -137,6 +136,7 @@ export class Actors {
     method: string,
     argument: unknown,
     { idempotencyKey, ...options }: SendOptions,
+    waitMs = 0,
   ) {
     currentActivation()?.checkSend(to, verb === "ask", this.namespace);
     const {
@@ -160,7 +160,7 @@ export class Actors {
     const key = `${to.actor.name}/${to.key}`;
     const sent = await this.#lines.join(key, (line) => {
       if (!this.#batchers.has(line)) this.#batchers.set(line, this.#batcher(to));
-      return this.#batchers.get(line)!.add({ key, line, waits: verb === "ask", body: () => body });
+      return this.#batchers.get(line)!.add({ key, line, waitMs, body: () => body });
     });
     await this.limits.check(policy);
     // This spelling needs no quotes in a shell.
@@ -174,7 +174,7 @@ export class Actors {
   #batcher(to: AnyAddress): Batcher<Send, Sent> {
     const { connection } = this.link;
     const many = async (sends: Ready<Send>[]) => {
-      const waitMs = sends.some(({ item }) => item.waits) ? WAIT_MS : 0;
+      const waitMs = Math.min(WAIT_MS, Math.max(...sends.map(({ item }) => item.waitMs)));
       const { name, ...place } = this.#place(to);
       const body = withValue({ ...place, wait_ms: waitMs }, `[${sends.map(({ body }) => body).join()}]`, "items", "");
       const call = { ...route("send_to_actor", { name }), body, repeatable: true };
@@ -186,6 +186,6 @@ export class Actors {
       if (answer instanceof Error) throw answer;
       return answer!;
     };
-    return new Batcher({ one, many }, ITEMS_MAX);
+    return new Batcher<Send, Sent>({ one, many }, ITEMS_MAX);
   }
 }

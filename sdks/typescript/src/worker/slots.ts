@@ -25,6 +25,7 @@ export class Slots {
   #waiting = 0;
   #burstAt?: number;
   #isClosed = false;
+  #hasHadTask = false;
   #pausedUntil = 0;
   #freed?: Deferred<void>;
 
@@ -37,6 +38,8 @@ export class Slots {
 
   /** The prefetch that is in force. */
   get prefetch(): number {
+    // Only a task shows that its lane is fair.
+    if (!this.#hasHadTask) return Math.min(this.limits.prefetch, this.limits.slots);
     return this.#pausedUntil > 0 && performance.now() < this.#pausedUntil ? 0 : this.limits.prefetch;
   }
 
@@ -58,6 +61,7 @@ export class Slots {
       lease.onCancel = () => this.leave(lease);
       return turn.promise;
     });
+    this.#hasHadTask = true;
     this.#waiting += leases.length;
     this.#advance();
     for (const lease of this.limits.prefetch > 0 ? leases : []) {

@@ -23,6 +23,7 @@ class Slots:
         self.count, self._is_stopping = count, is_stopping
         self.running: set[Lease] = set()
         self._prefetch, self._prefetch_from, self._claimed = prefetch, 0.0, 0
+        self._has_had_task = False
         self.freed = asyncio.Event()
         self._waiting: dict[int, OrderedDict[Lease, Turn]] = {}
         self._priorities: list[int] = []
@@ -30,6 +31,8 @@ class Slots:
 
     @property
     def prefetch(self) -> int:
+        if not self._has_had_task:  # Only a task shows that its lane is fair.
+            return min(self._prefetch, self.count)
         return self._prefetch if time.monotonic() >= self._prefetch_from else 0
 
     @property
@@ -47,6 +50,7 @@ class Slots:
             self._waiting[priority][lease] = turn
             lease.on_interrupt = partial(self.leave, lease)
         self._claimed += len(leases)
+        self._has_had_task |= bool(leases)
         self.advance()
         for lease in filter(is_limited, leases if self._prefetch else ()):
             self._prefetch_from = time.monotonic() + PREFETCH_PAUSE

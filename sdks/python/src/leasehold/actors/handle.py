@@ -67,8 +67,10 @@ class AsyncActorHandle(Generic[A]):
 
         Here `timeout` limits the wait, by default to 60 s. It cancels nothing, and `StillRunning` has the `execution`.
         """
-        timeout = wait_ms(options.pop("timeout", 60), "timeout") / 1000
-        execution, sent = await self._send("ask", method, arguments, options)
+        timeout = options.pop("timeout", 60)
+        execution, sent = await self._send(
+            "ask", method, arguments, options, wait_ms(60 if timeout is None else timeout, "timeout")
+        )
         if (state := sent["public_state"]) == "completed":
             return execution._decode(to_json(sent.get("result")))
         if state in ENDS:
@@ -103,7 +105,7 @@ class AsyncActorHandle(Generic[A]):
         return (await self._send("tell", method, arguments, options))[0].id
 
     async def _send(
-        self, verb: str, method: object, arguments: Sequence[Any], options: Json
+        self, verb: str, method: object, arguments: Sequence[Any], options: Json, patience_ms: int = 0
     ) -> tuple[AsyncExecution[Any], Json]:
         if (activation := current.get()) and not activation.is_over:
             activation.check_send(self.address, self._place.get("namespace"), waits=verb == "ask")
@@ -119,7 +121,7 @@ class AsyncActorHandle(Generic[A]):
             item["idempotency_key"], policy["dedup_window_ms"] = uuid4().hex, REPEAT_WINDOW_MS
         if trace := _tracing.current():
             policy.setdefault("trace_context", trace)
-        create = Create(item, len(request.payload.data), mailbox=self.address, is_awaited=verb == "ask")
+        create = Create(item, len(request.payload.data), mailbox=self.address, wait_ms=patience_ms)
         (sent,) = await self._client._sends_to(self._place).send([create])
         await self._client._check_limits(request.task, policy)
         id = re.sub(r"^\{fp:(\d+)\}:", r"fp\1-", sent["execution_id"])  # The spelling that needs no quotes.

@@ -19,7 +19,7 @@ class Sends(Outbox):
         self._place = place
 
     async def _answer(self, batch: list[Create], *, repeat: bool) -> None:
-        body = {"items": [one.body for one in batch], "wait_ms": WAIT_MS * any(one.is_awaited for one in batch)}
+        body = {"items": [one.body for one in batch], "wait_ms": min(WAIT_MS, max(one.wait_ms for one in batch))}
         try:
             items = (await self._transport.call("send_to_actor", self._place | body, repeat=repeat))["items"]
         except Exception as error:
