@@ -56,6 +56,16 @@ for (const javaScriptEnabled of [true, false]) {
       await page.locator("#said", { hasText: /You (had already )?approved/ }).waitFor();
       assert.equal(await shop.open(), 6 - done, `${gap} ms`);
     }
+    // A slow machine shows the next page only after both clicks. So this sets the age of a new button.
+    const isHit = await page.button("Approve").evaluate((old, age) => {
+      const button = old.cloneNode(true);
+      old.replaceWith(button);
+      button.scrollIntoView();
+      for (const animation of button.getAnimations()) animation.currentTime = age;
+      const { x, y } = button.getBoundingClientRect();
+      return document.elementFromPoint(x + 10, y + 10) === button;
+    }, GAPS_MS.at(-1));
+    assert.equal(isHit, false);
   });
 }
 

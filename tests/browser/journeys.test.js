@@ -166,7 +166,7 @@ test("a choice of rows and a folded payload outlast an update, and the copy is w
   await page.sees("Cancelled after");
   assert.equal(await page.getByText('"tea"').isVisible(), false);
   await page.press(/^Copy$/);
-  await until("it is copied", () => page.evaluate(() => navigator.clipboard.readText()));
-  assert.deepEqual(JSON.parse(await page.evaluate(() => navigator.clipboard.readText())), payload);
+  await until("it is copied", () => page.evaluate(() => window.navigator.clipboard.readText()));
+  assert.deepEqual(JSON.parse(await page.evaluate(() => window.navigator.clipboard.readText())), payload);
   assert.deepEqual(page.faults, []);
 });

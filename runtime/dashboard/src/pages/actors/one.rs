@@ -50,7 +50,10 @@ fn asks(cx: &Cx, mailbox: &MailboxView, text: &str, action: &str) -> Markup {
 async fn cause(cx: &Cx, id: ExecutionId) -> Markup {
     let read = cx.cached(&id.plain(), SHARED_MS, cx.engine.explain_execution(ExplainExecution::new(id))).await;
     let text = match &read {
-        Ok(found) => found.blockers.first().map_or_else(|| "It still runs.".to_owned(), |it| as_sentence(&it.detail)),
+        // The page of the message has the stack trace.
+        Ok(found) => {
+            as_sentence(found.blockers.first().and_then(|it| it.detail.lines().next()).unwrap_or("it still runs"))
+        }
         Err(error) => format!("The cause is unknown. {}", sentence(error)),
     };
     html! { (text) " " a.link href=(cx.links.execution(id)) { "Open the message" } }

@@ -85,7 +85,11 @@ fn narrowed(list: Link, word: &str, value: &str) -> EngineResult<Link> {
 async fn has_tag(cx: &Cx, tag: &str) -> EngineResult<bool> {
     let mut args = FindExecutions::default();
     (args.namespace, args.tag, args.limit) = (cx.namespace.clone(), Some(tag.to_owned()), Some(1));
-    Ok(args.search().filter().is_ok() && !cx.engine.find_executions(args).await?.items.is_empty())
+    match cx.engine.find_executions(args).await {
+        // The text cannot be a tag's value, or an older server needs the key.
+        Err(error) if matches!(error.root(), EngineError::Validation { .. }) => Ok(false),
+        found => Ok(!found?.items.is_empty()),
+    }
 }
 
 async fn named(cx: &Cx, text: &str) -> EngineResult<Option<Link>> {

@@ -48,9 +48,9 @@ async fn list(cx: &Cx) -> Answer {
     }
     let headings = [
         "Lane",
-        ">Oldest",
+        "~>Oldest",
         ">Waiting",
-        "~>Blocked",
+        ">Blocked",
         "~Busy slots",
         "~>Delayed",
         "~>Suspended",
@@ -143,14 +143,14 @@ fn row(cx: &Cx, facts: &Facts, lane: &Lane) -> Markup {
                     @if number > 0 { " " (pill(tone, &format!("{} {text}", grouped(number)))) }
                 }
             }
-            td.num {
+            td.num.extra {
                 @match stats.oldest_runnable_ms {
                     Some(ms) => span.toned[is_late].late[is_late] { (rough(ms)) },
                     None => (dash()),
                 }
             }
             td.num { a href=(list("waiting,resumable")) { (count(stats.runnable)) } }
-            td.num.extra {
+            td.num {
                 a href=(list("rate_limited,waiting_children")) {
                     (count(in_states(stats, &[RateLimited, WaitingChildren])))
                 }

@@ -77,14 +77,14 @@ pub(super) fn rows(cx: &Cx, budgets: &[BudgetStatus]) -> Markup {
                     @if all.is_empty() { (dash()) }
                 }
                 td.extra { @match budget.next_reset_at { Some(at) => (cx.ago(at.0)), None => span.faint { "never" }, } }
-                td.num.extra { (waiting(cx, budget)) }
+                td.num { (waiting(cx, budget)) }
                 td.num.extra.last {
                     div.buttons { (asks(cx, budget, "Reset", "reset")) (asks(cx, budget, "Change limits", "update")) }
                 }
             }
         }
     };
-    table("Budgets", &["Budget", "Used", "~Next reset", "~>Waiting", "~_Actions"], rows)
+    table("Budgets", &["Budget", "Used", "~Next reset", ">Waiting", "~_Actions"], rows)
 }
 
 async fn read(cx: &Cx) -> EngineResult<BudgetStatus> {

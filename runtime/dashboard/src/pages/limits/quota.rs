@@ -47,7 +47,7 @@ pub(super) fn rows(cx: &Cx, quotas: &[QuotaStatus], loads: &[Load]) -> Markup {
                 th.first scope="row" {
                     a href=(cx.links.quota(id)) { (short(&id)) } @if quota.stopped { " " (pill(Tone::Late, "Stopped")) }
                 }
-                td.wrap { (load.against(load.active, quota.max_concurrent)) }
+                td.two.wrap { (load.against(load.active, quota.max_concurrent)) }
                 td.extra { (rate(load.against(load.in_window, starts), starts, quota.window_seconds)) }
                 td.num { (waiting(cx, quota, load)) }
                 td.num.extra.last { @if may_change(cx) { (ask("Change limits", &link(cx, id, "update"))) } }

@@ -22,13 +22,13 @@ const HEADINGS: [&str; 10] = [
     "Task",
     "~Lane",
     "~>Workers",
-    ">Rate",
+    "~>Rate",
     "~>Completed",
     ">Failed",
     "~>Retried",
     "~>Mean run",
     "~>Longest",
-    "~_Actions",
+    "_Actions",
 ];
 
 /// A kind in a lane. A worker serves it for all namespaces, so their counts are summed.
@@ -82,7 +82,7 @@ async fn list(cx: &Cx) -> Answer {
         sieve.keeps(&[&stats.kind, stats.lane_id.as_str(), description.unwrap_or_default()])
     });
     let (shown, foot) = by_number(cx, rows.len(), ROWS)?;
-    let buttons = html! { @if cx.may(Scope::Submit) { (button("Submit another", &cx.links.submit())) } };
+    let buttons = html! { @if cx.may(Scope::Submit) { (button("Submit any kind", &cx.links.submit())) } };
     let body = html! {
         (title("Tasks", buttons, html! { "The kinds of work that workers declare, and all other recent ones." }))
         @for error in [tasks.as_ref().err(), kinds.as_ref().err()].into_iter().flatten() { (failed(error)) }
@@ -138,14 +138,14 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup
     let time = |ms: Option<u64>| ms.map_or_else(dash, |ms| html! { (duration(ms)) });
     html! {
         tr id={ "task-" (kind.len()) "-" (kind) "-" (lane) } {
-            th.two.clip scope="row" {
+            th.two.clip.part scope="row" {
                 a href=(all) { (kind) }
                 @if task.is_some_and(|task| task.workers == 0) { " " (pill(Tone::Late, "No worker")) }
                 @if let Some(text) = task.and_then(|task| task.description.as_ref()) { small title=(text) { (text) } }
             }
             td.extra.soft { span.name { (lane) } }
             td.num.extra { (task.map_or_else(dash, |task| count(task.workers.into()))) }
-            td.num {
+            td.num.extra {
                 @match counted.filter(|_| counts.created > 0) {
                     Some(page) => (rate(counts.created, page.window_ms)),
                     None => (known(count(0))),
@@ -161,7 +161,7 @@ fn row(cx: &Cx, Row { stats, task }: &Row, counted: Option<&KindPage>) -> Markup
             td.num.extra { (known(count(stats.retried))) }
             td.num.extra { (time(stats.run_mean_ms())) }
             td.num.extra { (time((stats.runs > 0).then_some(stats.run_max_ms))) }
-            td.num.extra { @if cx.may(Scope::Submit) && !is_method { (button("Submit", &form.with("lane", lane))) } }
+            td.num.two { @if cx.may(Scope::Submit) && !is_method { (button("Submit", &form.with("lane", lane))) } }
         }
     }
 }

@@ -102,9 +102,9 @@ async fn a_failed_message_is_retried_or_skipped_and_an_old_page_skips_no_other()
     }
     root.get(&format!("/submit?copy={}", ids[0].plain())).await.says(r#""key": "acme""#);
     let address = "/actor?name=ordered&key=acme";
-    site.fail("default", "No route").await;
+    site.fail("default", "No route\nat line 2").await;
     let page = root.get(address).await;
-    answer(&root, page.says("Paused by a failure").says("No route"), "Retry it", &[]).await;
+    answer(&root, page.says("Paused by a failure").says("No route. Open the message"), "Retry it", &[]).await;
     assert_eq!(site.state(ids[0]).await, PublicState::Waiting);
 
     site.fail("default", "No route").await;
