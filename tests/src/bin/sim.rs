@@ -1,15 +1,15 @@
-//! `sim --seeds N [--from S] [--cluster | --alone] [--users | --handlers] [--trace]`: runs seeds of the simulation.
+//! `sim --seeds N [--from S] [--cluster | --alone] [--users | --handlers | --actors] [--trace]`: runs the simulation.
 //!
 //! One seed in two has several nodes. `--cluster` gives every seed several, and `--alone` one.
-//! `--users` plays only the act that is judged as users would judge it, and `--handlers` only the act of
-//! steps, schedules and keys.
+//! `--users` plays only the act that is judged as users would judge it, `--handlers` only the act of
+//! steps, schedules and keys, and `--actors` only that of durable actors.
 //!
 //! Prints commands by operation and faults by kind, fails on a violation and
 //! on a kind of fault that never occurred, and prints the command that
 //! repeats a failing seed. Every tenth seed runs twice and must give the same
 //! trace.
 
-use leasehold_tests::sim::{self, CLUSTER_FAULTS, COMMANDS_MIN, HANDLER_CASES, LIVES_MIN, USER_CASES};
+use leasehold_tests::sim::{self, ACTOR_CASES, CLUSTER_FAULTS, COMMANDS_MIN, HANDLER_CASES, LIVES_MIN, USER_CASES};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -57,7 +57,7 @@ const SEEDS_FOR_CLUSTER: u64 = 50;
 /// So many seeds meet every case of the act of users.
 const SEEDS_FOR_USERS: u64 = 100;
 
-/// So many seeds meet every case of the act of handlers.
+/// So many seeds meet every case of the acts of handlers and of actors.
 const SEEDS_FOR_HANDLERS: u64 = 20;
 
 /// One in so many seeds runs twice.
@@ -110,7 +110,8 @@ fn main() -> ExitCode {
     let args: Vec<String> = std::env::args().collect();
     let Some(seeds) = argument(&args, "--seeds") else {
         println!(
-            "usage: sim --seeds N [--from S] [--cluster | --alone] [--users | --handlers] [--trace] [--limited EXECUTIONS]"
+            "usage: sim --seeds N [--from S] [--cluster | --alone] [--users | --handlers | --actors] [--trace] \
+             [--limited EXECUTIONS]"
         );
         return ExitCode::from(2);
     };
@@ -133,6 +134,7 @@ fn main() -> ExitCode {
     {
         (true, _) => (" --users", sim::run_users, USER_CASES, SEEDS_FOR_USERS),
         (_, true) => (" --handlers", sim::run_handlers, HANDLER_CASES, SEEDS_FOR_HANDLERS),
+        _ if has("--actors") => (" --actors", sim::run_actors, ACTOR_CASES, SEEDS_FOR_HANDLERS),
         _ => ("", sim::run, USER_CASES, SEEDS_FOR_USERS),
     };
     let is_whole = act.is_empty();

@@ -71,10 +71,11 @@ pub async fn check(backend: &dyn Backend, contents: &mut Contents, assumptions: 
         for record in pages.into_all() {
             let belongs = match record.named::<Reminder>().as_deref() {
                 Some(reminder @ Reminder { of: Reminded::Execution(id), .. }) => {
-                    // A sweep also leaves one for an execution that unwinds or trims its journal.
+                    // A sweep also leaves one for an execution that unwinds, trims its journal or pauses a mailbox.
                     let owner = contents.executions.get(&id.uuid());
-                    owner.is_some_and(|owner| matches!(owner.execution.journal(), Ok(Some(_))))
-                        || stored(id.uuid()).and_then(|owner| Reminder::derived(&owner)).as_ref() == Some(reminder)
+                    owner.is_some_and(|owner| {
+                        owner.execution.is_message() || matches!(owner.execution.journal(), Ok(Some(_)))
+                    }) || stored(id.uuid()).and_then(|owner| Reminder::derived(&owner)).as_ref() == Some(reminder)
                 }
                 Some(reminder) => !matches!(reminder.of, Reminded::Remains(_) | Reminded::FlowRemains(_)),
                 None => {

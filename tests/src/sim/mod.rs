@@ -12,7 +12,7 @@
 //! come out. A second act, [`clocks`], judges timers under a clock that jumps.
 //!
 //! In one seed of four, the act of [`users`] judges holders, holds, budgets and priorities by their answers.
-//! The act of [`handlers`] runs apart, and judges steps, schedules and keys.
+//! The act of [`handlers`] runs apart, and judges steps, schedules and keys. So does that of durable actors.
 //!
 //! One seed in two plays the program on a [`cluster`], after an act with fleets that has exact accounts.
 
@@ -35,6 +35,7 @@ use crate::checker::{self, Assumptions};
 pub use cluster::CLUSTER_FAULTS;
 use cluster::Invariant;
 pub use handlers::HANDLER_CASES;
+pub use handlers::actors::ACTOR_CASES;
 pub use judge::Judged;
 use oracle::Oracle;
 use program::Program;
@@ -118,6 +119,15 @@ pub fn run_users(seed: u64, is_clustered: bool) -> Outcome {
 /// Panics if the runtime cannot be built.
 pub fn run_handlers(seed: u64, is_clustered: bool) -> Outcome {
     run_acts(seed, async |outcome| Box::pin(handlers::play(world(seed, is_clustered).await, outcome)).await)
+}
+
+/// Runs only the act of durable actors.
+///
+/// # Panics
+///
+/// Panics if the runtime cannot be built.
+pub fn run_actors(seed: u64, is_clustered: bool) -> Outcome {
+    run_acts(seed, async |outcome| Box::pin(handlers::actors::play(world(seed, is_clustered).await, outcome)).await)
 }
 
 async fn world(seed: u64, is_clustered: bool) -> World {

@@ -151,7 +151,19 @@ impl Oracle {
                 }
             }
         }
-        for (lease, (id, _)) in &self.claimed {
+        // The log leaves out the first leases of an actor's message, so its record must show them.
+        let messages = kept::executions(backend, PARTITIONS).await;
+        for (lease, (id, fence)) in &self.claimed {
+            if let Some(message) =
+                messages.get(id).filter(|one| matches!(one.message(), Ok(Some(link)) if link.is_actor))
+            {
+                opened.extend((fence.lease_epoch <= Some(message.lease_epoch)).then_some(*lease));
+                if message.vector().terminal_outcome() == TerminalOutcome::Success
+                    && fence.lease_epoch == Some(message.lease_epoch)
+                {
+                    ended.entry(*lease).or_default().push("completed".to_owned());
+                }
+            }
             if !opened.contains(lease) {
                 found.push(format!("{id}: lease {lease} was handed out and is not in the log"));
             }

@@ -20,6 +20,8 @@ pub struct Seen {
     pub orders: BTreeMap<u64, orders::Seen>,
     pub schedules: schedules::Seen,
     pub keys: keys::Seen,
+    /// The orders of wallets that have had their one failure.
+    pub failed: BTreeSet<u64>,
     numbers: u64,
     cases: BTreeMap<&'static str, u64>,
     violations: BTreeSet<String>,
@@ -62,7 +64,7 @@ impl Ledger {
         self.clock.sleep(Duration::from_millis(self.below(ms))).await; // tidy: sleep because time is virtual
     }
 
-    /// Counts one of [`super::HANDLER_CASES`].
+    /// Counts one of the cases that its act must meet.
     pub fn meet(&self, case: &'static str) {
         *self.seen().cases.entry(case).or_default() += 1;
     }

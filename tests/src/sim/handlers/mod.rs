@@ -3,6 +3,7 @@
 //! Every node runs a worker while the store and the nodes fail. A caller repeats each call until it is answered.
 //! Then the faults end, and all work must come to rest. One seed in two keeps ended executions for only a second.
 
+pub(super) mod actors;
 mod keys;
 mod ledger;
 mod orders;
@@ -10,13 +11,13 @@ mod schedules;
 
 use super::world::{PARTITIONS, World, settle};
 use super::{Outcome, kept};
-use crate::checker;
+use crate::checker::{self, Assumptions};
 use futures::future::BoxFuture;
 use leasehold_actors::EngineHandle;
 use leasehold_contract::{EngineError, EngineResult, Retention, SetRetention};
 use leasehold_core::record::Execution;
 use leasehold_programs::Dice;
-use leasehold_sdk::{Worker, WorkerRuntime};
+use leasehold_sdk::{Worker, WorkerBuilder, WorkerRuntime};
 use ledger::Ledger;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -70,6 +71,8 @@ struct Act {
     ledger: Arc<Ledger>,
     callers: Vec<Caller>,
     workers: Vec<(EngineHandle, JoinHandle<EngineResult<Worker>>)>,
+    /// Each adds handlers to a worker.
+    handlers: &'static [fn(WorkerBuilder) -> WorkerBuilder],
 }
 
 impl Act {
@@ -78,23 +81,27 @@ impl Act {
         let engines = self.world.cluster().map_or_else(|| Vec::from_iter(self.world.engine()), |all| all.engines());
         for engine in engines {
             if self.workers.iter().all(|(staffed, _)| !Arc::ptr_eq(staffed.env(), engine.env())) {
+                self.drop_calls();
                 let (slots, prefetch) = [(4, 0), (2, 4)][(self.seed as usize / 2 + self.workers.len()) % 2];
                 let worker = WorkerRuntime::builder(engine.clone()).slots(slots).prefetch(prefetch);
                 let worker = worker.lease_ttl(Duration::from_secs(4));
-                let worker = [orders::handle, schedules::handle, keys::handle]
-                    .iter()
-                    .fold(worker.data(self.ledger.clone()), |worker, handle| handle(worker));
+                let worker =
+                    self.handlers.iter().fold(worker.data(self.ledger.clone()), |worker, handle| handle(worker));
                 self.workers.push((engine, tokio::spawn(worker.start())));
             }
         }
     }
 
+    /// Ends the calls to a lone node that has died.
+    fn drop_calls(&mut self) {
+        if self.world.cluster().is_none() {
+            self.callers.iter_mut().filter_map(|caller| caller.sending.take()).for_each(|task| task.abort());
+        }
+    }
+
     async fn step(&mut self) {
         if self.world.engine().is_none() {
-            // The callers of a lone node die with it.
-            if self.world.cluster().is_none() {
-                self.callers.iter_mut().filter_map(|caller| caller.sending.take()).for_each(|task| task.abort());
-            }
+            self.drop_calls();
             self.world.advance(self.world.outage_ms().min(15_000)).await;
             self.world.revive().await;
         }
@@ -152,7 +159,14 @@ pub(super) async fn play(mut world: World, outcome: &mut Outcome) {
     let calls = calls.chain([schedules::calls(&ledger, first)]);
     let callers = calls.map(|calls| Caller { calls: calls.into(), sending: None }).collect();
     world.disturb_slowly(seed, 0.1);
-    let mut act = Act { seed, world, ledger, callers, workers: Vec::new() };
+    let mut act = Act {
+        seed,
+        world,
+        ledger,
+        callers,
+        workers: Vec::new(),
+        handlers: &[orders::handle, schedules::handle, keys::handle],
+    };
     for _ in 0..STORM_STEPS {
         act.step().await;
     }
@@ -164,14 +178,20 @@ pub(super) async fn play(mut world: World, outcome: &mut Outcome) {
         schedules::judge(&mut world, &ledger, first).await;
         keys::judge(&mut world, &ledger).await;
     }
+    close(world, &ledger, outcome).await;
+}
+
+/// Checks the store at rest, and adds all findings to the outcome.
+async fn close(mut world: World, ledger: &Ledger, outcome: &mut Outcome) {
     ledger.report(outcome);
-    let mut report = checker::check_store(&ledger.store, PARTITIONS).await;
+    let assumptions = Assumptions { clock_stepped_back: world.audit().has_stepped_back(), ..Assumptions::default() };
+    let mut report = checker::check_store_assuming(&ledger.store, PARTITIONS, assumptions).await;
     for _ in 0..REMOVAL_SECONDS {
         if report.violations.is_empty() {
             break;
         }
         world.advance(1000).await;
-        report = checker::check_store(&ledger.store, PARTITIONS).await;
+        report = checker::check_store_assuming(&ledger.store, PARTITIONS, assumptions).await;
     }
     outcome.violations.extend(report.violations.iter().map(ToString::to_string));
     outcome.violations.extend(checker::limits::check(&ledger.store, world.partitions()).await);
