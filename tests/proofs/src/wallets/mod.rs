@@ -74,7 +74,11 @@ impl Bank<'_> {
             sent.extend(self.send(2 * round).await?);
             hits += u32::from(self.busy_mailbox().await.is_ok_and(|busy| busy.is_some()));
             if round == faults / 2 {
-                old_states = self.count_old_states().await?;
+                let patience = Patience::default();
+                while old_states == 0 {
+                    patience.wait_for("a state of the old code").await?;
+                    old_states = self.count_old_states().await?;
+                }
                 (workers[0], workers[1]) = (self.worker(0, true)?, self.worker(1, true)?);
             } else if round == faults / 2 + 1 {
                 workers[2] = self.worker(2, true)?;
