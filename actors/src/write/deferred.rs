@@ -38,7 +38,7 @@ pub(crate) async fn deliver(
         for (index, effect) in (0..).zip(&intent.effects) {
             match effect.clone() {
                 Effect::Post(post) => {
-                    posts.push((PostPlace { epoch: intent.epoch, number: intent.number, index }, post))
+                    posts.push((PostPlace { epoch: intent.epoch, number: intent.number, index }, post));
                 }
                 other => effects.push(other),
             }

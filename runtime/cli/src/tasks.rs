@@ -66,7 +66,7 @@ impl Declared {
     }
 
     /// Returns the declaration of this lane, or the only one.
-    fn of(&self, lane: &str) -> Option<&TaskEntry> {
+    pub fn of(&self, lane: &str) -> Option<&TaskEntry> {
         self.0.iter().find(|task| task.lane_id.as_str() == lane).or(self.0.first().filter(|_| self.0.len() == 1))
     }
 

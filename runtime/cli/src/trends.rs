@@ -75,7 +75,7 @@ pub(crate) async fn errors(server: Server, fields: Value, as_json: bool) -> Resu
 
 /// Returns the command that previews the replay of a group, or else one that shows its members.
 fn next_step(group: &ErrorGroup) -> String {
-    let can_replay = group.failed > 0 && !group.is_undo;
+    let can_replay = group.failed > 0 && !group.is_undo && !group.is_rejection();
     if let Some(id) = group.execution_ids.first().filter(|_| !can_replay) {
         return format!("leasehold inspect {}", id.plain());
     }

@@ -126,6 +126,11 @@ impl ErrorGroup {
     pub fn is_misuse(&self) -> bool {
         self.category.as_deref() == Some("step_misused")
     }
+
+    /// Returns true if handlers have rejected their messages. That is an answer, so no bulk job replays them.
+    pub fn is_rejection(&self) -> bool {
+        self.category.as_deref().is_some_and(leasehold_core::mailbox::is_rejection)
+    }
 }
 
 /// The part of a group of errors in one lane.

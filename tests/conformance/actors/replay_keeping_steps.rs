@@ -29,7 +29,18 @@ pub async fn steps_on_a_changed_state_need_a_choice_and_a_completed_message_stay
     case.code(keep(case.id()).await, "execution_not_found");
 }
 
+pub async fn a_bulk_job_replays_a_failure_and_no_rejection(case: &mut Case) {
+    let rejected = ask(case).await;
+    fail_for_good(case, &claim(case).await, "rejected:overdrawn").await;
+    ask(case).await;
+    fail_for_good(case, &claim(case).await, "bug").await;
+    let report = crate::bulk::start_bulk::run(case, json!({"action": "replay", "filter": {"state": "failed"}})).await;
+    assert!(report.changed == 1 && case.record(rejected).await.is_rejected(), "{report:?}");
+    case.engine.replay_execution(act::replay(rejected)).await.unwrap();
+}
+
 crate::suite::cases! {
     codes [execution_not_found invalid_input]
     steps_on_a_changed_state_need_a_choice_and_a_completed_message_stays_ended
+    a_bulk_job_replays_a_failure_and_no_rejection
 }

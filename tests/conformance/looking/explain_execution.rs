@@ -62,7 +62,7 @@ pub async fn its_own_state_is_named(case: &mut Case) {
     )
     .await;
     let id = quorum(case, 0, Some(100)).await.id;
-    names(case, id, "approval_missing", "2 more votes at ann (approved), ben").await;
+    names(case, id, "approval_missing", "2 more votes at ann, ben").await;
     case.advance(100);
     case.engine.expire_suspension(id).await.unwrap();
     names(case, id, "needs_review", "escalated").await;

@@ -115,3 +115,10 @@ impl State {
         self.env.tails.reload(self.partition);
     }
 }
+
+impl Drop for State {
+    /// An actor that panics or is killed skips [`Self::end`], and its partition may start next on another node.
+    fn drop(&mut self) {
+        self.env.tails.reload(self.partition);
+    }
+}

@@ -4,10 +4,11 @@ use super::{Target, at, json};
 use crate::error::{CliError, invalid};
 use crate::reconnect::Reconnect;
 use crate::server::Server;
+use crate::tasks::Declared;
 use crate::{output, wait};
 use clap::Args;
 use leasehold_contract::{ActorMessage, ListWorkers, MailboxAddress, Streams, Workers};
-use leasehold_core::ids::{ExecutionId, LaneId};
+use leasehold_core::ids::{ExecutionId, LaneId, Namespace};
 use leasehold_core::mailbox::MESSAGE_BYTES_MAX;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -25,7 +26,7 @@ pub(super) struct Message {
     /// A file with the argument, as JSON; `-` is the standard input.
     #[arg(long, conflicts_with = "argument")]
     argument_file: Option<PathBuf>,
-    /// The lane, if the actor has one of its own.
+    /// The lane. By default the message takes the lane, priority and policy that the actor's workers declare.
     #[arg(long)]
     lane: Option<LaneId>,
     /// Makes repeats safe: a second message with the same key finds the first.
@@ -63,8 +64,9 @@ impl Message {
         let (mut args, mut item) = (at!(SendToActor, self.target), ActorMessage::new(&self.method));
         item.payload = json("argument", self.argument.as_deref(), self.argument_file.as_deref(), MESSAGE_BYTES_MAX)?;
         (item.ask, item.lane_id, item.idempotency_key) = (ask, self.lane.clone(), self.idempotency_key.clone());
+        let mut warnings = Vec::from_iter(self.take_declared(server, &mut item).await?);
+        warnings.extend(if self.force { None } else { self.check(server, item.lane_id.clone()).await? });
         args.items.push(item);
-        let warnings = Vec::from_iter(if self.force { None } else { self.check(server).await? });
         let sent = server.ask(server.engine.send_to_actor(args)).await?.items.pop();
         let sent = sent.ok_or_else(|| CliError::Failed("the server's answer names no message".to_owned()))??;
         for warning in warnings.iter().filter(|_| !self.target.connection.json) {
@@ -74,8 +76,25 @@ impl Message {
         Ok((id, serde_json::json!({"execution_id": id, "id": id.plain(), "outcome": outcome, "warnings": warnings})))
     }
 
+    /// Gives a message the options that an SDK's client would. Returns a warning if they cannot be read.
+    async fn take_declared(&self, server: &Server, item: &mut ActorMessage) -> Result<Option<&'static str>, CliError> {
+        let kind = format!("{}.{}", self.target.address.0, self.method);
+        let namespace = self.target.namespace.as_ref().map_or("default", Namespace::as_str);
+        let declared = match Declared::read(server, &kind, namespace).await {
+            Err(error) if error.is_forbidden() => {
+                return Ok(Some("the method's declared options do not apply: the key may not list tasks"));
+            }
+            declared => declared?,
+        };
+        if let Some(task) = declared.of(self.lane.as_ref().map_or("", LaneId::as_str)) {
+            item.lane_id.get_or_insert_with(|| task.lane_id.clone());
+            (item.priority, item.policy) = (task.priority, task.policy.clone());
+        }
+        Ok(None)
+    }
+
     /// Refuses a method or a lane that the actor's live workers lack. Returns a warning if none is known.
-    async fn check(&self, server: &Server) -> Result<Option<&'static str>, CliError> {
+    async fn check(&self, server: &Server, lane: Option<LaneId>) -> Result<Option<&'static str>, CliError> {
         let name = &self.target.address.0;
         let (mut workers, mut list) = (Vec::new(), ListWorkers::default());
         loop {
@@ -99,7 +118,7 @@ impl Message {
         }
         let serving = workers.iter().filter(|worker| worker.kinds.contains(&kind));
         let lanes: BTreeSet<_> = serving.flat_map(|worker| &worker.lanes).map(LaneId::as_str).collect();
-        let lane = self.lane.clone().map_or_else(|| MailboxAddress::lane_of(name), Ok)?;
+        let lane = lane.map_or_else(|| MailboxAddress::lane_of(name), Ok)?;
         for (field, given, known) in [("method", self.method.as_str(), methods), ("lane", lane.as_str(), lanes)] {
             if !known.contains(given) {
                 let known = Vec::from_iter(known).join(", ");

@@ -128,7 +128,7 @@ impl ReplayExecution {
         if !execution.vector().is_terminal() {
             return Err(StateKind::ExecutionNotTerminal.into());
         }
-        mailbox::check_replay(&execution)?;
+        mailbox::check_replay(view, &execution, is_named)?;
         steps::before_replay(view, context, &execution, is_named)?;
         if execution.replay_count >= execution.replay_cap() && !mailbox::is_poison(view, &execution)? {
             return Err(StateKind::MaxReplaysExhausted.into());

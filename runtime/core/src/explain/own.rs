@@ -87,7 +87,10 @@ fn lost_lease(execution: &Execution) -> Blocker {
 fn suspended(execution: &Execution, suspension: &Suspension) -> Blocker {
     let (id, (missing, open)) = (execution.id.plain(), lacking(suspension));
     let places = open.iter().map(|bound| match suspension.condition.required_signal_names(&bound.waitpoint_key) {
-        names if names.is_empty() => bound.waitpoint_key.to_string(),
+        // After a voter, the name `approved` would read as a vote.
+        names if names.is_empty() || suspension.reason == SuspensionReason::WaitingForApproval => {
+            bound.waitpoint_key.to_string()
+        }
         names => format!("{} ({})", bound.waitpoint_key, names.join(", ")),
     });
     let places = name_list(places, open.len());

@@ -153,7 +153,7 @@ fn members(cx: &Cx, group: &ErrorGroup) -> Link {
 
 fn replay(cx: &Cx, group: &ErrorGroup) -> Markup {
     html! {
-        @if group.failed > 0 && cx.may(Scope::Operate) {
+        @if group.failed > 0 && !group.is_rejection() && cx.may(Scope::Operate) {
             (ask("Replay all", &cx.links.change_all("replay", &members(cx, group)).back_to(&cx.here)))
         }
     }
@@ -233,6 +233,8 @@ fn panel(cx: &Cx, group: &ErrorGroup) -> Markup {
                 (notice(Tone::Idle, html! { "Each of these led to a retry, so there is nothing to replay." }))
             } @else if group.is_undo {
                 (notice(Tone::Bad, html! { "These are undos, so their steps are not reversed." }))
+            } @else if group.is_rejection() {
+                (notice(Tone::Idle, html! { "These messages were rejected, so they are replayed only one by one." }))
             } @else if cx.may(Scope::Operate) {
                 (notice(Tone::Idle, html! {
                     "A replay takes those that are still failed. It does not lower these counts."

@@ -58,7 +58,7 @@ pub(crate) fn value(bytes: &[u8], download: Option<&Link>) -> Markup {
 /// Returns JSON as people edit it. A text that is too long to show stays as it is.
 pub(crate) fn editable(bytes: &[u8]) -> String {
     match as_json(bytes).filter(|json| json.len() <= SHOWN_MAX) {
-        Some(json) => tokens(json).map(|token| format!("{}{}", token.space, token.text)).collect(),
+        Some(json) => tokens(json).map(|token| [&*token.space, token.text].concat()).collect(),
         None => String::from_utf8_lossy(bytes).into_owned(),
     }
 }

@@ -209,6 +209,6 @@ fn asks_and_tells_are_judged_by_the_state_of_their_actor() {
         let (mut case, mut findings) = (Case::new(json!([{"ask": "q"}, {"tell": "t"}]), state), Findings::default());
         case.ledger["items"] = items.split(',').collect();
         judge(&from_value::<Vec<Line>>(case.lines).unwrap(), &from_value(case.ledger).unwrap(), &mut findings);
-        assert_eq!(Vec::from_iter(findings.violations.into_keys()), Vec::from_iter(expected), "{state}: {items}");
+        assert_eq!(findings.violations.into_keys().collect::<Vec<_>>(), Vec::from_iter(expected), "{state}: {items}");
     }
 }

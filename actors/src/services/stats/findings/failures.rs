@@ -4,6 +4,7 @@ use super::Scope;
 use super::words::{counted, finding};
 use crate::services::stats::{list_errors, list_kinds};
 use leasehold_contract::{EngineResult, FindingPage, LaneErrors, ListErrors, ListKinds, Severity};
+use leasehold_core::mailbox::REJECTED;
 use leasehold_core::search::headline;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -35,6 +36,7 @@ pub(super) async fn check(scope: Scope<'_>) -> EngineResult<FindingPage> {
         let times = |count| counted(count, "time", "times");
         let (code, severity, summary) = match group.failed {
             1.. if group.is_undo => ("undo_error", Severity::Failure, format!("The undo {kind} has failed.")),
+            _ if group.category.as_deref().is_some_and(|category| category.starts_with(REJECTED)) => continue,
             // One cause often shows as several groups. A kind names its worst, which comes first.
             _ if surge.is_none() || !named.insert((&group.namespace, kind)) => continue,
             0 => ("kind_failing", Severity::Warning, format!("{kind} was retried {} lately.", times(group.retried))),

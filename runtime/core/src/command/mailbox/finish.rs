@@ -64,7 +64,7 @@ impl FinishMessages {
         for (index, tell) in finished.tells.iter().enumerate() {
             let create =
                 CreateExecution::requested(tell, Sender::Execution(&sender), OnFailure::Pause, uuid(index), &config)?;
-            if !create.mailbox()?.is_some_and(|to| (&to.name, &to.key) == (&address.name, &address.key)) {
+            if create.mailbox()?.is_none_or(|to| (&to.name, &to.key) != (&address.name, &address.key)) {
                 posts::create(view, &create, context.now)?;
                 continue;
             }

@@ -1,23 +1,34 @@
 //! Keeps a replay from changing an actor twice, or from using steps that rest on an earlier state.
 
-use super::{fail_unrun, open};
+use super::{fail_unrun, is_poison, open};
 use crate::decision::{Context, Rejection};
 use crate::error::EngineError;
 use crate::ids::ExecutionId;
 use crate::mailbox::{KeepsSteps, Message, STATE_CHANGED};
 use crate::record::Execution;
+use crate::steps::ChildRole;
 use crate::view::View;
 use std::sync::Arc;
 
-/// Refuses the replay of an actor's completed message.
-pub(in crate::command) fn check_replay(ended: &Execution) -> Result<(), EngineError> {
-    match ended.message()?.filter(|message| message.is_actor && !ended.is_lost()) {
-        None => Ok(()),
-        Some(Message { address, .. }) => Err(EngineError::invalid_input(format!(
-            "{} has completed, and would change {address} a second time; send a new message instead",
-            ended.id
-        ))),
-    }
+/// Refuses a replay whose effect the sender of a message does not expect.
+pub(in crate::command) fn check_replay(
+    view: &mut View<'_>,
+    ended: &Execution,
+    is_named: bool,
+) -> Result<(), EngineError> {
+    let Some(Message { address, is_actor, .. }) = ended.message()? else { return Ok(()) };
+    let detail = if is_actor && !ended.is_lost() {
+        format!("has completed, and would change {address} a second time; send a new message instead")
+    } else if ended.is_rejected() && !is_named {
+        format!("was rejected by {address}, which is an answer; replay it by its id if you want it regardless")
+    } else if let Some(link) = ended.parent()?.filter(|link| is_actor && link.role == ChildRole::Attached)
+        && !is_poison(view, ended)?
+    {
+        format!("is an ask, and nothing would undo it; replay its parent {} instead", link.id)
+    } else {
+        return Ok(());
+    };
+    Err(EngineError::invalid_input(format!("{} {detail}", ended.id)))
 }
 
 /// Notes the choice of a replay. Returns the objection if it needs one and has none.
@@ -38,9 +49,9 @@ fn judge(view: &mut View<'_>, id: ExecutionId, keeps: bool, has_chosen: bool) ->
         next.set_extension(&Message { version: None, ..message })?;
     }
     if keeps {
-        next.set_extension(&KeepsSteps)?
+        next.set_extension(&KeepsSteps)?;
     } else {
-        next.remove_extension::<KeepsSteps>()
+        next.remove_extension::<KeepsSteps>();
     }
     view.put_execution(Arc::new(next));
     Ok(None)

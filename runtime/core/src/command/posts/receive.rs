@@ -39,7 +39,7 @@ fn apply(view: &mut FlowView<'_>, on: &On<'_>, post: &Post) -> Result<(), Halt> 
         PostBody::Ended { link, entry, remains } => posted::hear(plain, link, entry, *remains, now)?,
         PostBody::AskReplay { link, undo, replay } => posted::grant_replay(plain, link, *undo, replay, now)?,
         PostBody::GrantReplay { link, tie, replay } => {
-            posted::replay(plain, context, id, (link, tie.as_ref()), replay)?
+            posted::replay(plain, context, id, (link, tie.as_ref()), replay)?;
         }
         PostBody::Probe { path, entries } => probe::visit(plain, id, path.clone(), *entries, now)?,
         PostBody::Break { front, cycle } => probe::break_at(plain, context, id, *front, cycle)?,

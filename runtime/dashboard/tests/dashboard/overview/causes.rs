@@ -136,7 +136,7 @@ async fn bring_about(site: &Site, setup: Setup) -> ExecutionId {
             engine.register_worker(args(worker)).await.unwrap();
         }
         Setup::Lane(state) => {
-            _ = engine.set_lane_state(args(json!({"lane_id": "default", "state": state}))).await.unwrap()
+            _ = engine.set_lane_state(args(json!({"lane_id": "default", "state": state}))).await.unwrap();
         }
         Setup::Hold => _ = engine.hold_execution(args(json!({"execution_id": id}))).await.unwrap(),
         Setup::Block => {

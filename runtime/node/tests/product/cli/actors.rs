@@ -1,6 +1,7 @@
 //! `leasehold actor`, `submit --ordered-by` and `replay --keep-steps`.
 
 use crate::cli::{PATIENCE, Server, fed, utf16};
+use leasehold::contract::Workers;
 use leasehold::{DurableActor, HandlerError, Me, Method, Steps};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -50,6 +51,21 @@ async fn an_actor_is_called_and_a_mistyped_method_or_lane_is_refused() {
     server.run(&["replay", id]).await.says(1, "--keep-steps");
     fed(server.command(&["replay", "--stdin", "--keep-steps"]), id.as_bytes()).await.says(0, "");
     assert_eq!(server.run(&["wait", id]).await.data, "1\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_message_takes_its_declared_lane_and_a_rejection_is_no_failure_to_replay() {
+    let server = Server::start().await;
+    let method = Method::new("add").options(|message| message.lane("money"));
+    let _worker = server.node.worker("w").pure_method(method, add).start().await.unwrap();
+    let tasks = r#"{"tasks": [{"execution_kind": "wallet.add", "lane_id": "money"}]}"#;
+    server.node.engine().declare_tasks(serde_json::from_str(tasks).unwrap()).await.unwrap();
+    for _ in 0..3 {
+        server.run(&["actor", "ask", "wallet/a", "add", "-5"]).await.says(1, "overdrawn");
+    }
+    assert!(!server.json(&["findings"]).await.to_string().contains("kind_failing"));
+    let errors = server.run(&["errors"]).await;
+    assert!(errors.data.contains("overdrawn") && !errors.data.contains("bulk replay"), "{}", errors.data);
 }
 
 #[tokio::test(flavor = "multi_thread")]

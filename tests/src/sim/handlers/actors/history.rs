@@ -166,7 +166,7 @@ impl History {
         writeln!(self.trace, "{} {id} {about:?} {notice:?}", at.0).expect("writing to a string");
         match (notice, execution.and_then(|one| Some((key_of(&one)?, one)))) {
             (Notice::Completed { outcome: TerminalOutcome::Success, .. }, Some((key, one))) => {
-                self.completes(key, &one)
+                self.completes(key, &one);
             }
             (Notice::Completed { outcome: TerminalOutcome::Cancelled, .. }, _) => self.ledger.meet("message_cancelled"),
             (Notice::Completed { .. }, Some((key, one))) => {

@@ -11,7 +11,9 @@ use serde_json::json;
 fn paying<const N: usize>(keys: [&str; N]) -> (World, [ExecutionId; N]) {
     let (mut world, id) = running();
     let fronts = keys.map(|key| world.landed(id, json!({"kind": "spawn", "name": key, "child": call(key, "pay")})));
-    fronts.iter().for_each(|front| world.take_call(*front));
+    for front in &fronts {
+        world.take_call(*front);
+    }
     (world, fronts)
 }
 
@@ -20,7 +22,9 @@ fn of_two_opposite_asks_the_higher_fails_whichever_lands_first() {
     for order in [[0, 1], [1, 0]] {
         let (mut world, [ann, bob]) = paying(["ann", "bob"]);
         let asks = [world.write(ann, [ask("bob")])[0], world.write(bob, [ask("ann")])[0]];
-        order.iter().for_each(|at| world.land_at(asks[*at]));
+        for at in &order {
+            world.land_at(asks[*at]);
+        }
         world.land_all();
         assert_eq!(asks.map(|ask| world.public_state(ask)), [WaitingChildren, Failed]);
         let end = world.last_entry(bob);

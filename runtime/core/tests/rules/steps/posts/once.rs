@@ -52,7 +52,9 @@ fn a_decision_takes_the_posts_that_fit_and_keeps_their_order() {
         assert_eq!(world.run(parcel.clone()), Ok(first));
         assert!(world.asked.len() <= 2, "{:?}", world.asked);
         while world.run(parcel.clone()).unwrap() < children.len() {}
-        children.iter().for_each(|child| world.answer_call(*child));
+        for child in &children {
+            world.answer_call(*child);
+        }
     }
 }
 

@@ -24,6 +24,7 @@ fn an_ask_that_completes_while_its_cancel_is_on_the_way_is_undone_and_then_asked
     world.answer_call(undo);
     world.land_all();
     assert_eq!(world.kinds(id), "spawn spawn spawn ended ended ended spawn ended");
+    assert!(refused(world.rerun(failed), "invalid_input").to_string().contains("nothing would undo it"));
     world.take_again(id);
     assert_ne!(world.landed(id, adopting(ask("ann"), 1)), done);
     assert_eq!(world.landed(id, adopting(ask("bob"), 2)), failed);
