@@ -48,8 +48,8 @@ struct History {
     replays: u32,
     /// The times of those in a row.
     reclaims: Vec<TimestampMs>,
-    /// Since the last replay.
-    retries: u32,
+    /// The times of those since the last replay.
+    retries: Vec<TimestampMs>,
     priority: Option<i32>,
 }
 
@@ -79,11 +79,13 @@ pub fn check(contents: &Contents, journals: &Journals, assumptions: Assumptions,
     for (id, stored) in &contents.executions {
         if !contents.may_lack_events(*id, assumptions) {
             let history = histories.remove(id).unwrap_or_default();
+            let entries = journals.get(id).map_or(&[][..], Vec::as_slice);
             history.compare(stored, report);
+            history.compare_retries(stored, entries, assumptions, report);
             if !history.is_thinned {
                 history.compare_lease(stored, report);
                 history.compare_attempts(stored, report);
-                history.compare_reclaims(stored, journals.get(id).map_or(&[], Vec::as_slice), assumptions, report);
+                history.compare_reclaims(stored, entries, assumptions, report);
             }
         }
     }
@@ -118,7 +120,7 @@ impl History {
                 }
                 Fact::Replayed { replay_count, .. } => {
                     self.replays += 1;
-                    self.retries = 0;
+                    self.retries.clear();
                     self.reclaims.clear();
                     self.ended = false;
                     report.ensure(*replay_count == self.replays, id, Rule::ReplayCount, || {
@@ -141,7 +143,9 @@ impl History {
 
     fn lease(&mut self, event: &Event, what: &LeaseFact, told: Told, report: &mut Report) {
         let id = event.execution_id;
-        self.retries += u32::from(matches!(what, LeaseFact::Released { reason } if reason == "failed_retry_scheduled"));
+        if matches!(what, LeaseFact::Released { reason } if reason == "failed_retry_scheduled") {
+            self.retries.push(event.at);
+        }
         if self.is_thinned {
             return;
         }
@@ -223,15 +227,24 @@ impl History {
             Rule::CompletionOutcome,
             || format!("{:?} told, {} stored", self.outcome, vector.terminal_outcome()),
         );
-        for (rule, told, counted) in [
-            (Rule::RetryCount, self.retries, execution.retry_count),
-            (Rule::ReplayCount, self.replays, execution.replay_count),
-        ] {
-            report.ensure(told == counted, id, rule, || format!("{told} told, {counted} counted"));
-        }
+        let (told, counted) = (self.replays, execution.replay_count);
+        report.ensure(told == counted, id, Rule::ReplayCount, || format!("{told} told, {counted} counted"));
         report.ensure(self.priority.is_none_or(|told| told == execution.priority), id, Rule::Priority, || {
             format!("{:?} told, {} stored", self.priority, execution.priority)
         });
+    }
+
+    /// A restart resets the retries. It has no event, so only its time places it among them.
+    fn compare_retries(&self, stored: &Stored, entries: &[StepEntry], assumptions: Assumptions, report: &mut Report) {
+        let (all, counted) = (self.retries.len(), stored.execution.retry_count as usize);
+        let since = |from: TimestampMs| self.retries.iter().filter(|at| **at >= from).count();
+        let told = match entries.iter().rfind(|entry| entry.floor.is_some()) {
+            None => all..=all,
+            Some(_) if assumptions.clock_stepped_back => 0..=all,
+            Some(restart) => since(restart.at.plus(1))..=since(restart.at),
+        };
+        let id = stored.execution.id;
+        report.ensure(told.contains(&counted), id, Rule::RetryCount, || format!("{told:?} told, {counted} counted"));
     }
 
     /// A stored result ends a row of reclaims. It has no event, so only its time places it among them.
