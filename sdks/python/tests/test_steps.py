@@ -296,6 +296,24 @@ def test_untaken_messages_are_logged_and_a_closed_topic_cannot_be_awaited(leaseh
         runs[1].result()
 
 
+def test_close_leaves_an_unreadable_message_even_if_later_code_could_read_it(leasehold, caplog):
+    types = [int]
+
+    def handler(steps):
+        steps.receive("go", "go")
+        rest = steps.close("rest", "item", returns=types[-1])
+        types.append(int | str)
+        steps.sleep("flush", 600)
+        return rest
+
+    run = start(leasehold, handler)
+    for value in 1, "two", 3:
+        run.send("item", value)
+    run.send("go")
+    assert run.result() == [1, 3]
+    assert caplog.text.count("cannot read message") == caplog.text.count("1 untaken messages of 'item'") == 1
+
+
 def test_a_default_that_is_new_on_each_run_is_named(leasehold, caplog):
     class Order(BaseModel):
         id: UUID = Field(default_factory=uuid4)

@@ -11,7 +11,7 @@ from uuid import uuid4
 import psycopg
 import pytest
 import sqlalchemy
-from conftest import PATIENCE, alchemy, seats
+from conftest import PATIENCE, alchemy, eventually, seats
 from django.db import connections
 from django.db.transaction import atomic, on_commit
 from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
@@ -183,6 +183,45 @@ def test_a_serializable_step_adopts_a_committed_value(leasehold, postgres, conne
     losses, body = [OSError("the connection broke")], booking("adopted", failures=0)
     database = partial(Lossy.connect, postgres, options="-c default_transaction_isolation=serializable")
     assert result(leasehold, lambda steps: steps.transact("book", database, body)) == seats(postgres, "adopted") == 1
+
+
+@pytest.mark.parametrize("late", ["timeout", "grace", "commit"])
+def test_a_late_transaction_rolls_back_or_is_logged(leasehold, lite, tmp_path, caplog, late):
+    release, closed = threading.Event(), threading.Event()
+
+    class Slow(sqlite3.Connection):
+        def close(self):
+            release.wait(PATIENCE)
+            super().close()
+            closed.set()
+
+    async def handler(steps):
+        begun, loop = asyncio.Event(), asyncio.get_running_loop()
+
+        def body(tx):
+            tx.execute("INSERT INTO seats VALUES ('late')")
+            loop.call_soon_threadsafe(begun.set)
+            return late == "commit" or release.wait(PATIENCE)
+
+        database = partial(sqlite3.connect, tmp_path / "shop.db", factory=Slow)
+        if late == "timeout":
+            with pytest.raises(StepFailed, match="has taken over"):
+                await steps.transact("book", database, body, retries=0, timeout=0.02)
+        else:
+            book = asyncio.create_task(steps.transact("book", database, body))
+            await begun.wait()
+            book.cancel()
+            await asyncio.wait([book])
+        if late == "grace":
+            await asyncio.to_thread(eventually, lambda: "outlasted the grace" in caplog.text)
+        release.set()
+        await asyncio.to_thread(closed.wait, PATIENCE)
+
+    leasehold.stub("t", handler)
+    leasehold.start(Worker(grace=0.01 if late == "grace" else PATIENCE))
+    leasehold.client.submit("t").result()
+    rows = lite.execute("SELECT * FROM seats").fetchall()
+    assert len(rows) == caplog.text.count("has committed after") == (late == "commit")
 
 
 def test_each_thread_returns_its_connection_to_djangos_pool(leasehold, postgres, alias):

@@ -1,7 +1,7 @@
 // Bodies that outlast their time limit or their execution, and the settings of steps.
 import { once } from "node:events";
-import { child, Permanent, type StepFailed, task, Wait } from "leasehold";
-import { expect, test } from "vitest";
+import { child, Client, Permanent, type StepFailed, task, Wait } from "leasehold";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { engine, signal, until, worker } from "./rig.js";
 
@@ -151,6 +151,43 @@ test("a receive on a closed topic is misuse once nothing else can move", async (
   await e.start(w);
   await expect(run.result()).rejects.toThrow('closed topic "item"');
   expect(seen[0]).toEqual([1, 2]);
+});
+
+test("close leaves an unreadable message, even if later code could read it", async () => {
+  const e = await engine();
+  let returns: z.ZodType = z.number();
+  const w = worker().on("batch", async (_, steps) => {
+    const rest = await steps.close("rest", "item", { returns });
+    returns = z.unknown();
+    await steps.sleep("flush", { hours: 1 });
+    return rest;
+  });
+  const run = await e.client.submit("batch");
+  for (const value of [1, "two", 3]) await run.send("item", value);
+  await e.start(w);
+  expect(await run.result()).toEqual([1, 3]);
+  expect(w.lines).toEqual([expect.stringContaining("stays untaken"), expect.stringContaining("1 untaken message")]);
+});
+
+test.for([0, 400])("a backoff after a try of %i s stays in the run only if another has room", async (seconds) => {
+  const e = await engine();
+  const { url } = e;
+  const now = performance.now.bind(performance);
+  let [runs, skippedMs] = [0, 0];
+  const clock = vi.spyOn(performance, "now").mockImplementation(() => now() + skippedMs);
+  onTestFinished(() => clock.mockRestore());
+  const slow = task("slow", { timeout: { minutes: 10 }, stepDefaults: { backoff: { milliseconds: 200 } } });
+  const w = worker({ url, lease: { hours: 1 } }).on(slow, (_, steps) => {
+    runs++;
+    return steps.run("call", ({ retryCount }) => {
+      skippedMs = seconds * 1000;
+      if (retryCount === 0) throw new Error("down");
+    });
+  });
+  await w.start();
+  await (await new Client({ url }).submit(slow)).result();
+  expect(runs).toBe(seconds ? 2 : 1);
+  await e.stop();
 });
 
 test("a class in a step's retryOn includes its subclasses", async () => {

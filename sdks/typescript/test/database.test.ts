@@ -63,6 +63,19 @@ describe.for(["postgres", "sqlite"])("transact on %s", (dialect) => {
     expect([await prune(e.client, db), await sql("SELECT key FROM leasehold_steps")]).toEqual([1, []]);
   });
 
+  test("a body that outlasts its last timeout rolls back", async () => {
+    const [e, { db, seats }, failed] = [await engine(), await application(dialect), signal<unknown>()];
+    await createTables(db);
+    const book = (query: Query) => failed.then(() => query("INSERT INTO seats VALUES ('late')", []));
+    const w = worker().on("book", async (_, steps) => {
+      await steps.transact("book", db, book, { retries: 0, timeout: { milliseconds: 20 } }).catch(failed.resolve);
+    });
+    await e.start(w);
+    await (await e.client.submit("book")).result();
+    expect([await failed, await seats()]).toMatchObject([{ category: "step_timeout" }, []]);
+    expect(w.lines.at(-1)).toContain("rolled back");
+  });
+
   test("a stale worker is fenced out, and its successor adopts what a stale worker has committed", async () => {
     const [e, { db, seats }] = [await engine(), await application(dialect)];
     await createTables(db);

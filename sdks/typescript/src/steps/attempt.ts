@@ -112,8 +112,11 @@ export class Attempt {
     const { output } = this.next.body;
     if (output?.hasFrames || output?.owesMark) lease.frames.markRetry(name);
     // A park would keep what the handler holds, such as a place in a limiter. Tests skip time, which needs the park.
-    const patienceMs = Math.min(PATIENCE_MS, ((lease.task.terms?.attempt_timeout_at ?? Infinity) - lease.now()) / 2);
-    if (sleep_ms < patienceMs && !state.settings.testing) state.backoffs.set(name, performance.now() + patienceMs);
+    // A park also resets the attempt timeout, so the run stays only if the next try is known to have room too.
+    const { terms } = lease.task;
+    const spareMs = terms && !state.settings.testing ? ((terms.attempt_timeout_at ?? Infinity) - lease.now()) / 2 : 0;
+    if (sleep_ms < Math.min(PATIENCE_MS, spareMs - entry.took_ms!))
+      state.backoffs.set(name, performance.now() + Math.min(PATIENCE_MS, spareMs));
     state.push(entry);
     return { errors: retryCount + 1 };
   }
@@ -127,6 +130,7 @@ export class Attempt {
     state.overdue.add(body);
     if (!body.isShielded) limit.abort(error);
     const isFinal = queued !== undefined && queued.errors === undefined;
+    body.hasFailed = isFinal;
     const finish = async () => {
       try {
         // Its timer must not keep a process alive whose worker has stopped.
@@ -152,7 +156,8 @@ export class Attempt {
 
   /** Stores a result that comes after the step's final error. Every run still sees that error. */
   #hide(result: NewEntry): Queued | undefined {
-    const { state, name } = this.site;
+    const { state, name, log } = this.site;
+    if (!result.undo) log.warn("Its transaction has committed, although the handler gets its timeout.");
     if (!state.lease.hasSteps2)
       return void state.lease.writer.logLost([result], `the server takes no result after a timeout; ${TOO_OLD}`);
     const error = state.finalErrors.get(name);

@@ -1,5 +1,6 @@
 // Closes a topic, and takes the messages that are left.
-import type { Schema } from "../core/codec.js";
+import { decode, type Schema } from "../core/codec.js";
+import { messageOf } from "../core/errors.js";
 import { postpone, TOO_OLD } from "../worker/outcome.js";
 import { isName, Misuse, RENAME, type Site, unfit } from "./site.js";
 
@@ -14,25 +15,43 @@ export async function close<T>(site: Site, topic: string, schema: Schema<T> | un
     if (step.kind !== "close") throw unfit(name, step);
     if (step.topic !== topic) throw new Misuse(`it has closed the topic ${JSON.stringify(step.topic)}; ${RENAME}`);
     site.reach({ seq: step.seq });
-    return { value: [...journal.messages.keys()].filter((seq) => take(site, topic, seq)) };
+    return { value: [...journal.messages.keys()].filter((seq) => reserve(site, topic, seq)) };
   });
+  await state.hold(take(site, rest, schema));
   const values = [];
   for (const seq of rest) {
     const taker = `${name}/${seq}`;
     await site.until(() => (journal.steps.has(taker) ? { value: undefined } : { need: "write", name: taker }));
-    values.push(await site.decode(journal.messages.get(seq)!.value, schema, "let the schema read every message"));
+    const stored = journal.steps.get(taker);
+    if (stored?.kind !== "result" || stored.of !== seq) continue;
+    values.push(await site.decode(journal.messages.get(seq)!.value, schema, "keep its schema readable"));
   }
   return values;
 }
 
-/** Takes a message of the topic that is free. Returns true if this close has it, now or from an earlier run. */
-function take(site: Site, topic: string, seq: number): boolean {
-  const [{ state }, name] = [site, `${site.name}/${seq}`];
-  const stored = state.journal.steps.get(name);
-  const isFree = state.journal.untaken.get(topic)?.has(seq) && !state.taking.has(seq);
-  if (!isFree && !(stored?.kind === "result" && stored.of === seq)) return false;
+/** Reserves a message of the topic that is free. Returns true if this close meets it, now or in an earlier run. */
+function reserve(site: Site, topic: string, seq: number): boolean {
+  const [{ journal, taking }, name] = [site.state, `${site.name}/${seq}`];
+  if (journal.messages.get(seq)!.topic !== topic) return false;
+  if (!journal.steps.has(name)) {
+    if (!journal.untaken.get(topic)?.has(seq) || taking.has(seq)) return false;
+    taking.add(seq);
+  }
   site.claim(name);
-  state.taking.add(seq);
-  if (isFree && !state.stop) state.push({ kind: "result", name, of: seq });
   return true;
+}
+
+/** Queues a `result` for each new message. That of an unreadable one takes nothing, and makes later code skip it too. */
+async function take<T>(site: Site, seqs: number[], schema: Schema<T> | undefined): Promise<void> {
+  const { state } = site;
+  for (const seq of seqs) {
+    const name = `${site.name}/${seq}`;
+    if (state.journal.steps.has(name)) continue;
+    const of = await decode(state.journal.messages.get(seq)!.value, schema, "the message").then(
+      () => seq,
+      (error: unknown) => void site.log.warn(`Message ${seq} stays untaken: ${messageOf(error)}`),
+    );
+    if (!of) state.taking.delete(seq);
+    if (!state.stop) state.push({ kind: "result", name, of });
+  }
 }

@@ -59,6 +59,8 @@ export interface Body {
   readonly isShielded: boolean;
   /** Set if it has a time limit. */
   signal?: AbortSignal;
+  /** True once its timeout is the final error of its step. */
+  hasFailed?: boolean;
   abandon?: () => void;
   /** Set in a mailbox, where a mark tells the readers of its frames that a step begins anew. */
   output?: { step: string; owesMark: boolean; hasFrames?: boolean };

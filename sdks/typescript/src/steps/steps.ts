@@ -144,7 +144,7 @@ export class Steps {
     return site.watch(new Choice(site, branches).make().then(({ value }) => value));
   }
 
-  /** Returns the untaken messages of a topic, oldest first. Later sends to it are refused, so none is lost. */
+  /** Returns the untaken messages of a topic that fit `returns`, oldest first. Later sends to it are refused. */
   close<T = unknown>(name: StepName, topic: string, options: { returns?: Schema<T> } = {}): Promise<T[]> {
     const [site, { returns, ...rest }] = [this.#site(name).claim(), options];
     refuseUnknown(rest, "close");

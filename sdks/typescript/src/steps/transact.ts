@@ -87,6 +87,7 @@ export class Transact<Tx, T> {
     }
     const entry = await resultEntry(this.site, value, this.options);
     await proof.record(value);
+    if (this.next.body.hasFailed) throw new Error("its transaction is rolled back");
     return entry;
   }
 

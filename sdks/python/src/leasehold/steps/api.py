@@ -109,9 +109,9 @@ class Steps(ChildSteps):
         See `leasehold.transact` for the databases and their two tables.
         """
         self._check_body(name, body)
-        transaction = Transaction(self._run, database, body, returns)
         merged = self._run.step_defaults | present(**options)
-        return await Tries(self._run, self._claim(name), returns, merged, is_shielded=True).outcome(transaction.tried)
+        tries = Tries(self._run, self._claim(name), returns, merged, is_shielded=True)
+        return await tries.outcome(Transaction(self._run, tries, database, body, returns).tried)
 
     async def sleep(self, name: Name, when: When) -> None:
         """Sleeps for a duration or until a time. The run holds no slot meanwhile."""
@@ -159,12 +159,12 @@ class Steps(ChildSteps):
     @overload
     async def close(self, name: Name, topic: str, *, returns: Any = ...) -> list[Any]: ...
     async def close(self, name: Name, topic: str, *, returns: Any = Any) -> list[Any]:
-        """Returns the untaken messages of a topic, and makes the server refuse later ones."""
+        """Returns the untaken messages of a topic that fit `returns`, and makes the server refuse later ones."""
         run, full = self._run, self._claim(name)
-        values = await run.outcomes.deliver(full, lambda: close(run, full, topic), lambda: run.journal.place(full))
-        return [
-            await run.decode(full, value, returns, "give returns a type that fits each message") for value in values
-        ]
+        values = await run.outcomes.deliver(
+            full, lambda: close(run, full, topic, returns), lambda: run.journal.place(full)
+        )
+        return [await run.decode(full, value, returns, "keep its type readable") for value in values]
 
     def busy(self) -> AbstractContextManager[None]:
         """Keeps the run from parking during a `with` block, for long work of a branch that is no step."""

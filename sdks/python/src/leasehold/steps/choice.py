@@ -177,8 +177,11 @@ class Choice:
         raise Misuse("the stored choice is none of its branches; give the changed step a new name")
 
 
-async def close(run: Run, name: str, topic: str) -> list[bytes | None]:
-    """Closes a topic, and takes each of its untaken messages as the step `name/seq`."""
+async def close(run: Run, name: str, topic: str, returns: Any) -> list[bytes | None]:
+    """Closes a topic, and takes each of its untaken messages as the step `name/seq`.
+
+    The step of an unreadable message takes nothing, and makes later code skip it too.
+    """
     journal = run.journal
 
     def closed() -> Need | None:
@@ -196,11 +199,19 @@ async def close(run: Run, name: str, topic: str) -> list[bytes | None]:
         await run.until(name, lambda: run.write(Entry({"kind": "close", "name": name, "topic": topic})))
     await run.until(name, closed)
     await run.outcomes.turn(name, lambda: journal.place(name))
-    if rest := [seq for seq in journal.untaken(topic) if seq not in run.taking]:
-        run.taking.update(rest)
-        for seq in rest:
-            run.write(Entry({"kind": "result", "name": f"{name}/{seq}", "of": seq}))
+    rest = [seq for seq in journal.untaken(topic) if seq not in run.taking and f"{name}/{seq}" not in journal.records]
+    for seq in rest:
+        entry = Entry({"kind": "result", "name": f"{name}/{seq}"})
+        try:
+            decode(journal.messages[seq][1], returns)
+            entry.members["of"] = seq
+            run.taking.add(seq)
+        except Misfit as error:
+            run.lease.log.warning("step %r of %s cannot read message %d: %s", name, run.lease.id, seq, error)
+        run.write(entry)
+    if rest:
         await run.outcomes.keep_turn(f"{name}/{rest[-1]}")
-    taken = [seq for seq in journal.messages if (one := journal.records.get(f"{name}/{seq}")) and one.of == seq]
-    run.named.update(f"{name}/{seq}" for seq in taken)
-    return [journal.messages[seq][1] for seq in taken]
+    seqs = (seq for seq, message in journal.messages.items() if message[0] == topic)
+    seen = {seq: one for seq in seqs if (one := journal.records.get(f"{name}/{seq}"))}
+    run.named.update(f"{name}/{seq}" for seq in seen)
+    return [journal.messages[seq][1] for seq, one in seen.items() if one.of == seq]

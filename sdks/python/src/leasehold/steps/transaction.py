@@ -19,7 +19,7 @@ from ..errors import Delay, Permanent
 from .entries import Misuse
 from .proof import NoTransaction, PostgresProof, Proof, SqliteProof
 from .run import Run
-from .tries import Halt, Step, storable
+from .tries import Halt, Step, Tries, storable
 
 T = TypeVar("T")
 
@@ -41,15 +41,21 @@ def _ended_by_body() -> Permanent:
 
 
 class Transaction:
-    def __init__(self, run: Run, database: Any, body: Callable[[Any], object], returns: Any) -> None:
+    def __init__(self, run: Run, tries: Tries, database: Any, body: Callable[[Any], object], returns: Any) -> None:
         if returns is bytes:
             raise TypeError("transact stores JSON, so it cannot return bytes")
         self._lease, self._database, self._body, self._returns = run.lease, database, body, returns
-        self._is_stopping, self._is_committing = run.is_stopping, False
+        self._tries, self._is_stopping, self._is_committing = tries, run.is_stopping, False
         self._in_doubt: Proof | None = None
         """The transaction of a body that may have committed it."""
 
     async def tried(self, step: Step) -> Encoded:
+        value = await self._committed(step)
+        if self._tries.is_decided or self._tries.is_abandoned:
+            self._lease.log.warning("step %r of %s has committed after its caller left it", step.name, self._lease.id)
+        return value
+
+    async def _committed(self, step: Step) -> Encoded:
         conflicts = 0
         while True:
             self._is_committing, self._in_doubt = False, None
@@ -85,6 +91,10 @@ class Transaction:
             if not (value := await self._fence(proof, step)):
                 value = storable(await self._call_body(proof), self._returns)
                 await proof.store(value.data.decode())
+                if not self._lease.is_shielded:  # The undos or the next try may have begun.
+                    raise Halt(GIVE_BACK)
+                if self._tries.is_decided:
+                    raise Permanent("it has outlasted its last timeout, and is rolled back")
             self._is_committing = True
         return value
 

@@ -92,7 +92,7 @@ class Tries:
         self._body: Body | None = None
         self._output: Output | None = None
         self._line = users_line() if run.activation else ""
-        self._is_decided = self._is_abandoned = False
+        self.is_decided = self.is_abandoned = False
 
     async def outcome(self, body: Try, prepare: Callable[[Step], Awaitable[None]] | None = None) -> Any:
         """Returns the stored result. `prepare` comes before each try, and may wait."""
@@ -116,7 +116,7 @@ class Tries:
                 await run.outcomes.start(self._name, is_shielded=self._is_shielded)
                 await self._try(found, body)
         except asyncio.CancelledError:
-            self._is_abandoned = True
+            self.is_abandoned = True
             raise
         return found
 
@@ -127,7 +127,7 @@ class Tries:
             return record.value
         if record and record.kind != "backoff":
             raise other_kind(name, record)
-        if self._is_decided or (self._body and self._body.is_late):
+        if self.is_decided or (self._body and self._body.is_late):
             return Need("write", name)
         if self._queued and (self._queued[0] == (record and record.seq) or not run.journal.ended_by(name)):
             return self._queued[1]
@@ -184,7 +184,7 @@ class Tries:
     def _store(self, entry: Entry) -> None:
         run, name, took = self._run, self._name, time.monotonic() - self._began
         entry.members["took_ms"] = int(took * 1000)
-        self._is_decided = "sleep_ms" not in entry.members
+        self.is_decided = "sleep_ms" not in entry.members
         if entry.is_final_error:
             run.final_errors[name] = entry
         else:
@@ -204,9 +204,9 @@ class Tries:
         if not isinstance(outcome, Entry):
             run.end(outcome)
         elif outcome.members["kind"] == "error":
-            if outcome.is_final_error and not (self._is_decided or self._is_abandoned):
+            if outcome.is_final_error and not (self.is_decided or self.is_abandoned):
                 self._store(outcome)
-        elif not self._is_decided or run.final_errors.pop(name, None) is not None:
+        elif not self.is_decided or run.final_errors.pop(name, None) is not None:
             self._store(outcome)
         elif run.lease.has_steps_2:
             run.outcomes.hide(name)
