@@ -15,7 +15,7 @@ use crate::time::{Rfc3339, TimestampMs};
 use crate::view::View;
 use std::sync::Arc;
 
-const PATIENCE_MS: u64 = 600_000;
+pub(super) const PATIENCE_MS: u64 = 600_000;
 const FIRST_PAUSE_MS: u64 = 1000;
 const PAUSE_MS_MAX: u64 = 60_000;
 

@@ -14,6 +14,8 @@ use uuid::Uuid;
 pub struct MailboxPause {
     /// Its start.
     pub since: TimestampMs,
+    /// True if an operator has begun it. The replay of a later poison then does not end it.
+    pub(crate) is_ordered: bool,
     /// The operator's reason.
     pub reason: Option<String>,
     /// The front that has failed for good. Retention keeps it.

@@ -3,7 +3,7 @@
 use crate::fixture::{World, holder, instance, offered, operator, refused, worker};
 use leasehold_core::command::{
     CancelExecution, Claim, ClaimOutcome, CreateExecution, FailExecution, FenceTriple, FinishMessages, ReadMailbox,
-    ReplayExecution, StartMailbox,
+    ReplayExecution, StartMailbox, StopMailbox,
 };
 use leasehold_core::format::Format;
 use leasehold_core::ids::{ExecutionId, LeaseFence, Namespace};
@@ -53,6 +53,20 @@ fn finish(world: &mut World, ids: &[ExecutionId], fence: LeaseFence) {
     let mut finish = FinishMessages::new(ids[0], fence, None);
     (finish.pure, finish.messages) = (true, ids.iter().copied().map(FinishedMessage::new).collect());
     assert_eq!(world.run(finish).unwrap().outcome, FinishOutcome::Finished);
+}
+
+fn fail(world: &mut World, execution_id: ExecutionId) {
+    let fail = FailExecution {
+        execution_id,
+        fence: lease(world, execution_id).into(),
+        attempt_index: None,
+        failure_reason: "a bug".to_owned(),
+        failure_category: "bug".to_owned(),
+        failure_class: None,
+        retry_policy_json: None,
+        source: holder(),
+    };
+    world.run(fail).unwrap();
 }
 
 fn read(world: &mut World) -> Arc<Mailbox> {
@@ -141,17 +155,7 @@ fn poison_can_be_retried_beyond_the_limit_of_replays() {
     let mut world = World::new();
     let ids = [(); 2].map(|()| send(&mut world));
     for _ in 0..12 {
-        let fail = FailExecution {
-            execution_id: ids[0],
-            fence: lease(&mut world, ids[0]).into(),
-            attempt_index: None,
-            failure_reason: "a bug".to_owned(),
-            failure_category: "bug".to_owned(),
-            failure_class: None,
-            retry_policy_json: None,
-            source: holder(),
-        };
-        world.run(fail).unwrap();
+        fail(&mut world, ids[0]);
         assert_eq!(read(&mut world).poison(), Some(ids[0]));
         world.run(StartMailbox { address: address(), poison: Some(PoisonChoice::Retry) }).unwrap();
         assert_eq!(listed(&mut world), ids);
@@ -165,4 +169,23 @@ fn a_message_needs_format_5() {
     let create = message(&mut world);
     assert_eq!(create.first_format(), Format::FIVE);
     refused(world.run(create), "unavailable");
+}
+
+#[test]
+fn only_a_resume_ends_the_pause_of_an_operator_in_which_the_front_has_failed() {
+    for replays in [true, false] {
+        let mut world = World::new();
+        let [execution_id, next] = [(); 2].map(|()| send(&mut world));
+        world.run(StopMailbox { address: address(), reason: Some("audit".to_owned()) }).unwrap();
+        fail(&mut world, execution_id);
+        if replays {
+            world.run(ReplayExecution { execution_id, requested_by: None, reason: None }).unwrap();
+        }
+        assert_eq!(read(&mut world).pause.as_ref().unwrap().reason.as_deref(), Some("audit"));
+        world.run(StartMailbox { address: address(), poison: (!replays).then_some(PoisonChoice::Retry) }).unwrap();
+        assert_eq!(
+            (listed(&mut world), world.public_state(execution_id)),
+            (vec![execution_id, next], PublicState::Waiting)
+        );
+    }
 }

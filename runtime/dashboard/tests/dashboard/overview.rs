@@ -263,3 +263,13 @@ async fn a_schedule_counts_for_its_alert_from_the_third_skip_in_a_row() {
         assert_eq!(codes(&site.root().await.get("").await).contains(&"schedule_skips".to_owned()), counted > 0);
     }
 }
+
+#[tokio::test]
+async fn a_full_store_is_a_finding_before_any_call_has_failed() {
+    let clock = Arc::new(ManualClock::new(START));
+    let backend = Arc::new(MemoryBackend::new(MemoryStore::new(), clock.clone()));
+    let site = Site::on(backend.clone(), clock, |_| {}).await;
+    site.submit(site.client.submit("job", "")).await;
+    backend.faults().full(true);
+    site.person("ann", &[], "viewer").get("").await.says("it is full, and takes no new work");
+}

@@ -67,11 +67,14 @@ impl Baseline {
     pub fn open<A: DurableActor>(stored: &ActorSnapshot) -> Result<(A, Self), String> {
         let (state, json) = read::<A>(stored)?;
         let (written, must_write) = (encode("state", &state)?, stored.schema.is_some_and(|from| from < A::SCHEMA));
+        // A default such as a new id must be stored, or the next message would see another.
+        let is_drawn = json.as_ref().is_none_or(|json| !must_write && *json != written)
+            && encode("state", &read::<A>(stored)?.0)? != written;
         let unknown = match json.filter(|json| !must_write && *json != written) {
             Some(json) => unknown(&json, &written, |json| serde_json::to_vec(&decode::<A>(json).ok()?).ok())?,
             None => Members::new(),
         };
-        Ok((state, Self { written, must_write, is_deleted: false, unknown }))
+        Ok((state, Self { written, must_write: must_write || is_drawn, is_deleted: false, unknown }))
     }
 
     /// Begins anew from the default state.
@@ -133,6 +136,39 @@ fn find_missing<'a>(
         match written.get(name) {
             Some(written) => find_missing(member, written, (depth + 1, &path), missing),
             None => drop(missing.insert((depth, name), path)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    static DRAWN: AtomicU32 = AtomicU32::new(0);
+
+    #[derive(serde::Serialize, serde::Deserialize)]
+    #[serde(default)]
+    struct Ticket {
+        id: u32,
+    }
+
+    impl Default for Ticket {
+        fn default() -> Self {
+            Self { id: DRAWN.fetch_add(1, Ordering::Relaxed) }
+        }
+    }
+
+    impl DurableActor for Ticket {
+        const NAME: &str = "ticket";
+    }
+
+    #[test]
+    fn a_drawn_default_is_stored_though_the_method_changes_nothing() {
+        for (state, writes) in [("null", true), ("{}", true), (r#"{"id":7}"#, false)] {
+            let stored = serde_json::from_str(&format!(r#"{{"state": {state}, "schema": 1}}"#)).unwrap();
+            let (ticket, baseline) = Baseline::open::<Ticket>(&stored).unwrap();
+            assert_eq!(baseline.close(&ticket).unwrap().is_some(), writes, "{state}");
         }
     }
 }

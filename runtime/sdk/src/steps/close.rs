@@ -6,9 +6,8 @@ use super::handle::Steps;
 use super::journal::{Journal, Stored};
 use super::name::StepName;
 use super::site::{Blocked, Site};
-use super::state::{Need, error_entry};
+use super::state::Need;
 use super::{Name, StepFuture};
-use crate::worker::category;
 use bytes::Bytes;
 use futures::FutureExt;
 use leasehold_core::steps::{EntryKind, NewEntry};
@@ -18,7 +17,7 @@ impl Steps {
     /// Refuses all later messages of a topic, and returns its untaken ones in order, read as JSON.
     ///
     /// A handler that calls this before it returns loses no message. A restart opens the topic again.
-    /// If a message does not decode, none is taken, and the step fails with the category `message_decode`.
+    /// A message that does not decode is logged, and stays untaken.
     #[track_caller]
     pub fn close<T: DeserializeOwned + Send + 'static>(
         &self,
@@ -57,14 +56,14 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
     });
     closed.await?;
     let taker = |seq: u64| format!("{name}/{seq}");
-    let entries = takes(&site.run.state().journal, name, topic, misfit);
+    let entries = takes(site, &site.run.state().journal, topic, misfit);
     let last = entries.last().and_then(|entry| entry.name.as_deref()).map(Name::from);
     site.run.state().queue.extend(entries);
     site.outcome(|state| {
         let journal = &state.journal;
         if let Some(last) = &last {
             match journal.stored(last) {
-                None | Some(Stored::Closed) => return Err(Blocked::Need(Need::Choice(last.clone()))),
+                None => return Err(Blocked::Need(Need::Choice(last.clone()))),
                 Some(Stored::Result { .. }) => {}
                 Some(other) => return Err(Blocked::other(last, other)),
             }
@@ -75,15 +74,19 @@ async fn close(site: &Site, topic: &Name, misfit: Check) -> Result<Vec<Option<By
     .await
 }
 
-/// Returns a `result` for each untaken message, or the step's error.
-fn takes(journal: &Journal, name: &str, topic: &Name, misfit: Check) -> Vec<NewEntry> {
-    if let Some(reason) = journal.untaken_of(topic).find_map(|seq| misfit(journal.message(seq))) {
-        return vec![error_entry(Some(name), &reason, category::MESSAGE_DECODE)];
+/// Returns a `result` for each new message. That of an unreadable one takes nothing, and makes later code skip it too.
+fn takes(site: &Site, journal: &Journal, topic: &Name, misfit: Check) -> Vec<NewEntry> {
+    let mut entries = Vec::new();
+    for seq in journal.untaken_of(topic) {
+        let taker = format!("{}/{seq}", site.name);
+        if journal.stored(&taker).is_none() {
+            let mut entry = NewEntry::named(EntryKind::Result, taker);
+            match misfit(journal.message(seq)) {
+                Some(reason) => site.warn(&format!("message {seq} stays untaken: {reason}")),
+                None => entry.of = Some(seq),
+            }
+            entries.push(entry);
+        }
     }
-    let take = |seq| {
-        let mut entry = NewEntry::named(EntryKind::Result, format!("{name}/{seq}"));
-        entry.of = Some(seq);
-        entry
-    };
-    journal.untaken_of(topic).map(take).collect()
+    entries
 }

@@ -87,7 +87,9 @@ async fn check(engine: &EngineHandle, namespace: Option<&Namespace>) -> EngineRe
             }
         }
     }
-    if let Some(cause) = engine.store_trouble().or(fault) {
+    // The router refuses creates before any call to a full store could fail.
+    let full = engine.env.backend.is_full().then(|| "it is full, and takes no new work".to_owned());
+    if let Some(cause) = engine.store_trouble().or(full).or(fault) {
         let (summary, detail) =
             ("Calls to the store fail.".to_owned(), scope.of_server(format!("The cause: {cause}.")));
         page.items.insert(0, finding("store_failing", Severity::Failure, summary, detail, &["doctor"]));

@@ -26,7 +26,8 @@ impl Step for StopMailbox {
         let (view, now) = (&mut view.view, on.context.now);
         let mut mailbox = open(view, &self.address);
         if mailbox.pause.is_none() {
-            mailbox.stop(view, MailboxPause { since: now, reason: self.reason.clone(), poison: None });
+            mailbox
+                .stop(view, MailboxPause { since: now, is_ordered: true, reason: self.reason.clone(), poison: None });
         }
         mailbox.close(view, now)?;
         Ok(Arc::new(open(view, &self.address)))
@@ -56,6 +57,8 @@ impl Step for StartMailbox {
                 return Err(EngineError::invalid_input(detail).into());
             }
             (Some(execution_id), Some(PoisonChoice::Retry)) => {
+                mailbox.pause = mailbox.pause.map(|pause| MailboxPause { is_ordered: false, ..pause });
+                mailbox.close(view, on.context.now)?;
                 let reason = Some("its mailbox was resumed".to_owned());
                 ReplayExecution { execution_id, requested_by: None, reason }.decide(view, on.context)?;
             }

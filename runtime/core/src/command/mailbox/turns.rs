@@ -37,7 +37,10 @@ pub(in crate::command) fn join(
     };
     let mut mailbox = open(view, &message.address);
     if mailbox.poison() == Some(id) {
-        mailbox.resume(view, now);
+        match mailbox.pause.as_mut().filter(|pause| pause.is_ordered) {
+            Some(pause) => pause.poison = None,
+            None => mailbox.resume(view, now),
+        }
         mailbox.insert(0, id);
         message.page = Some(0);
     } else if message.page.is_none() {
@@ -105,7 +108,8 @@ impl Mailbox {
             self.batch = self.batch.filter(|(front, _)| *front == ended.id);
             let has_failed = matches!(ended.vector().public_state(), PublicState::Failed | PublicState::Expired);
             if has_failed && message.on_failure == OnFailure::Pause && !ended.is_rejected() {
-                self.stop(view, MailboxPause { since: now, reason: None, poison: Some(ended.id) });
+                let (is_ordered, reason) = (self.pause.is_some(), self.pause.take().and_then(|pause| pause.reason));
+                self.stop(view, MailboxPause { since: now, is_ordered, reason, poison: Some(ended.id) });
             }
         }
         self.remove(view, ended.id, message.page.take().unwrap_or_default())?;

@@ -5,6 +5,7 @@
 
 use super::loaded;
 use super::runs::{self, Run};
+use crate::command::decline_task::PATIENCE_MS;
 use crate::command::flow::{FlowView, Halt, On};
 use crate::command::steps::succession;
 use crate::error::EngineError;
@@ -46,14 +47,19 @@ impl LastRun {
         let is_open = runs::is_open(view, id) == Some(true);
         let executions = executions(view, schedule, id, next.members().unwrap_or(0));
         loaded(view)?;
-        let gives_way = schedule.replaces_unclaimed()
-            && executions.iter().all(|one| one.total_attempt_count == 0 && one.live_grant(now).is_none());
-        let mut unsettled = Vec::new();
+        let (mut is_unclaimed, mut lacks_handler, mut unsettled) = (true, false, Vec::new());
         for execution in executions {
+            let declined =
+                execution.unhandled()?.filter(|_| execution.total_attempt_count == 1 && !execution.has_journal());
+            is_unclaimed &=
+                (execution.total_attempt_count == 0 || declined.is_some()) && execution.live_grant(now).is_none();
+            lacks_handler |= declined.is_some_and(|wait| now.since(wait.since) >= PATIENCE_MS);
             if !execution.is_settled()? {
                 unsettled.push(execution);
             }
         }
+        // A deployment may have renamed the kind. Its last run would then drop every later time.
+        let gives_way = is_unclaimed && (schedule.replaces_unclaimed() || (lacks_handler && overlap == Overlap::Skip));
         let rule = is_open.then_some(if gives_way { Overlap::Replace } else { overlap });
         Ok(Some(Self { id, rule, unsettled }))
     }

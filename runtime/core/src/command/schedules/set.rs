@@ -16,7 +16,7 @@ use crate::record::{Extensions, RecordKey, StoredCommand};
 use crate::schedule::{Definition, ScheduleOutcome, check_set, digest};
 use crate::time::TimestampMs;
 use crate::view::View;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -102,11 +102,15 @@ impl DeclareSet {
             declared.outcome = ScheduleOutcome::Updated;
         }
         set.number += 1;
+        let leaving: BTreeSet<_> =
+            set.members.iter().filter(|(name, _)| !members.contains_key(*name)).map(|(_, own)| *own).collect();
         let address = |name| Address::new(self.partitions, self.namespace.clone(), format!("{}:{name}", self.owner));
         for (name, definition) in self.members.iter().filter(|(name, _)| set.members.get(*name) != members.get(*name)) {
             let (address, definition) = (address(name), definition.clone());
             let salt = Uuid::from_u128(digest(&[self.salt.as_bytes(), name.as_bytes()]));
             declared.changed.push(address.name.clone());
+            // A schedule that was only renamed has run its times under the other name.
+            let is_rollback = is_rollback.filter(|_| !leaving.contains(&members[name]));
             let store = StoreSchedule { address, definition, salt, set_number: Some(set.number), is_rollback };
             view.send(StoredCommand::of(&store)?);
         }

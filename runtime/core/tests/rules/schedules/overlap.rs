@@ -1,6 +1,8 @@
 //! Runs that hold up their schedule: slow, unclaimed and unwinding ones.
 
 use super::*;
+use leasehold_core::catalogue::{DeclineTask, Handlers};
+use leasehold_core::command::AwaitHandler;
 use leasehold_core::state::PublicState::{Cancelled, Waiting};
 
 fn warnings(w: &World) -> String {
@@ -93,4 +95,16 @@ fn no_run_starts_before_the_earlier_ones_have_unwound() {
             assert_eq!(waiting(&w).len(), 1, "{overlap} {first} {later}");
         }
     }
+}
+
+#[test]
+fn a_run_without_a_handler_drops_the_times_of_ten_minutes_and_then_gives_way() {
+    let mut w = world(&every(100), conduct(Overlap::Skip, CatchUp::Latest), &job());
+    pass_until(&mut w, second(100));
+    let (id, mut handlers) = (last_run(&w), Handlers::default());
+    handlers.is_declared = true;
+    let call = DeclineTask::new(id, w.lease(id).shape().unwrap().unwrap());
+    w.run(AwaitHandler { call, handlers }).unwrap();
+    pass_until(&mut w, second(701));
+    assert_eq!((seconds(&w), w.public_state(id)), (vec![100, 700], Cancelled));
 }

@@ -144,6 +144,7 @@ fn a_rollback_catches_up_unless_the_release_has_run_a_time_or_is_a_week_old() {
         (&[][..], 1100, vec![1000], 0),
         (&[("a", 5000)], 1100, vec![1000], 0),
         (&[("a", 1900)], 1100, vec![900], 0),
+        (&[("renamed", 1000)], 1100, vec![1000], 1),
         (&[], WEEK + 1100, vec![], 605),
     ] {
         let mut w = World::new();

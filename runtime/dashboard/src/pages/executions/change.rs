@@ -27,7 +27,7 @@ pub(super) const fn words(action: BulkAction) -> (&'static str, &'static str) {
         ),
         BulkAction::Replay => (
             "Replay",
-            "Each runs again, and keeps the results of its finished steps. \
+            "Each runs again, and keeps the results of its finished steps. One that has completed repeats them all. \
              One that another execution has started is left out: replay that parent.",
         ),
         BulkAction::Priority => {

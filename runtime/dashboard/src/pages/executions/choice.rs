@@ -8,7 +8,8 @@ use crate::fields::{Fields, refused};
 use crate::prelude::*;
 use futures::future::{join_all, try_join_all};
 use leasehold_contract::{
-    BulkAction, CancelExecution, ChangePriority, CommandSource, FenceTriple, FoundExecution, ReplayExecution,
+    BulkAction, CancelExecution, ChangePriority, CommandSource, ExecutionInfo, FenceTriple, FoundExecution,
+    ReadExecutionPolicy, ReplayExecution,
 };
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::search::is_end;
@@ -65,10 +66,23 @@ fn chosen(fields: &Fields) -> EngineResult<Vec<ExecutionId>> {
     Ok(ids)
 }
 
+/// Reads an execution unless the change leaves it out. As a bulk job does, it replays no child and cancels no undo.
+async fn taken(cx: &Cx, action: BulkAction, id: ExecutionId) -> EngineResult<Option<ExecutionInfo>> {
+    let info = cx.engine.read_execution_info(id).await?;
+    let Some(info) = info.filter(|info| applies(action, info.public_state)) else { return Ok(None) };
+    let terms = cx.engine.read_execution_policy(ReadExecutionPolicy::new(id)).await?;
+    let is_spared = match action {
+        BulkAction::Replay => terms.is_attached,
+        BulkAction::Cancel => terms.is_undo,
+        BulkAction::Priority => false,
+    };
+    Ok((!is_spared).then_some(info))
+}
+
 pub(super) async fn question(cx: &Cx) -> Answer {
     let (action, ids) = (action(cx)?, chosen(&cx.query)?);
-    let read = try_join_all(ids.iter().map(|id| cx.engine.read_execution_info(*id))).await?;
-    let taken: Vec<_> = read.into_iter().flatten().filter(|info| applies(action, info.public_state)).collect();
+    let read = try_join_all(ids.iter().map(|id| Box::pin(taken(cx, action, *id)))).await?;
+    let taken: Vec<_> = read.into_iter().flatten().collect();
     let ((verb, effect), number) = (words(action), taken.len() as u64);
     let body = html! {
         @if number > 0 {
@@ -83,7 +97,7 @@ pub(super) async fn question(cx: &Cx) -> Answer {
         }
         @if taken.len() < ids.len() {
             (notice(Tone::Idle, html! {
-                "This leaves out " (plural(ids.len() as u64 - number, "chosen row")) ", whose state does not allow it."
+                "This leaves out " (plural(ids.len() as u64 - number, "chosen row")) ", whose state or role does not allow it."
             }))
         }
         @if number > 0 { (fields(action)) }

@@ -200,3 +200,22 @@ async fn a_success_names_a_late_effect_beside_its_fallback() {
     run.complete("").await;
     unwound(&site, id).await.says("Its handler gave up on \"card\", which took effect regardless");
 }
+
+#[tokio::test]
+async fn chosen_rows_leave_out_the_replay_of_a_child_and_the_cancel_of_an_undo() {
+    let site = Site::new().await;
+    let id = failed(&site, json!([reversible("charge"), spawn("ship")])).await;
+    let spawned = async || {
+        let steps = site.client.steps(id).await.unwrap();
+        steps
+            .iter()
+            .filter(|entry| entry.kind.as_str() == "spawn")
+            .filter_map(|entry| entry.child_id)
+            .collect::<Vec<_>>()
+    };
+    eventually("its undo has started", async || spawned().await.len() == 2).await;
+    for (action, row) in ["replay", "cancel"].into_iter().zip(spawned().await) {
+        let question = site.root().await.get(&format!("/rows/{action}?row={}", row.plain())).await;
+        question.says(&format!("Nothing to {action}")).says("This leaves out 1 chosen row");
+    }
+}

@@ -25,6 +25,11 @@ async fn metrics_need_the_token_and_have_every_series_of_the_alerts() {
     for rest in std::fs::read_to_string(alerts).unwrap().split("leasehold_").skip(1) {
         let series = rest.split([')', '[', ' ', '!']).next().unwrap();
         let series = series.trim_end_matches("{result").trim_end_matches("{reason");
+        // A finding has its series only while it stands. The tests of the overview read those.
+        if series.starts_with("findings{") {
+            assert!(text.contains("# TYPE leasehold_findings gauge"), "{text}");
+            continue;
+        }
         let of_a_cluster = ["held_callers", "takeovers_total", "link_up"].contains(&series);
         assert_eq!(text.contains(&format!("\nleasehold_{series}")), !of_a_cluster, "{series}");
     }

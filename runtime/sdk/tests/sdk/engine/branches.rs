@@ -152,7 +152,7 @@ async fn messages_that_no_close_takes_are_logged() {
     let (log, (rig, _, worker)) = (Log::start(), World::start().await);
     let handler = |steps: Steps| async move {
         nap(&steps, "collect", 1).await?;
-        assert_eq!(steps.close::<bool>("flags", "flag").await.unwrap_err().category, "message_decode");
+        assert_eq!(steps.close::<bool>("flags", "flag").await?, [true]);
         let items: Vec<u8> = steps.close("items", "item").await?;
         nap(&steps, "flush", 1).await.map(|()| Json(items))
     };
@@ -161,7 +161,9 @@ async fn messages_that_no_close_takes_are_logged() {
     for (topic, value) in [("item", 1), ("flag", 2), ("item", 3)] {
         rig.client.send(id, topic, &value).await.unwrap();
     }
+    rig.client.send(id, "flag", &true).await.unwrap();
     assert_eq!(rig.outcome(id).await.result.unwrap(), "[1,3]");
+    log.has(1, &["stays untaken", "is not a bool"]);
     log.has(1, &["Steps::close", "topic=\"flag\" count=1"]);
     log.has(0, &["topic=\"item\""]);
 }
