@@ -35,6 +35,7 @@ impl Group {
         match rows.min_by_key(|row| row.tier).map(|row| (row.tier, row.concern)) {
             Some((Tier::Everyday, _)) => Self::Everyday,
             None if rank(words).is_some() => Self::Everyday,
+            _ if words == "actor" => Self::Everyday,
             Some((Tier::Manual, _)) => Self::Manual,
             _ if words.contains(' ') => Self::Further,
             _ if ["api-key", "audit", "read-token", "whoami"].contains(&words) => Self::Access,

@@ -22,6 +22,7 @@ use leasehold_core::ids::{
     AttemptId, AttemptIndex, ExecutionId, LaneId, LeaseId, Namespace, WorkerId, WorkerInstanceId,
 };
 use leasehold_core::index::{Queue, queue};
+use leasehold_core::partition::PartitionConfig;
 use leasehold_core::record::{Attempt, AttemptKey, Blob, BlobKey, Execution, Record, RecordKey};
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
@@ -55,6 +56,8 @@ pub struct World {
     pub promised_until: Option<TimestampMs>,
     /// The size limits of a change set.
     pub limits: Limits,
+    /// The partitions of the store.
+    pub partitions: PartitionConfig,
     /// The format of the store.
     pub format: Format,
     /// True if every record counts as loaded, for tests of size.
@@ -83,6 +86,10 @@ impl Memory<'_> {
 }
 
 impl Source for Memory<'_> {
+    fn partitions(&self) -> PartitionConfig {
+        self.world.partitions
+    }
+
     fn find(&self, key: &RecordKey) -> Option<Option<Record>> {
         self.has(&Need::Record(key.clone())).then(|| self.world.records.get(key).cloned())
     }
@@ -101,6 +108,7 @@ impl World {
             random: 0.5,
             promised_until: None,
             limits: Limits::DEFAULT,
+            partitions: PartitionConfig::default(),
             format: Format::NEWEST,
             hot: false,
             last: ChangeSet::default(),

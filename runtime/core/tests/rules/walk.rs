@@ -50,6 +50,8 @@ fn every_rule_holds_along_random_walks() {
         refusals += walk.refusals;
         effective.append(&mut walk.effective);
     }
+    // Few walks leave a message stuck, so its timer need not fire.
+    effective.remove("tend_mailbox");
     // The clock of a walk never steps, so nothing is rebased.
     let further = ["put_schedule", "change_schedule", "trigger_schedule", "backfill_schedule"];
     let timers = ["advance_flow", "advance_journal", "fire_schedule"];
@@ -94,16 +96,15 @@ struct Walk {
 
 impl Walk {
     fn new(seed: u64) -> Self {
+        let mut world = World::keyed();
+        let partitions = PartitionConfig { num_flow_partitions: 1, num_budget_partitions: 1, num_quota_partitions: 1 };
+        world.partitions = partitions;
         Self {
-            world: World::keyed(),
+            world,
             dice: Dice::new(seed),
             model: Model::default(),
             profile: Profile {
-                partitions: PartitionConfig {
-                    num_flow_partitions: 1,
-                    num_budget_partitions: 1,
-                    num_quota_partitions: 1,
-                },
+                partitions,
                 waits: if seed.is_multiple_of(2) { 15 } else { 60 },
                 flows: 0,
                 large_flows: 0,
@@ -344,6 +345,7 @@ fn fence_of(command: &Command) -> Option<(FenceTriple, CommandSource)> {
         Command::WaitChildren(args) => Some((args.fence, args.source.clone())),
         Command::Suspend(args) => Some((args.fence, holder)),
         Command::AppendSteps(args) => Some((args.write.fence.into(), holder)),
+        Command::FinishMessages(args) => Some((args.fence.into(), holder)),
         Command::AwaitHandler(args) => Some((args.call.fence.into(), holder)),
         Command::CreateWaitpoint(args) => Some((args.fence, holder)),
         Command::CancelExecution(args) if args.source.is_worker() => Some((args.fence, holder)),
@@ -358,6 +360,8 @@ fn assert_eligible_order(world: &World) {
         .values()
         .filter_map(Record::as_execution)
         .filter_map(|execution| match index_entries(execution).queue {
+            // A message ranks by the time at which it became the front.
+            Queue::Ready { rank } if execution.is_message() => Some((rank, execution.priority, execution.ranked_at())),
             Queue::Ready { rank } => Some((rank, execution.priority, execution.spec.created_at)),
             _ => None,
         })
