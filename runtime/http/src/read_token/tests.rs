@@ -72,7 +72,13 @@ async fn a_token_opens_no_other_route_and_a_key_does_not_pass_in_the_query() {
             opened.push(path.rsplit('/').next().unwrap().to_owned());
         }
     }
-    assert_eq!(opened, ["state", "result", "stream", "tail", "summary", "follow"]);
+    assert_eq!(opened, ["state", "result", "stream", "tail", "summary", "follow", "state", "watch"]);
+    // The last two take the token of an actor, and no other.
+    for route in ["state", "watch"] {
+        for answer in both_ways(&api, &format!("/v1/actors/cart/{route}?key=ann"), &token).await {
+            assert!([403, 404].contains(&answer.status.as_u16()), "{route}: {}", answer.body);
+        }
+    }
 
     let key = api.key("app", json!({"role": "producer"})).await;
     let (path, forged) = (format!("/v1/executions/{id}/state"), format!("{token}0"));

@@ -26,8 +26,8 @@ fn a_request_with_another_form_also_has_the_common_one() {
         let has = |member: &str| document.pointer(&reference[1..]).unwrap()["properties"].get(member).is_some();
         assert!(has("handle") || !["fence", "lease_epoch"].into_iter().any(has), "{}", endpoint.name);
         let is_keyed = ["dedup_key", "key", "idempotency_suffix", "request_id"].into_iter().any(has);
-        // The key of a quota and an API key make no repeat safe.
-        let is_keyed = is_keyed && !endpoint.path.contains("keys/{key}");
+        // The key of a quota, that of an actor and an API key make no repeat safe.
+        let is_keyed = is_keyed && !endpoint.path.contains("keys/{key}") && !endpoint.path.starts_with("/v1/actors/");
         assert!(has("idempotency_key") || !is_keyed, "{}", endpoint.name);
     }
 }

@@ -30,13 +30,14 @@ const TYPED: [(&[&str], &str, &str); 12] = [
 const UUID: &str = "[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}";
 
 /// The ids that are a UUID. Each name ends in `Id`.
-const UUIDS: [&str; 11] = [
+const UUIDS: [&str; 12] = [
     "Attempt",
     "Budget",
     "Bulk",
     "Edge",
     "Flow",
     "Lease",
+    "Limit",
     "QuotaPolicy",
     "Request",
     "Signal",
