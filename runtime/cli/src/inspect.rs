@@ -54,7 +54,8 @@ impl InspectArgs {
             }));
             return Ok(());
         }
-        output::data(&facts(&execution.status, &snapshot.snapshot, limits, result.as_deref()).to_string());
+        let wait = waiting(&server, &execution.status).await?;
+        output::data(&facts(&execution.status, wait, &snapshot.snapshot, limits, result.as_deref()).to_string());
         if !attempts.is_empty() {
             output::data(&format!("\n{}", attempts_table(&attempts)));
         }
@@ -84,6 +85,7 @@ async fn attempts(server: &Server, id: ExecutionId) -> Result<Vec<AttemptView>, 
 
 fn facts(
     status: &ExecutionStatus,
+    wait: Option<String>,
     snapshot: &ExecutionSnapshot,
     limits: &[AttachedLimit],
     result: Option<&[u8]>,
@@ -108,8 +110,8 @@ fn facts(
     ] {
         fact(name, if value == "none" { "" } else { value });
     }
-    if waiting(status).is_some() {
-        fact("blocking detail", &format!("`leasehold explain {}` says what it waits for", status.id));
+    if let Some(wait) = wait {
+        fact("blocking detail", &format!("{wait}; see `leasehold explain {}`", status.id));
     } else {
         fact("blocking detail", &info.blocking_detail);
     }

@@ -13,7 +13,7 @@ use clap::Args;
 use futures::{StreamExt, TryStreamExt};
 use leasehold_client::StatusCode;
 use leasehold_client::wire::ReadExecutionInfoAnswer;
-use leasehold_contract::{ExecutionStatus, Reads};
+use leasehold_contract::{ExecutionStatus, ExplainExecution, Looking, Reads};
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::{Partition, PartitionFamily};
@@ -85,7 +85,7 @@ impl ListArgs {
             output::json(&json!({"executions": executions, "next_cursor": next}));
             return Ok(());
         }
-        output::data(&table(&executions).to_string());
+        output::data(&table(&server, &executions).await?.to_string());
         if let Some(next) = next {
             output::note(&format!("go on with --cursor '{next}'"));
         }
@@ -141,23 +141,27 @@ pub(crate) const fn partition(index: u16) -> Partition {
 }
 
 /// Returns the words for a delay that is a sleep or a wait. An older server has none.
-pub(crate) fn waiting(status: &ExecutionStatus) -> Option<&str> {
-    let own = status.reason.as_deref().filter(|reason| *reason != status.info.blocking_detail);
-    own.or((status.delay_until == Some(NEVER)).then_some(time::WAITING))
-        .filter(|_| status.info.public_state == PublicState::Delayed)
+pub(crate) async fn waiting(server: &Server, status: &ExecutionStatus) -> Result<Option<String>, CliError> {
+    if status.info.public_state != PublicState::Delayed {
+        return Ok(None);
+    }
+    let found = server.ask(server.engine.explain_execution(ExplainExecution::new(status.info.execution_id))).await?;
+    Ok(found.waiting.or_else(|| (status.delay_until == Some(NEVER)).then(|| time::WAITING.to_owned())))
 }
 
-fn table(executions: &[ReadExecutionInfoAnswer]) -> Table {
+async fn table(server: &Server, executions: &[ReadExecutionInfoAnswer]) -> Result<Table, CliError> {
+    let waits: Vec<_> = executions.iter().map(|found| waiting(server, &found.status)).collect();
+    let waits: Vec<_> = futures::stream::iter(waits).buffered(AT_ONCE).try_collect().await?;
     let mut table = Table::new(["EXECUTION", "STATE", "KIND", "LANE", "PRIORITY", "CREATED"]);
-    for ReadExecutionInfoAnswer { status, .. } in executions {
+    for (ReadExecutionInfoAnswer { status, .. }, wait) in executions.iter().zip(waits) {
         table.row([
             status.info.execution_id.to_string().as_str(),
-            waiting(status).unwrap_or(status.info.public_state.as_str()),
+            wait.as_deref().unwrap_or(status.info.public_state.as_str()),
             &status.info.execution_kind,
             status.info.lane_id.as_str(),
             &status.info.priority.to_string(),
             &time::utc(status.created_at_ms),
         ]);
     }
-    table
+    Ok(table)
 }

@@ -57,7 +57,7 @@ def test_a_timeout_has_the_handle_and_the_cause(leasehold):
     assert str(pickle.loads(pickle.dumps(late.value))) == str(late.value)
     run = start(leasehold, lambda steps: steps.sleep("nap", 3600))
     leasehold.advance()
-    assert run.status()["reason"].startswith("sleeping until")
+    assert run.explain()["waiting"].startswith("sleeping until")
 
 
 def test_only_a_message_loses_the_mark_of_a_rejection(leasehold):

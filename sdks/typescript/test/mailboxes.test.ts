@@ -52,7 +52,7 @@ test("a timeout has the handle and the cause", async () => {
   );
   const parked = await client.submit("t");
   await e.advance();
-  expect((await parked.status()).reason).toBe("waiting for a message");
+  expect((await parked.explain()).waiting).toBe("waiting for a message");
   const log = client.actor("log", "a");
   const late = (await log
     .ask("add", 1, { timeout, idempotencyKey: "k" })

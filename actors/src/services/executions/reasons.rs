@@ -3,7 +3,6 @@
 use crate::engine::EngineHandle;
 use leasehold_contract::EngineResult;
 use leasehold_core::command::MAX_RECLAIMS_EXCEEDED;
-use leasehold_core::explain::waiting;
 use leasehold_core::flow::{NAMES_SHOWN, SlotState, name_list};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::flow::{FlowKey, InEdge, Member};
@@ -39,7 +38,7 @@ fn own_reason(execution: &Execution) -> Option<String> {
         _ if execution.vector().blocking_reason() == BlockingReason::PausedByOperator => {
             blocking_detail(execution).filter(|reason| !reason.is_empty()).or_else(|| Some("held".to_owned()))
         }
-        _ => waiting(execution).or_else(|| blocking_detail(execution)),
+        _ => blocking_detail(execution),
     }
 }
 

@@ -52,6 +52,9 @@ pub struct Explanation {
     pub state: PublicState,
     /// One sentence on its state.
     pub summary: String,
+    /// Words to show in place of its state, such as `waiting for a message`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting: Option<String>,
     /// The time at which it expires, whatever it waits for.
     pub deadline_at: Option<Rfc3339>,
     /// All that keeps it from running, nearest first. Empty if it runs or has completed.
@@ -295,6 +298,7 @@ pub fn explain_in(execution: &Execution, facts: &Facts, tree: &Tree) -> Explanat
         execution_id: execution.id,
         state,
         summary,
+        waiting: waiting(execution),
         deadline_at,
         blockers,
         limits,

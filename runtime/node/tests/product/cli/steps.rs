@@ -92,6 +92,7 @@ async fn a_sleep_is_named_with_its_end_and_stays_delayed() {
         let shown = server.run(line).await.data;
         assert_eq!(shown.matches("sleeping until 2100-01-01").count(), 1, "{shown}");
     }
+    assert_eq!(server.json(&["inspect", &id]).await["execution"]["reason"], "delayed until 4102444800000");
     let found = server.json(&["search", "--waits-for", "sleeping"]).await;
     assert_eq!([&found["items"][0]["state"], &found["items"][0]["due_at"]], ["delayed", "2100-01-01T00:00:00.000Z"]);
     server.run(&["search", "--waits-for", "sleep"]).await.says(1, "such as sleeping");
