@@ -35,7 +35,12 @@ async function crash(kind: string, nth = 1): Promise<void> {
   expect(await once(doomed, "exit")).toEqual([null, "SIGKILL"]);
   // This only spares the wait for the dead worker's leases.
   const { items } = await engine.client.call("search_executions", { state: "active" });
-  for (const { id } of items) await engine.client.call("revoke_lease", { execution_id: id });
+  for (const { id } of items) {
+    // A report that left before the kill may still end its execution.
+    await engine.client.call("revoke_lease", { execution_id: id }).catch((error: unknown) => {
+      expect(error).toMatchObject({ code: "execution_not_active" });
+    });
+  }
 }
 
 const wallet = (key: string) => engine.client.actor(Wallet, key);
