@@ -11,6 +11,7 @@ mod access;
 mod actors;
 mod batch;
 mod derived;
+mod exchange;
 mod executions;
 mod feed;
 mod flows;
