@@ -15,6 +15,7 @@ macro_rules! both_clients {
 mod actors;
 mod asked;
 mod by_key;
+mod codec;
 mod draft;
 mod durable;
 #[cfg(feature = "engine")]
@@ -70,6 +71,7 @@ use leasehold_core::ids::ExecutionId;
 use serde::Serialize;
 use std::sync::Arc;
 use std::time::Duration;
+use target::Target;
 
 /// The namespace of submissions that name none.
 pub const DEFAULT_NAMESPACE: &str = "default";
@@ -132,7 +134,7 @@ both_clients!(
         ///
         /// Returns the error from the store.
         pub async fn result(&self, id: ExecutionId) -> EngineResult<Option<Bytes>> {
-            self.engine().get_execution_result(id).await
+            self.target.codec().open_bytes(self.engine().get_execution_result(id).await?).await
         }
 
         /// Cancels an execution, whatever it does.

@@ -27,6 +27,17 @@ pub(super) enum Move {
     End(Stop),
 }
 
+impl Write {
+    /// Returns the write that records a misuse. Only its time ends the park.
+    pub fn misuse(reason: &str, earlier: usize) -> Self {
+        let mut entry = error_entry(None, reason, category::STEP_MISUSED);
+        entry.sleep_ms = Some((MISUSE_PAUSE_MIN_MS << earlier.min(16)).min(MISUSE_PAUSE_MAX_MS));
+        let mut park = StepPark::new(u64::MAX);
+        park.waits_for.push(Awaited::new(EntryKind::Error, ""));
+        Self { entries: vec![entry], park: Some(park) }
+    }
+}
+
 impl State {
     /// Returns the next move. `is_quiet` says that every branch that can run has run.
     pub fn plan(&mut self, is_quiet: bool) -> Move {
@@ -81,15 +92,6 @@ impl State {
             self.queue.push_front(refusal_entry(&name, reason));
         }
         true
-    }
-
-    /// Returns the write that records a misuse. Only its time ends the park.
-    pub fn misuse_write(&self, reason: &str) -> Write {
-        let mut entry = error_entry(None, reason, category::STEP_MISUSED);
-        entry.sleep_ms = Some((MISUSE_PAUSE_MIN_MS << self.journal.misuses.min(16)).min(MISUSE_PAUSE_MAX_MS));
-        let mut park = StepPark::new(u64::MAX);
-        park.waits_for.push(Awaited::new(EntryKind::Error, ""));
-        Write { entries: vec![entry], park: Some(park) }
     }
 
     pub fn restart_write(&self, carried: bytes::Bytes) -> Write {
