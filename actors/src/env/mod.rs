@@ -4,6 +4,7 @@ pub(crate) mod cache;
 pub(crate) mod failure_log;
 mod format;
 mod joint;
+mod loads;
 #[cfg(any(test, feature = "chaos"))]
 pub mod observer;
 pub(crate) mod read_order;
@@ -270,6 +271,11 @@ impl Env {
             #[cfg(any(test, feature = "chaos"))]
             observer: None,
         }
+    }
+
+    /// Returns the number of claims that have found work, and of those among them that waited for a read.
+    pub fn claims_and_waits(&self) -> [u64; 2] {
+        self.read_order.claims_and_waits.each_ref().map(|count| count.load(std::sync::atomic::Ordering::Relaxed))
     }
 
     /// Makes the node a member of the cluster on its store.
