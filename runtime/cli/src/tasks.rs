@@ -104,13 +104,14 @@ pub(crate) fn members(policy: &[u8]) -> Result<Map<String, Value>, CliError> {
 }
 
 /// Returns the parts of a policy that are compared, in one spelling.
-fn terms(json: &[u8]) -> Result<[(&'static str, Value); 4], CliError> {
+fn terms(json: &[u8]) -> Result<[(&'static str, Value); 5], CliError> {
     let mut policy = ExecutionPolicy::from_json(json)?;
     let times = policy.timeout_policy.unwrap_or_default();
     policy.budget_ids.sort_unstable();
     Ok([
         ("retries", json!(policy.retry_policy.filter(|retry| retry.max_retries > 0))),
         ("time limits", json!([times.attempt_timeout_ms, times.execution_deadline_ms])),
+        ("after_failure", json!(members(json)?.get("after_failure").map(|hook| &hook["execution_kind"]))),
         ("budgets", json!(policy.budget_ids)),
         ("quota", json!(members(json)?.get("quota_policy_id"))),
     ])
