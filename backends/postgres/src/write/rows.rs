@@ -1,5 +1,6 @@
 //! Encodes the changes of a batch and groups the rows by table.
 
+use super::packs::is_plain_claim;
 use leasehold_backend::{Batch, Part, StoreError, StoreResult, kept_name, kept_row, log, replaces_execution};
 use leasehold_core::codec;
 use leasehold_core::decision::Change;
@@ -22,11 +23,14 @@ const LOG_ROW_BYTES: usize = 1950;
 pub(super) type In<T> = (Partition, T);
 
 /// An execution with its encoding and its index entries.
+#[derive(Clone)]
 pub(super) struct EncodedExecution {
     pub(super) execution: Arc<Execution>,
     pub(super) entries: IndexEntries,
     /// True if the execution must not yet exist in the store.
     pub(super) is_new: bool,
+    /// True if a pack can hold the change.
+    pub(super) is_plain_claim: bool,
     pub(super) record: Vec<u8>,
 }
 
@@ -54,6 +58,10 @@ pub(super) struct Rows {
     pub(super) hot: ExecutionRows,
     /// Executions that have.
     pub(super) done: ExecutionRows,
+    /// The packs that are replaced, each with its entries.
+    pub(super) packed: Vec<In<Vec<Arc<EncodedExecution>>>>,
+    /// The packs that are emptied.
+    pub(super) emptied: Vec<In<()>>,
     /// Payloads of executions made here: nothing can be there yet.
     pub(super) new_blobs: Vec<In<(BlobKey, Blob)>>,
     pub(super) blobs: Vec<In<(BlobKey, Blob)>>,
@@ -162,9 +170,11 @@ impl Rows {
             }
         }
         let Some(execution) = change.new.as_ref().and_then(Record::as_execution) else { return Ok(()) };
+        let (old, entries) = (change.old.as_ref().and_then(Record::as_execution), index::index_entries(execution));
         let row = EncodedExecution {
             execution: Arc::clone(execution),
-            entries: index::index_entries(execution),
+            is_plain_claim: old.is_some_and(|old| is_plain_claim(old, execution, &entries)),
+            entries,
             is_new: from == Place::Nowhere,
             record: encode(&**execution)?,
         };
@@ -223,6 +233,8 @@ impl Rows {
         let of = |rows: &ExecutionRows| rows.inserted.len() + rows.updated.len() + rows.deleted.len();
         of(&self.hot)
             + of(&self.done)
+            + self.packed.len()
+            + self.emptied.len()
             + self.new_blobs.len()
             + self.blobs.len()
             + self.deleted_blobs.len()
@@ -250,6 +262,8 @@ impl Rows {
             keep(&mut table.updated, refused);
             keep(&mut table.deleted, refused);
         }
+        keep(&mut self.packed, refused);
+        keep(&mut self.emptied, refused);
         keep(&mut self.new_blobs, refused);
         keep(&mut self.blobs, refused);
         keep(&mut self.deleted_blobs, refused);
