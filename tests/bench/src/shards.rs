@@ -30,7 +30,7 @@ pub(super) struct Args {
     /// Slots of the worker.
     #[arg(long, default_value = "1024")]
     slots: NonZeroU32,
-    /// The KiB that each server receives in a second.
+    /// The KiB that each server receives in a second. Far below the number of slots, commits time out.
     #[arg(long, default_value = "1024")]
     kib_per_s: NonZeroU32,
 }
