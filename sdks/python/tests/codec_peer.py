@@ -69,6 +69,11 @@ def tour(text, steps, ctx):
     return relayed + received
 
 
+def undone(text, steps):
+    steps.run("keep", lambda _: text, undo=lambda kept: Child("fail", kept))
+    steps.call("never", "relay", lane="nobody")
+
+
 def call_everything(text):
     word, run = text[:64], client.submit("tour", text, lane=OWN)
     run.send("topic", text)
@@ -107,6 +112,7 @@ if __name__ == "__main__":
     worker.on("gather")(lambda all: all["payload"] + all["results"]["second"])
     worker.on("grow")(lambda text, steps: steps.run("grow", lambda _: text * 1000))
     worker.on("tour")(tour)
+    worker.on("undone")(undone)
     worker.actor(Note)
     worker.schedules(OWN, [Schedule("declared", "relay", settings["marker"], cron=RARELY)])
     threading.Thread(target=asyncio.run, args=[worker.serve()], daemon=True).start()

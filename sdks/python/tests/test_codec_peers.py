@@ -93,6 +93,27 @@ def relay_through_all(rig, data):
     assert is_same
 
 
+@each_language
+def test_large_values_pass_and_only_unused_objects_are_removed(rig, language):
+    tour(rig, language, LARGE)
+    binary = rig.client.submit(raw, b"\xff" * 40_000, lane=language, delay=3600)
+    binary.send("topic", b"\xfe" * 40_000)
+    binary.cancel()
+    eventually(lambda: all(one["state"] in ("completed", "failed", "cancelled") for one in executions(rig)))
+    store, unused = rig.codec._store, json.loads(rig.codec.encode(b"1" * 40_000))["$leasehold"]["name"]
+    store.put("foreign", b"")
+    order(rig, language, "remove")
+    assert {name for name, _ in store.list()} & {unused, "foreign"} == {"foreign"}
+    # Each of these reads raises if an object is gone.
+    for one in executions(rig, lane=language):
+        rig.client.call("read_execution_context", execution_id=one["id"])
+        rig.client.execution(one["id"]).steps()
+        if one["state"] == "completed":
+            rig.client.call("get_execution_result", execution_id=one["id"])
+    rig.client.get_schedule(language)
+    assert len(rig.client.actor(language, "key").state()["text"]) == len(MARKER) * LARGE
+
+
 def test_no_kind_of_value_is_readable_in_a_file_a_log_an_event_or_a_page(rig):
     for language in COMMANDS:
         tour(rig, language, 1)
@@ -125,24 +146,6 @@ def test_each_reads_plain_values(rig):
     with Client(rig.url) as plain:
         runs = [plain.submit("relay", "before", lane=language) for language in COMMANDS]
     assert [rig.client.execution(run.id).result(PATIENCE) for run in runs] == ["before"] * 3
-
-
-@each_language
-def test_large_values_pass_and_only_unused_objects_are_removed(rig, language):
-    tour(rig, language, LARGE)
-    eventually(lambda: all(one["state"] in ("completed", "failed", "cancelled") for one in executions(rig)))
-    store, unused = rig.codec._store, json.loads(rig.codec.encode(b"1" * 40_000))["$leasehold"]["name"]
-    store.put("foreign", b"")
-    order(rig, language, "remove")
-    assert {name for name, _ in store.list()} & {unused, "foreign"} == {"foreign"}
-    # Each of these reads raises if an object is gone.
-    for one in executions(rig, lane=language):
-        rig.client.call("read_execution_context", execution_id=one["id"])
-        rig.client.execution(one["id"]).steps()
-        if one["state"] == "completed":
-            rig.client.call("get_execution_result", execution_id=one["id"])
-    rig.client.get_schedule(language)
-    assert len(rig.client.actor(language, "key").state()["text"]) == len(MARKER) * LARGE
 
 
 def waits_for(rig, run, cause):
@@ -188,3 +191,15 @@ def test_the_followers_of_a_batch_are_decoded(rig, language):
     runs = [note.submit("put", text) for text in texts]
     rig.client.call("resume_mailbox", place)
     assert [run.result(PATIENCE) for run in runs] == ["", *texts[:-1]]
+
+
+@each_language
+def test_reasons_that_are_no_whole_envelopes_leave_a_journal_readable(rig, language):
+    run = rig.client.submit("undone", MARKER * 20, lane=language)
+    (child,) = eventually(lambda: [one["child_id"] for one in run.steps() if one["kind"] == "spawn"])
+    rig.client.execution(child).cancel('{"$leasehold":{ pasted')
+    assert run.wait(PATIENCE) == "failed"
+    eventually(lambda: "kept" in [one["kind"] for one in run.steps()])
+    run.replay()
+    eventually(lambda: [one.get("name") for one in run.steps() if one["kind"] == "spawn"].count("never") == 2)
+    run.cancel()

@@ -19,7 +19,7 @@ import {
 import Database from "libsql";
 import { expect, expectTypeOf, test } from "vitest";
 import { type Places, REQUESTS } from "../src/codec/places.js";
-import { engine, folder, root, worker } from "./rig.js";
+import { engine, folder, root, signal, worker } from "./rig.js";
 
 interface Vectors {
   keys: Record<string, string>;
@@ -168,4 +168,23 @@ test("an absent store refuses a submit, and young objects stay", async () => {
   expect(await removeUnused(client, { olderThan: { hours: 1 } })).toEqual([]);
   expect(await removeUnused(client, { ...now, dryRun: true })).toHaveLength(1);
   expect(readdirSync(path)).toHaveLength(1);
+});
+
+test("a task does not start that was cancelled while its payload was read", async () => {
+  const [files, reading, gate, started] = [folderStore(folder()), signal(), signal(), [] as unknown[]];
+  const get = (name: string) => (reading.resolve(), gate.then(() => files.get(name)));
+  const slow = new Codec({ store: { ...files, get } });
+  const { url, client } = await engine({ codec: slow });
+  const w = worker({ url, codec: slow, lease: { seconds: 1 } }).on("t", (given) => started.push(given));
+  // It learns of its own cancel from a renewal that comes after that of the first task.
+  w.on("witness", async (_, _steps, ctx) => {
+    ctx.signal.addEventListener("abort", () => gate.resolve());
+    await Promise.all([client.execution(ctx.id).cancel(), gate]);
+  });
+  const run = await client.submit("t", "a".repeat(40_000));
+  await Promise.all([w.start(), reading]);
+  await run.cancel();
+  await Promise.all([client.submit("witness"), gate]);
+  await w.stop();
+  expect(started).toHaveLength(0);
 });

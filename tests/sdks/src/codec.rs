@@ -80,6 +80,11 @@ async fn grow(Payload(text): Payload<String>, steps: Steps) -> Ended {
     Ok(Json(steps.run("grow", |_| ready(Ok::<_, HandlerError>(text.repeat(1000)))).await?))
 }
 
+async fn undone(Payload(text): Payload<String>, steps: Steps) -> Ended {
+    steps.run("keep", |_| ready(Ok::<_, HandlerError>(text.clone()))).undo(|kept| Child::json("fail", kept)).await?;
+    Ok(Json(steps.call("never", Child::json("relay", &()).lane("nobody")).await?))
+}
+
 async fn call_everything(client: &RemoteClient, text: &str) -> Result<(), BoxError> {
     let (word, submit) = (head(text), |kind: &str| client.submit_json(kind, &text).lane(OWN));
     let id = submit("tour").await?.execution_id;
@@ -135,6 +140,7 @@ pub async fn serve(settings: &str) -> Result<(), BoxError> {
         .on("gather", gather)
         .on("grow", grow)
         .on("tour", tour)
+        .on("undone", undone)
         .on("waits", waits)
         .pure_method(PUT, put)
         .pure_method(REFUSE, refuse)

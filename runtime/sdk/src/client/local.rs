@@ -2,6 +2,7 @@
 
 use super::codec::encode_all;
 use super::draft::{Draft, FlowDraft};
+use super::key_order::KeyOrder;
 use super::outcome::{Created, Outcome, SubmittedFlow, created};
 use super::seen_limits::SeenLimits;
 use super::target::{Outboxes, Target, in_order, sendable};
@@ -20,6 +21,7 @@ use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::OwnedMutexGuard;
 
 /// Submits executions to an engine in this process and reads them. Clones are cheap and mean the same engine.
 #[derive(Clone)]
@@ -27,7 +29,14 @@ pub struct Client {
     pub(super) target: Arc<Local>,
 }
 
-pub(super) struct Local(EngineHandle, SeenLimits, Outboxes, Codec);
+pub(super) struct Local(EngineHandle, SeenLimits, Outboxes, Codec, KeyOrder);
+
+impl Local {
+    /// Keeps a submission from overtaking an earlier one of its key that waits for the codec's store.
+    async fn turns(&self, drafts: &[Draft]) -> Vec<OwnedMutexGuard<()>> {
+        if self.3.is_set() { self.4.enter(drafts).await } else { Vec::new() }
+    }
+}
 
 impl Client {
     /// A client of an engine.
@@ -42,7 +51,7 @@ impl Client {
     }
 
     fn of(engine: EngineHandle, codec: Codec) -> Self {
-        Self { target: Arc::new(Local(engine, SeenLimits::default(), Outboxes::default(), codec)) }
+        Self { target: Arc::new(Local(engine, SeenLimits::default(), Outboxes::default(), codec, KeyOrder::default())) }
     }
 
     /// The engine.
@@ -182,12 +191,14 @@ impl Target for Local {
     }
 
     async fn create(&self, mut submission: Draft) -> EngineResult<Created> {
+        let _turn = self.turns(std::slice::from_ref(&submission)).await;
         submission.encode(self, None).await?;
         let (args, minted) = place(&self.0, submission)?;
         if minted { self.0.create_new_execution(args).await } else { self.0.create_execution(args).await }.map(created)
     }
 
     async fn create_batch(&self, mut submissions: Vec<Draft>) -> Vec<EngineResult<Created>> {
+        let _turns = self.turns(&submissions).await;
         encode_all(self, &mut submissions).await;
         let (commands, places) = sendable(submissions.into_iter().map(|submission| place(&self.0, submission)));
         let count = commands.len();

@@ -22,7 +22,6 @@ mod durable;
 mod events;
 mod flow;
 mod follow;
-#[cfg(feature = "remote")]
 mod key_order;
 mod keys;
 mod lanes;

@@ -10,7 +10,8 @@ use leasehold_contract::{
     ActorSnapshot, ActorTask, EngineResult, Feed, FollowItem, Followed, ScheduleAnswer, SuspensionView, Task,
 };
 use leasehold_core::hook::HOOK_TAG;
-use leasehold_core::steps::{JsonText, StepEntry};
+use leasehold_core::state::PublicState;
+use leasehold_core::steps::{EntryKind, JsonText, StepEntry};
 use leasehold_core::stream::FrameEncoding;
 use serde_json::value::{RawValue, to_raw_value};
 use std::sync::Arc;
@@ -58,7 +59,11 @@ impl Codec {
                 let value = self.decode(data).await?;
                 *entry = std::mem::take(entry).with_value(value);
             }
-            self.open_text(&mut entry.reason).await?;
+            let opened = self.open_text(&mut entry.reason).await;
+            // The engine cuts the reason of `kept`, and that of a cancel has passed no codec.
+            if entry.kind != EntryKind::Kept && entry.outcome != Some(PublicState::Cancelled) {
+                opened?;
+            }
         }
         Ok(())
     }

@@ -40,6 +40,13 @@ impl Coded {
         }
     }
 
+    /// Ends the run if the lease was lost while a large value was read.
+    pub async fn leave_if_lost(&self) {
+        if self.codec.is_set() && self.is_lease_lost() {
+            match self.leave().await {}
+        }
+    }
+
     /// Waits for an absent store while the lease lasts. Giving the task back would repeat the work behind the value.
     async fn patiently<T, F: Future<Output = EngineResult<T>>>(&self, encode: impl Fn() -> F) -> EngineResult<T> {
         let mut is_shown = false;

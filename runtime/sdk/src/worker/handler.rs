@@ -83,6 +83,7 @@ impl Handlers {
             {
                 return Box::pin(steps::unreadable(&context, &call.task, &error, takes_steps)).await;
             }
+            context.leave_if_lost().await;
             let running = AssertUnwindSafe(async { this.dispatch(call).await }).catch_unwind();
             let ended = running.await.map_err(|panic| panic_message(&*panic));
             context.conclude(ended).await
@@ -121,6 +122,7 @@ impl Handlers {
             Ok(actor) => actor,
             Err(error) => return Box::pin(steps::unreadable(context, &call.task, &error, true)).await,
         };
+        context.leave_if_lost().await;
         let step_options = self.step_options(&method.options, &call);
         Serving { context, actor, call: Arc::new(call), method, methods, journals, step_options }.run().await
     }

@@ -49,6 +49,8 @@ export async function decodeAnswer<T>(codec: Codec, answer: T, places?: Places, 
     try {
       write(found, await codec.decode(read(found)));
     } catch (error) {
+      // The engine cuts the reason of `kept`, and that of a cancel has passed no codec.
+      if (found.name === "reason" && (found.holder.kind === "kept" || found.holder.outcome === "cancelled")) continue;
       if (isForWorker || found.place[1] !== "reason") throw error;
       found.holder[found.name] = messageOf(error);
     }

@@ -27,7 +27,10 @@ export async function removeUnused(
   // The engine may copy a name to a place that the first pass has left behind.
   for (let pass = 0; pass < 2 && unused.size > 0; pass++) {
     await readEverything(connection, (text) => {
-      const hidden = Array.from(text.matchAll(/"input_payload":"([A-Za-z0-9+/]*)/g), ([, data]) => data!);
+      const hidden = Array.from(
+        text.matchAll(/"(?:input_payload|\w+_base64)":"([A-Za-z0-9+/]*)/g),
+        ([, data]) => data!,
+      );
       const texts = [text, ...hidden.map((data) => atob(data.slice(0, data.length & ~3)))];
       for (const name of texts.join().match(NAME) ?? []) unused.delete(name);
     });

@@ -154,6 +154,8 @@ export async function invoke(
     throw new Permanent(messageOf(error), { category: "extractor_payload_decode" });
   });
   if (steps !== NO_STEPS && task.input) await checkDefaults(stored, task.input, payload, "the payload", lease.log);
+  // The lease may have ended while a large value was read.
+  if (lease.reason) throw lease.signal.reason;
   const ctx = new Context(lease);
   publish({ lease, ctx, steps: steps === NO_STEPS ? undefined : steps });
   const from = async (at: number): Promise<unknown> => {

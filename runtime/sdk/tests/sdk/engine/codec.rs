@@ -4,13 +4,17 @@ use crate::engine::rig::Rig;
 use crate::engine::steps::{Ended, entries, ok};
 use bytes::Bytes;
 use futures::TryFutureExt;
+use leasehold_backend::{Clock, ManualClock};
 use leasehold_contract::{EntryKind, Operator, Reads};
-use leasehold_sdk::codec::{Codec, Encryption, Folder};
+use leasehold_core::state::PublicState;
+use leasehold_core::time::TimestampMs;
+use leasehold_sdk::codec::{BoxError, Codec, Encryption, Folder, Store};
 use leasehold_sdk::{
     Client, Data, HandlerError, Issued, Json, Payload, PayloadBytes, Steps, TaskInfo, Upstreams, Wait,
 };
 use serde_json::{Value, json};
 use std::future::ready;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 const MARK: &str = r#"{"$leasehold":{"#;
@@ -157,4 +161,54 @@ async fn an_unreadable_message_or_signal_during_a_run_uses_no_try() {
         assert!(entries(&rig, id, EntryKind::Error).await.iter().all(|error| error.name.is_none()));
         assert!(entries(&rig, id, EntryKind::Message).await.len() <= 1);
     }
+}
+
+/// Holds one object, and takes a minute for each call.
+struct Slow(Arc<ManualClock>, OnceLock<Bytes>);
+
+impl Slow {
+    async fn object(&self, new: Bytes) -> Result<Bytes, BoxError> {
+        // tidy: sleep because the clock is the test's own
+        self.0.sleep(Duration::from_mins(1)).await;
+        Ok(self.1.get_or_init(|| new).clone())
+    }
+}
+
+#[async_trait::async_trait]
+impl Store for Slow {
+    async fn put(&self, _: &str, data: Bytes) -> Result<(), BoxError> {
+        self.object(data).await.map(drop)
+    }
+
+    async fn get(&self, _: &str) -> Result<Bytes, BoxError> {
+        self.object(Bytes::new()).await
+    }
+
+    async fn list(&self) -> Result<Vec<(String, TimestampMs)>, BoxError> {
+        Err("it lists nothing".into())
+    }
+
+    async fn delete(&self, _: &str) -> Result<(), BoxError> {
+        Err("it removes nothing".into())
+    }
+}
+
+#[tokio::test]
+async fn a_slow_store_changes_no_order_and_lets_no_cancelled_task_start() {
+    let rig = Rig::start().await;
+    let codec = Codec::new().store(Slow(rig.clock.clone(), OnceLock::new()));
+    let client = rig.client.clone().codec(codec.clone());
+    let submit = |size: usize| client.submit("t", vec![1_u8; size]).replacing("key").send();
+    let (first, second) = rig.until(futures::future::join(submit(40_000), submit(1))).await;
+    second.unwrap();
+    assert_eq!(rig.engine.read_execution_state(first.unwrap().execution_id).await, Ok(Some(PublicState::Cancelled)));
+
+    let id = rig.until(submit(40_000)).await.unwrap().execution_id;
+    let never = |PayloadBytes(data): PayloadBytes| async move { assert!(data.is_empty()) };
+    let worker = rig.worker().codec(codec).on("t", never).start().await.unwrap();
+    rig.pass(Duration::from_secs(1)).await;
+    assert_eq!(worker.status().running, 1);
+    client.cancel(id, "").await.unwrap();
+    rig.pass(Duration::from_mins(1)).await;
+    assert_eq!((worker.status().running, worker.status().panics), (0, 0));
 }

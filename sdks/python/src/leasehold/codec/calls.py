@@ -91,6 +91,9 @@ class Coder:
             try:
                 new = self.value(_read(holder, name, place))
             except CodecError as error:
+                # The engine cuts the reason of `kept`, and that of a cancel has passed no codec.
+                if place.role == "reason" and (holder.get("kind") == "kept" or holder.get("outcome") == "cancelled"):
+                    return None
                 if for_worker or place.role != "reason":
                     raise
                 return {name: str(error)}

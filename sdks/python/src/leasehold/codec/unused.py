@@ -18,6 +18,8 @@ from .stores import NAME
 if TYPE_CHECKING:
     from ..client import Client
 
+_BASE64 = re.compile(rb'"(?:input_payload|\w+_base64)":"((?:[A-Za-z0-9+/]{4})*+)')
+
 
 def remove_unused(client: Client, *, older_than: Duration, dry_run: bool = False) -> list[str]:
     """Removes the objects of the codec's store that are so old and have no use, and returns their names.
@@ -35,7 +37,7 @@ def remove_unused(client: Client, *, older_than: Duration, dry_run: bool = False
     unused = old()
     for _ in range(2):  # The engine may copy a name to a place that the first pass has left behind.
         for data in _Reader(transport).everything() if unused else ():
-            hidden = map(base64.b64decode, re.findall(rb'"input_payload":"((?:[A-Za-z0-9+/]{4})*+)', data))
+            hidden = map(base64.b64decode, _BASE64.findall(data))
             unused -= {name.decode() for text in (data, *hidden) for name in re.findall(NAME.encode(), text)}
     names = sorted(unused & old())
     for name in () if dry_run else names:
