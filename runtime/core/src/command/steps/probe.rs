@@ -19,7 +19,7 @@ use crate::view::{Need, View};
 use std::sync::Arc;
 
 /// The most executions on the path of a probe.
-const DEPTH_MAX: usize = 64;
+const DEPTH_MAX: usize = 256;
 
 /// The most entries that a probe and all its branches read.
 const ENTRIES_MAX: u32 = 1024;
