@@ -29,6 +29,9 @@ use worker::{Transfer, Wallet};
 
 const WORKERS: usize = 3;
 
+/// Asks stay among so many wallets. Behind backlogs, all that may ask each other soon wait for a single one.
+const CIRCLE: u32 = 5;
+
 /// The longest wait for one transfer after the last fault.
 const END_MAX: Duration = Duration::from_secs(90);
 
@@ -147,7 +150,10 @@ impl Bank<'_> {
         let before = |half: u32| (u64::from(transfers.get()) * u64::from(half) / (2 * u64::from(*faults))) as u32;
         let draw = |number| {
             let from = entropy.next_u64() as u32 % wallets;
-            Transfer { number, from, to: (from + 1 + entropy.next_u64() as u32 % (wallets - 1)) % wallets }
+            let asks = !Transfer { number, from, to: from }.method().starts_with("tell");
+            let among = if asks { CIRCLE.min(*wallets) } else { *wallets };
+            let first = (from / among * among).min(wallets - among);
+            Transfer { number, from, to: first + (from - first + 1 + entropy.next_u64() as u32 % (among - 1)) % among }
         };
         let transfers: Vec<_> = (before(half) + 1..=before(half + 1)).map(draw).collect();
         let submit = |transfer: &Transfer| {
