@@ -20,6 +20,7 @@ const STAGES: &[Stage] = &[
     ("dist", dist::run, "--prove"),
     ("clients", clients::run, ""),
     ("interop", sdks::run, "interop"),
+    ("s3", sdks::run, "s3"),
     ("programs", sdks::run, "programs --count 1000 --on-cluster 100 --first SEED"),
     ("soak", sdks::run, "scenarios soak"),
     ("full-size", at_full_size, "--test access --test dashboard"),

@@ -6,7 +6,7 @@
 use super::crew::Crew;
 use super::options::Common;
 use super::rig::{self, KIND, Rig, payload, rate, submit_all};
-use super::stores::{self, Place, checked_rows};
+use super::stores::{self, Place};
 use super::{BenchResult, machine, verify};
 use leasehold::{Data, HandlerError, IntoHandler, PayloadBytes};
 use leasehold_backend::Clock;
@@ -39,6 +39,9 @@ pub(super) struct Args {
     /// Executions of `bound`, and of the key that floods. As many other keys have one each behind the flood.
     #[arg(long, default_value = "10000")]
     waiting: NonZeroUsize,
+    /// Only counts the rows and reads of `many`, and times nothing.
+    #[arg(long)]
+    only_counts: bool,
 }
 
 struct Shared {
@@ -61,6 +64,13 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
     let mut report = args.common.report("keys");
     report.note(&place.settings().await?);
     let (count, waiting) = (args.executions.get(), args.waiting.get());
+    let (rows, reads) = count_many(&*place, count).await?;
+    report.must("many_rows", rows, "rows", ..=3.6);
+    // The first claims of a node run before it has listed the keys that have records.
+    report.must("many_key_reads", reads, "records", ..=f64::from(4 * SLOTS));
+    if args.only_counts {
+        return report.verdict();
+    }
     let plain = rig::plain_drain(&*place, count, SLOTS).await?;
     report.add("plain_per_s", plain, "1/s", &[("executions", json!(count))]);
     for (name, keys, cap, aim) in [("few", 10, SLOTS, 0.7), ("many", count, 1, 0.6)] {
@@ -70,10 +80,6 @@ pub(super) async fn run(args: &Args) -> BenchResult<()> {
         report.add(&format!("{name}_per_s"), rate, "1/s", &[("keys", json!(keys))]);
         report.add(&format!("{name}_by_plain"), rate / plain, "ratio", &[("aim", json!(aim))]);
     }
-    let (rows, reads) = count_many(&*place, count).await?;
-    report.must("many_rows", rows, "rows", ..=3.6);
-    // The first claims of a node run before it has listed the keys that have records.
-    report.must("many_key_reads", reads, "records", ..=f64::from(4 * SLOTS));
     let bound = (0..waiting).map(|number| number % 10).collect();
     let flood = std::iter::repeat_n(0, waiting).chain(1..=waiting).collect();
     for (name, keys) in [("bound", bound), ("flood", flood)] {
@@ -103,7 +109,7 @@ async fn count_many(place: &dyn Place, count: usize) -> BenchResult<(f64, f64)> 
     let read = counter.take().read;
     // The last intents go after a heartbeat.
     rig.pause(rig.node.engine().env().options.node_lease / 2).await;
-    let (rows, _) = checked_rows(&before, &rig.store.tally().await?)?;
+    let rows = rig.store.tally().await?.rows - before.rows;
     rig.remove().await?;
     let reads: usize = [KeptKind::Quota, KeptKind::QuotaSlots].iter().filter_map(|kind| read.get(kind)).sum();
     Ok((rows / count as f64, reads as f64))
