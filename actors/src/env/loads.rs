@@ -4,7 +4,6 @@
 //! until enough have gathered or another one takes it along.
 
 use super::Env;
-use super::read_order::Gate;
 use super::store_error::may_pass;
 use crate::shared::meters::lock;
 use futures::future::join_all;
@@ -26,8 +25,8 @@ const GATHERED_WEIGHT: usize = 512;
 pub(crate) type Done = Box<dyn FnOnce(Wanted, StoreResult<Loaded>) + Send>;
 
 /// The loads that wait for a call.
-pub(crate) struct JointLoads {
-    gate: Gate,
+#[derive(Default)]
+pub(super) struct JointLoads {
     queue: Mutex<Queue>,
 }
 
@@ -42,10 +41,6 @@ fn weight(wanted: &Wanted) -> usize {
 }
 
 impl JointLoads {
-    pub(super) fn new(gate: Gate) -> Self {
-        Self { gate, queue: Mutex::default() }
-    }
-
     /// Removes the loads of the next call.
     fn next_call(&self) -> (Vec<Wanted>, Vec<Done>) {
         let (mut queue, mut sum) = (lock(&self.queue), 0);
@@ -73,7 +68,7 @@ impl Env {
             tokio::spawn(async move { env.load_alone(wanted, done).await });
             return;
         }
-        lock(&self.read_order.loads.queue).gathering.push((wanted, done));
+        lock(&self.loads.queue).gathering.push((wanted, done));
         self.send_loads_if(|all| all.iter().map(|(wanted, _)| weight(wanted)).sum::<usize>() >= GATHERED_WEIGHT);
     }
 
@@ -84,7 +79,7 @@ impl Env {
 
     fn send_loads_if(self: &Arc<Self>, are_due: impl FnOnce(&[(Wanted, Done)]) -> bool) {
         {
-            let Queue { due, gathering } = &mut *lock(&self.read_order.loads.queue);
+            let Queue { due, gathering } = &mut *lock(&self.loads.queue);
             if !are_due(gathering) {
                 return;
             }
@@ -94,16 +89,15 @@ impl Env {
         tokio::spawn(async move {
             // The other partitions of the same request are about to run.
             tokio::task::yield_now().await;
-            let loads = &env.read_order.loads;
-            while !lock(&loads.queue).due.is_empty() {
+            while !lock(&env.loads.queue).due.is_empty() {
                 // Each load gets its own error. The gate needs the outcome only to time good calls.
-                drop(loads.gate.pass(env.load_jointly()).await);
+                drop(env.read_order.loads.pass(env.load_jointly()).await);
             }
         });
     }
 
     async fn load_jointly(&self) -> StoreResult<()> {
-        let (wanted, done) = self.read_order.loads.next_call();
+        let (wanted, done) = self.loads.next_call();
         if wanted.is_empty() {
             return Err(StoreError::busy("another call has taken the loads"));
         }

@@ -197,6 +197,8 @@ pub struct Env {
     pub(crate) cache: Arc<Cache>,
     /// Orders the reads after a start.
     pub(crate) read_order: ReadOrder,
+    /// The loads that wait for a joint call.
+    loads: loads::JointLoads,
     /// Has a receiver for each partition with a request to another under way.
     pub(crate) outbound: tokio::sync::watch::Sender<()>,
     /// The cause while the store fails.
@@ -246,6 +248,7 @@ impl Env {
             shares: Shares::default(),
             log: Logs::new(&options.partitions, options.event_buffer),
             read_order: ReadOrder::new(&clock),
+            loads: loads::JointLoads::default(),
             search: SearchState::default(),
             store_health: StoreHealth::new(clock.clone()),
             failure_log: FailureLog::default(),

@@ -5,7 +5,6 @@
 //! that. Otherwise they pass a [`Gate`].
 
 use crate::env::joint::Joint;
-use crate::env::loads::JointLoads;
 use crate::shared::watched::Watched;
 use leasehold_backend::{Clock, HeadPages, ReadyGroup, StoreResult, Taken};
 use leasehold_core::ids::{LaneId, NodeId};
@@ -154,7 +153,8 @@ pub(crate) struct ReadOrder {
     pub(crate) joint_heads: Joint<(), HeadPages>,
     /// First scans, by group and length.
     pub(crate) joint_queues: Joint<(Arc<ReadyGroup>, usize), Vec<Arc<Execution>>>,
-    pub(super) loads: JointLoads,
+    /// For the joint loads of records.
+    pub(super) loads: Gate,
     pub(super) claims_and_waits: [AtomicU64; 2],
     wanted: Mutex<HashMap<LaneId, LaneRead>>,
     /// The wanted lanes, oldest first.
@@ -170,7 +170,7 @@ impl ReadOrder {
             joint_takes: Joint::default(),
             joint_heads: Joint::default(),
             joint_queues: Joint::default(),
-            loads: JointLoads::new(Gate::new(clock.clone())),
+            loads: Gate::new(clock.clone()),
             claims_and_waits: Default::default(),
             wanted: Mutex::default(),
             lanes: Watched::default(),

@@ -1,6 +1,7 @@
 //! Keeps the stored counts of a partition's ended executions exact, and moves them up now and then (ADR 0074).
 
-use super::state::State;
+use super::ledger::Ledger;
+use crate::env::Env;
 use crate::shared::meters::lock;
 use leasehold_core::decision::{Change, ChangeSet};
 use leasehold_core::format::Format;
@@ -41,33 +42,31 @@ impl History {
         let old = std::mem::replace(&mut self.stored, new.clone());
         (old != new).then(|| Change { key, old: old.map(Kinded::into_record), new: new.map(Kinded::into_record) })
     }
-}
 
-impl State {
     /// Takes in the record that recovery found. The census may then begin.
-    pub(super) fn recover_history(&mut self, stored: Option<Arc<EndedCounts>>) {
-        self.history.stored.clone_from(&stored);
-        self.env.meters.loaded(&self.ledger.tally, stored);
+    pub fn recover(&mut self, env: &Env, ledger: &Ledger, stored: Option<Arc<EndedCounts>>) {
+        self.stored.clone_from(&stored);
+        env.meters.loaded(&ledger.tally, stored);
     }
 
     /// Returns the change that makes the record cover all ends so far, once in each round. It must be staged.
-    pub(super) fn renew_history(&mut self, now: TimestampMs) -> Option<Change> {
-        let mut tally = lock(&self.ledger.tally);
+    pub fn renew(&mut self, env: &Env, ledger: &Ledger, now: TimestampMs) -> Option<Change> {
+        let mut tally = lock(&ledger.tally);
         let own = std::mem::take(&mut tally.stock.new_ends);
-        let ends = self.env.meters.ends.fetch_add(own, Ordering::Relaxed) + own;
-        let round = ends / (ENDS_PER_ROUND * u64::from(self.env.options.partitions.num_flow_partitions));
-        if round == self.history.round || !tally.stock.knows_ends() || self.env.format.in_force() < Format::FIVE {
+        let ends = env.meters.ends.fetch_add(own, Ordering::Relaxed) + own;
+        let round = ends / (ENDS_PER_ROUND * u64::from(env.options.partitions.num_flow_partitions));
+        if round == self.round || !tally.stock.knows_ends() || env.format.in_force() < Format::FIVE {
             return None;
         }
         let mut next = tally.stock.ended.clone();
-        for (version, by) in self.ledger.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
+        for (version, by) in ledger.changes().flat_map(|(old, new, _)| [(old, -1), (new, 1)]) {
             if let Some(execution) = version {
                 next.count(execution, by);
             }
         }
         // More may end in this millisecond, and each of them would write the record.
         next.until = next.until.max(now.minus(1));
-        self.history.round = round;
-        self.history.replace(next)
+        self.round = round;
+        self.replace(next)
     }
 }

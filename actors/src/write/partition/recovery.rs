@@ -93,7 +93,7 @@ impl State {
         }
         self.durable = self.slot.commit() - 1;
         self.recovered = true;
-        self.recover_history(recovered.ended);
+        self.history.recover(&self.env, &self.ledger, recovered.ended);
         self.recover_lanes(recovered.empty);
         self.env.tails.reload(self.partition);
         self.ready.recover(recovered.groups);

@@ -256,7 +256,7 @@ impl State {
         if may_write && self.env.options.automatic {
             let now = self.env.time.now();
             let timer = self.generated_keys.timer_if_due(self.partition, now);
-            let changes: Vec<_> = timer.into_iter().chain(self.renew_history(now)).collect();
+            let changes: Vec<_> = timer.into_iter().chain(self.history.renew(&self.env, &self.ledger, now)).collect();
             if !changes.is_empty() {
                 self.stage(ChangeSet { changes, ..ChangeSet::default() }, now);
             }
