@@ -68,6 +68,7 @@ pub(crate) fn apply(invocation: Invocation, command: Command) -> Command {
             aim(&invocation, command.connection());
             if let ClientCommand::Submit(args) = &mut command {
                 args.note_typed(&|id| invocation.is_typed(id));
+                args.note_limits(&invocation.leaf);
             }
             let command = replay::keeping(command, invocation.is_set(replay::KEEP_STEPS));
             Command::Client(ModalCommand::around(command, invocation))

@@ -202,7 +202,8 @@ impl DerivedCommand {
         let call = server.engine.call::<Box<RawValue>>(Call::with_arguments(self.row.operation, &fields));
         let answer = server.ask(Box::pin(call)).await.inspect_err(|error| {
             let is_missing = error.refusal().is_some_and(|refusal| refusal.code() == "execution_not_found");
-            if is_missing && !as_json && self.row.operation.name == "find_execution" {
+            let is_bare = fields["idempotency_key"].as_str().is_some_and(|key| !key.contains(':'));
+            if is_missing && is_bare && !as_json && self.row.operation.name == "find_execution" {
                 output::note("the key of a singleton, a replacement or a debounce is written KIND:KEY");
             }
         })?;

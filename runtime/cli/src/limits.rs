@@ -71,9 +71,14 @@ pub(crate) async fn attached(server: &Server, id: ExecutionId) -> Result<Vec<Att
 }
 
 /// Returns a warning for each limit of a new execution that does not exist. The execution is stored, so nothing fails.
-pub(crate) async fn warnings(server: &Server, id: ExecutionId) -> Vec<String> {
+pub(crate) async fn warnings(server: &Server, id: ExecutionId, typed: &[String]) -> Vec<String> {
+    let warn = |mut limit: AttachedLimit| {
+        let ids = |name: &str| [BudgetId::named(name).to_string(), QuotaPolicyId::named(name).to_string()];
+        limit.name = typed.iter().find(|name| ids(name).contains(&limit.id)).cloned();
+        format!("it names {limit}")
+    };
     match attached(server, id).await {
-        Ok(limits) => limits.iter().filter(|limit| !limit.exists).map(|limit| format!("it names {limit}")).collect(),
+        Ok(limits) => limits.into_iter().filter(|limit| !limit.exists).map(warn).collect(),
         Err(error) => vec![format!("its limits could not be checked: {error}")],
     }
 }

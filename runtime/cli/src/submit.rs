@@ -64,6 +64,9 @@ pub struct SubmitArgs {
     /// A quota policy to attach.
     #[arg(long, value_name = "NAME|ID", value_parser = leasehold_core::ids::QuotaPolicyId::resolve)]
     pub quota: Option<leasehold_core::ids::QuotaPolicyId>,
+    /// The texts of `budget` and `quota` as they were typed.
+    #[arg(skip)]
+    limit_names: Vec<String>,
     /// Makes repeats safe: a second submission with the same key finds the first.
     #[arg(long)]
     pub idempotency_key: Option<String>,
@@ -105,6 +108,12 @@ impl SubmitArgs {
     pub(crate) fn note_typed(&mut self, is_typed: &dyn Fn(&str) -> bool) {
         self.names_namespace = is_typed("namespace");
         (self.declared.names_lane, self.declared.names_priority) = (is_typed("lane"), is_typed("priority"));
+    }
+
+    /// Keeps the names of its limits for a warning, because the server has no name for one that does not exist.
+    pub(crate) fn note_limits(&mut self, matches: &clap::ArgMatches) {
+        let typed = ["budget", "quota"].into_iter().filter_map(|id| matches.get_raw(id)).flatten();
+        self.limit_names = typed.map(|text| text.to_string_lossy().into_owned()).collect();
     }
 
     /// The request, as far as it does not depend on the server's clock.
@@ -176,7 +185,9 @@ impl SubmitArgs {
         id: ExecutionId,
         is_new: bool,
     ) -> Vec<String> {
-        let mut warnings = if has_limit(sent) { limits::warnings(server, id).await } else { Vec::new() };
+        let mut warnings =
+            if has_limit(sent) { limits::warnings(server, id, &self.limit_names).await } else { Vec::new() };
+        warnings.extend(tasks::hook_warning(server, sent, &self.namespace).await);
         if is_new && !self.declared.is_wanted {
             warnings.extend(tasks::warning(server, sent, &self.namespace).await);
         }
@@ -184,7 +195,7 @@ impl SubmitArgs {
     }
 
     pub(crate) async fn run(&self) -> Result<(), CliError> {
-        let file = match self.rows.check()? {
+        let file = match self.rows.check(&self.kind, self.idempotency_key.as_deref())? {
             Some(file) if self.rows.dry_run => return file.print(),
             file => file,
         };

@@ -7,7 +7,9 @@ use crate::table::Table;
 use crate::{output, render};
 use leasehold_client::wire::CreateExecutionRequest;
 use leasehold_contract::{ListTasks, TaskEntry, Workers};
+use leasehold_core::ids::LaneId;
 use leasehold_core::policy::ExecutionPolicy;
+use leasehold_core::record::Extras;
 use serde_json::{Map, Value, json};
 
 pub(crate) const DEFAULT_NAMESPACE: &str = "default";
@@ -119,7 +121,24 @@ fn terms(json: &[u8]) -> Result<[(&'static str, Value); 5], CliError> {
 
 /// Compares a submit that has succeeded. An older server, and a key without the scope, have nothing to compare with.
 pub(crate) async fn warning(server: &Server, request: &CreateExecutionRequest, namespace: &str) -> Option<String> {
-    match Declared::read(server, &request.execution_kind, namespace).await.and_then(|all| all.difference(request)) {
+    compared(Declared::read(server, &request.execution_kind, namespace).await.and_then(|all| all.difference(request)))
+}
+
+/// Warns of an `after_failure` that no worker would run. Otherwise the mistake would show only at a failure.
+pub(crate) async fn hook_warning(server: &Server, request: &CreateExecutionRequest, namespace: &str) -> Option<String> {
+    let read = async {
+        let policy = request.policy.as_deref().map_or("{}", |json| json.get());
+        let Some(hook) = Extras::from_policy(policy.as_bytes())?.hook()? else { return Ok(None) };
+        let (kind, lane) = (&hook.execution_kind, hook.lane_id.as_ref().map_or("default", LaneId::as_str));
+        let Declared(tasks) = Declared::read(server, kind, namespace).await?;
+        let warning = format!("no worker has declared its after_failure {kind:?} in the lane {lane}");
+        Ok::<_, CliError>(tasks.iter().all(|task| task.lane_id.as_str() != lane).then_some(warning))
+    };
+    compared(read.await)
+}
+
+fn compared(outcome: Result<Option<String>, CliError>) -> Option<String> {
+    match outcome {
         Ok(warning) => warning,
         Err(error) if error.refusal().is_some_and(|refusal| refusal.status.is_client_error()) => None,
         Err(error) => Some(format!("the submit was not compared with its declared task: {error}")),

@@ -42,7 +42,8 @@ def shop(tmp_path_factory):
             return await steps.run("charge", lambda step: card)
 
         with working(worker):
-            paid, failed, _ = (client.submit("pay", card) for card in (PRIVATE, "bad", "large"))
+            paid, failed = client.submit("pay", PRIVATE), client.submit("pay", "bad", idempotency_key="bad")
+            client.submit("pay", "large")
             client.actor(Cart, "ann").ask(Cart.put, PRIVATE)
             for run in paid, failed:
                 run.wait(timeout=PATIENCE)
@@ -56,6 +57,7 @@ def reads(shop):
         "findings": ({}, "items"),
         "stats": ({"lane": "default"}, "completed"),
         "search": ({"state": "failed", "since": "1h", "held": False, "limit": 5}, "cancel all work"),
+        "find": ({"idempotency_key": "bad"}, "cancel all work"),
         "inspect": ({"id": shop.paid}, PRIVATE),
         "explain": ({"id": shop.failed}, "cancel all work"),
         "steps": ({"id": shop.paid}, PRIVATE),

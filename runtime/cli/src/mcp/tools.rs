@@ -15,6 +15,7 @@ const TOOLS: &[(&str, &str, &str)] = &[
     ("findings", "findings", "namespace"),
     ("stats", "stats", "lane limit cursor"),
     ("search", "search", "state kind lane namespace tag error since until flow held waits_for limit cursor"),
+    ("find", "find", "idempotency_key namespace"),
     ("inspect", "inspect", "id"),
     ("explain", "explain", "id"),
     ("steps", "steps", "id limit after"),
@@ -92,6 +93,7 @@ impl Tool {
         let mut command = ClientCommand::from_arg_matches(&matches).map_err(refuse)?;
         if let (ClientCommand::Submit(args), Some((_, leaf))) = (&mut command, matches.subcommand()) {
             args.note_typed(&|id| leaf.value_source(id) == Some(ValueSource::CommandLine));
+            args.note_limits(leaf);
         }
         Ok(command)
     }
@@ -148,6 +150,9 @@ fn schema(name: &str, arg: &Arg) -> Value {
         ("limit", _) => ("integer", format!("The most items; {LIMIT} by default")),
         ("after" | "priority", _) => ("integer", help),
         ("payload", _) => ("string", format!("{help}. Most take JSON, whose schema `tasks` shows")),
+        ("idempotency_key", _) if arg.is_positional() => {
+            ("string", format!("{help}. A singleton has KIND:KEY, and the row of a file has file:KIND:KEY"))
+        }
         ("window", _) => ("string", format!("{help}. Write it as 30m or 12h")),
         (_, "TIME|AGE") => ("string", format!("{help}: an age such as 2h, or RFC 3339")),
         _ if is_flag(arg) => ("boolean", help),

@@ -17,7 +17,7 @@ pub(super) struct Lines<'a> {
     /// The place in `text` at which the next line begins.
     start: usize,
     follows_cr: bool,
-    /// What comes after `text`, once that is known: the end, or bytes that cannot be decoded.
+    /// The state after `text`, once that is known: the end, or bytes that cannot be decoded.
     end: Option<Result<(), String>>,
 }
 

@@ -30,8 +30,6 @@ struct Batches {
     file: Checked,
     /// The request of each row, without payload and key.
     template: CreateExecutionRequest,
-    /// The beginning of each key.
-    prefix: String,
     /// The rows that were read, and that the server has not acknowledged.
     pending: Vec<Row>,
     counts: Counts,
@@ -54,20 +52,14 @@ pub(super) async fn submit(
     template: CreateExecutionRequest,
 ) -> Result<(), CliError> {
     let template = with_window(template)?;
-    let prefix = match (&args.idempotency_key, &args.rows.key_field) {
-        (Some(name), _) if name.trim().is_empty() => return Err(invalid("--idempotency-key", "it is empty")),
-        (Some(name), _) => name.clone(),
-        (None, Some(_)) => args.kind.clone(),
-        (None, None) => format!("{}:{:032x}", args.kind, file.digest),
-    };
     // A wrong address fails here, and is not waited for like a server that restarts.
     server.ask(server.routes().capabilities()).await?;
     let (rows, as_json) = (file.count, args.connection.json);
-    let batches = Mutex::new(Batches { file, template, prefix, pending: Vec::new(), counts: Counts::default() });
+    let batches = Mutex::new(Batches { file, template, pending: Vec::new(), counts: Counts::default() });
     let shared = &batches;
     let send = |server: Server| async move { shared.lock().await.send(&server, as_json).await };
     let ended = args.reconnect.until(&args.connection, String::new(), send).await;
-    let Batches { template, prefix, counts, pending, .. } = batches.into_inner();
+    let Batches { file, template, counts, pending } = batches.into_inner();
     let Counts { created, existing, different, first_created, mut warnings } = counts;
     if let Some(id) = first_created.filter(|_| ended.is_ok()) {
         warnings.extend(args.warnings(server, &template, id, true).await);
@@ -83,7 +75,7 @@ pub(super) async fn submit(
         output::note(&format!("warning: {}", output::printable(warning)));
     }
     let shown = json!({
-        "rows": rows, "created": created, "existing": existing, "different": different, "key_prefix": prefix,
+        "rows": rows, "created": created, "existing": existing, "different": different, "key_prefix": file.prefix,
         "warnings": warnings,
     });
     output::outcome(&shown, &[&format!("rows: {rows}, created: {created}, submitted before: {existing}")], as_json);
@@ -124,7 +116,7 @@ impl Batches {
         }
         let executions = self.pending.iter().map(|row| CreateExecutionRequest {
             input_payload: Some(Bytes::from(row.payload.clone()).into()),
-            idempotency_key: Some(format!("{}:{}", self.prefix, row.key)),
+            idempotency_key: Some(format!("{}:{}", self.file.prefix, row.key)),
             ..self.template.clone()
         });
         let request = CreateExecutionsRequest { executions: executions.collect() };

@@ -7,6 +7,7 @@ use crate::error::{CliError, invalid};
 use crate::rows::Layout;
 use crate::{output, payload, progress};
 use clap::Args;
+use leasehold_core::command::KIND_BYTES_MAX;
 use leasehold_input::{shown, unknown};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -16,8 +17,8 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Seek, Write};
 use std::path::{Path, PathBuf};
 
-/// The longest value of `--key-field`.
-const KEY_BYTES_MAX: usize = 256;
+/// The bytes that the digest of the payloads adds to a key: a colon and 32 hexadecimal digits.
+const DIGEST_BYTES: usize = 33;
 
 #[derive(Args, Debug)]
 #[group(skip)]
@@ -31,7 +32,7 @@ pub(super) struct FileArgs {
     pub dry_run: bool,
     /// The column or member that identifies a row of --file, so that a changed file is safe to submit too.
     #[arg(long, value_name = "NAME")]
-    pub key_field: Option<String>,
+    key_field: Option<String>,
     #[command(flatten)]
     layout: Layout,
 }
@@ -48,16 +49,16 @@ pub(super) struct Row {
 /// The rows of a file that has no fault.
 pub(super) struct Checked {
     pub count: u64,
-    /// Identifies the payloads, however the file was saved.
-    pub digest: u128,
+    /// The beginning of each idempotency key.
+    pub prefix: String,
     rows: io::Lines<BufReader<File>>,
 }
 
 impl FileArgs {
-    /// Reads the whole file, if one is given.
-    pub fn check(&self) -> Result<Option<Checked>, CliError> {
+    /// Reads the whole file, if one is given. `name` is the value of `--idempotency-key`.
+    pub fn check(&self, kind: &str, name: Option<&str>) -> Result<Option<Checked>, CliError> {
         match &self.file {
-            Some(path) => self.read(path).map(Some),
+            Some(path) => self.read(path, kind, name).map(Some),
             // Clap waives `requires` where the required option conflicts with a given one, such as `--payload`.
             None if self.dry_run || self.key_field.is_some() || self.layout != Layout::default() => {
                 Err(invalid("--file", "it is missing, but --dry-run or another of its options is given"))
@@ -66,7 +67,14 @@ impl FileArgs {
         }
     }
 
-    fn read(&self, path: &Path) -> Result<Checked, CliError> {
+    fn read(&self, path: &Path, kind: &str, name: Option<&str>) -> Result<Checked, CliError> {
+        if name.is_some_and(|name| name.trim().is_empty()) {
+            return Err(invalid("--idempotency-key", "it is empty"));
+        }
+        // The keys of singletons, replacements and debounces begin with the bare kind.
+        let prefix = format!("file:{}", name.unwrap_or(kind));
+        let has_digest = name.is_none() && self.key_field.is_none();
+        let room = KIND_BYTES_MAX.saturating_sub(prefix.len() + usize::from(has_digest) * DIGEST_BYTES + 1);
         let mut copy = BufWriter::new(tempfile::tempfile().map_err(unbuffered)?);
         let (mut count, mut digest) = (0_u64, Sha256::new());
         let read = self.layout.read(path, &mut *payload::open(path)?, &mut |line, payload| {
@@ -77,6 +85,9 @@ impl FileArgs {
             digest.update(payload);
             digest.update("\n");
             let key = self.key_field.as_ref().map_or_else(|| Ok(count.to_string()), |name| key(payload, name))?;
+            if key.len() > room {
+                return Err(format!("its key has {} bytes, but only {room} fit after `{}`", key.len(), shown(&prefix)));
+            }
             let written = serde_json::to_writer(&mut copy, &Row { line, key, payload: payload.to_owned() });
             written
                 .map_err(io::Error::from)
@@ -87,7 +98,8 @@ impl FileArgs {
         copy.rewind().map_err(unbuffered)?;
         let file = copy.into_inner().map_err(|error| unbuffered(error.into_error()))?;
         let digest = digest.finalize().iter().fold(0, |all, byte| (all << 8) | u128::from(*byte));
-        Ok(Checked { count, digest, rows: BufReader::new(file).lines() })
+        let prefix = if has_digest { format!("{prefix}:{digest:032x}") } else { prefix };
+        Ok(Checked { count, prefix, rows: BufReader::new(file).lines() })
     }
 }
 
@@ -120,6 +132,6 @@ fn key(payload: &str, name: &str) -> Result<String, String> {
     };
     let is_number = json.starts_with(|c: char| c == '-' || c.is_ascii_digit());
     let key = if is_number { Some(json.to_owned()) } else { serde_json::from_str::<String>(json).ok() };
-    key.filter(|key| (1..=KEY_BYTES_MAX).contains(&key.len()) && !key.contains(char::is_control))
-        .ok_or_else(|| format!("its key is {}; give a number, or one line of 1 to {KEY_BYTES_MAX} bytes", shown(json)))
+    key.filter(|key| !key.is_empty() && !key.contains(char::is_control))
+        .ok_or_else(|| format!("its key is {}; give a number, or one line of text", shown(json)))
 }

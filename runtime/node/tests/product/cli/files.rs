@@ -28,6 +28,7 @@ async fn a_fault_or_a_dry_run_submits_nothing() {
     submit(&server, "", &("{}\n".repeat(1500) + "{")).await.says(1, "line 1501: it is not JSON");
     submit(&server, "--key-field id", "id,to\n1,a\n,b").await.says(1, "line 3: its key");
     submit(&server, r#"--policy {"dedup_window_ms":0}"#, "{}").await.says(1, "its keys must last");
+    submit(&server, "--key-field id", &format!("id\na\n{}", "x".repeat(247))).await.says(1, "line 3: its key has 247");
     submit(&server, "--tag bad=1", "\n{}").await.says(1, "stopped at line 2");
     submit(&server, &format!("--url {dead}"), "{}").await.says(1, "cannot be reached");
     server.run(&["submit", "mail", "--payload", "1", "--dry-run"]).await.says(1, "--file");
@@ -45,12 +46,14 @@ async fn a_row_is_known_by_its_file_and_number_or_by_its_field() {
         ("", "id,to\n1,a\n", [1, 0]),
         ("--idempotency-key again", "id,to\n1,a\n", [1, 0]),
         ("--key-field id", "id,to\n7,a\n", [1, 0]),
+        ("--key-field id", format!("id\n{}", "x".repeat(246)).as_str(), [1, 0]),
         ("--key-field id", "id,to\n8,b\n7,a\n", [1, 1]),
     ] {
         assert_eq!(counts(&submit(&server, &format!("--json {options}"), text).await.json()), expected, "{text}");
     }
     submit(&server, "--key-field id", "id,to\n9,c\n9,d\n").await.says(1, "line 3: its key stands for");
-    assert_eq!(count(&server).await, 7);
+    assert_eq!(count(&server).await, 8);
+    assert_eq!(server.json(&["submit", "mail", "--singleton", "7"]).await["outcome"], "created");
 }
 
 #[tokio::test(flavor = "multi_thread")]
