@@ -15,9 +15,7 @@
 use super::rows::{EncodedExecution, In, Rows};
 use leasehold_backend::{Batch, Expected};
 use leasehold_core::ids::NodeId;
-use leasehold_core::index::{self, IndexEntries, Queue};
 use leasehold_core::partition::Partition;
-use leasehold_core::record::Execution;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -68,12 +66,6 @@ pub(super) struct Known {
 
 /// The packs that a batch changes, as they are once it is applied.
 pub(super) type Planned = Vec<(Tenure, Pack)>;
-
-/// Returns true if a pack can hold a change: it is a claim, and alters no column that an entry lacks.
-pub(super) fn is_plain_claim(old: &Execution, new: &Execution, entries: &IndexEntries) -> bool {
-    matches!((index::queue(old), &entries.queue), (Queue::Ready { .. }, Queue::Active { lease_expires_at: Some(_) }))
-        && (&old.lane_id, old.priority, index::stored_due(old)) == (&new.lane_id, new.priority, entries.due_at)
-}
 
 fn bytes(row: &EncodedExecution) -> usize {
     ENTRY_BYTES + row.record.len() + row.entries.held_by.as_ref().map_or(0, |worker| worker.as_str().len())

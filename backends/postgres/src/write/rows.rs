@@ -1,12 +1,11 @@
 //! Encodes the changes of a batch and groups the rows by table.
 
-use super::packs::is_plain_claim;
 use leasehold_backend::{Batch, Part, StoreError, StoreResult, kept_name, kept_row, log, replaces_execution};
 use leasehold_core::codec;
 use leasehold_core::decision::Change;
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::LaneId;
-use leasehold_core::index::{self, IndexEntries};
+use leasehold_core::index::{self, IndexEntries, Queue};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{
     Attempt, AttemptKey, Blob, BlobKey, BlobKind, Execution, Idempotency, IdempotencyKey, Lane, Record, RecordKey,
@@ -98,6 +97,12 @@ fn place(record: Option<&Record>) -> Place {
         Some(execution) if execution.vector().is_terminal() => Place::Done,
         Some(_) => Place::Hot,
     }
+}
+
+/// Returns true if a pack can hold a change: it is a claim, and alters no column that an entry lacks.
+fn is_plain_claim(old: &Execution, new: &Execution, entries: &IndexEntries) -> bool {
+    matches!((index::queue(old), &entries.queue), (Queue::Ready { .. }, Queue::Active { lease_expires_at: Some(_) }))
+        && (&old.lane_id, old.priority, index::stored_due(old)) == (&new.lane_id, new.priority, entries.due_at)
 }
 
 impl Rows {

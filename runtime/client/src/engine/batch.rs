@@ -5,7 +5,7 @@
 //! Completions and polls first try the [exchange](super::exchange), alone too.
 
 use super::HttpEngine;
-use super::exchange::Availability;
+use super::availability::{Availability, REFUSED_PAUSE};
 use crate::call::Call;
 use hyper::Method;
 use leasehold_contract::{Assignment, CompleteExecution, EngineError, EngineResult, FinishMessages, WriteSteps};
@@ -29,9 +29,6 @@ const GATHER_MAX: Duration = Duration::from_millis(20);
 
 /// The time that a server gives the claims of a poll. Giving up earlier would lose its tasks.
 const POLL_TIME: Duration = Duration::from_secs(1);
-
-/// The time without batches after one was refused.
-pub(super) const REFUSED_PAUSE: Duration = Duration::from_mins(1);
 
 /// Rounds of the scheduler without a new call, after which a batch leaves. A fleet's poll follows two rounds late.
 const QUIET_ROUNDS: usize = 3;

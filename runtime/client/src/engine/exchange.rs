@@ -1,46 +1,16 @@
 //! Sends completions and polls in their compact form, and notices a server or a proxy that lacks that route.
 
 use super::HttpEngine;
-use super::batch::{Answered, Batch, Item, Outcome, REFUSED_PAUSE};
+use super::availability::NO_ROUTE;
+use super::batch::{Answered, Batch, Item, Outcome};
 use crate::servers::{Cause, ErrorMap};
-use leasehold_contract::{EngineError, EngineResult};
+use leasehold_contract::EngineResult;
 use leasehold_core::handle::BackendTag;
 use leasehold_wire::exchange::{self, Completion};
 use leasehold_wire::unreadable;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use tokio::time::Instant;
-
-/// Stands for a request that has not reached the route.
-const NO_ROUTE: EngineError = EngineError::Unavailable { op: "exchange" };
-
-/// The knowledge of one client about the route.
-#[derive(Default)]
-pub(super) struct Availability {
-    has_answered: AtomicBool,
-    paused_until: Mutex<Option<Instant>>,
-}
-
-impl Availability {
-    fn paused_until(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.paused_until.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn is_open(&self) -> bool {
-        self.paused_until().is_none_or(|until| Instant::now() >= until)
-    }
-
-    /// A proxy may also answer an unknown route with 5xx, or hang up.
-    fn note(&self, error: Option<&EngineError>) {
-        let is_new = !self.has_answered.fetch_or(error.is_none(), Ordering::Relaxed);
-        if error == Some(&NO_ROUTE) || is_new && matches!(error, Some(EngineError::OutcomeUnknown { .. })) {
-            tracing::debug!("the exchange is not served; calls use the older routes for a while");
-            *self.paused_until() = Some(Instant::now() + REFUSED_PAUSE);
-        }
-    }
-}
+use std::sync::Arc;
 
 #[derive(Default, Serialize)]
 struct Head<'a> {

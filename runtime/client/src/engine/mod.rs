@@ -9,6 +9,7 @@ macro_rules! call {
 
 mod access;
 mod actors;
+mod availability;
 mod batch;
 mod derived;
 mod exchange;
