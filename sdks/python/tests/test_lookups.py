@@ -25,10 +25,11 @@ def test_limits_go_by_name(leasehold, caplog):
     client = leasehold.client
     client.create_budget("tokens", tokens=9)
     client.create_quota("seats", max_concurrent=1)
-    start(leasehold, lambda _, ctx: ctx.spend("tokens", tokens=4)).result()
+    start(leasehold, lambda _, ctx: [ctx.spend(name, tokens=4) for name in ("tokens", "typo")]).result()
     assert [(one["name"], one["usage"]) for one in client.call("list_budgets")["items"]] == [("tokens", {"tokens": 4})]
     limits = client.submit("t", budgets=["tokens", "tokns"], quota="seats").explain()["limits"]
     assert [limit.get("name") for limit in limits] == ["tokens", None, "seats"]
+    assert "budget typo" in caplog.text
     assert "the budget tokns, which does not exist" in caplog.text
 
 

@@ -42,8 +42,11 @@ async fn explain(engine: &EngineHandle, execution: Arc<Execution>, mut tree: Tre
     if let Some(flow_id) = execution.flow_id {
         add_flow(engine, &execution, flow_id, &mut facts).await?;
     }
-    for budget_id in execution.budget_ids() {
-        let limit = LimitId::Budget(*budget_id);
+    // A handler may reserve in a budget that is not attached.
+    let awaited = execution.gate().waits_for.filter(|awaited| execution.limits().all(|limit| limit != *awaited));
+    let mut limits: Vec<_> = execution.limits().chain(awaited).collect();
+    limits.retain(|limit| matches!(limit, LimitId::Budget(_)));
+    for limit in limits {
         let home = limit.home(&engine.env.options.partitions);
         facts.budgets.extend(engine.load_named::<Budget>(OP, home, limit.key()).await?);
     }

@@ -162,7 +162,7 @@ async def _count(
             operation, {"budget_id": limit_id(budget, "budget"), "idempotency_key": key, "dimensions": amounts, **more}
         )
     for warning in answer.get("warnings") or ():
-        lease.log.warning("%s: %s", lease.id, warning)
+        lease.log.warning("%s: %s", lease.id, warning.replace(limit_id(budget, "budget"), str(budget)))
     if (retry_at := answer.get("retry_at")) is not None:
         raise Delay(datetime.fromisoformat(retry_at))
     if answer["outcome"] == "hard_breach":

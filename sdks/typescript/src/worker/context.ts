@@ -104,7 +104,7 @@ export async function reserve(lease: Lease, budget: string, amounts: Amounts, tt
   const answer = await hold(lease, lease.call("reserve_budget", { ...usage, handle, dimensions: amounts, ttl_ms }));
   if (answer.retry_at) throw new Delay(new Date(answer.retry_at));
   judge(budget, answer);
-  for (const warning of answer.warnings ?? []) lease.host.warnOnce(warning);
+  for (const warning of answer.warnings ?? []) lease.host.warnOnce(warning.replace(usage.budget_id, () => budget));
   let isSettled = false;
   const settle = async (dimensions: Amounts) => {
     isSettled = true;

@@ -92,5 +92,9 @@ async fn limits_are_created_attached_shown_and_found_by_name() {
         assert_eq!(server.json(&["search", &format!("--{word}"), name]).await["items"][0]["kind"], "job");
     }
     assert_eq!(server.json(&["policy", &id]).await["policy"]["after_failure"]["execution_kind"], "alert");
+    server.json(&["stats"]).await;
+    assert!(server.run(&["findings"]).await.data.contains("The budget tokens/ann is stopped"));
     server.run(&["find", "ann"]).await.says(1, "KIND:KEY");
+    server.run(&["submit", "job", "--budget", "tokns"]).await.says(0, "budget tokns, which does not exist");
+    server.run(&["submit", "job", "--after-failure", "alrt"]).await.says(0, "no worker has declared its after_failure");
 }
