@@ -121,7 +121,7 @@ async fn with_four_committers() -> Fixture {
 fn begin_create(node: &Fixture, partition: u16) -> JoinHandle<()> {
     let (engine, args) =
         (node.engine.clone(), node.create_args(ExecutionId::from_parts(partition, node.entropy.uuid())));
-    spawn(async move { drop(engine.create_execution(args).await.unwrap()) })
+    spawn(async move { _ = engine.create_execution(args).await.unwrap() })
 }
 
 #[tokio::test]
