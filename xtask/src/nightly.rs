@@ -24,6 +24,7 @@ const STAGES: &[Stage] = &[
     ("programs", sdks::run, "programs --count 1000 --on-cluster 100 --first SEED"),
     ("soak", sdks::run, "scenarios soak"),
     ("full-size", at_full_size, "--test access --test dashboard"),
+    ("full-file", at_full_size, "--test product cli::files"),
     ("sim", sim::run, "--seeds 2000 --from SEED"),
     ("sim-users", sim::run, "--users --seeds 2000 --from SEED"),
     ("sim-handlers", sim::run, "--handlers --seeds 2000 --from SEED"),
