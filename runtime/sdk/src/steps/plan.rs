@@ -252,7 +252,8 @@ mod tests {
 
     #[test]
     fn the_pause_after_misuse_doubles_up_to_an_hour() {
-        let pause = |misuses| state(&"\"kind\":\"error\"\n".repeat(misuses), []).misuse_write("").entries[0].sleep_ms;
+        let counted = |misuses| state(&"\"kind\":\"error\"\n".repeat(misuses), []).journal.misuses as usize;
+        let pause = |misuses| Write::misuse("", counted(misuses)).entries[0].sleep_ms;
         assert_eq!([0, 1, 11, 12, 99].map(pause), [1_000, 2_000, 2_048_000, 3_600_000, 3_600_000].map(Some));
     }
 }

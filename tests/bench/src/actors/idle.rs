@@ -18,8 +18,8 @@ pub(crate) struct Args {
     /// The number of actors.
     #[arg(long, default_value = "1000000")]
     actors: NonZeroUsize,
-    /// The time for which idle requests are counted.
-    #[arg(long, default_value = "60")]
+    /// The time for which idle requests are counted. A minute after the start, retention looks at each log once.
+    #[arg(long, default_value = "30")]
     seconds: NonZeroU32,
 }
 

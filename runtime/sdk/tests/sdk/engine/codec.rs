@@ -199,7 +199,7 @@ async fn a_slow_store_changes_no_order_and_lets_no_cancelled_task_start() {
     let codec = Codec::new().store(Slow(rig.clock.clone(), OnceLock::new()));
     let client = rig.client.clone().codec(codec.clone());
     let submit = |size: usize| client.submit("t", vec![1_u8; size]).replacing("key").send();
-    let (first, second) = rig.until(futures::future::join(submit(40_000), submit(1))).await;
+    let (first, second) = Box::pin(rig.until(futures::future::join(submit(40_000), submit(1)))).await;
     second.unwrap();
     assert_eq!(rig.engine.read_execution_state(first.unwrap().execution_id).await, Ok(Some(PublicState::Cancelled)));
 
