@@ -37,6 +37,7 @@ mod schedules;
 mod search;
 mod stats;
 mod steps;
+mod stranded;
 mod streams;
 mod upkeep;
 mod waits;

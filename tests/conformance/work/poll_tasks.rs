@@ -151,21 +151,8 @@ pub async fn an_engine_that_is_going_down_gives_none(case: &mut Case) {
     case.refused(id, case.engine.poll_tasks(case.poll()), "resource_exhausted").await;
 }
 
-pub async fn work_that_the_first_release_put_aside_reaches_an_able_worker(case: &mut Case) {
-    let gpu = r#"{"routing_requirements":{"required_capabilities":["gpu"]}}"#;
-    let (by_hand, stranded) = (case.created_under(gpu).await, case.created_under(gpu).await);
-    for (id, detail) in [(by_hand, "held"), (stranded, "no connected worker satisfies required_capabilities")] {
-        case.engine.block_route(id, Some(detail.to_owned())).await.unwrap();
-    }
-    case.restart().await;
-    let able = PollTasks { capabilities: CapabilitySet::parse_offered(["gpu"]).unwrap(), ..case.poll() };
-    assert_eq!(case.engine.poll_tasks(able).await.unwrap()[0].claimed.execution_id, stranded);
-    assert_eq!(case.entry(by_hand).await.queue, "blocked");
-}
-
 crate::suite::cases! {
     codes [invalid_input resource_exhausted]
-    work_that_the_first_release_put_aside_reaches_an_able_worker
     a_task_carries_all_a_handler_needs
     a_retried_task_says_how_often
     a_waiting_poll_is_given_what_comes

@@ -2,7 +2,7 @@
 //!
 //! That release blocked every execution offered to a worker without the capability, and never unblocked it.
 //! No index covers them, so all executions are read once, a page at a time. The first worker that offers a
-//! capability starts the search.
+//! capability starts the search, unless a later release has created the store.
 
 use crate::engine::EngineHandle;
 use leasehold_backend::StoreError;
@@ -28,7 +28,7 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 impl EngineHandle {
     /// Starts the search in the background, once.
     pub(crate) fn requeue_stranded(&self, offered: &CapabilitySet) {
-        if offered.is_empty() || self.stranded.swap(true, Ordering::Relaxed) {
+        if offered.is_empty() || self.env.retention.born_format() >= 3 || self.stranded.swap(true, Ordering::Relaxed) {
             return;
         }
         let engine = self.clone();
