@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 from leasehold import ExecutionFailed
-from leasehold.limits import limit_id
 from leasehold.testing import Engine
 
 import mocks
@@ -26,7 +25,7 @@ def leasehold():
 
 
 def spent(client, customer):
-    return client.call("get_budget_status", budget_id=limit_id(budget_of(customer), "budget"))["usage"]["tokens"]
+    return client.call("get_budget_status", budget_id=str(budget_of(customer)))["usage"]["tokens"]
 
 
 def mails(to):

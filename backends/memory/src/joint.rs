@@ -36,9 +36,7 @@ impl JointReads for MemoryBackend {
         group: &ReadyGroup,
         limit: usize,
     ) -> StoreResult<Vec<Vec<Arc<Execution>>>> {
-        let scan = |found: &PartitionData| {
-            resolve(found, found.entries.ready(group, None), limit).inspect(|page| self.count_executions(page.len()))
-        };
+        let scan = |found: &PartitionData| resolve(found, found.entries.ready(group, None), limit);
         self.read(|data| {
             partitions.iter().map(|partition| data.partitions.get(partition).map_or(Ok(Vec::new()), scan)).collect()
         })

@@ -33,7 +33,6 @@ mod fault;
 pub mod inbox;
 mod joint;
 mod lists;
-mod loads;
 mod membership;
 mod nodes;
 mod partition;

@@ -29,7 +29,6 @@ pub mod flow;
 #[doc(hidden)]
 pub mod format;
 pub mod handle;
-pub mod hook;
 pub mod ids;
 #[doc(hidden)]
 pub mod inbox;

@@ -8,7 +8,6 @@ import { dump } from "./actors/state.js";
 import { jsonOf, VERSION } from "./api/connection.js";
 import { findBinary, unusable } from "./binary.js";
 import { Client, link } from "./client/client.js";
-import type { Codec } from "./codec/envelope.js";
 import { LeaseholdError, StillRunning } from "./core/errors.js";
 import type { Task } from "./core/task.js";
 import { deferred, type Duration, optional, timeOf, within } from "./core/time.js";
@@ -23,8 +22,6 @@ export interface EngineOptions {
   now?: Date;
   /** A SQLite file in place of memory, as `within` needs. */
   db?: string;
-  /** The codec of its client. */
-  codec?: Codec;
 }
 
 interface Advanced {
@@ -37,7 +34,7 @@ interface Advanced {
 const PATIENCE_MS = 60_000;
 
 /** Starts `leasehold dev --test` on a free port. It ends with `stop`, with `await using`, or with this process. */
-export async function startEngine({ now, db, codec }: EngineOptions = {}): Promise<Engine> {
+export async function startEngine({ now, db }: EngineOptions = {}): Promise<Engine> {
   const binary = findBinary();
   const flags = [...(now ? ["--now-ms", String(now.getTime())] : []), ...(db ? [`--db=${db}`] : [])];
   const server = spawn(binary, ["dev", "--test", ...flags]);
@@ -56,7 +53,7 @@ export async function startEngine({ now, db, codec }: EngineOptions = {}): Promi
   // The worker logs a failed execution itself.
   const forward = (line: string) => line.includes("failure_log") || console.error(line);
   createInterface(server.stderr.off("data", collect)).on("line", forward);
-  return new Engine(server, url, codec);
+  return new Engine(server, url);
 }
 
 class Engine implements AsyncDisposable {
@@ -73,10 +70,9 @@ class Engine implements AsyncDisposable {
   constructor(
     server: ChildProcess,
     readonly url: string,
-    codec?: Codec,
   ) {
     this.#server = server;
-    this.client = new Client({ url, token: "", codec });
+    this.client = new Client({ url, token: "" });
     this.client[link].skip = (id, timeoutMs) => this.#finish(id, timeoutMs);
     void optional(this.#misuse.promise);
   }

@@ -2,7 +2,6 @@
 //!
 //! `README.md` describes the scenarios and the contract between the two.
 
-pub mod codec;
 pub mod driver;
 pub mod proof;
 pub mod runner;

@@ -2,7 +2,6 @@
 
 pub(crate) mod budgets;
 pub(crate) mod keys;
-mod names;
 pub(super) mod pages;
 pub(crate) mod quota_record;
 pub(crate) mod quotas;

@@ -1,7 +1,6 @@
 //! Counts the ready executions of a lane that its state or their limits keep from workers.
 
 use crate::engine::{EngineHandle, remote_calls};
-use crate::services::limits::quota_record;
 use crate::shared::meters::lock;
 use leasehold_contract::{EngineResult, ReadLaneDemand};
 use leasehold_core::record::Record;
@@ -46,16 +45,13 @@ pub(super) async fn count(engine: &EngineHandle, args: &ReadLaneDemand, ready: u
             quotas.extend(Record::named::<Quota>(record).map(|quota| (quota.id, quota)));
         }
     }
-    let (mut blocked, mut pools) = (0, BTreeMap::new());
-    for (id, quota) in &quotas {
-        pools.insert(*id, quota_record::pooled(engine, quota).await?);
-    }
+    let mut blocked = 0;
     let stored = |id| quotas.get(&id).map_or_else(|| Quota::unused(id), |quota| Quota::clone(quota));
     for (mut limits, count) in limited {
         if let Some(&LimitId::Quota(id)) = limits.last() {
             let mut quota = stored(id);
             if let [.., LimitId::Quota(policy), _] = limits[..] {
-                quota = quota_record::of_key(quota, &stored(policy), pools.get(&policy).map_or(&[], Vec::as_slice))?;
+                quota.follow(&stored(policy))?;
                 limits.remove(limits.len() - 2);
             }
             if quota.head.created_at.is_some() {

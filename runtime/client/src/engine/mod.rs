@@ -9,10 +9,8 @@ macro_rules! call {
 
 mod access;
 mod actors;
-mod availability;
 mod batch;
 mod derived;
-mod exchange;
 mod executions;
 mod feed;
 mod flows;

@@ -17,9 +17,7 @@ both_clients!(
     impl Clients {
         /// Creates a schedule, or replaces its definition. The answer has the next five times.
         pub async fn put_schedule(&self, schedule: Schedule) -> EngineResult<ScheduleAnswer> {
-            let mut args = schedule.finish()?;
-            self.target.codec().encode_schedules(std::slice::from_mut(&mut args)).await?;
-            let answer = self.engine().put_schedule(args).await?;
+            let answer = self.engine().put_schedule(schedule.finish()?).await?;
             log_warnings(answer.schedule.iter().flat_map(|schedule| &schedule.warnings));
             Ok(answer)
         }
@@ -30,8 +28,7 @@ both_clients!(
             owner: impl Into<String>,
             schedules: impl IntoIterator<Item = Schedule>,
         ) -> EngineResult<SchedulesDeclared> {
-            let mut set = Schedule::set(owner.into(), schedules.into_iter().collect())?;
-            self.target.codec().encode_schedules(&mut set.schedules).await?;
+            let set = Schedule::set(owner.into(), schedules.into_iter().collect())?;
             self.engine().declare_schedules(set).await.inspect(|answer| log_warnings(&answer.warnings))
         }
 
@@ -81,8 +78,7 @@ impl ScheduleHandle {
 
     /// Returns the definition, the next five times and the last ten runs.
     pub async fn get(&self) -> EngineResult<ScheduleAnswer> {
-        let answer = self.target.engine().get_schedule(args!(self, GetSchedule)).await?;
-        self.target.codec().open_schedule(answer).await
+        self.target.engine().get_schedule(args!(self, GetSchedule)).await
     }
 
     /// Deletes it. Its runs go on. A declared schedule must be retired first.

@@ -2,7 +2,6 @@
 
 use super::CREATOR;
 use super::target::Target;
-use crate::codec::Role;
 use futures::future::{BoxFuture, FutureExt};
 use leasehold_contract::{EngineError, EngineResult, Replayed, Streams, find_step};
 use leasehold_core::ids::ExecutionId;
@@ -36,8 +35,6 @@ both_clients!(
                 entries.extend(page.items);
                 args.after = page.next;
                 if page.next.is_none() {
-                    self.target.codec().open_entries(&mut entries).await?;
-                    self.target.codec().open_undos(&mut entries).await?;
                     return Ok(entries);
                 }
             }
@@ -71,12 +68,6 @@ impl IntoFuture for Message {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        async move {
-            let (target, mut args) = (self.target, self.args?);
-            let mut encoder = target.codec().encoder(|| target.entropy().uuid());
-            encoder.json(&mut args.value, Role::Value).await?;
-            target.engine().send_message(args).await
-        }
-        .boxed()
+        async move { self.target.engine().send_message(self.args?).await }.boxed()
     }
 }

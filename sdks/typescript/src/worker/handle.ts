@@ -1,8 +1,7 @@
 // Runs the handler of one task, and turns its end into an outcome.
-import type { Codec } from "../codec/envelope.js";
-import { checkSize, decode, encode, type Encoded, sizeOf } from "../core/codec.js";
+import { checkSize, decode, encode, type Encoded, fromBase64, sizeOf } from "../core/codec.js";
 import { checkDefaults } from "../core/defaults.js";
-import { CodecError, messageOf, Permanent } from "../core/errors.js";
+import { messageOf, Permanent } from "../core/errors.js";
 import type { StepSettings, Task } from "../core/task.js";
 import { inSpan, KIND_CONSUMER, linksTo } from "../core/telemetry.js";
 import type { Cache } from "../steps/cache.js";
@@ -10,14 +9,11 @@ import { drive } from "../steps/driver.js";
 import type { Testing } from "../steps/state.js";
 import { Steps } from "../steps/steps.js";
 import type { Catalogue } from "./catalogue.js";
-import { openTask } from "./coding.js";
 import { Context } from "./context.js";
-import { publish } from "./current.js";
 import type { Lease } from "./lease.js";
 import { MessageRun, type MethodRegistration } from "./method.js";
 import { checkRetryOn, LEAVE, type Outcome, outcomeOf, postpone, report, TOO_OLD } from "./outcome.js";
 import { Rejections } from "./rejections.js";
-import { park } from "./undecoded.js";
 
 export type Handler<In, Out> = (payload: In, steps: Steps, ctx: Context) => Out | Promise<Out>;
 
@@ -34,7 +30,6 @@ export interface Registration {
 export interface Deployment extends StepSettings {
   handlers: Map<string, Registration | MethodRegistration>;
   middleware: Middleware[];
-  codec: Codec;
   testing?: Testing;
 }
 
@@ -76,16 +71,13 @@ async function dispatch(lease: Lease, deployment: Deployment, cache: Cache, cata
   if (registration.takesSteps && !steps) {
     return postpone(lease, `the server is too old for steps; ${TOO_OLD}`);
   }
-  let journal;
-  try {
-    await openTask(lease);
-    if (registration.takesSteps || steps?.length) journal = await cache.load(lease);
-  } catch (error) {
-    if (lease.isLost) return LEAVE;
-    if (error instanceof CodecError) return park(lease, error, registration.takesSteps);
-    return postpone(lease, `its journal cannot be read: ${messageOf(error)}`);
-  }
-  if (journal) {
+  if (registration.actor || registration.takesSteps || steps?.length) {
+    let journal;
+    try {
+      journal = await cache.load(lease);
+    } catch (error) {
+      return lease.isLost ? LEAVE : postpone(lease, `its journal cannot be read: ${messageOf(error)}`);
+    }
     const { stepDefaults, onBug = deployment.onBug } = registration.task;
     const patience = lease.task.actor?.on_failure === "pause" && PATIENT_STEPS;
     const settings = {
@@ -117,8 +109,7 @@ async function dispatch(lease: Lease, deployment: Deployment, cache: Cache, cata
       );
     }
   }
-  // A method always has a journal.
-  return runPlain(lease, () => invoke(lease, registration as Registration, deployment.middleware, NO_STEPS));
+  return runPlain(lease, () => invoke(lease, registration, deployment.middleware, NO_STEPS));
 }
 
 /** Runs a handler without steps. It may never return after an unhandled rejection, so that is reported at once. */
@@ -149,15 +140,12 @@ export async function invoke(
   chain: Middleware[],
   steps: Steps,
 ): Promise<Encoded> {
-  const stored = lease.payload;
+  const stored = fromBase64(lease.task.payload);
   const payload = await decode(stored, task.input, "the payload").catch((error: unknown) => {
     throw new Permanent(messageOf(error), { category: "extractor_payload_decode" });
   });
   if (steps !== NO_STEPS && task.input) await checkDefaults(stored, task.input, payload, "the payload", lease.log);
-  // The lease may have ended while a large value was read.
-  if (lease.reason) throw lease.signal.reason;
   const ctx = new Context(lease);
-  publish({ lease, ctx, steps: steps === NO_STEPS ? undefined : steps });
   const from = async (at: number): Promise<unknown> => {
     return await (at < chain.length ? chain[at]!(ctx, () => from(at + 1)) : handler(payload, steps, ctx));
   };
@@ -171,7 +159,7 @@ export async function invoke(
 export async function encodeResult(lease: Lease, task: Task, value: unknown): Promise<Encoded> {
   try {
     const result = encode(value, "the result", lease.log);
-    checkSize("the result", lease.codec.size(sizeOf(result)), 1 << 20);
+    checkSize("the result", sizeOf(result), 1 << 20);
     if (task.output) await decode(result, task.output, "the result");
     return result;
   } catch (error) {

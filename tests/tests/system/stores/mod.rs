@@ -6,5 +6,4 @@ mod node;
 mod owners;
 mod restart;
 mod room;
-mod shards;
 mod watch;

@@ -3,7 +3,6 @@
 mod adoption;
 mod children;
 mod fixture;
-mod hooks;
 mod kept;
 mod linger;
 mod messages;

@@ -15,8 +15,7 @@ const ACTIONS: [&str; 4] = ["update", "reset", "stop", "resume"];
 const DIMENSIONS_SHOWN: usize = 3;
 
 fn name(budget: &BudgetStatus) -> String {
-    let unnamed = || if budget.scope_id.is_empty() { short(&budget.budget_id) } else { budget.scope_id.clone() };
-    budget.name.clone().unwrap_or_else(unnamed)
+    if budget.scope_id.is_empty() { short(&budget.budget_id) } else { budget.scope_id.clone() }
 }
 
 fn of(amounts: &BTreeMap<String, u64>, dimension: &str) -> u64 {
