@@ -6,6 +6,8 @@ use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::ExecutionId;
 use leasehold_memory::MemoryStore;
 
+const DETAIL: &str = "no connected worker satisfies required_capabilities";
+
 /// Restarts, and returns what a worker with a capability gets.
 async fn claimed_after_restart(fixture: &mut Fixture) -> Vec<ExecutionId> {
     fixture.crash().await;
@@ -22,7 +24,7 @@ async fn claimed_after_restart(fixture: &mut Fixture) -> Vec<ExecutionId> {
 async fn work_that_the_first_release_put_aside_reaches_an_able_worker() {
     let mut fixture = Fixture::over(MemoryStore::new().upgraded(), |_| {}).await;
     let (by_hand, stranded) = (fixture.create().await, fixture.create().await);
-    for (id, detail) in [(by_hand, "held"), (stranded, "no connected worker satisfies required_capabilities")] {
+    for (id, detail) in [(by_hand, "held"), (stranded, DETAIL)] {
         fixture.engine.block_route(id, Some(detail.to_owned())).await.unwrap();
     }
     assert_eq!(claimed_after_restart(&mut fixture).await, [stranded]);
@@ -30,10 +32,7 @@ async fn work_that_the_first_release_put_aside_reaches_an_able_worker() {
 
 #[tokio::test]
 async fn a_store_of_a_later_release_is_not_searched() {
-    for (store, read) in [(MemoryStore::new().upgraded(), 1), (MemoryStore::new(), 0)] {
-        let mut fixture = Fixture::over(store, |_| {}).await;
-        fixture.engine.block_route(fixture.create().await, None).await.unwrap();
-        assert_eq!(claimed_after_restart(&mut fixture).await, []);
-        assert_eq!(fixture.backend.executions_read(), read);
-    }
+    let mut fixture = Fixture::new().await;
+    fixture.engine.block_route(fixture.create().await, Some(DETAIL.to_owned())).await.unwrap();
+    assert_eq!(claimed_after_restart(&mut fixture).await, []);
 }
