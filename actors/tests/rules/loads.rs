@@ -98,6 +98,34 @@ async fn a_backlog_is_read_once_in_few_statements_and_before_its_claims() {
 }
 
 #[tokio::test]
+async fn a_full_cache_keeps_the_record_of_a_lane_that_has_work() {
+    let mut fixture = joint(1).await;
+    let lane = backlog(&mut fixture, 12).await.first().map(|id| fixture.create_args(*id).lane_id).unwrap();
+    work(&fixture).await;
+    // Another load of it would fail the claim.
+    fixture.plan.corrupt_record(RecordKey::Lane(lane));
+    for _ in 0..300 {
+        fixture.create().await;
+    }
+    assert_eq!(work(&fixture).await.len(), 16);
+}
+
+#[tokio::test]
+async fn the_payloads_behind_a_window_are_read_when_its_next_scan_ends() {
+    // Each scan brings 48 keys, so eleven of them fill a joint load.
+    let mut fixture = joint(11).await;
+    fixture.options.ready_window = 64;
+    backlog(&mut fixture, 11 * 8).await;
+    for _ in 0..11 * 3 {
+        work(&fixture).await;
+        settle().await;
+    }
+    let [_, waits] = fixture.engine.env().claims_and_waits();
+    assert_eq!(fixture.engine.poll_tasks(fixture.poll(32, 1000)).await.unwrap().len(), 32);
+    assert_eq!(fixture.engine.env().claims_and_waits()[1], waits);
+}
+
+#[tokio::test]
 async fn a_large_poll_takes_the_oldest_work_of_several_partitions() {
     let mut fixture = joint(4).await;
     let all = backlog(&mut fixture, 4 * 8).await;

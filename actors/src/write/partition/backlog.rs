@@ -58,6 +58,8 @@ struct Shelf {
     items: BTreeMap<Uuid, Item>,
     bytes: usize,
     used_at: Duration,
+    /// The size of an execution at the last read ahead.
+    usual_bytes: Option<usize>,
 }
 
 impl Shelf {
@@ -107,6 +109,11 @@ impl Backlog {
     /// Returns the bytes that each shelf may hold.
     pub fn share(&self) -> usize {
         self.bytes_max / self.shelves.len().max(1)
+    }
+
+    /// Returns the size of an execution of a group that is being read ahead.
+    pub fn usual_bytes(&self, group: &ReadyGroup) -> Option<usize> {
+        self.shelves.get(group)?.usual_bytes
     }
 
     pub fn get(&self, id: Uuid) -> Option<&Item> {
@@ -173,10 +180,17 @@ impl Backlog {
     }
 
     /// Marks the items of a read and returns its number, unless the group gets no shelf.
-    pub fn begin_read(&mut self, group: &ReadyGroup, keys: &[(i64, Uuid)], now: Duration) -> Option<u64> {
+    pub fn begin_read(
+        &mut self,
+        group: &ReadyGroup,
+        keys: &[(i64, Uuid)],
+        usual_bytes: usize,
+        now: Duration,
+    ) -> Option<u64> {
         self.reads += 1;
         let number = self.reads;
         let shelf = self.shelf(group, now)?;
+        shelf.usual_bytes = Some(usual_bytes);
         for (rank, id) in keys {
             let item = shelf.items.entry(*id).or_default();
             (item.rank, item.read) = (*rank, Read::Coming(number));
@@ -229,9 +243,9 @@ mod tests {
     #[test]
     fn a_read_from_before_a_change_fills_nothing_even_if_another_was_begun() {
         let (mut backlog, group, id) = (Backlog::new(10_000), group_of(&created()), created().id);
-        let before = backlog.begin_read(&group, &[(0, id.uuid())], Duration::ZERO).unwrap();
+        let before = backlog.begin_read(&group, &[(0, id.uuid())], 1, Duration::ZERO).unwrap();
         change(&mut backlog, 1);
-        let after = backlog.begin_read(&group, &[(0, id.uuid())], Duration::ZERO).unwrap();
+        let after = backlog.begin_read(&group, &[(0, id.uuid())], 1, Duration::ZERO).unwrap();
         let wanted = Wanted::new(id.home(), vec![RecordKey::Execution(id.uuid())], Vec::new());
         for (number, is_filled) in [(before, false), (after, true)] {
             let loaded = Loaded { records: vec![Some(Record::Execution(created()))], blobs: Vec::new() };

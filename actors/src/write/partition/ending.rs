@@ -5,7 +5,7 @@ use super::release::{self, Release, answer};
 use super::state::State;
 use crate::write::commit_queue::Settled;
 use leasehold_core::error::EngineError;
-use leasehold_core::record::Execution;
+use leasehold_core::record::{Execution, RecordKey};
 use std::sync::Arc;
 
 impl State {
@@ -56,7 +56,9 @@ impl State {
     /// need any of them.
     pub(super) fn make_room(&mut self) {
         if !self.loads.has_walks() {
-            self.hot.evict(self.durable, |key| self.loads.is_loading(key));
+            // A load may return an earlier version of its record, and each claim reads the record of its lane.
+            let has_work = |key: &RecordKey| matches!(key, RecordKey::Lane(lane) if self.ready.has_work(lane));
+            self.hot.evict(self.durable, |key| self.loads.is_loading(key) || has_work(key));
         }
     }
 

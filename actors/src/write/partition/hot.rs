@@ -238,10 +238,10 @@ impl Hot {
 
     /// Drops what is delayed for long, cold or over the bound, and durable.
     ///
-    /// A cold record stays if it `is_loading`, because that load may return its earlier version.
-    pub fn evict(&mut self, durable: u64, is_loading: impl Fn(&RecordKey) -> bool) {
+    /// A cold record, or one over the bound, stays if it `is_needed`.
+    pub fn evict(&mut self, durable: u64, is_needed: impl Fn(&RecordKey) -> bool) {
         while let Some((_, key)) = self.far.pop_front_if(|(commit, _)| *commit <= durable) {
-            let unwanted = |entry: &Entry| is_far(entry.record.as_ref()) || (is_cold(&key) && !is_loading(&key));
+            let unwanted = |entry: &Entry| is_far(entry.record.as_ref()) || (is_cold(&key) && !is_needed(&key));
             if self.entries.get(&key).is_some_and(|entry| entry.staged_in <= durable && unwanted(entry)) {
                 self.drop_entry(&key);
             }
@@ -254,7 +254,7 @@ impl Hot {
             looks -= 1;
             let Some(key) = self.order.pop_front() else { return };
             let Some(entry) = self.entries.get_mut(&key) else { continue };
-            if entry.used || entry.staged_in > durable {
+            if entry.used || entry.staged_in > durable || is_needed(&key) {
                 entry.used = false;
                 self.order.push_back(key);
             } else {

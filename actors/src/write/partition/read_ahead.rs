@@ -62,11 +62,15 @@ impl State {
         let Some(sample) = claimed.iter().find_map(|id| self.hot.execution(*id)) else { return };
         let Ok(record) = codec::encode(&**sample) else { return };
         let payloads: usize = claimed.iter().map(|id| weight::of_blob(self.hot.payload(*id))).sum();
-        let (group, bytes) = (group_of(sample), record.len() + payloads / claimed.len());
+        self.read_next(&group_of(sample), record.len() + payloads / claimed.len());
+    }
+
+    /// Reads the next executions of a group, which have about so many bytes each.
+    pub(super) fn read_next(&mut self, group: &ReadyGroup, bytes: usize) {
         // The rest of the shelf is for the records behind them.
         let depth = (self.backlog.share() * 3 / 5 / bytes).min(DEPTH_MAX);
         let (mut unasked, mut is_urgent) = (Vec::new(), false);
-        for (place, (rank, id)) in self.ready.unreserved(&group).take(depth).enumerate() {
+        for (place, (rank, id)) in self.ready.unreserved(group).take(depth).enumerate() {
             let read = self.backlog.get(id).map_or(Read::Unasked, |item| item.read);
             if read != Read::Ended && !self.is_cached(id) {
                 is_urgent |= place < depth.div_ceil(2).min(self.env.options.claim_batch as usize);
@@ -74,7 +78,7 @@ impl State {
             }
         }
         if !unasked.is_empty() && (is_urgent || unasked.len() >= depth / 3) {
-            self.begin_read(&group, &unasked, OUTLIER_FACTOR * bytes);
+            self.begin_read(group, &unasked, bytes);
         }
         if is_urgent {
             self.env.hurry_loads(self.partition);
@@ -82,14 +86,14 @@ impl State {
     }
 
     /// Asks only for what the cache lacks. That has no staged change, so the store has its current version.
-    fn begin_read(&mut self, group: &ReadyGroup, places: &[(i64, Uuid)], blob_bytes_max: usize) {
-        let Some(number) = self.backlog.begin_read(group, places, self.env.clock.monotonic()) else { return };
+    fn begin_read(&mut self, group: &ReadyGroup, places: &[(i64, Uuid)], bytes: usize) {
+        let Some(number) = self.backlog.begin_read(group, places, bytes, self.env.clock.monotonic()) else { return };
         let ids = || places.iter().map(|(_, id)| *id);
         let keys = ids().filter(|id| self.backlog.get(*id).is_some_and(|item| item.record.is_none()));
         let keys = keys.map(RecordKey::Execution).filter(|key| !self.hot.knows(key)).collect();
         let blobs = ids().map(payload_of).filter(|key| !self.hot.knows_blob(key)).collect();
         let (myself, mut wanted) = (self.myself.clone(), Wanted::new(self.partition, keys, blobs));
-        wanted.blob_bytes_max = Some(blob_bytes_max);
+        wanted.blob_bytes_max = Some(OUTLIER_FACTOR * bytes);
         let done = move |wanted, result| drop(myself.cast(PartitionMsg::ReadAhead { number, wanted, result }));
         self.env.load_ahead(wanted, Box::new(done));
     }

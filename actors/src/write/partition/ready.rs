@@ -232,10 +232,18 @@ impl Ready {
         }
     }
 
+    fn windows_of(&self, lane: &LaneId) -> impl Iterator<Item = &Window<Key>> {
+        self.windows.range(from_lane(lane)).take_while(|(group, _)| group.lane_id == *lane).map(|(_, window)| window)
+    }
+
+    /// Returns true if ready work of the lane is in memory.
+    pub fn has_work(&self, lane: &LaneId) -> bool {
+        self.windows_of(lane).any(|window| window.len() > 0)
+    }
+
     /// Returns true while a window of the lane waits for its first scan.
     pub fn is_reading(&self, lane: &LaneId) -> bool {
-        let mut windows = self.windows.range(from_lane(lane)).take_while(|(group, _)| group.lane_id == *lane);
-        windows.any(|(_, window)| window.is_unread())
+        self.windows_of(lane).any(Window::is_unread)
     }
 
     /// Begins a scan for each window that has room.

@@ -129,6 +129,10 @@ impl State {
             let failure = result.err().map(|error| engine_error("claim", self.env.backend.tag(), error));
             self.first_scan_ended(&group.lane_id, failure.as_ref());
         }
+        // The last claim could look no further than the end of the window.
+        if let Some(bytes) = self.backlog.usual_bytes(group) {
+            self.read_next(group, bytes);
+        }
     }
 
     /// Lets the claims and workers go on that waited for a lane.
