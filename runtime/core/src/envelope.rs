@@ -47,6 +47,11 @@ pub fn is_repeat(earlier: &[u8], later: &[u8]) -> bool {
     earlier == later || digests(earlier).first().is_some_and(|own| digests(later).contains(own))
 }
 
+/// Returns true for an encrypted payload and false for a plain one. An empty one is neither, since no codec changes it.
+pub(crate) fn is_encrypted(payload: &[u8]) -> Option<bool> {
+    (!matches!(payload, b"" | b"null")).then(|| !digests(payload).is_empty())
+}
+
 /// Returns the reason of an error as people get it. A ciphertext means nothing to them, and a cut one to nobody.
 pub fn readable(reason: &str) -> &str {
     if parse(reason.as_bytes()).is_some_and(|(codec, _)| codec != "plain") { "(encrypted reason)" } else { reason }

@@ -43,6 +43,41 @@ def test_a_value_that_only_begins_like_an_envelope_stays_as_it_is(data):
     assert Codec().encode(data) == Codec().decode(data) == Codec(ENCRYPTION).decode(data) == data
 
 
+@pytest.mark.parametrize("text", VECTORS["repeat"]["spellings"])
+def test_the_order_of_members_does_not_change_the_digests_of_a_payload(text):
+    assert json.loads(Codec(ENCRYPTION)._payload(text.encode(), b"k"))["digests"][0] == VECTORS["repeat"]["digest"]
+
+
+@pytest.mark.parametrize("spread", [False, True])
+@pytest.mark.parametrize(
+    ("first", "second", "count"),
+    [
+        (("pay", 5, False), ("pay", 5, True), 1),
+        (("pay", 5, True), ("pay", 5, False), 1),
+        (("pay", {"a": 1, "b": 2}, True), ("pay", {"b": 2, "a": 1}, True), 1),
+        (("pay", 5, False), ("bill", 5, True), 2),
+        (("pay", None, True), ("pay", 5, True), 2),
+    ],
+)
+def test_a_replayed_parent_keeps_its_child_when_encryption_is_switched(first, second, count, spread):
+    def pay(_, steps):
+        steps.run("charge", lambda step: charges.append(step.key()))
+        raise Permanent("no stock")
+
+    # The plain worker can read, since it must go on with an encrypted child.
+    plain, coded = Codec(ENCRYPTION), Codec(ENCRYPTION)
+    plain._payload = lambda data, salt: data
+    worker, charges, call = Worker(codec=coded if first[2] else plain), [], first
+    worker.on("pay")(pay)
+    worker.on("bill")(pay)
+    with Engine(codec=coded) as engine:
+        run = start(engine, lambda steps: steps.call("pay", call[0], call[1], spread=spread), worker=worker)
+        assert run.wait() == "failed"
+        engine._running[0][0]._codec, call = coded if second[2] else plain, second
+        run.replay()
+        assert (run.wait(), len(set(charges))) == ("failed", count)
+
+
 @pytest.mark.parametrize("spread", [False, True])
 def test_a_replayed_parent_keeps_its_child_over_rotations_unless_the_payload_changes(spread, tmp_path):
     def ring(*names):

@@ -18,12 +18,14 @@ import {
 } from "leasehold";
 import Database from "libsql";
 import { expect, expectTypeOf, test } from "vitest";
+import { encodeRequest } from "../src/codec/calls.js";
 import { type Places, REQUESTS } from "../src/codec/places.js";
 import { engine, folder, root, signal, worker } from "./rig.js";
 
 interface Vectors {
   keys: Record<string, string>;
   cases: { key: string | null; salt: string; value: string; times: number; stored: string }[];
+  repeat: { salt: string; digest: string; spellings: string[] };
   no_envelopes: string[];
   members_without_values: string[];
 }
@@ -45,7 +47,7 @@ interface Api {
 }
 
 const load = <T>(path: string) => JSON.parse(readFileSync(join(root, "../..", path), "utf8")) as T;
-const { keys, cases, no_envelopes, members_without_values } = load<Vectors>("tests/sdks/vectors/envelopes.json");
+const { keys, cases, repeat, no_envelopes, members_without_values } = load<Vectors>("tests/sdks/vectors/envelopes.json");
 const layers = [encryption({ keys, current: "new" })];
 const codec = new Codec({ layers });
 
@@ -65,6 +67,16 @@ test.each(cases)("envelope %# has the same bytes in all SDKs, and no byte may ch
     writeFileSync(join(path, name), "1");
     await expect(reader.decode(stored)).rejects.toThrow("was changed");
   }
+});
+
+test("the order of members does not change the digests of a payload, and a rounded number does", async () => {
+  const digestOf = async (text: string) => {
+    const body = JSON.stringify({ idempotency_key: repeat.salt, input_payload: Buffer.from(text).toString("base64") });
+    const { input_payload } = await encodeRequest<{ input_payload: string }>(codec, "create_execution", body);
+    return (JSON.parse(Buffer.from(input_payload, "base64").toString()) as { digests: string[] }).digests[0];
+  };
+  for (const text of repeat.spellings) expect(await digestOf(text)).toBe(repeat.digest);
+  expect(await digestOf("9007199254740993")).not.toBe(await digestOf("9007199254740992"));
 });
 
 test.each(no_envelopes)("%s is no envelope, and stays as it is", async (text) => {

@@ -40,7 +40,7 @@ pub(crate) enum Remains {
 pub struct PostedSpawn {
     /// The tie. An undo becomes detached if it is part of a deadlock.
     pub(crate) role: ChildRole,
-    /// The digest of the child's kind, payload and mailbox.
+    /// A digest of the child's kind and mailbox in the upper half, and one of its payload in the lower.
     pub(crate) identity: u128,
     /// The digest of its lane and its policy.
     pub(crate) options: u128,

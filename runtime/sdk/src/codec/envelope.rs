@@ -104,6 +104,14 @@ fn hex_digest(data: &[u8]) -> String {
     ring::digest::digest(&ring::digest::SHA256, data).as_ref().iter().flat_map(digits).collect()
 }
 
+/// Returns JSON without spaces and with sorted members. A `HashMap` has another order in each process.
+fn sorted_json(data: &[u8]) -> Option<Vec<u8>> {
+    let mut value = serde_json::from_slice::<serde_json::Value>(data).ok()?;
+    // Another crate of the program may have turned on `preserve_order`.
+    value.sort_all_objects();
+    Some(value.to_string().into_bytes())
+}
+
 /// Returns false for nearly all values that are no envelope, without a look at their whole content.
 pub(super) fn is_marked(data: &[u8]) -> bool {
     data.starts_with(MARK)
@@ -177,6 +185,8 @@ impl Codec {
 
     /// Adds the digests of a payload to its envelope.
     pub(crate) fn with_digests(&self, encoded: Bytes, plain: &[u8], salt: &[u8]) -> Bytes {
+        let sorted = (!self.0.layers.is_empty()).then(|| sorted_json(plain)).flatten();
+        let plain = sorted.as_deref().unwrap_or(plain);
         let digests: Vec<_> = self.0.layers.iter().flat_map(|layer| layer.digests(plain, salt)).collect();
         if digests.is_empty() {
             return encoded;

@@ -37,10 +37,27 @@ export async function encodeRequest<T = Holder>(codec: Codec, operation: string,
   return args as T;
 }
 
+/** Returns JSON with sorted members. Other bytes stay as they are, and so does JSON that parsing would round. */
+function sortedJson(data: Uint8Array): Uint8Array {
+  const spell = (value: unknown): string => {
+    if (typeof value !== "object" || value === null) return JSON.stringify(value);
+    if (Array.isArray(value)) return `[${value.map(spell).join()}]`;
+    const members = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1));
+    return `{${members.map(([name, member]) => `${JSON.stringify(name)}:${spell(member)}`).join()}}`;
+  };
+  try {
+    const text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(data);
+    const value: unknown = JSON.parse(text);
+    return JSON.stringify(value) === text ? utf8(spell(value)) : data;
+  } catch {
+    return data;
+  }
+}
+
 /** Adds the digests of a payload to its envelope. */
 async function withDigests(codec: Codec, encoded: Uint8Array, data: Uint8Array, salt: string): Promise<Uint8Array> {
-  const digests = [];
-  for (const layer of codec.layers) digests.push(...((await layer.digests?.(data, utf8(salt))) ?? []));
+  const [digests, same] = [[] as string[], codec.layers.length > 0 ? sortedJson(data) : data];
+  for (const layer of codec.layers) digests.push(...((await layer.digests?.(same, utf8(salt))) ?? []));
   return digests.length > 0 ? utf8(`${toText(encoded).slice(0, -1)},"digests":${JSON.stringify(digests)}}`) : encoded;
 }
 

@@ -14,16 +14,20 @@ use serde_json::Value;
 use std::sync::Arc;
 
 /// Returns true for a repeat, or the same JSON in another spelling. Workers of several languages may take turns.
+///
+/// A plain payload cannot be compared with an encrypted one. They pass, because a new child would repeat its effects.
 fn is_same_payload(first: &[u8], second: &[u8]) -> bool {
     let read = |bytes| serde_json::from_slice::<Value>(bytes).ok();
-    envelope::is_repeat(first, second) || read(first).is_some_and(|value| Some(value) == read(second))
+    envelope::is_repeat(first, second)
+        || read(first).is_some_and(|value| Some(value) == read(second))
+        || envelope::is_encrypted(first).zip(envelope::is_encrypted(second)).is_some_and(|(one, other)| one != other)
 }
 
 /// Returns the reason why a spawn cannot adopt the posted child of an earlier one.
-fn obstacle(earlier: &PostedSpawn, wanted: &PostedSpawn, identities: &[u128]) -> Option<&'static str> {
+fn obstacle(earlier: &PostedSpawn, wanted: &PostedSpawn, is_same: bool) -> Option<&'static str> {
     match earlier.end {
         _ if earlier.is_superseded => Some("was undone or has a later spawn"),
-        _ if !identities.contains(&earlier.identity) => Some("had another kind, payload or mailbox"),
+        _ if !is_same => Some("had another kind, payload or mailbox"),
         Some((_, Remains::Nothing)) => Some("could not be started"),
         Some((outcome, Remains::Execution)) if outcome != PublicState::Completed => {
             (earlier.options != wanted.options).then_some("had other options")
@@ -63,7 +67,7 @@ impl Ledger {
             (None, None) => {}
             (Some(_), Some(_)) if of <= self.journal.restarted_at => return anew("is from before a restart"),
             (Some(earlier), Some(posted)) => {
-                if let Some(why) = obstacle(&earlier, posted, &PostedSpawn::identities(wanted)?) {
+                if let Some(why) = obstacle(&earlier, posted, earlier.is_for(wanted)?) {
                     return anew(why);
                 }
                 self.retag(view, &spawn, |tag| tag.is_superseded = true)?;

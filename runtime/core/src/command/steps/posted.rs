@@ -24,24 +24,40 @@ use crate::view::View;
 use serde_json::Value;
 use std::sync::Arc;
 
+/// The half of an identity that stands for the payload.
+const PAYLOAD: u128 = u64::MAX as u128;
+
+/// Returns the other half: a digest of the child's kind and mailbox, and of whether its payload is encrypted.
+fn target(wanted: &CreateExecution, is_encrypted: Option<bool>) -> Result<u128, EngineError> {
+    let (name, key) = wanted.mailbox()?.map(|mailbox| (mailbox.name, mailbox.key)).unwrap_or_default();
+    let form = is_encrypted.map(u8::from);
+    Ok(digest(&[wanted.execution_kind.as_bytes(), name.as_bytes(), key.as_bytes(), form.as_slice()]).as_u128()
+        & !PAYLOAD)
+}
+
+/// Returns the identity of a child, and then those that it had under other keys of its codec.
+fn identities(wanted: &CreateExecution) -> Result<Vec<u128>, EngineError> {
+    let target = target(wanted, envelope::is_encrypted(&wanted.input_payload))?;
+    let with = |payload: &[u8]| target | digest(&[payload]).as_u128() & PAYLOAD;
+    let digests = envelope::digests(&wanted.input_payload);
+    if !digests.is_empty() {
+        return Ok(digests.iter().map(|one| with(one.as_bytes())).collect());
+    }
+    // Workers of several languages may take turns, and spell the same JSON differently.
+    let json = serde_json::from_slice::<Value>(&wanted.input_payload).map(|value| value.to_string());
+    Ok(vec![with(json.as_ref().map_or(&wanted.input_payload[..], String::as_bytes))])
+}
+
 impl PostedSpawn {
-    /// Returns the identity of this child, and then those that it had under other keys of its codec.
-    pub(super) fn identities(wanted: &CreateExecution) -> Result<Vec<u128>, EngineError> {
-        let (name, key) = wanted.mailbox()?.map(|mailbox| (mailbox.name, mailbox.key)).unwrap_or_default();
-        let kind = wanted.execution_kind.as_bytes();
-        let with = |payload: &[u8]| digest(&[kind, name.as_bytes(), key.as_bytes(), payload]).as_u128();
-        let digests = envelope::digests(&wanted.input_payload);
-        if !digests.is_empty() {
-            return Ok(digests.iter().map(|one| with(one.as_bytes())).collect());
-        }
-        // Workers of several languages may take turns, and spell the same JSON differently.
-        let json = serde_json::from_slice::<Value>(&wanted.input_payload).map(|value| value.to_string());
-        Ok(vec![with(json.as_ref().map_or(&wanted.input_payload[..], String::as_bytes))])
+    /// Returns true if a request is the one of this spawn. If only one of them is encrypted, their payloads pass.
+    pub(super) fn is_for(&self, wanted: &CreateExecution) -> Result<bool, EngineError> {
+        let switched = envelope::is_encrypted(&wanted.input_payload).map(|now| target(wanted, Some(!now)));
+        Ok(switched.transpose()? == Some(self.identity & !PAYLOAD) || identities(wanted)?.contains(&self.identity))
     }
 
     /// Returns the tag for the spawn of this child.
     pub(super) fn of(wanted: &CreateExecution, role: ChildRole, now: TimestampMs) -> Result<Self, EngineError> {
-        let identity = Self::identities(wanted)?[0];
+        let identity = identities(wanted)?[0];
         let child = wanted.preview(now)?;
         let options = serde_json::json!([child.lane_id, child.spec.policy, child.quota_id()]).to_string();
         Ok(Self { role, identity, options: digest(&[options.as_bytes()]).as_u128(), end: None, is_superseded: false })

@@ -35,7 +35,9 @@ fn spawn_again(world: &mut World, id: ExecutionId, child: &Value) -> ExecutionId
 #[test]
 fn a_failed_child_goes_on_with_its_finished_steps() {
     let spelt = json!({"kind": "pay", "input_payload": "eyAiY2VudHMiOiA1IH0="});
-    for request in [pay(), spelt] {
+    let sealed = r#"{"$leasehold":{"codec":"c","data":"x"},"digests":["d"]}"#;
+    let encrypted = json!({"kind": "pay", "payload": serde_json::from_str::<Value>(sealed).unwrap()});
+    for request in [pay(), spelt, encrypted] {
         let (mut world, id, child) = failed(vec![result("charge")]);
         assert!(!world.bars_older_workers(id));
         assert_eq!(spawn_again(&mut world, id, &request), child);

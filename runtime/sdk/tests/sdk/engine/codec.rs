@@ -66,6 +66,16 @@ async fn envelopes_have_the_same_bytes_in_all_sdks_and_no_byte_may_change() {
 }
 
 #[tokio::test]
+async fn the_order_of_members_does_not_change_the_digests_of_a_payload() {
+    let (rig, vectors) = (coded().await, vectors());
+    for text in vectors["repeat"]["spellings"].as_array().unwrap() {
+        let submission = rig.client.submit("t", text.as_str().unwrap().to_owned()).idempotency_key("k");
+        let payload: Value = serde_json::from_slice(&submission.into_create().unwrap().input_payload).unwrap();
+        assert_eq!(payload["digests"][0], vectors["repeat"]["digest"]);
+    }
+}
+
+#[tokio::test]
 async fn a_value_that_only_begins_like_an_envelope_stays_as_it_is() {
     for value in vectors()["no_envelopes"].as_array().unwrap() {
         let data = Bytes::from(value.as_str().unwrap().to_owned());

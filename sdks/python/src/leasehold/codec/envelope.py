@@ -76,7 +76,8 @@ class Codec:
     def _payload(self, data: bytes, salt: bytes) -> bytes:
         """Encodes a payload, and adds the digests by which the engine recognises a repeat under another key."""
         encoded = self.encode(data, salt)
-        digests = [one for layer in self._layers if hasattr(layer, "digests") for one in layer.digests(data, salt)]
+        same = _sorted_json(data) if self._layers else data
+        digests = [one for layer in self._layers if hasattr(layer, "digests") for one in layer.digests(same, salt)]
         return b'%s,"digests":%s}' % (encoded[:-1], dumps(digests)) if digests and encoded is not data else encoded
 
     def _inline(self, data: bytes, salt: bytes) -> bytes:
@@ -145,6 +146,14 @@ def checked(codec: Codec | None) -> Codec:
     if not isinstance(codec, Codec | None):
         raise TypeError(f"codec: give a Codec, as Codec(Encryption(keys)), not {type(codec).__name__}")
     return codec or Codec()
+
+
+def _sorted_json(data: bytes) -> bytes:
+    """Returns JSON without spaces and with sorted members, and other bytes as they are."""
+    try:
+        return json.dumps(json.loads(data.decode()), sort_keys=True, separators=(",", ":"), ensure_ascii=False).encode()
+    except (ValueError, RecursionError):
+        return data
 
 
 def _members(data: bytes) -> dict[str, str] | None:
