@@ -47,7 +47,9 @@ interface Api {
 }
 
 const load = <T>(path: string) => JSON.parse(readFileSync(join(root, "../..", path), "utf8")) as T;
-const { keys, cases, repeat, no_envelopes, members_without_values } = load<Vectors>("tests/sdks/vectors/envelopes.json");
+const { keys, cases, repeat, no_envelopes, members_without_values } = load<Vectors>(
+  "tests/sdks/vectors/envelopes.json",
+);
 const layers = [encryption({ keys, current: "new" })];
 const codec = new Codec({ layers });
 
