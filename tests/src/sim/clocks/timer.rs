@@ -104,9 +104,11 @@ impl Timer {
     /// Returns true while the timer runs, and an error when it is early or late.
     pub(super) async fn judge(&mut self, stage: &Stage, shown: &[TimestampMs]) -> Result<bool, &'static str> {
         let now_ms = stage.elapsed_ms();
-        let Some((_, serving_since_ms)) = stage.serving else { return Ok(true) };
+        // Without a node no timer is late. One that fired just before the node's end is judged now, by the clock of then.
+        let serving_since_ms = stage.serving.map_or(now_ms, |(_, since_ms)| since_ms);
         // A refused renewal shows as a lapse below.
         if let Some(handle) = &self.handle
+            && stage.serving.is_some()
             && stage.below(30) == 0
             && stage.engine.renew(handle).await.is_ok()
         {
