@@ -35,10 +35,12 @@ async def drain(jobs: int) -> str:
             all_ran.set()
 
     began = time.perf_counter()
-    # It ends once the server has answered the last report.
     async with worker.lifespan():
         await all_ran.wait()
-    return figure("drain", jobs, began)
+        # The stop is no part of the drain: it waits up to two seconds for the open poll.
+        while (await client.call("search_executions", state="active", limit=1))["items"]:
+            pass
+        return figure("drain", jobs, began)
 
 
 async def workflows() -> tuple[int, str]:
