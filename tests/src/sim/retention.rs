@@ -7,12 +7,14 @@ use super::world::{PARTITION_CONFIG, PARTITIONS, World, settle};
 use crate::checker::{self, Assumptions};
 use crate::harness::act::{cancellation, replay};
 use leasehold_contract::{SetFlowRetention, SetRetention, TrimRetention};
-use leasehold_core::ids::ExecutionId;
 use leasehold_core::record::{Execution, KeptKind, Named, Record, RecordKey};
 use leasehold_core::retention::{Reminded, Reminder, RemovedFlow};
 use leasehold_programs::{Call, Dice, Reply};
 use std::collections::BTreeSet;
 use uuid::Uuid;
+
+/// Allows for chains of undos, each of which starts when the one before has ended.
+const CANCEL_ROUNDS: usize = 8;
 
 /// Makes a call. Returns `None` for a refusal, and if the node dies or takes long.
 async fn call(world: &mut World, call: impl Into<Call>) -> Option<Reply> {
@@ -81,7 +83,7 @@ pub async fn play(world: &mut World, seed: u64, assumptions: Assumptions) -> Res
     let after = kept::executions(&backend, PARTITIONS).await;
     let live = after.values().filter(|execution| !execution.vector().is_terminal());
     let protected = before.iter().filter(|old| replayed.contains(&old.id) || (protects && old.lane_id == lane));
-    let stay: BTreeSet<_> = protected.chain(live.clone()).map(|execution| unit(execution)).collect();
+    let stay: BTreeSet<_> = protected.chain(live).map(|execution| unit(execution)).collect();
     if let Some(wrong) = before.iter().find(|old| stay.contains(&unit(old)) != after.contains_key(&old.id)) {
         return Err(format!("retention: stored is {} for {wrong:?}", after.contains_key(&wrong.id)));
     }
@@ -89,9 +91,13 @@ pub async fn play(world: &mut World, seed: u64, assumptions: Assumptions) -> Res
         return Err(format!("retention: {violation}"));
     }
 
-    for id in live.map(|execution| execution.id).collect::<Vec<ExecutionId>>() {
-        // The end of one may have ended another.
-        call(world, cancellation(id)).await;
+    // A cancel may start an undo, or try a failed one again.
+    for _ in 0..CANCEL_ROUNDS {
+        let all = kept::executions(&backend, PARTITIONS).await;
+        for execution in all.values().filter(|execution| !execution.vector().is_terminal()) {
+            // The end of one may have ended another.
+            call(world, cancellation(execution.id)).await;
+        }
     }
     must(world, of_lane(false)).await?;
     sweep(world).await?;
