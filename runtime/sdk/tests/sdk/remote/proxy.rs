@@ -16,6 +16,9 @@ pub const PASS: &str = "pass";
 /// Stands for a proxy that forwards the request and hangs up at its answer.
 pub const LOSE: &str = "lose";
 
+/// Stands for a proxy that forwards the request and never sends its answer.
+const WITHHOLD: &str = "withhold";
+
 /// Stands for a proxy that lets a request run on after its client has hung up, as HAProxy does by default.
 const OUTLAST: &str = "outlast";
 
@@ -68,6 +71,10 @@ async fn relay(
         if String::from_utf8_lossy(&up).contains(route) {
             count.send_modify(|count| *count += 1);
             losing = *count.borrow() == 1 && answer == LOSE;
+            if *count.borrow() == 1 && answer == WITHHOLD {
+                server.write_all(&up).await?;
+                return client.read_to_end(&mut up).await.map(drop);
+            }
             if *count.borrow() == 1 && ![PASS, OUTLAST].contains(&answer) && !losing {
                 client.write_all(answer.as_bytes()).await?;
                 return client.read_to_end(&mut up).await.map(drop);
@@ -106,6 +113,27 @@ async fn a_renewal_without_an_answer_does_not_hide_that_the_lease_is_over() {
     tokio::spawn(worker.slots(1).lease_ttl(Duration::from_secs(1)).on("work", handler).run(CancellationToken::new()));
     rig.client.submit("work", "").await.unwrap();
     tokio::time::timeout(PATIENCE, started.recv().await.unwrap().cancelled()).await.unwrap();
+}
+
+#[tokio::test]
+async fn an_outage_that_outlasts_the_lease_does_not_fail_a_wait() {
+    let mut rig = Rig::start().await;
+    // The engine counts the renewal whose answer the worker never gets.
+    rig.url = listen(&rig, "/renew HTTP", WITHHOLD).await.0;
+    let outage = "HTTP/1.1 503 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+    let (worker, calls) = proxy(&rig, "/v1/time HTTP", outage).await;
+    let handler = move |leasehold_sdk::Cancel(token), mut waits: crate::remote::Waits| {
+        let is_first = *calls.borrow() == 0;
+        async move {
+            if is_first {
+                token.cancelled().await;
+            }
+            waits.wait("step", crate::remote::Wait::pause(Duration::from_millis(1))).await.map(drop)
+        }
+    };
+    tokio::spawn(worker.slots(1).lease_ttl(Duration::from_secs(1)).on("work", handler).run(CancellationToken::new()));
+    let id = rig.client.submit("work", "").await.unwrap().execution_id;
+    assert!(rig.client.wait(id, PATIENCE).await.unwrap().is_success());
 }
 
 /// Runs a backlog on 64 slots. Every fourth fails; each must end with its first attempt.
