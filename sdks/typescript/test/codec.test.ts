@@ -19,6 +19,7 @@ import {
 import Database from "libsql";
 import { expect, expectTypeOf, test } from "vitest";
 import { encodeRequest } from "../src/codec/calls.js";
+import { Codec as SourceCodec } from "../src/codec/envelope.js";
 import { type Places, REQUESTS } from "../src/codec/places.js";
 import { engine, folder, root, signal, worker } from "./rig.js";
 
@@ -72,6 +73,7 @@ test.each(cases)("envelope %# has the same bytes in all SDKs, and no byte may ch
 });
 
 test("the order of members does not change the digests of a payload, and a rounded number does", async () => {
+  const codec = new SourceCodec({ layers });
   const digestOf = async (text: string) => {
     const body = JSON.stringify({ idempotency_key: repeat.salt, input_payload: Buffer.from(text).toString("base64") });
     const { input_payload } = await encodeRequest<{ input_payload: string }>(codec, "create_execution", body);
