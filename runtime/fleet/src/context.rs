@@ -4,7 +4,7 @@ use crate::lease::Lease;
 use crate::outcome::HandlerOutcome;
 use crate::pausing::SuspendError;
 use crate::pool::Pool;
-use crate::{Host, settle};
+use crate::{Fault, Host, settle};
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use leasehold_contract::{
@@ -48,9 +48,14 @@ impl<H: Host + ?Sized> HandlerContext<H> {
     }
 
     /// Repeats a call to the engine during an outage, until the lease has lapsed.
+    /// If the handler fails after that, its execution is given back and uses no retry.
     pub async fn repeat<T, F: Future<Output = EngineResult<T>>>(&self, call: impl FnMut() -> F) -> EngineResult<T> {
         let _calling = Calling::begin(&self.lease);
-        settle::repeat(&self.pool, &self.lease, call).await
+        let answer = settle::repeat(&self.pool, &self.lease, call).await;
+        if answer.as_ref().is_err_and(|error| self.host.fault(error) == Fault::Outage) {
+            self.lease.is_cut_off.store(true, Ordering::Release);
+        }
+        answer
     }
 
     /// Returns true while a call of this context is in flight. A park would cut its caller off.
@@ -131,15 +136,14 @@ impl<H: Host + ?Sized> HandlerContext<H> {
         self.host.now()
     }
 
-    /// Notes how far the handler is, durably; none leaves a part as it was.
+    /// Notes how far the handler is, durably; none leaves a part as it was. Repeats the call during an outage.
     ///
     /// # Errors
     ///
-    /// `invalid_input` for a percentage over 100, what the fence refuses, and
-    /// the retryable errors of the machinery.
+    /// `invalid_input` for a percentage over 100, and what the fence refuses. A full store refuses at once.
     pub async fn progress(&self, percent: Option<u8>, message: Option<String>) -> EngineResult<ProgressUpdated> {
-        let _calling = Calling::begin(&self.lease);
-        self.host.engine().progress(&self.handle(), percent, message).await.inspect_err(|error| self.lease.learn(error))
+        let handle = self.handle();
+        self.repeat(|| self.host.engine().progress(&handle, percent, message.clone()).map(unless_full)).await?
     }
 
     /// Appends frames to the attempt's stream, durably and once. Repeats the call during an outage.

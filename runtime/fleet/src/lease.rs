@@ -54,6 +54,8 @@ pub(crate) struct Lease {
     pub(crate) is_suspect: bool,
     /// The number of the handler's calls to the engine that are in flight.
     pub(crate) calls: AtomicU32,
+    /// An outage has outlasted it, and a call of the handler has failed for that.
+    pub(crate) is_cut_off: AtomicBool,
     /// The execution was cancelled or has expired.
     ended: AtomicBool,
     expires_at_ms: AtomicI64,
@@ -84,6 +86,7 @@ impl Lease {
             actor: assignment.actor.take(),
             is_fair: assignment.fair,
             calls: AtomicU32::new(0),
+            is_cut_off: AtomicBool::new(false),
             ended: AtomicBool::new(false),
             writes: tokio::sync::Mutex::default(),
             appends: tokio::sync::Mutex::default(),

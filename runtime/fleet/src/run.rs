@@ -17,6 +17,7 @@ use leasehold_core::trace::TraceContext;
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use tracing::{Instrument, Span};
 
 /// The wait after which a prefetched task is renewed before it starts.
@@ -81,6 +82,15 @@ async fn run(pool: Arc<Pool>, lease: Arc<Lease>, task: Task) {
             tracing::warn!(execution = %lease.claimed.execution_id, message, "a handler panicked");
             pool.panicked();
         }
+        let ended = match ended {
+            // The engine may still accept the report, and would blame the handler for the outage.
+            Ended::Outcome(HandlerOutcome::Fail { .. }) | Ended::Panicked(_)
+                if lease.is_cut_off.load(Ordering::Acquire) =>
+            {
+                Ended::Abandoned
+            }
+            ended => ended,
+        };
         let outcome = match (lease.pausing.take(), ended) {
             (Pause::Done, ended) => {
                 if matches!(ended, Ended::Outcome(_)) {

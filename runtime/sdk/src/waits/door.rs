@@ -31,19 +31,8 @@ impl Door {
         Halt::of(error, error.is_retryable() || self.0.engine().fault(error) == Fault::Outage)
     }
 
-    /// Ends the run if an outage has outlasted the lease. The engine may still accept a report, so a `Halt` could fail the task.
-    async fn give_up(&self, error: &EngineError) -> Halt {
-        if self.0.engine().fault(error) == Fault::Outage {
-            match self.0.leave().await {}
-        }
-        self.halt(error)
-    }
-
     async fn call<T, F: Future<Output = EngineResult<T>>>(&self, call: impl FnMut() -> F) -> Result<T, Halt> {
-        match self.0.repeat(call).await {
-            Ok(answer) => Ok(answer),
-            Err(error) => Err(self.give_up(&error).await),
-        }
+        self.0.repeat(call).await.map_err(|error| self.halt(&error))
     }
 
     /// Returns partition time.
@@ -100,11 +89,10 @@ impl Door {
                 answer => answer,
             },
         };
-        match answer {
-            Ok(outcome) => Ok(outcome),
-            Err(SuspendError::Refused(error)) => Err(self.give_up(&error).await),
-            Err(misused) => Err(Halt::Misused(misused.to_string())),
-        }
+        answer.map_err(|error| match error {
+            SuspendError::Refused(error) => self.halt(&error),
+            misused => Halt::Misused(misused.to_string()),
+        })
     }
 
     /// Resumes the execution after a pause, so that its wait begins anew. Ignores one that was resumed meanwhile.

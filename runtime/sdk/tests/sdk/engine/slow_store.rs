@@ -4,7 +4,7 @@ use crate::engine::rig::{Rig, plain};
 use leasehold_actors::EngineOptions;
 use leasehold_contract::EntryKind;
 use leasehold_memory::{CallFault, CommitFault, FaultPlan};
-use leasehold_sdk::{Child, Client, Data, HandlerError, Steps, Wait, Waits};
+use leasehold_sdk::{Child, Client, Context, Data, HandlerError, Steps, Wait, Waits};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::SeqCst};
 use std::time::Duration;
@@ -88,6 +88,20 @@ async fn a_late_wait_begins() {
     };
     rig.worker().data(bank).on("pause", pause).start().await.unwrap();
     let id = rig.submit("pause", &plain()).await;
+    rig.pass(Duration::from_secs(20)).await;
+    assert!(rig.outcome(id).await.is_success());
+}
+
+#[tokio::test]
+async fn a_late_note_of_progress_fails_no_task() {
+    let (rig, bank) = start(Trouble::SlowLoad).await;
+    let pay = |bank: Data<Bank>, context: Context| async move {
+        bank.pay().await?;
+        context.progress(Some(50), None).await?;
+        Ok::<_, HandlerError>(())
+    };
+    rig.worker().data(bank).on("pay", pay).start().await.unwrap();
+    let id = rig.submit("pay", &plain()).await;
     rig.pass(Duration::from_secs(20)).await;
     assert!(rig.outcome(id).await.is_success());
 }

@@ -3,7 +3,7 @@
 use crate::remote::{PATIENCE, Rig};
 use leasehold_contract::{Reads, ResumeExecution};
 use leasehold_core::record::ResumeTrigger;
-use leasehold_sdk::{Child, HandlerError, Payload, RemoteError, RemoteWorker, Steps};
+use leasehold_sdk::{Cancel, Child, Frames, HandlerError, Payload, RemoteError, RemoteWorker, Steps, Wait, Waits};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -115,25 +115,37 @@ async fn a_renewal_without_an_answer_does_not_hide_that_the_lease_is_over() {
     tokio::time::timeout(PATIENCE, started.recv().await.unwrap().cancelled()).await.unwrap();
 }
 
-#[tokio::test]
-async fn an_outage_that_outlasts_the_lease_does_not_fail_a_wait() {
+/// Lets the first call of the route fail after the lease has lapsed for the worker, but not for the engine.
+async fn outlast_the_lease(route: &'static str) {
     let mut rig = Rig::start().await;
     // The engine counts the renewal whose answer the worker never gets.
     rig.url = listen(&rig, "/renew HTTP", WITHHOLD).await.0;
     let outage = "HTTP/1.1 503 No\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
-    let (worker, calls) = proxy(&rig, "/v1/time HTTP", outage).await;
-    let handler = move |leasehold_sdk::Cancel(token), mut waits: crate::remote::Waits| {
+    let (worker, calls) = proxy(&rig, route, outage).await;
+    let handler = move |Cancel(token), frames: Frames, mut waits: Waits| {
         let is_first = *calls.borrow() == 0;
         async move {
             if is_first {
                 token.cancelled().await;
             }
-            waits.wait("step", crate::remote::Wait::pause(Duration::from_millis(1))).await.map(drop)
+            frames.send("text").await?;
+            waits.wait("step", Wait::pause(Duration::from_millis(1))).await?;
+            Ok::<_, HandlerError>(())
         }
     };
     tokio::spawn(worker.slots(1).lease_ttl(Duration::from_secs(1)).on("work", handler).run(CancellationToken::new()));
     let id = rig.client.submit("work", "").await.unwrap().execution_id;
     assert!(rig.client.wait(id, PATIENCE).await.unwrap().is_success());
+}
+
+#[tokio::test]
+async fn an_outage_that_outlasts_the_lease_does_not_fail_a_wait() {
+    outlast_the_lease("/v1/time HTTP").await;
+}
+
+#[tokio::test]
+async fn an_outage_that_outlasts_the_lease_does_not_fail_a_frame() {
+    outlast_the_lease("/frames HTTP").await;
 }
 
 /// Runs a backlog on 64 slots. Every fourth fails; each must end with its first attempt.
