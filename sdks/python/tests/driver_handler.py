@@ -216,7 +216,7 @@ class Interpreter:
             case {"info": name}:
                 return [getattr(ctx, name)]
             case {"spend": budget}:
-                await done(ctx.spend(budget, tokens=line["tokens"]))
+                await done(ctx.spend(budget, line.get("key"), tokens=line["tokens"]))
             case {"reserve": budget}:
                 async with AsyncExitStack() as stack:
                     enter = stack.enter_async_context if IS_ASYNC else stack.enter_context

@@ -120,8 +120,8 @@ const LINES = {
   info({ info }) {
     return [this.ctx[info === "retry_count" ? "retryCount" : info]];
   },
-  async spend({ spend, tokens }) {
-    await this.ctx.spend(spend, { tokens });
+  async spend({ spend, tokens, key }) {
+    await this.ctx.spend(spend, { tokens }, { key });
   },
   async reserve({ reserve, tokens, settle }) {
     await (await this.ctx.reserve(reserve, { tokens })).settle({ tokens: settle });

@@ -110,8 +110,19 @@ impl Spend {
 
     /// Counts amounts, such as `&[("tokens", 350)]`.
     pub async fn report(&self, budget_id: BudgetId, amounts: &[(&str, u64)]) -> Result<UsageOutcome, SpendError> {
+        self.report_once(budget_id, &self.key(), amounts).await
+    }
+
+    /// Counts amounts, unless the budget has counted this key within a day.
+    /// Pass the step's key for a charge that a repeated body does not cause again.
+    pub async fn report_once(
+        &self,
+        budget_id: BudgetId,
+        key: &str,
+        amounts: &[(&str, u64)],
+    ) -> Result<UsageOutcome, SpendError> {
         let mut args = ReportUsage::new(budget_id, self.0.execution_id(), self.0.fence().lease_epoch, sums(amounts));
-        args.dedup_key = Some(self.key());
+        args.dedup_key = Some(key.to_owned());
         judged(budget_id, self.0.repeat(|| self.engine().report_usage_with_warnings(args.clone().into())).await)
     }
 

@@ -107,9 +107,13 @@ class Context(_Facts):
             lease.check()
             await lease.call("progress", present(percent=percent and round(percent), message=message))
 
-    async def spend(self, budget: str | UUID, /, **amounts: int) -> None:
-        """Counts amounts such as `tokens=350`, also after a cancellation. Raises `BudgetExceeded`."""
-        await _count(self._lease, "report_usage", budget, uuid4().hex, amounts)
+    async def spend(self, budget: str | UUID, key: str | None = None, /, **amounts: int) -> None:
+        """Counts amounts such as `tokens=350`, also after a cancellation. Raises `BudgetExceeded`.
+
+        Each call counts, unless the budget has counted its `key` within a day. Pass `step.key()` for a charge
+        that a repeated body does not cause again.
+        """
+        await _count(self._lease, "report_usage", budget, uuid4().hex if key is None else key, amounts)
 
     @asynccontextmanager
     async def reserve(self, budget: str | UUID, /, *, ttl: Duration = 600, **amounts: int) -> AsyncIterator[Reserved]:
@@ -188,9 +192,9 @@ class SyncContext(_Facts):
     summarize = blocking(Context.summarize)
     progress = blocking(Context.progress)
 
-    def spend(self, budget: str | UUID, /, **amounts: int) -> None:
+    def spend(self, budget: str | UUID, key: str | None = None, /, **amounts: int) -> None:
         """Counts amounts such as `tokens=350` against a budget; see `Context.spend`."""
-        on_loop(self._loop, self._async.spend(budget, **amounts), always=True)
+        on_loop(self._loop, self._async.spend(budget, key, **amounts), always=True)
 
     @contextmanager
     def reserve(self, budget: str | UUID, /, *, ttl: Duration = 600, **amounts: int) -> Iterator[SyncReserved]:

@@ -76,9 +76,13 @@ export class Context {
     await this.#show(this.#lease.call("progress", args));
   };
 
-  /** Counts amounts against a budget. A breach of a hard limit throws a `Permanent` of the category `budget_exceeded`. */
-  readonly spend = async (budget: string, amounts: Amounts): Promise<void> => {
-    const usage = { ...usageOf(budget), handle: this.#lease.task.handle, dimensions: amounts };
+  /**
+   * Counts amounts against a budget. A breach of a hard limit throws a `Permanent` of the category `budget_exceeded`.
+   * Each call counts, unless the budget has counted its `key` within a day. Pass `step.key()` for a charge that a
+   * repeated body does not cause again.
+   */
+  readonly spend = async (budget: string, amounts: Amounts, options?: { key?: string }): Promise<void> => {
+    const usage = { ...usageOf(budget, options?.key), handle: this.#lease.task.handle, dimensions: amounts };
     judge(this.#lease, budget, await hold(this.#lease, this.#lease.call("report_usage", usage)));
   };
 
@@ -100,7 +104,9 @@ export class Context {
 /** Keeps a park from cutting the caller off. */
 const hold = <T>(lease: Lease, call: Promise<T>): Promise<T> => lease.parking?.hold(call) ?? call;
 
-const usageOf = (budget: string) => ({ budget_id: limitId(budget, "budget"), idempotency_key: crypto.randomUUID() });
+function usageOf(budget: string, key: string = crypto.randomUUID()) {
+  return { budget_id: limitId(budget, "budget"), idempotency_key: key };
+}
 
 export async function reserve(lease: Lease, budget: string, amounts: Amounts, ttl?: Duration) {
   const [usage, { handle }, ttl_ms] = [usageOf(budget), lease.task, toMs(ttl, "ttl")];

@@ -161,7 +161,10 @@ impl Driver {
             Plain::Info { info: Info::Kind } => values.push(json!(self.task.execution_kind)),
             Plain::Info { info: Info::Tags } => values.push(json!(self.task.tags)),
             Plain::Info { info: Info::RetryCount } => values.push(json!(self.task.retry_count)),
-            Plain::Spend { spend, tokens } => {
+            Plain::Spend { spend, tokens, key: Some(key) } => {
+                self.spend.report_once(*spend, key, &[("tokens", *tokens)]).await.map_err(failed)?;
+            }
+            Plain::Spend { spend, tokens, key: None } => {
                 self.spend.report(*spend, &[("tokens", *tokens)]).await.map_err(failed)?;
             }
             Plain::Reserve { reserve, tokens, settle } => {

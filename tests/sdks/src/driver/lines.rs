@@ -25,7 +25,7 @@ pub enum Plain {
     Block { block: String },
     Emit { emit: String },
     Info { info: Info },
-    Spend { spend: BudgetId, tokens: u64 },
+    Spend { spend: BudgetId, tokens: u64, key: Option<String> },
     Reserve { reserve: BudgetId, tokens: u64, settle: u64 },
     ReturnBytes { return_bytes: usize },
     Return { r#return: Value },
