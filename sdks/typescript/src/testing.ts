@@ -13,7 +13,7 @@ import { LeaseholdError, StillRunning } from "./core/errors.js";
 import type { Task } from "./core/task.js";
 import { deferred, type Duration, optional, timeOf, within } from "./core/time.js";
 import { performance } from "./core/timers.js";
-import type { Deployment, Handler } from "./worker/handle.js";
+import type { Deployment, Handler, HandlerOf } from "./worker/handle.js";
 import { methodRegistration } from "./worker/method.js";
 import { Pool } from "./worker/pool.js";
 import { plan, registration, type Worker } from "./worker/worker.js";
@@ -98,7 +98,7 @@ class Engine implements AsyncDisposable {
   }
 
   /** Replaces or adds the handler of a task, or some methods of an actor, in all workers of this engine. */
-  stub<In, Out>(task: Task<In, Out, unknown> | string, handler: Handler<In, NoInfer<Out>>): void;
+  stub<In, Out>(task: Task<In, Out, unknown> | string, handler: HandlerOf<In, Out>): void;
   stub<State, M>(actor: Actor<State, M>, handlers: NoInfer<Partial<MethodHandlers<State, M>>>): void;
   stub(target: Task | AnyActor | string, code: object): void {
     const stubs =

@@ -57,3 +57,20 @@ export function handlers(worker: Worker) {
     },
   });
 }
+
+export async function unions(worker: Worker, steps: Steps) {
+  const Outcome = z.union([z.object({ status: z.literal("published") }), z.object({ status: z.literal("rejected") })]);
+  const publish = task<boolean, z.infer<typeof Outcome>>("publish");
+  worker.on(publish, async (isDue, steps) => {
+    if (!isDue) return { status: "rejected" };
+    await steps.sleep("embargo", { days: 1 });
+    return { status: "published" };
+  });
+  worker.on(publish, () => ({ status: "rejected" }));
+  // @ts-expect-error No such member.
+  worker.on(publish, () => ({ status: "lost" }));
+  worker.on("untyped", (count: number) => count);
+  await steps.run("typed", (step) => ({ status: step.key() ? "published" : "rejected" }), { returns: Outcome });
+  // @ts-expect-error No such member.
+  await steps.run("wrong", () => ({ status: "lost" }), { returns: Outcome });
+}

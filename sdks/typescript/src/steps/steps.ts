@@ -42,7 +42,7 @@ export class Steps {
    * Returns the stored value of this name. Without one, calls `body` and returns once its value is durable.
    * A body runs at least once, and is retried three times. Its final error is a `StepFailed`.
    */
-  run<T>(name: StepName, body: (step: Step) => NoInfer<T> | PromiseLike<NoInfer<T>>, options: Typed<T>): Promise<T>;
+  run<T>(name: StepName, body: NoInfer<(step: Step) => T | PromiseLike<T>>, options: Typed<T>): Promise<T>;
   run<T>(name: JsonStep<T>, body: (step: Step) => T | PromiseLike<T>, options?: Untyped<T>): Promise<T>;
   run<T>(name: StepName, body: (step: Step) => unknown, options: RunOptions<T> = {}): Promise<T> {
     const site = this.#site(name).claim();
@@ -56,7 +56,7 @@ export class Steps {
   transact<Tx, T>(
     name: StepName,
     db: Database<Tx>,
-    body: (tx: Tx, step: Step) => NoInfer<T> | PromiseLike<NoInfer<T>>,
+    body: NoInfer<(tx: Tx, step: Step) => T | PromiseLike<T>>,
     options: Typed<T>,
   ): Promise<T>;
   transact<Tx, T>(

@@ -22,6 +22,12 @@ import { park } from "./undecoded.js";
 /** The code of a task. It may run several times from its first line, so put each effect into a step. */
 export type Handler<In, Out> = (payload: In, steps: Steps, ctx: Context) => Out | Promise<Out>;
 
+/**
+ * A handler whose result must fit its task's. `Handler<In, NoInfer<Out>>` would widen the literals of a union.
+ * @inline
+ */
+export type HandlerOf<In, Out> = NoInfer<Handler<In, Out>> & Handler<In, unknown>;
+
 /** Wraps each run. When the run parks, `next` never settles. */
 export type Middleware = (ctx: Context, next: () => Promise<unknown>) => Promise<unknown>;
 

@@ -10,7 +10,7 @@ import { type StepSettings, stepSettings, type Task, toTask } from "../core/task
 import type { Telemetry } from "../core/telemetry.js";
 import { type Duration, toMs } from "../core/time.js";
 import { performance } from "../core/timers.js";
-import type { Handler, Middleware, Registration } from "./handle.js";
+import type { Handler, HandlerOf, Middleware, Registration } from "./handle.js";
 import { type MethodRegistration, methodRegistration } from "./method.js";
 import { type Plan, Pool } from "./pool.js";
 
@@ -109,11 +109,7 @@ export class Worker {
   }
 
   /** Sets the handler of a task. It takes steps unless it declares only its payload, or `steps` is false. */
-  on<In, Out>(
-    task: Task<In, Out, unknown> | string,
-    handler: Handler<In, NoInfer<Out>>,
-    options?: { steps?: boolean },
-  ): this {
+  on<In, Out>(task: Task<In, Out, unknown> | string, handler: HandlerOf<In, Out>, options?: { steps?: boolean }): this {
     return this.#add(registration(task, handler, options?.steps));
   }
 
