@@ -314,6 +314,22 @@ def test_close_leaves_an_unreadable_message_even_if_later_code_could_read_it(lea
     assert caplog.text.count("cannot read message") == caplog.text.count("1 untaken messages of 'item'") == 1
 
 
+def test_a_result_that_loses_its_class_is_named_once(leasehold, caplog):
+    class Deposit(BaseModel):
+        cents: int
+
+    def handler(steps):
+        steps.run("typed", lambda _: Deposit(cents=1), returns=Deposit)
+        steps.run("plain", lambda _: [{"cents": 1}])
+        return [steps.run(name, lambda _: [Deposit(cents=1)]) for name in ("first", "second")]
+
+    run = start(leasehold, handler)
+    assert run.result() == [[{"cents": 1}]] * 2
+    assert caplog.messages == [
+        f"{run.id} gets the Deposit of step 'first' back as plain JSON; pass its type as returns="
+    ]
+
+
 def test_a_default_that_is_new_on_each_run_is_named(leasehold, caplog):
     class Order(BaseModel):
         id: UUID = Field(default_factory=uuid4)

@@ -131,7 +131,9 @@ fn of_nodes(scope: Scope<'_>) -> FindingPage {
     }
     if !stats.exact {
         let (done, all) = (stats.counted_partitions, stats.partitions);
-        page.unchecked.push(format!("{done} of {all} partitions are counted, so the numbers may be too low."));
+        page.unchecked.push(format!(
+            "{done} of {all} partitions are counted, so a finding may be missing. Ask again in a moment."
+        ));
     }
     page
 }

@@ -20,7 +20,7 @@ from .choice import Branch, Choice, Won, close, has_timed_out, new_sleeps, slept
 from .entries import HOLDS_KEY, Restart
 from .suspend import Suspension
 from .transaction import Transaction
-from .tries import RENAME, Step, StepOptions, Tries, storable
+from .tries import RENAME, Step, StepOptions, Tries, result_of, storable
 
 __all__ = ["Name", "Spawned", "Steps"]
 
@@ -72,7 +72,7 @@ class Steps(ChildSteps, CurrentSteps):
             return await run.decode(full, record.value, returns, RENAME)
 
         async def tried(step: Step) -> Encoded:
-            return storable(await invoke(body, step), returns, self._run.lease.codec)
+            return result_of(await invoke(body, step), returns, run.lease, full)
 
         return await Tries(run, full, returns, run.step_defaults | present(**options)).outcome(tried)
 

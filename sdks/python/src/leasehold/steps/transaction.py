@@ -19,7 +19,7 @@ from ..errors import Delay, Permanent
 from .entries import Misuse
 from .proof import NoTransaction, PostgresProof, Proof, SqliteProof
 from .run import Run
-from .tries import Halt, Step, Tries, storable
+from .tries import Halt, Step, Tries, result_of
 
 T = TypeVar("T")
 
@@ -89,7 +89,7 @@ class Transaction:
         async with transaction(self._database) as sql:
             proof = self._proof(sql, step)
             if not (value := await self._fence(proof, step)):
-                value = storable(await self._call_body(proof), self._returns, self._lease.codec)
+                value = result_of(await self._call_body(proof), self._returns, self._lease, step.name)
                 await proof.store(value.data.decode())
                 if not self._lease.is_shielded:  # The undos or the next try may have begun.
                     raise Halt(GIVE_BACK)

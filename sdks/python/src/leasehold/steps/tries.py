@@ -14,7 +14,7 @@ from typing import Any
 from .. import _current, _tracing
 from .._options import check_options, retried_as
 from .._values import Duration, Encoded, Misfit, decode, encode, ms
-from .._worker.lease import Output, is_for_content, output
+from .._worker.lease import Lease, Output, is_for_content, output
 from .._worker.outcome import GIVE_BACK, decisive, failed_under, later
 from .._worker.threads import users_line
 from ..codec.envelope import Codec
@@ -78,6 +78,16 @@ def storable(value: Any, declared: Any, codec: Codec) -> Encoded:
         decode(encoded.data, declared)
     except Misfit as error:
         raise Permanent(f"the value cannot be stored: {error}", category="step_refused") from None
+    return encoded
+
+
+def result_of(value: Any, returns: Any, lease: Lease, name: str) -> Encoded:
+    """Encodes the result of a body, and warns if it will lose its class."""
+    encoded = storable(value, returns, lease.codec)
+    sample = value[0] if isinstance(value, list | tuple) and value else value
+    if returns is Any and not isinstance(sample, dict | list | tuple | str | int | float | None):
+        text = "%s gets the %s of step %r back as plain JSON; pass its type as returns="
+        lease.warn_once(type(sample), text, type(sample).__name__, name)
     return encoded
 
 
