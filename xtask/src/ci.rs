@@ -1,4 +1,4 @@
-//! `cargo xtask ci fast`: the quick checks that must pass before all others.
+//! `cargo xtask ci fast`: the lints and other quick checks.
 
 use std::process::Command;
 
@@ -18,7 +18,6 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
 
 fn fast(workspace: &Workspace, tests: bool) -> Outcome {
     tools::DENY.install_if_missing(workspace)?;
-    tools::NEXTEST.install_if_missing(workspace)?;
     let cargo = |args: &[&str]| execute(&mut workspace.cargo(args));
     let mut steps = vec![
         Step::new("fmt", || {
@@ -41,6 +40,7 @@ fn fast(workspace: &Workspace, tests: bool) -> Outcome {
         }),
     ];
     if tests {
+        tools::NEXTEST.install_if_missing(workspace)?;
         steps.push(Step::new("core tests", || cargo(&["nextest", "run", "--package", "leasehold-core"])));
     }
     steps::run("ci fast", steps, OnFailure::Stop)

@@ -33,15 +33,16 @@ const DIRECTORY_VARIABLE: &str = "LEASEHOLD_CONFORMANCE_DIR";
 pub enum Targets {
     /// Memory and SQLite.
     WithoutServers,
-    /// PostgreSQL, Valkey, HTTP and a node that forwards. Its report also needs the records of the run on memory.
+    /// PostgreSQL, Valkey and HTTP. Its report also needs the records of the run on memory.
     Further,
 }
 
 const WITHOUT_SERVERS: &[&str] = &["memory", "sqlite"];
-const FURTHER: &[&str] = &["postgres", "valkey", "http", "forwarded"];
+const FURTHER: &[&str] = &["postgres", "valkey", "http"];
 
 /// Redis and Valkey Cluster run the same code as Valkey, and HTTP has the key of `root` too.
-const NIGHTLY: &[&str] = &["redis", "valkey_cluster", "root"];
+/// The simulation and the round of `cluster` forward commands too.
+const NIGHTLY: &[&str] = &["redis", "valkey_cluster", "root", "forwarded"];
 
 /// One conformance case on one target.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

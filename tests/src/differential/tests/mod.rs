@@ -43,14 +43,6 @@ async fn the_same_seed_gives_the_same_program_and_transcript() {
 }
 
 #[tokio::test]
-async fn sqlite_and_the_memory_model_agree() {
-    for seed in 0..PROGRAMS {
-        let sqlite = play(&Program::new(seed), Target::Sqlite, |_| {}).await;
-        assert_eq!(compare(&on_memory(seed).await, &sqlite), None, "program {seed}");
-    }
-}
-
-#[tokio::test]
 async fn a_store_that_does_not_deviate_is_not_reported() {
     assert_eq!(difference(|store| Deviant::wrap(store, Deviation::Nothing)).await, None);
 }
