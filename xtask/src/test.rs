@@ -89,7 +89,10 @@ fn further(workspace: &Workspace) -> Vec<Step<'_>> {
         }),
         Step::new("further conformance", || conformance::prove(workspace, Targets::Further)),
         Step::new("differential", || {
-            let compared = quietly(&mut program(workspace, "differential --programs 12 --targets sqlite,postgres,valkey_cluster")?);
+            let compared = quietly(&mut program(
+                workspace,
+                "differential --programs 12 --targets sqlite,postgres,valkey_cluster",
+            )?);
             workspace.services().stop();
             compared
         }),

@@ -151,7 +151,10 @@ impl Player<'_> {
     async fn commands(&mut self, seed: u64) {
         let calls = self.chooser(&Dice::new(seed)).choose();
         let sets_timer = calls.iter().any(|call| matches!(call, Call::WriteSteps(_) | Call::PutSchedule(_)));
-        for call in calls {
+        for mut call in calls {
+            if self.setup.small && self.setup.automatic {
+                drop_deadlines(&mut call);
+            }
             let job = if let Call::StartBulk(args) = &call { args.bulk_id } else { None };
             self.run(call).await;
             // A drawn id rarely names a job.
@@ -250,6 +253,14 @@ impl Player<'_> {
         self.waiting = racing;
         self.hang_up().await;
         self.waiting = others;
+    }
+}
+
+/// Removes the deadlines of a flow's members. One that is due races with a skip that takes several commits to reach it.
+fn drop_deadlines(call: &mut Call) {
+    let Call::SubmitFlow(flow) = call else { return };
+    for node in &mut flow.0.nodes {
+        node.execution.policy_json.take_if(|policy| String::from_utf8_lossy(policy).contains("execution_deadline_ms"));
     }
 }
 
