@@ -330,6 +330,16 @@ def test_a_result_that_loses_its_class_is_named_once(leasehold, caplog):
     ]
 
 
+def test_a_key_of_a_spend_that_is_given_by_name_is_refused(leasehold):
+    def handler(ctx):
+        try:
+            ctx.spend("minutes", key="bill", minutes=10)
+        except TypeError as error:
+            return str(error)
+
+    assert "write ctx.spend(budget, step.key()" in start(leasehold, handler).result()
+
+
 def test_a_default_that_is_new_on_each_run_is_named(leasehold, caplog):
     class Order(BaseModel):
         id: UUID = Field(default_factory=uuid4)

@@ -113,6 +113,8 @@ class Context(_Facts):
         Each call counts, unless the budget has counted its `key` within a day. Pass `step.key()` for a charge
         that a repeated body does not cause again.
         """
+        if isinstance(amounts.get("key"), str):
+            raise TypeError("key= would be a dimension; write ctx.spend(budget, step.key(), tokens=350)")
         await _count(self._lease, "report_usage", budget, uuid4().hex if key is None else key, amounts)
 
     @asynccontextmanager
