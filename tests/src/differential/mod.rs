@@ -39,9 +39,8 @@
 //! at a time unless all of it comes from one window. Creates that run at once
 //! have no key in common. The timers of journals and schedules fire within the step
 //! that sets them, since they have no order beside those of executions.
-//! Where timers fire by themselves and cascades take many commits, the members of a declared flow have no deadline.
-//! Kills come at rest; killing in the middle of
-//! something is what the [simulation](crate::sim) does.
+//! The members of a declared flow lose their deadlines if timers fire by themselves and cascades take many commits.
+//! Kills come at rest; killing in the middle of something is what the [simulation](crate::sim) does.
 
 pub mod answer;
 mod contents;
