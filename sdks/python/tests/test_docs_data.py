@@ -12,6 +12,7 @@ from conftest import serve
 from operations import ROOT
 from test_docs import PAGES
 
+from leasehold import Worker
 from leasehold.testing import find_binary
 
 # docs/internals/examples.md names the test of each.
@@ -66,6 +67,23 @@ def test_the_server_accepts_the_requests_of_scripts(leasehold):
         method, headers = given.X or ("POST" if given.d else "GET"), dict([given.H.split(": ")] if given.H else [])
         response = urllib3.request(method, leasehold.url + line[1], body=given.d, headers=headers)
         assert response.status < 300, (line[0], response.data)
+
+
+def test_the_feed_of_events_has_the_members_of_its_transcript(leasehold):
+    (transcript,) = [code for code in blocks("console") if "/v1/events" in code]
+    shown = [json.loads(line.replace(",…", "")) for line in re.findall("^data: (.*)", transcript, re.MULTILINE)]
+    leasehold.stub("ping", lambda text: text)
+    leasehold.start(Worker())
+    leasehold.client.submit("ping", "a").result()
+    path = re.search("localhost:7420(/[^']*)", transcript)[1]
+    feed = urllib3.request("GET", leasehold.url + path, preload_content=False, timeout=60)
+    items = (json.loads(line[6:]) for line in feed if line.startswith(b"data: "))
+    checkpoint, event = next(items), next(item for item in items if item["item"] == "event")
+    feed.close()
+    assert shown == [
+        {**checkpoint, "cursor": shown[0]["cursor"]},
+        {**{name: event[name] for name in shown[1]}, "id": shown[1]["id"], "occurred_at": shown[1]["occurred_at"]},
+    ]
 
 
 def test_postgres_runs_the_statements(postgres, tmp_path):
