@@ -29,16 +29,24 @@ const CONFIG: PartitionConfig =
 const TABLES: &str = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB 'sqlite_*' \
                       AND name != 'nodes' AND name != 'bench_writes'";
 
+/// The table `kept` has the counts of a partition's ended executions (ADR 0074). They are written once for so many ends.
+const ENDS_PER_COUNTS: f64 = 16.0;
+
+/// The most bytes of such a row with one lane and one kind.
+const BYTES_OF_COUNTS: f64 = 64.0;
+
 pub(super) async fn run(args: &Footprint) -> Fallible {
     let old = writes(&nodes::program(Some(&args.older))?, args.executions.get()).await?;
     let new = writes(&nodes::program(args.program.as_deref())?, args.executions.get()).await?;
     let mut report = Report::on("footprint", "sqlite", args.json);
     let executions = f64::from(args.executions.get());
     report.must("older_rows", old.values().map(|[rows, _]| rows).sum(), "rows", executions..);
+    let ends = executions + f64::from(CONFIG.num_flow_partitions);
     for (table, [rows, bytes]) in new {
         let [old_rows, old_bytes] = old.get(&table).copied().unwrap_or_default();
-        report.must(&format!("{table}_rows"), rows, "rows", ..=old_rows);
-        report.must(&format!("{table}_bytes"), bytes, "bytes", ..=old_bytes);
+        let counts = if table == "kept" { (ends / ENDS_PER_COUNTS).floor() } else { 0.0 };
+        report.must(&format!("{table}_rows"), rows, "rows", ..=old_rows + counts);
+        report.must(&format!("{table}_bytes"), bytes, "bytes", ..=old_bytes + counts * BYTES_OF_COUNTS);
     }
     report.verdict()
 }
@@ -66,7 +74,8 @@ async fn writes(program: &Path, count: u32) -> Fallible<BTreeMap<String, [f64; 2
         engine.complete(&task.claimed.handle(store), Some("done".into())).await?;
     }
     node.end(Signal::TERM).await?;
-    let sums = "SELECT name, count(*), sum(bytes) FROM bench_writes GROUP BY name";
+    // From format 5 on, `blob_rows` takes what `blobs` took.
+    let sums = "SELECT replace(name, 'blob_rows', 'blobs'), count(*), sum(bytes) FROM bench_writes GROUP BY 1";
     let rows: Vec<(String, i64, i64)> = sqlx::query_as(sums).fetch_all(&mut connection).await?;
     connection.close().await?;
     Ok(rows.into_iter().map(|(table, rows, bytes)| (table, [rows as f64, bytes as f64])).collect())
