@@ -1,8 +1,10 @@
 //! Tests the stored counts of ended executions: they stay exact, and spare the census the history.
 
 use crate::fixture::{Fixture, cancellation, settle, spawn};
+use leasehold_actors::partition::PartitionMsg;
 use leasehold_contract::{EngineStats, Executions, ReadStats, ReplayExecution, Retention, SetRetention, Stats};
 use leasehold_core::ids::ExecutionId;
+use leasehold_core::partition::Partition;
 use leasehold_core::state::PublicState::{Cancelled, Waiting};
 use leasehold_memory::{CallFault, CommitFault};
 
@@ -62,6 +64,23 @@ async fn a_restarted_node_stores_counts_although_nobody_asks_and_reads_no_open_w
     fixture.crash().await;
     assert_eq!(waiting_and_cancelled(&fixture).await, [3, 1129]);
     assert_eq!(fixture.backend.executions_read(), 500 + 3);
+}
+
+#[tokio::test]
+async fn a_partition_that_loads_after_an_unasked_census_stores_its_counts_too() {
+    let mut fixture = Fixture::new().await;
+    fixture.crash().await;
+    end(&fixture, 0, 1000).await;
+    end(&fixture, 0, 24).await;
+    fixture.pass(6).await;
+    fixture.engine.router().routes().get(Partition::flow(0)).unwrap().send(PartitionMsg::Panic).unwrap();
+    settle().await;
+    end(&fixture, 0, 1000).await;
+    end(&fixture, 0, 24).await;
+    fixture.pass(6).await;
+    fixture.crash().await;
+    assert_eq!(waiting_and_cancelled(&fixture).await, [0, 2048]);
+    assert_eq!(fixture.backend.executions_read(), 500, "one page of ends");
 }
 
 #[tokio::test]
