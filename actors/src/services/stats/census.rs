@@ -83,8 +83,12 @@ fn resume(tally: &SharedTally, is_wanted: bool) -> Option<Arc<EndedCounts>> {
 impl Census {
     async fn count_all(&mut self) -> EngineResult<()> {
         let (mut tallies, mut outcome) = (self.engine.env.meters.tallies(), Ok(()));
-        tallies.retain(|_, tally| lock(tally).is_loaded);
         let is_wanted = self.engine.env.meters.is_wanted();
+        // Each walk reads the ends of all partitions. Without a reader, the last one to load starts a walk for all.
+        if !is_wanted && tallies.values().any(|tally| !lock(tally).is_loaded) {
+            return Ok(());
+        }
+        tallies.retain(|_, tally| lock(tally).is_loaded);
         let walked = self.walk_by_time(&tallies, is_wanted).await;
         for tally in tallies.values().filter(|tally| is_wanted || !lock(tally).stock.knows_ends()) {
             lock(tally).stock.abandon_page();

@@ -157,9 +157,7 @@ impl Meters {
     pub fn loaded(&self, tally: &SharedTally, history: Option<Arc<EndedCounts>>) {
         let mut tally = lock(tally);
         (tally.history, tally.is_loaded) = (history, true);
-        // A census that has begun leaves this partition out, so the wait for one starts over.
-        self.uncounted_ends.store(0, Ordering::Relaxed);
-        if self.is_wanted() {
+        if self.is_wanted() || self.uncounted_ends.load(Ordering::Relaxed) >= UNCOUNTED_ENDS_MAX {
             self.census.notify_one();
         }
     }
@@ -204,7 +202,7 @@ impl Meters {
         self.wanted.load(Ordering::Acquire)
     }
 
-    /// Wakes the census once after many ends since the last load, so that the stored counts do not fall behind.
+    /// Wakes the census once after many ends, so that the stored counts do not fall behind.
     pub fn note_uncounted_end(&self) {
         if self.uncounted_ends.fetch_add(1, Ordering::Relaxed) + 1 == UNCOUNTED_ENDS_MAX {
             self.census.notify_one();
