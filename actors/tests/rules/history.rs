@@ -31,6 +31,11 @@ async fn end(fixture: &Fixture, partition: u16, count: usize) -> Vec<ExecutionId
     ids
 }
 
+async fn restart_partition(fixture: &Fixture) {
+    fixture.engine.router().routes().get(Partition::flow(0)).unwrap().send(PartitionMsg::Panic).unwrap();
+    settle().await;
+}
+
 fn replay(execution_id: ExecutionId) -> ReplayExecution {
     ReplayExecution { execution_id, reason: None, requested_by: None }
 }
@@ -52,35 +57,60 @@ async fn the_reads_of_a_census_do_not_grow_with_history_even_beside_an_idle_part
 
 #[tokio::test]
 async fn a_restarted_node_stores_counts_although_nobody_asks_and_reads_no_open_work_for_it() {
-    let mut fixture = Fixture::new().await;
-    end(&fixture, 0, 5).await;
-    create(&fixture, 0, 3).await;
-    fixture.crash().await;
-    for count in [1000, 24, 100] {
-        end(&fixture, 0, count).await;
+    // It reads its own ends only if it has to start over.
+    for (is_busy, read) in [(false, 5), (true, 605)] {
+        let mut fixture = Fixture::new().await;
+        end(&fixture, 0, 5).await;
+        create(&fixture, 0, 3).await;
+        fixture.crash().await;
+        end(&fixture, 0, 600).await;
+        if is_busy {
+            fixture.no_reads();
+        }
         fixture.pass(6).await;
+        fixture.plan.calm();
+        fixture.pass(11).await;
+        assert_eq!(fixture.backend.entries_read(), read);
+        fixture.crash().await;
+        assert_eq!(waiting_and_cancelled(&fixture).await, [3, 605]);
+        assert_eq!(fixture.backend.executions_read(), 500 + 3);
     }
-    assert_eq!(fixture.backend.entries_read(), 5 + 1024);
-    fixture.crash().await;
-    assert_eq!(waiting_and_cancelled(&fixture).await, [3, 1129]);
-    assert_eq!(fixture.backend.executions_read(), 500 + 3);
 }
 
 #[tokio::test]
 async fn a_partition_that_loads_after_an_unasked_census_stores_its_counts_too() {
     let mut fixture = Fixture::new().await;
     fixture.crash().await;
-    end(&fixture, 0, 1000).await;
-    end(&fixture, 0, 24).await;
-    fixture.pass(6).await;
-    fixture.engine.router().routes().get(Partition::flow(0)).unwrap().send(PartitionMsg::Panic).unwrap();
-    settle().await;
-    end(&fixture, 0, 1000).await;
-    end(&fixture, 0, 24).await;
-    fixture.pass(6).await;
+    end(&fixture, 0, 600).await;
+    fixture.pass(11).await;
+    restart_partition(&fixture).await;
+    end(&fixture, 0, 600).await;
+    fixture.pass(11).await;
     fixture.crash().await;
-    assert_eq!(waiting_and_cancelled(&fixture).await, [0, 2048]);
+    assert_eq!(waiting_and_cancelled(&fixture).await, [0, 1200]);
     assert_eq!(fixture.backend.executions_read(), 500, "one page of ends");
+}
+
+#[tokio::test]
+async fn ends_around_a_takeover_count_once_even_if_the_clock_steps_back() {
+    for step_ms in [0, -60_000] {
+        let fixture = Fixture::new().await;
+        end(&fixture, 0, 20).await;
+        fixture.pass(6).await;
+        let old = end(&fixture, 0, 3).await;
+        if step_ms != 0 {
+            fixture.clock.step_wall(step_ms);
+            fixture.pass(6).await;
+        }
+        restart_partition(&fixture).await;
+        end(&fixture, 0, 2).await;
+        fixture.clock.advance(1);
+        let new = end(&fixture, 0, 4).await;
+        for id in [old[0], new[0]] {
+            fixture.engine.replay_execution(replay(id)).await.unwrap();
+        }
+        assert_eq!(waiting_and_cancelled(&fixture).await, [2, 27], "{step_ms}");
+    }
 }
 
 #[tokio::test]

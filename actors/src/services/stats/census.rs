@@ -1,7 +1,8 @@
 //! Reads the executions of partitions that had an owner before, once a reader wants their counts.
 //!
 //! Partitions with stored counts are walked together, by time: the later ends, then all that is open. Any other is
-//! walked whole, by id. Without a reader only the ends are walked, so that their counts can be stored.
+//! walked whole, by id. Without a reader only the ends are walked, once, so that their counts can be stored.
+//! A first walk by time begins at the takeover, because a stock counts the later ends as they are made.
 
 use crate::engine::EngineHandle;
 use crate::env::store_error::engine_error;
@@ -10,6 +11,7 @@ use crate::write::messages::PartitionMsg;
 use futures::future::{BoxFuture, join_all};
 use leasehold_backend::{StoreResult, newest_place};
 use leasehold_contract::{EngineError, EngineResult};
+use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, Record, RecordKey};
 use leasehold_core::retention::EndedCounts;
@@ -18,6 +20,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
+use uuid::Uuid;
 
 /// The executions of one read.
 const PAGE: usize = 500;
@@ -73,10 +76,15 @@ pub(crate) fn duty(engine: EngineHandle) -> BoxFuture<'static, ()> {
 /// Starts a stock from its stored counts and returns them, unless its walk has begun.
 fn resume(tally: &SharedTally, is_wanted: bool) -> Option<Arc<EndedCounts>> {
     let mut tally = lock(tally);
-    tally.stock.abandon_page();
-    let stored = tally.history.clone().or_else(|| (!is_wanted).then(Arc::default));
-    let stored = stored.filter(|_| tally.stock.edge == CensusPlace::Start)?;
-    tally.stock = Stock::resume(&stored);
+    let stored = tally.history.clone().or_else(|| (!is_wanted).then(Arc::default))?;
+    if !tally.stock.has_resumed(&stored) {
+        tally.stock.abandon_page();
+        if tally.stock.edge != CensusPlace::Start {
+            return None;
+        }
+        tally.stock = Stock::resume(&stored, None);
+    }
+    tally.stock.begin_page();
     Some(stored)
 }
 
@@ -84,14 +92,16 @@ impl Census {
     async fn count_all(&mut self) -> EngineResult<()> {
         let (mut tallies, mut outcome) = (self.engine.env.meters.tallies(), Ok(()));
         let is_wanted = self.engine.env.meters.is_wanted();
-        // Each walk reads the ends of all partitions. Without a reader, the last one to load starts a walk for all.
-        if !is_wanted && tallies.values().any(|tally| !lock(tally).is_loaded) {
-            return Ok(());
-        }
-        tallies.retain(|_, tally| lock(tally).is_loaded);
+        tallies.retain(|_, tally| {
+            let tally = lock(tally);
+            tally.is_loaded && (is_wanted || !tally.is_tried)
+        });
         let walked = self.walk_by_time(&tallies, is_wanted).await;
-        for tally in tallies.values().filter(|tally| is_wanted || !lock(tally).stock.knows_ends()) {
-            lock(tally).stock.abandon_page();
+        for mut tally in tallies.values().map(|tally| lock(tally)) {
+            tally.is_tried |= !walked.as_ref().is_err_and(EngineError::is_retryable);
+            if is_wanted || !tally.stock.knows_ends() {
+                tally.stock.abandon_page();
+            }
         }
         match walked {
             _ if !is_wanted => return walked,
@@ -128,7 +138,10 @@ impl Census {
         }
         let Some(oldest) = times.into_iter().min() else { return Ok(()) };
         self.count(&walking, unreversed, CensusPlace::Unreversed).await?;
-        let mut edge = CensusPlace::Unreversed;
+        let live: Option<Vec<_>> = walking.values().map(|tally| lock(tally).stock.live_after).collect();
+        let mut edge = live.into_iter().flatten().max().map_or(CensusPlace::Unreversed, |time| {
+            CensusPlace::Ended(Reverse((time.plus(1), ExecutionId::from_parts(0, Uuid::nil()))))
+        });
         let (goal, mut allowance) =
             if is_wanted { (CensusPlace::End, saved) } else { (CensusPlace::AllEnded, UNASKED_MAX) };
         while edge != goal && allowance > 0 && is_wanted == env.meters.is_wanted() {

@@ -49,15 +49,14 @@ use tokio::sync::Notify;
 
 pub(crate) const MINUTE_MS: u64 = 60_000;
 
-/// The ends after which a node counts its ended executions although no reader wants them.
-const UNCOUNTED_ENDS_MAX: u64 = 1024;
-
 /// The counts of one partition.
 pub(crate) struct Tally {
     pub stock: Stock,
     /// The durable counts of ended executions. They are known once the partition `is_loaded`.
     pub history: Option<Arc<EndedCounts>>,
     pub is_loaded: bool,
+    /// True once a census has counted it, or has given it up.
+    pub is_tried: bool,
     pub traffic: Traffic,
     pub flows: newest::NewestFlows,
     /// The time at which its oldest undelivered post was stored.
@@ -84,10 +83,8 @@ pub(crate) struct Meters {
     pub namespaces: OnceLock<Vec<Namespace>>,
     /// True once a reader has wanted the stocks.
     wanted: AtomicBool,
-    /// The ends that the stocks have counted. It paces the storing of their counts.
+    /// The ends that the stocks have seen. It paces the storing of their counts.
     pub ends: AtomicU64,
-    /// The ends in partitions whose earlier ends were unknown.
-    uncounted_ends: AtomicU64,
     /// Wakes the census.
     pub census: Notify,
     /// Wakes the readers that wait for the census.
@@ -109,7 +106,6 @@ impl Meters {
             namespaces: OnceLock::new(),
             wanted: AtomicBool::new(false),
             ends: AtomicU64::new(0),
-            uncounted_ends: AtomicU64::new(0),
             census: Notify::new(),
             progress: Notify::new(),
             scraped: Notify::new(),
@@ -144,6 +140,7 @@ impl Meters {
             stock,
             history: None,
             is_loaded: false,
+            is_tried: false,
             traffic: Traffic::default(),
             flows: newest::NewestFlows::new(fresh),
             oldest_post: None,
@@ -153,11 +150,14 @@ impl Meters {
         tally
     }
 
-    /// Opens a loaded partition to the census.
-    pub fn loaded(&self, tally: &SharedTally, history: Option<Arc<EndedCounts>>) {
+    /// Opens a loaded partition to the census. No earlier owner has written after `written_until`.
+    pub fn loaded(&self, tally: &SharedTally, history: Option<Arc<EndedCounts>>, written_until: TimestampMs) {
         let mut tally = lock(tally);
+        if !tally.is_loaded && !tally.stock.is_exact() {
+            tally.stock = Stock::resume(&history.clone().unwrap_or_default(), Some(written_until));
+        }
         (tally.history, tally.is_loaded) = (history, true);
-        if self.is_wanted() || self.uncounted_ends.load(Ordering::Relaxed) >= UNCOUNTED_ENDS_MAX {
+        if self.is_wanted() {
             self.census.notify_one();
         }
     }
@@ -200,13 +200,6 @@ impl Meters {
 
     pub fn is_wanted(&self) -> bool {
         self.wanted.load(Ordering::Acquire)
-    }
-
-    /// Wakes the census once after many ends, so that the stored counts do not fall behind.
-    pub fn note_uncounted_end(&self) {
-        if self.uncounted_ends.fetch_add(1, Ordering::Relaxed) + 1 == UNCOUNTED_ENDS_MAX {
-            self.census.notify_one();
-        }
     }
 
     /// Starts the census, or lets it retry.

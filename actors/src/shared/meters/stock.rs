@@ -27,7 +27,7 @@ type Versions = BTreeMap<Uuid, Option<Arc<Execution>>>;
 /// A place in the census. It walks a partition either by id, or by time from its stored counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CensusPlace {
-    /// Before the first page. The executions of the stored counts lie here.
+    /// Before the first page. The executions of the stored counts lie here, and those that ended since the takeover.
     #[default]
     Start,
     /// In the walk by id.
@@ -129,6 +129,8 @@ pub(crate) struct Stock {
     pub edge: CensusPlace,
     /// The time up to which stored counts stand in for ended executions, in a walk by time.
     stored_until: Option<TimestampMs>,
+    /// The time after which each end was counted when it was made, in a walk by time.
+    pub live_after: Option<TimestampMs>,
     /// The changes since a page was asked for.
     meanwhile: Option<Versions>,
 }
@@ -138,15 +140,19 @@ impl Stock {
         Self { edge: if empty { CensusPlace::End } else { CensusPlace::Start }, ..Self::default() }
     }
 
-    /// Begins a walk by time, with its first page under way.
-    pub fn resume(stored: &EndedCounts) -> Self {
-        let mut stock = Self { ended: stored.clone(), stored_until: Some(stored.until), ..Self::default() };
+    /// Prepares a walk by time. The store must hold no end after `live_after`.
+    pub fn resume(stored: &EndedCounts, live_after: Option<TimestampMs>) -> Self {
+        let mut stock = Self { ended: stored.clone(), stored_until: Some(stored.until), live_after, ..Self::default() };
         stock.ended.unreversed.clear();
         for ((lane, state), count) in &stored.counts {
             stock.lanes.entry(lane.clone()).or_default().0.states[*state as usize] = *count;
         }
-        stock.begin_page();
         stock
+    }
+
+    /// Returns true if it is prepared for a walk from these counts, and has seen no page.
+    pub fn has_resumed(&self, stored: &EndedCounts) -> bool {
+        self.edge == CensusPlace::Start && self.stored_until == Some(stored.until)
     }
 
     pub fn is_exact(&self) -> bool {
@@ -162,6 +168,7 @@ impl Stock {
         match (self.stored_until, execution.ended_at()) {
             (None, _) => CensusPlace::Id(execution.id.uuid()),
             (_, None) => CensusPlace::Open(Reverse((execution.spec.created_at, execution.id))),
+            (_, Some(at)) if self.live_after.is_some_and(|after| at > after) => CensusPlace::Start,
             (Some(until), Some(at)) if at > until => CensusPlace::Ended(Reverse((at, execution.id))),
             _ if execution.is_unreversed() => CensusPlace::Unreversed,
             _ => CensusPlace::Start,
@@ -196,6 +203,7 @@ impl Stock {
         for (execution, by) in counted.into_iter().flatten().rev() {
             self.count(execution, by);
         }
+        self.new_ends += u64::from(new.is_some_and(|new| new.vector().is_terminal()));
         if let Some(meanwhile) = &mut self.meanwhile {
             meanwhile.insert(id, new.cloned());
         }
@@ -218,7 +226,6 @@ impl Stock {
             let count = self.limited.remove(&key).unwrap_or(0).saturating_add_signed(by);
             self.limited.extend((count > 0).then_some((key, count)));
         }
-        self.new_ends += u64::from(by > 0 && execution.vector().is_terminal());
         step(&mut self.timed, stored_due(execution).is_some());
         step(&mut self.suspended[execution.vector().blocking_reason() as usize], state == PublicState::Suspended);
         let is_unreversed = execution.is_unreversed();
@@ -269,6 +276,7 @@ impl Stock {
             if self.edge < place && place <= edge {
                 self.count(&execution, 1);
                 self.ended.count(&execution, 1);
+                self.new_ends += u64::from(execution.vector().is_terminal());
             }
         }
         self.edge = edge;

@@ -16,8 +16,9 @@ use std::sync::atomic::Ordering;
 /// They do so together, because a census reads the ends of all since the oldest counts.
 const ENDS_PER_ROUND: u64 = 16;
 
-#[derive(Default)]
 pub(super) struct History {
+    /// The latest time of a commit before the takeover.
+    written_until: TimestampMs,
     /// The record, with its staged changes.
     stored: Option<Arc<EndedCounts>>,
     /// The node's round in which it was last moved up.
@@ -25,6 +26,10 @@ pub(super) struct History {
 }
 
 impl History {
+    pub const fn new(written_until: TimestampMs) -> Self {
+        Self { written_until, stored: None, round: 0 }
+    }
+
     /// Adds the record to changes that are about to be staged, if it covers one of their executions.
     pub fn follow(&mut self, set: &mut ChangeSet) {
         let Some(stored) = &self.stored else { return };
@@ -46,7 +51,7 @@ impl History {
     /// Takes in the record that recovery found. The census may then begin.
     pub fn recover(&mut self, env: &Env, ledger: &Ledger, stored: Option<Arc<EndedCounts>>) {
         self.stored.clone_from(&stored);
-        env.meters.loaded(&ledger.tally, stored);
+        env.meters.loaded(&ledger.tally, stored, self.written_until);
     }
 
     /// Returns the change that makes the record cover all ends so far, once in each round. It must be staged.
@@ -55,7 +60,13 @@ impl History {
         let own = std::mem::take(&mut tally.stock.new_ends);
         let ends = env.meters.ends.fetch_add(own, Ordering::Relaxed) + own;
         let round = ends / (ENDS_PER_ROUND * u64::from(env.options.partitions.num_flow_partitions));
-        if round == self.round || !tally.stock.knows_ends() || env.format.in_force() < Format::FIVE {
+        if round == self.round || env.format.in_force() < Format::FIVE {
+            return None;
+        }
+        if !tally.stock.knows_ends() {
+            if !tally.is_tried {
+                env.meters.census.notify_one();
+            }
             return None;
         }
         let mut next = tally.stock.ended.clone();

@@ -140,9 +140,6 @@ fn count(env: &Env, Tally { stock, traffic, flows, history, .. }: &mut Tally, en
         match entry {
             Entry::Change { old, new, at } => {
                 stock.change(old.as_ref(), new.as_ref());
-                if !stock.knows_ends() && new.as_ref().is_some_and(|new| new.vector().is_terminal()) {
-                    env.meters.note_uncounted_end();
-                }
                 if let Some(failure) = new.as_ref().and_then(|new| traffic.change(old.as_deref(), new, at, labelled)) {
                     env.meters.failures.count(&failure, at);
                 }

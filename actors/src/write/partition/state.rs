@@ -118,7 +118,7 @@ impl State {
             ledger: Ledger::new(&args.env, &args.taken),
             ready: Ready::new(&args.env.options),
             backlog: Backlog::new(share),
-            history: History::default(),
+            history: History::new(args.taken.time),
             generated_keys: GeneratedKeys::default(),
             timers: Timers::new(args.env.options.due_window),
             env: args.env,
