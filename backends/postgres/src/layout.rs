@@ -14,7 +14,7 @@ const CLAIMS_BEFORE: &str = "(SELECT 0 AS partition, 0 AS seq, NULL::uuid[] AS i
     THEN @damaged('the format has changed; claims', 0, 1) END OFFSET 0)";
 
 /// Names the tables of one layout in a template.
-pub(crate) fn laid_out(template: &str, is_switched: bool) -> String {
-    let (heads, claims) = if is_switched { ("@heads", "@claims") } else { (HEADS_BEFORE, CLAIMS_BEFORE) };
+pub(crate) fn laid_out(template: &str, has_heads: bool) -> String {
+    let (heads, claims) = if has_heads { ("@heads", "@claims") } else { (HEADS_BEFORE, CLAIMS_BEFORE) };
     template.replace("{heads}", heads).replace("{claims}", claims)
 }

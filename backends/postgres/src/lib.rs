@@ -109,7 +109,7 @@ pub struct PostgresBackend {
     full: AtomicBool,
     place: Place,
     standings: Arc<Standings>,
-    switched: AtomicBool,
+    has_heads: AtomicBool,
     packs: Arc<Packs>,
     shapes: Shapes,
 }
@@ -152,7 +152,7 @@ impl PostgresBackend {
             place: Place::default(),
             standings: Arc::default(),
             shapes: Shapes::default(),
-            switched: false.into(),
+            has_heads: false.into(),
             packs: Arc::default(),
         })
     }

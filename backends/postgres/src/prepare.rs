@@ -6,7 +6,7 @@ use crate::errors;
 use crate::inspect::{self, Contents};
 use crate::pool::Transaction;
 use crate::read::Column;
-use crate::schema::{MARK, MIGRATIONS, SWITCHED, WITH_LEASES, format_of};
+use crate::schema::{MARK, MIGRATIONS, WITH_HEADS, WITH_LEASES, format_of};
 use leasehold_backend::{StoreError, StoreIdentity, StoreResult, SystemClock, upgrade};
 use leasehold_core::partition::PartitionConfig;
 use std::sync::atomic::Ordering::Relaxed;
@@ -54,7 +54,7 @@ pub(crate) async fn prepare(store: &PostgresBackend, config: &PartitionConfig) -
     };
     let born_format = born_format(store, &mut transaction).await?;
     transaction.commit().await?;
-    store.switched.store(version >= SWITCHED, Relaxed);
+    store.has_heads.store(version >= WITH_HEADS, Relaxed);
     for risk in server.risks().into_iter().chain(store.pools.dialer.address.risk()) {
         tracing::warn!(remedy = risk.mend, "{}", risk.what);
     }

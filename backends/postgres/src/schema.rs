@@ -13,6 +13,7 @@ pub(crate) const MIGRATIONS: &[&str] = &[
     include_str!("../migrations/0009_cluster.sql"),
     include_str!("../migrations/0010_format_4.sql"),
     include_str!("../migrations/0011_format_5.sql"),
+    include_str!("../migrations/0012_format_6.sql"),
 ];
 
 /// Returns the version that shuts out the programs of a store, or `None` if they need not stop for this one.
@@ -31,8 +32,11 @@ pub(crate) const WITH_KEPT: u32 = 3;
 /// The first version with the table of leases. It is the oldest that this program serves.
 pub(crate) const WITH_LEASES: u32 = 9;
 
+/// The first version with the tables `heads` and `claims`, which is that of format 5.
+pub(crate) const WITH_HEADS: u32 = 11;
+
 /// The first version of the newest format.
-pub(crate) const SWITCHED: u32 = 11;
+pub(crate) const SWITCHED: u32 = 12;
 
 /// Returns the format of a version. Formats 1 and 2 both count as 2.
 pub(crate) const fn format_of(version: i32) -> u32 {
@@ -40,7 +44,8 @@ pub(crate) const fn format_of(version: i32) -> u32 {
         ..=7 => 2,
         8 | 9 => 3,
         10 => 4,
-        11.. => 5,
+        11 => 5,
+        12.. => 6,
     }
 }
 

@@ -6,7 +6,7 @@
 
 use crate::binds::Binds;
 use crate::read::Column;
-use crate::schema::{SWITCHED, format_of};
+use crate::schema::{SWITCHED, WITH_HEADS, format_of};
 use crate::{PostgresBackend, errors, inspect, ownership};
 use leasehold_backend::upgrade::FORMAT_BEFORE_SWITCH;
 use leasehold_backend::{Clock as _, NodeRow, StoreError, StoreResult, SystemClock};
@@ -21,14 +21,14 @@ const LOCK: &str = "SET LOCAL lock_timeout = 500; SET LOCAL idle_in_transaction_
 /// The time in which commits run freely between two tries of the lock.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Reads the store's format and notes its layout. Also returns true if it is switched.
+/// Reads the store's format and notes its layout. Also returns true if it has `heads` and `claims`.
 pub(crate) async fn look(store: &PostgresBackend) -> StoreResult<(u32, bool)> {
     let rows = store.own_again(inspect::VERSION, Binds::default).await?;
     let row = rows.first().ok_or_else(|| errors::corrupt("migrations", "newest", "version", "no answer"))?;
     let version = Column::of(row, "migrations", &"newest").small_int(0, "version")?;
-    let is_switched = version >= SWITCHED.cast_signed();
-    store.switched.store(is_switched, Relaxed);
-    Ok((format_of(version).max(FORMAT_BEFORE_SWITCH), is_switched))
+    let has_heads = version >= WITH_HEADS.cast_signed();
+    store.has_heads.store(has_heads, Relaxed);
+    Ok((format_of(version).max(FORMAT_BEFORE_SWITCH), has_heads))
 }
 
 /// Switches the store, or returns the older nodes if one of them is not gone.

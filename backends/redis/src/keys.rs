@@ -114,9 +114,9 @@ impl Keys {
         format!("{}:{{s}}:meta", self.prefix).into_bytes()
     }
 
-    /// The nodes of format 5.
+    /// The nodes of format 6.
     pub(crate) fn nodes(&self) -> Vec<u8> {
-        format!("{}:{{s}}:leases5", self.prefix).into_bytes()
+        format!("{}:{{s}}:leases6", self.prefix).into_bytes()
     }
 
     /// Returns the key of the nodes' cards.
@@ -129,9 +129,10 @@ impl Keys {
         format!("{}:{{s}}:settings", self.prefix).into_bytes()
     }
 
-    /// The nodes of formats 1 to 4.
-    pub(crate) fn older_nodes(&self) -> [Vec<u8>; 4] {
-        ["nodes", "roster", "members", "leases"].map(|name| format!("{}:{{s}}:{name}", self.prefix).into_bytes())
+    /// The nodes of formats 1 to 5.
+    pub(crate) fn older_nodes(&self) -> [Vec<u8>; 5] {
+        ["nodes", "roster", "members", "leases", "leases5"]
+            .map(|name| format!("{}:{{s}}:{name}", self.prefix).into_bytes())
     }
 }
 

@@ -60,7 +60,7 @@ pub(crate) async fn format(store: &RedisBackend) -> StoreResult<u32> {
 #[async_trait]
 impl Upgrade for RedisBackend {
     async fn shut_out(&self, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
-        let [first, second, third, _] = self.keys.older_nodes();
+        let [first, second, third, ..] = self.keys.older_nodes();
         bar(self, Function::ShutOut.call(&[&self.keys.meta(), &first, &second, &third]), gone).await
     }
 

@@ -13,8 +13,10 @@ impl Format {
     pub const FOUR: Self = Self(4);
     /// The format of version 0.3.0.
     pub const FIVE: Self = Self(5);
+    /// The format of version 0.4.0.
+    pub const SIX: Self = Self(6);
     /// The newest format that this build writes.
-    pub const NEWEST: Self = Self::FIVE;
+    pub const NEWEST: Self = Self::SIX;
 
     /// Wraps the number that a store reports.
     pub const fn new(number: u32) -> Self {

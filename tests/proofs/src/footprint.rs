@@ -44,9 +44,10 @@ pub(super) async fn run(args: &Footprint) -> Fallible {
     let ends = executions + f64::from(CONFIG.num_flow_partitions);
     for (table, [rows, bytes]) in new {
         let [old_rows, old_bytes] = old.get(&table).copied().unwrap_or_default();
+        // Both programs write the counts at heartbeats, so their number differs from run to run.
         let counts = if table == "kept" { (ends / ENDS_PER_COUNTS).floor() } else { 0.0 };
-        report.must(&format!("{table}_rows"), rows, "rows", ..=old_rows + counts);
-        report.must(&format!("{table}_bytes"), bytes, "bytes", ..=old_bytes + counts * BYTES_OF_COUNTS);
+        report.must(&format!("{table}_rows"), rows, "rows", ..=counts.max(old_rows));
+        report.must(&format!("{table}_bytes"), bytes, "bytes", ..=(counts * BYTES_OF_COUNTS).max(old_bytes));
     }
     report.verdict()
 }
@@ -74,8 +75,7 @@ async fn writes(program: &Path, count: u32) -> Fallible<BTreeMap<String, [f64; 2
         engine.complete(&task.claimed.handle(store), Some("done".into())).await?;
     }
     node.end(Signal::TERM).await?;
-    // From format 5 on, `blob_rows` takes what `blobs` took.
-    let sums = "SELECT replace(name, 'blob_rows', 'blobs'), count(*), sum(bytes) FROM bench_writes GROUP BY 1";
+    let sums = "SELECT name, count(*), sum(bytes) FROM bench_writes GROUP BY name";
     let rows: Vec<(String, i64, i64)> = sqlx::query_as(sums).fetch_all(&mut connection).await?;
     connection.close().await?;
     Ok(rows.into_iter().map(|(table, rows, bytes)| (table, [rows as f64, bytes as f64])).collect())

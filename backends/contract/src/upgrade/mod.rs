@@ -1,4 +1,4 @@
-//! Upgrades a store: [`run`] converts formats 1 and 2, and [`switch`] takes format 3 or 4 to format 5.
+//! Upgrades a store: [`run`] converts formats 1 and 2, and [`switch`] takes format 3, 4 or 5 to format 6.
 //!
 //! # Model
 //!
@@ -26,7 +26,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// The format of a new store, and of one that is switched.
-pub const FORMAT: u32 = 5;
+pub const FORMAT: u32 = 6;
 
 /// The oldest format that this program serves beside older ones, until the [`switch`].
 pub const FORMAT_BEFORE_SWITCH: u32 = 3;

@@ -9,12 +9,12 @@ use sqlx::postgres::PgRow;
 use std::sync::atomic::Ordering::Relaxed;
 
 impl PostgresBackend {
-    /// Returns true if the store had format 5 when this process last looked.
-    pub(crate) fn is_switched(&self) -> bool {
-        self.switched.load(Relaxed)
+    /// Returns true if the store had format 5 or a later one when this process last looked.
+    pub(crate) fn has_heads(&self) -> bool {
+        self.has_heads.load(Relaxed)
     }
 
-    /// Runs a repeatable statement. The template gets true after the switch; name and number tell it from others.
+    /// Runs a repeatable statement. The template gets true from format 5 on; name and number tell it from others.
     pub(crate) async fn read_made(
         &self,
         (name, number): (&'static str, u32),
@@ -23,16 +23,16 @@ impl PostgresBackend {
     ) -> StoreResult<Vec<PgRow>> {
         Counters::add(&self.counters.reads, 1);
         loop {
-            let is_switched = self.is_switched();
-            let template = || laid_out(&template(is_switched), is_switched);
-            let text = self.texts.made_of(name, number << 1 | u32::from(is_switched), template);
+            let has_heads = self.has_heads();
+            let template = || laid_out(&template(has_heads), has_heads);
+            let text = self.texts.made_of(name, number << 1 | u32::from(has_heads), template);
             let rows = self.pools.readers.repeatable(&text, &binds).await;
             // A failover may also lose the switch, and the tables with it.
             if !matches!(rows, Err(StoreError::Corrupt(_) | StoreError::Permanent { .. })) {
                 return rows;
             }
             match Box::pin(switch::look(self)).await {
-                Ok((_, now)) if now != is_switched => {}
+                Ok((_, now)) if now != has_heads => {}
                 Err(busy @ StoreError::Busy { .. }) => return Err(busy),
                 _ => return rows,
             }

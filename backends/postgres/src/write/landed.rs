@@ -42,7 +42,7 @@ pub(crate) async fn landed(store: &PostgresBackend, committer: usize, batch: &Ba
     if parts.contains(&true) {
         store.standings().note_applied(committer, batch);
     } else if steps == 1 {
-        let template = |is_switched| if is_switched { TAKE_BACK } else { TAKE_BACK_NODE }.to_owned();
+        let template = |has_heads| if has_heads { TAKE_BACK } else { TAKE_BACK_NODE }.to_owned();
         let binds = || {
             let mut binds = head();
             binds.int(seq);

@@ -65,7 +65,7 @@ impl Commits for PostgresBackend {
     }
 
     fn committers_of(&self, _: Partition) -> Range<usize> {
-        0..if self.is_switched() { self.committers_max() } else { 1 }
+        0..if self.has_heads() { self.committers_max() } else { 1 }
     }
 
     fn commits_are_cheap(&self) -> bool {

@@ -141,6 +141,18 @@ async fn a_node_keeps_its_count_and_its_unknown_outcome_through_a_switch_by_anot
 }
 
 #[tokio::test]
+async fn a_node_on_format_5_has_all_committers_before_and_after_the_switch() {
+    let place = Place::of_format(5).await;
+    let mut engine = engine(&place).await;
+    assert_eq!(engine.store.committers_of(Partition::flow(1)), 0..4);
+    assert_eq!(engine.store.format().await.unwrap(), 5);
+    assert_eq!(engine.store.committers_of(Partition::flow(1)), 0..4);
+    assert_eq!(commit(&mut engine, 3, 1, 0).await, Applied);
+    place.open(&engine.clock).await.unwrap().switch_format(&[]).await.unwrap();
+    assert_eq!(commit(&mut engine, 3, 1, 1).await, Applied);
+}
+
+#[tokio::test]
 async fn before_the_switch_a_commit_is_fenced_by_the_row_of_its_node() {
     let place = Place::of_format(4).await;
     let mut engine = engine(&place).await;

@@ -8,9 +8,13 @@ use leasehold_core::command::CreateExecution;
 use leasehold_core::partition::PartitionConfig;
 use sqlx::{AssertSqlSafe, Executor};
 
-/// Returns the statement with which a program of format 3 or 4 registers a node.
+/// Returns the statement with which a program of format 3, 4 or 5 registers a node.
 fn registration(format: u32, row: &NodeRow) -> AssertSqlSafe<String> {
-    let program = if format == 3 { 9 } else { 10 };
+    let program = match format {
+        3 => 9,
+        4 => 10,
+        _ => 11,
+    };
     AssertSqlSafe(format!(
         "WITH added AS (INSERT INTO nodes (node, expires_at, dead, commit_seq, fence, time, format, program) \
             VALUES ('{}', {}, false, 0, 0, 0, 3, {program}) RETURNING node, expires_at) \
@@ -26,10 +30,14 @@ impl Older for Place {
         store.prepare(&PartitionConfig::default()).await.unwrap();
         store.close().await;
         let back = "DROP FUNCTION refuse_older_program, keep_heads CASCADE; DROP TABLE heads, claims CASCADE; \
-            DELETE FROM migrations WHERE version > 10";
+            DELETE FROM migrations WHERE version > 11";
         let rest = match format {
-            3 => "DELETE FROM migrations WHERE version = 10",
-            _ => include_str!("../../migrations/0010_format_4.sql"),
+            3 => "DELETE FROM migrations WHERE version > 9",
+            4 => concat!(
+                "DELETE FROM migrations WHERE version > 10;",
+                include_str!("../../migrations/0010_format_4.sql")
+            ),
+            _ => include_str!("../../migrations/0011_format_5.sql"),
         };
         place.execute(back).await;
         place.execute(rest).await;
@@ -66,7 +74,7 @@ leasehold_backend_suite::with_membership!(Place);
 
 #[tokio::test]
 async fn the_switch_does_not_wait_for_a_backup() {
-    for format in [3, 4] {
+    for format in [3, 4, 5] {
         let place = Place::of_format(format).await;
         let (engine, mut backup) = (Engine::at(&place).await, place.raw().await);
         backup

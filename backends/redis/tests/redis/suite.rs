@@ -38,7 +38,11 @@ macro_rules! suite_on {
                 async fn register_older(&self, format: u32, row: &NodeRow) -> bool {
                     let mut raw = Raw::to(&self.0, "s").await;
                     let mut put = redis::cmd("HSET");
-                    put.arg(raw.system_key(if format == 3 { "members" } else { "leases" }));
+                    put.arg(raw.system_key(match format {
+                        3 => "members",
+                        4 => "leases",
+                        _ => "leases5",
+                    }));
                     put.arg(row.node.to_string()).arg(format!("{} 0", row.expires_at.0));
                     raw.refusal(&put).await.inspect(|error| assert_eq!(error.code(), Some("WRONGTYPE"))).is_none()
                 }

@@ -18,7 +18,8 @@ pub trait Extension: bincode::Encode + bincode::Decode<()> {
 const fn first_format(tag: u16) -> Format {
     match tag {
         1..=3 | 10 | 20..=26 | 30..=32 | 50 | 60 | 61 | 75 | 80..=83 => Format::FOUR,
-        _ => Format::FIVE,
+        62..=66 | 100 | 110..=113 | 120 | 121 | 130..=132 | 140..=144 | 150 | 151 | 170 | 185..=187 => Format::FIVE,
+        _ => Format::SIX,
     }
 }
 

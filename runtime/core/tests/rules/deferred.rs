@@ -198,9 +198,10 @@ fn format_4_stores_its_own_commands_and_no_later_one() {
     for defer in [stored(&Later::<false>), stored(&Later::<true>)].into_iter().flat_map(ways) {
         let command = defer.into_command();
         refused(command.check_format(Format::FOUR), "unavailable");
-        command.check_format(Format::FIVE).unwrap();
+        refused(command.check_format(Format::FIVE), "unavailable");
+        command.check_format(Format::SIX).unwrap();
         let error = refused(w.run(Admitted { execution_id, ticket: None, command }), "unavailable");
-        assert!(w.last.is_empty() && error.to_string().contains("needs format 5"), "{error}");
+        assert!(w.last.is_empty() && error.to_string().contains("needs format 6"), "{error}");
     }
     let apply = ApplyEffects { home: HOME, effects: vec![Effect::Command(stored(&Later::<false>))] };
     refused(apply.into_command().check_format(Format::FOUR), "unavailable");

@@ -74,7 +74,7 @@ impl World {
     /// Checks that older formats refuse a command that writes the tagged record, and that the newest keeps the tag.
     fn keeps_tag(&mut self, key: &RecordKey, operation: impl Operation + Clone) {
         let before = self.reload(key);
-        for format in [Format::THREE, Format::FOUR] {
+        for format in [Format::THREE, Format::FOUR, Format::FIVE] {
             let mut world = self.clone();
             world.format = format;
             let older = world.decide(&operation.clone().into_command());
@@ -195,7 +195,9 @@ fn a_record_needs_the_format_of_its_newest_tag() {
     assert_eq!(extensions.first_format(), Format::THREE);
     extensions.set(&Count::<83>(1)).unwrap();
     assert_eq!(extensions.first_format(), Format::FOUR);
-    // Format 4 has left this number free.
-    extensions.set(&Count::<4>(1)).unwrap();
+    extensions.set(&Count::<187>(1)).unwrap();
     assert_eq!(extensions.first_format(), Format::FIVE);
+    // Formats 4 and 5 have left this number free.
+    extensions.set(&Count::<4>(1)).unwrap();
+    assert_eq!(extensions.first_format(), Format::SIX);
 }

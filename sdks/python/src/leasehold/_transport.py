@@ -17,7 +17,7 @@ from ._io import AsyncIo, BlockingIo, Io, Proxy, Unanswered, tls
 from ._values import Json, dumps
 from .errors import LeaseholdError, OutcomeUnknown, Refused, Unreachable
 
-VERSION = "0.3.0"
+VERSION = "0.4.0"
 
 DEADLINE = 30
 """The seconds that one address has to answer."""

@@ -8,7 +8,7 @@ import { type ForwardProxy, readProxy } from "./proxy.js";
 import { diagnose, fetchTransport, nodeTransport, type Reply, type Transport } from "./transport.js";
 import type { Answer, Arguments, Operation, Wire } from "./types.js";
 
-export const VERSION = "0.3.0";
+export const VERSION = "0.4.0";
 
 export interface ConnectionOptions {
   /** One address, or several with commas between them. The default is `LEASEHOLD_URL`, then `http://127.0.0.1:7420`. */

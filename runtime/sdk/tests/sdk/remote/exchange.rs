@@ -167,7 +167,7 @@ async fn a_handle_is_short_only_where_no_older_node_can_get_it() {
         cluster.settle = std::time::Duration::from_millis(1);
         env.clustered(cluster)
     };
-    for (format, is_short) in [(5, true), (4, false)] {
+    for (format, is_short) in [(6, true), (5, true), (4, false)] {
         let site = Site::start_as(MemoryStore::new().of_format(format), in_cluster).await;
         let row = site.claimed("a", 1).await.remove(0);
         assert_eq!(row[1].as_str().unwrap().len() == 100, is_short);
