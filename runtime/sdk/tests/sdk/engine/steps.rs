@@ -68,6 +68,19 @@ async fn order(Payload(order): Payload<Order>, steps: Steps) -> Result<Json<Stri
 }
 
 #[tokio::test]
+async fn floats_keep_their_last_digit_through_a_payload_a_step_and_a_result() {
+    let rig = Rig::start().await;
+    let echo = |Payload(floats): Payload<Vec<f64>>, steps: Steps| async move {
+        Ended::Ok(Json(steps.run("copy", |_| ok(floats.clone())).await?))
+    };
+    rig.worker().on("echo", echo).start().await.unwrap();
+    let floats: Vec<_> = (0..10_000).map(|number| f64::from(number) * 1.1 / 7.0).collect();
+    let id = rig.client.submit_json("echo", &floats).await.unwrap().execution_id;
+    let result = rig.outcome(id).await.json::<Vec<f64>>().unwrap();
+    assert!(result == floats, "a float has changed");
+}
+
+#[tokio::test]
 async fn a_handler_borrows_its_payload_in_bodies_and_children() {
     let rig = Rig::start().await;
     let pack = |Payload(item): Payload<Item>| async move { Json(item.id * 10) };
