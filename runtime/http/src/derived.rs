@@ -11,22 +11,24 @@ use crate::serve::{Closing, blocks};
 use crate::trace::Traced;
 use crate::verbatim::{self, NewWork, RawFields};
 use axum::extract::{FromRequest, FromRequestParts, Request, State};
+use axum::response::{IntoResponse, Response};
 use axum::{Extension, Json};
 use futures::TryStream;
-use futures::future::{Either, select};
+use futures::future::{BoxFuture, Either, select};
 use leasehold_contract as contract;
 use leasehold_operations::{Operation, named};
 use leasehold_wire::openapi::{Endpoint, NamespaceQuery};
 use leasehold_wire::{AddressQuery, SendToActorAnswer};
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
+use std::any::Any;
 use std::collections::BTreeMap;
 use std::pin::pin;
 
 macro_rules! route {
     (call send_to_actor($args:ident) -> $outcome:ident, $row:ident, $routes:ident) => {
         let handler = move |State(api): State<Api>, trace: Traced, request: Request| async move {
-            let args = arguments($row, request, &api).await?;
+            let args = given($row, request, &api).await?.read()?;
             crate::actors::send(&api, &trace, args).await.map(Json)
         };
         $routes.mount($row, Endpoint::of($row).typed::<contract::$args, SendToActorAnswer>(), handler);
@@ -34,7 +36,7 @@ macro_rules! route {
     (feed $name:ident($args:ident) -> $outcome:ident, $row:ident, $routes:ident) => {
         let handler = move |State(api): State<Api>, request: Request| async move {
             let seat = Seat::take(&request)?;
-            let mut args = arguments($row, request, &api).await?;
+            let mut args = given($row, request, &api).await?.read()?;
             seat.resume::<contract::$args, <contract::$outcome as TryStream>::Ok>(&mut args)?;
             seat.serve::<contract::$args, _>(api.engine.$name(args).await)
         };
@@ -42,18 +44,14 @@ macro_rules! route {
         $routes.mount($row, endpoint.streamed(), handler);
     };
     ($kind:ident $name:ident($args:ident) -> $outcome:ident, $row:ident, $routes:ident) => {
-        let handler = move |State(api): State<Api>, request: Request| async move {
-            let closing = request.extensions().get::<Closing>().filter(|_| blocks(request.uri())).cloned();
-            let mut args = arguments::<contract::$args>($row, request, &api).await?;
-            crate::schedules::check_policies(&mut args)?;
-            verbatim::check_policies(&mut args)?;
-            verbatim::expand_policies(&mut args);
-            match select(api.engine.$name(args), pin!(stopped(closing))).await {
-                Either::Left((outcome, _)) => outcome.map(Json).map_err(Refusal::from),
-                Either::Right((refusal, _)) => Err(refusal),
-            }
-        };
-        $routes.mount($row, Endpoint::of($row).typed::<contract::$args, contract::$outcome>(), handler);
+        let endpoint = Endpoint::of($row).typed::<contract::$args, contract::$outcome>();
+        mount_call($routes, $row, endpoint, |api, given| {
+            Box::pin(async move {
+                let mut args: contract::$args = given.read()?;
+                prepare_policies(&mut args)?;
+                Ok(Json(api.engine.$name(args).await?).into_response())
+            })
+        });
     };
 }
 
@@ -78,27 +76,33 @@ impl Requested for Map<String, Value> {
     }
 }
 
+/// Reads the arguments of one operation, and calls the engine.
+type Call = fn(&Api, Given) -> BoxFuture<'_, Result<Response, Refusal>>;
+
+/// Adds a route with one response. All such routes share this handler, so it is compiled once.
+fn mount_call(routes: &mut Routes, row: &'static Operation, endpoint: Endpoint, call: Call) {
+    routes.mount(row, endpoint, move |State(api): State<Api>, request: Request| async move {
+        let closing = request.extensions().get::<Closing>().filter(|_| blocks(request.uri())).cloned();
+        let given = given(row, request, &api).await?;
+        match select(call(&api, given), pin!(stopped(closing))).await {
+            Either::Left((response, _)) => response,
+            Either::Right((refusal, _)) => Err(refusal),
+        }
+    });
+}
+
+/// Checks and expands the policies among the arguments.
+fn prepare_policies(args: &mut dyn Any) -> Result<(), Refusal> {
+    crate::schedules::check_policies(args)?;
+    verbatim::check_policies(args)?;
+    verbatim::expand_policies(args);
+    Ok(())
+}
+
 /// Returns the answer of a blocking read once the server stops.
 async fn stopped(closing: Option<Closing>) -> Refusal {
     Closing::closed(closing.map(Extension)).await;
     contract::EngineError::ResourceExhausted { pool: "draining", max: 0, retry_after_ms: Some(1000) }.into()
-}
-
-/// Reads the arguments from the path, and from the query of a `GET` or `DELETE`, or else the body.
-async fn arguments<A: DeserializeOwned>(row: &Operation, request: Request, api: &Api) -> Result<A, Refusal> {
-    let fields = match given(row, request, api).await? {
-        Given::Query(uri) => return query::read(&uri).map(|read| read.0),
-        Given::Text(json) => return verbatim::read(&json),
-        Given::Fields(fields) => fields,
-    };
-    let mut track = serde_path_to_error::Track::new();
-    let fields = serde_path_to_error::Deserializer::new(fields, &mut track);
-    let read = leasehold_input::known_fields(fields, "field", IGNORED)
-        .map_err(|(_, unknown)| Refusal::invalid_input(unknown.to_string()))?;
-    read.map_err(|error| match track.path().to_string().as_str() {
-        "." => Refusal::invalid_input(error.to_string()),
-        path => Refusal::invalid_input(format!("{path}: {error}")),
-    })
 }
 
 /// The arguments of a request, before they have a type.
@@ -108,7 +112,31 @@ enum Given {
     Text(Vec<u8>),
 }
 
-/// Returns the query or the body, joined with the parameters of the path.
+impl Given {
+    fn read<A: DeserializeOwned>(self) -> Result<A, Refusal> {
+        let fields = match self {
+            Self::Query(uri) => return query::read(&uri).map(|read| read.0),
+            Self::Text(json) => return verbatim::read(&json),
+            Self::Fields(fields) => fields,
+        };
+        let mut track = serde_path_to_error::Track::new();
+        let fields = serde_path_to_error::Deserializer::new(fields, &mut track);
+        match leasehold_input::known_fields(fields, "field", IGNORED) {
+            Ok(Ok(args)) => Ok(args),
+            Ok(Err(error)) => Err(invalid_field(&track.path(), &error)),
+            Err((_, unknown)) => Err(Refusal::invalid_input(unknown.to_string())),
+        }
+    }
+}
+
+fn invalid_field(path: &serde_path_to_error::Path, error: &serde_json::Error) -> Refusal {
+    match path.to_string().as_str() {
+        "." => Refusal::invalid_input(error.to_string()),
+        path => Refusal::invalid_input(format!("{path}: {error}")),
+    }
+}
+
+/// Returns the query of a `GET` or `DELETE`, or else the body, joined with the parameters of the path.
 async fn given(row: &Operation, request: Request, api: &Api) -> Result<Given, Refusal> {
     let (mut parts, body) = request.into_parts();
     let Segments::<BTreeMap<String, String>>(mut path) = Segments::from_request_parts(&mut parts, api).await?;

@@ -53,7 +53,7 @@ pub fn known_fields<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
 ) -> Result<Result<T, D::Error>, (String, InputError)> {
     let mut place = None;
     let read = check(deserializer, what, ignored, &mut erased::into(&mut place))?;
-    Ok(read.map(|()| erased::taken(place)))
+    Ok(read.map(|()| erased::take(&mut place)))
 }
 
 /// Does the work of [`known_fields`], with one copy for all types.
@@ -78,7 +78,7 @@ pub(crate) fn check<'de, D: Deserializer<'de>>(
 fn refuse(path: &[Step], what: &str, name: &str, reader: &mut Reader<'_, '_>) -> (String, InputError) {
     let known = Cell::new(&[][..]);
     // The probe has no values to offer, so it always ends in an error.
-    drop(reader(&mut <dyn erased_serde::Deserializer>::erase(Probe { path, known: &known })));
+    drop(erased::read(Probe { path, known: &known }, reader));
     (spelled(path), unknown(what, name, known.get()))
 }
 
