@@ -4,7 +4,8 @@
 //!
 //! * **any text**: no space at the end of a line;
 //! * **Rust** ([`rust`]): module doc first, at most 500 lines, no module named after nothing,
-//!   no waiting by the clock in tests, no doc comment that opens as a question, no raw markup in a page;
+//!   no waiting by the clock in tests, no doc comment that opens as a question, no raw markup in a page,
+//!   no `#[async_trait]` on the engine's implementations;
 //! * **the product's Rust** ([`circles`]): no circle of imports, and no import from a higher layer of `actors`;
 //! * **Rust, SQL, Lua, TOML** ([`marks`]): no sign of unfinished work;
 //! * **SQL, Lua** ([`script`]): opened by a comment, migrations numbered;

@@ -10,7 +10,6 @@ pub use leasehold_fleet::{
 use crate::engine::EngineHandle;
 use crate::services::leases::work::worker_spec;
 use crate::write::dispatcher::{DispatcherHandle, WorkerKey};
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use leasehold_backend::{Clock, Entropy};
 use leasehold_contract::{
@@ -21,6 +20,7 @@ use leasehold_core::command::{EnlistWorker, Minted};
 use leasehold_core::record::Holder;
 use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, Host, Intake, RunsHandlers};
+use leasehold_macros::async_impl;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -51,7 +51,7 @@ impl RunsHandlers for EngineHandle {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Host for EngineHandle {
     fn engine(&self) -> &dyn Engine {
         self
@@ -151,7 +151,7 @@ struct StandingCredits {
     key: Option<WorkerKey>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Intake for StandingCredits {
     fn grant(&self, credits: u32) {
         if let Some(key) = self.key {

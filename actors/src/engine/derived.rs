@@ -33,7 +33,7 @@ macro_rules! implement {
         $($(#[doc = $doc:literal])* $kind:ident $name:ident($args:ident) -> $outcome:ident:
             $method:ident $path:literal $attributes:tt;)*
     })*) => {$(
-        #[async_trait::async_trait]
+        #[leasehold_macros::async_impl]
         impl contract::$trait for EngineHandle {$(
             async fn $name(&self, args: contract::$args) -> EngineResult<contract::$outcome> {
                 call!($kind $attributes $concern $name, self, args).await

@@ -1,9 +1,9 @@
 //! Implements the maintenance operations, which concern the whole engine.
 
 use crate::engine::EngineHandle;
-use async_trait::async_trait;
 use leasehold_contract::{Capabilities, EngineResult, Identity, Maintenance, Prepared, Version};
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use std::time::Duration;
 use tracing::instrument;
 
@@ -21,7 +21,7 @@ const fn number(text: &str) -> u32 {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Maintenance for EngineHandle {
     /// An engine runs only on a store its node has prepared, so a repeat finds
     /// nothing to do; it still checks that the store is the one it was.

@@ -1,9 +1,9 @@
 //! Compares the index entries with the records, one partition at a time.
 
 use crate::backend::MemoryBackend;
-use async_trait::async_trait;
 use leasehold_backend::{AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::record::RecordKey;
+use leasehold_macros::async_impl;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -16,7 +16,7 @@ const fn execution_of(key: &RecordKey) -> Option<Uuid> {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Audits for MemoryBackend {
     async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage> {
         self.read(|data| {

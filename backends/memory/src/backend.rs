@@ -4,7 +4,6 @@ use crate::data::{Data, MemoryStore};
 use crate::inbox::{self, InboxRows};
 use crate::partition::PartitionData;
 use crate::plan::FaultPlan;
-use async_trait::async_trait;
 use leasehold_backend::{
     Batch, Clock, Commits, DueEntry, Hints, Inbox, InboxEntry, KeyPage, Lifecycle, Membership, NodeRow, Ownership,
     PAGE_MAX, Part, PartOutcome, Queues, ReadyGroup, Scans, StoreError, StoreIdentity, StoreResult, Taken, kept_bounds,
@@ -16,6 +15,7 @@ use leasehold_core::ids::{ExecutionId, LaneId, NodeId};
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::{Execution, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -179,7 +179,7 @@ pub(crate) fn take(
     Ok(taken)
 }
 
-#[async_trait]
+#[async_impl]
 impl Lifecycle for MemoryBackend {
     fn tag(&self) -> BackendTag {
         BackendTag::Memory
@@ -213,7 +213,7 @@ impl Lifecycle for MemoryBackend {
     async fn close(&self) {}
 }
 
-#[async_trait]
+#[async_impl]
 impl Ownership for MemoryBackend {
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
         self.ownership(|data| {
@@ -251,7 +251,7 @@ impl Ownership for MemoryBackend {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Commits for MemoryBackend {
     fn committers(&self) -> usize {
         self.store.with(|data| data.committers)
@@ -281,7 +281,7 @@ impl Commits for MemoryBackend {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Queues for MemoryBackend {
     async fn ready_groups(
         &self,
@@ -312,7 +312,7 @@ impl Queues for MemoryBackend {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Scans for MemoryBackend {
     fn joint_reads(&self) -> Option<&dyn leasehold_backend::JointReads> {
         self.store.with(|data| data.reads_jointly).then_some(self)
@@ -377,7 +377,7 @@ impl Scans for MemoryBackend {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Inbox for MemoryBackend {
     async fn inbox(&self, after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>> {
         let entries = |inbox: &InboxRows| inbox.page(after, page(limit));

@@ -2,10 +2,10 @@
 
 use crate::backend::{MemoryBackend, page, resolve};
 use crate::partition::PartitionData;
-use async_trait::async_trait;
 use leasehold_backend::{HeadLimits, HeadPages, JointReads, ReadyGroup, StoreResult, kept_bounds};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
+use leasehold_macros::async_impl;
 use std::sync::Arc;
 
 fn head(partition: Option<&PartitionData>, limits: &HeadLimits) -> StoreResult<HeadPages> {
@@ -23,7 +23,7 @@ fn head(partition: Option<&PartitionData>, limits: &HeadLimits) -> StoreResult<H
     Ok(head)
 }
 
-#[async_trait]
+#[async_impl]
 impl JointReads for MemoryBackend {
     async fn read_heads(&self, partitions: &[Partition], limits: &HeadLimits) -> StoreResult<Vec<HeadPages>> {
         self.read(|data| partitions.iter().map(|partition| head(data.partitions.get(partition), limits)).collect())

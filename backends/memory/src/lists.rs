@@ -3,7 +3,6 @@
 use crate::backend::{MemoryBackend, dangling, page};
 use crate::fault::Damage;
 use crate::partition::PartitionData;
-use async_trait::async_trait;
 use leasehold_backend::{Ended, ExpiredLease, ExpiredLeaseCursor, Lists, LoggedEvent, StoreResult, StoredIndex};
 use leasehold_core::error::EngineError;
 use leasehold_core::event::EventId;
@@ -11,13 +10,14 @@ use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Attempt, AttemptKey, Execution, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use uuid::Uuid;
 
-#[async_trait]
+#[async_impl]
 impl Lists for MemoryBackend {
     async fn list_executions(
         &self,

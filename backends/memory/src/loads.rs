@@ -2,10 +2,10 @@
 
 use crate::backend::MemoryBackend;
 use crate::data::Data;
-use async_trait::async_trait;
 use leasehold_backend::{Loaded, Loads, StoreResult, Wanted};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, RecordKey};
+use leasehold_macros::async_impl;
 use std::sync::atomic::Ordering;
 
 impl MemoryBackend {
@@ -33,7 +33,7 @@ fn find(data: &Data, partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Loads for MemoryBackend {
     async fn load(&self, partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {
         self.begin_load(keys)?;

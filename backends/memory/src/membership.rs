@@ -3,11 +3,11 @@
 use crate::backend::{MemoryBackend, take};
 use crate::data::Data;
 use crate::partition::PartitionData;
-use async_trait::async_trait;
 use leasehold_backend::{Membership, Owner, Roster, Setting, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 
 fn roster(data: &Data, now: TimestampMs) -> Roster {
     let has_inbox = data.inbox.as_ref().is_some_and(|inbox| !inbox.page(None, 1).is_empty());
@@ -18,7 +18,7 @@ fn owner((partition, stored): (&Partition, &PartitionData)) -> Option<Owner> {
     Some(Owner { partition: *partition, node: stored.owner?, epoch: stored.head.epoch })
 }
 
-#[async_trait]
+#[async_impl]
 impl Membership for MemoryBackend {
     async fn publish_card(&self, node: NodeId, card: &[u8]) -> StoreResult<()> {
         self.ownership(|data| {

@@ -76,12 +76,12 @@ pub use options::PostgresOptions;
 pub use stats::{RecordedCommit, Stats};
 pub use timeouts::Timeouts;
 
-use async_trait::async_trait;
 use binds::Binds;
 use leasehold_backend::{Clock, Lifecycle, NodeRow, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::handle::BackendTag;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use open::Pools;
 use place::Place;
 use pool::{Pool, Transaction};
@@ -242,7 +242,7 @@ impl PostgresBackend {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Lifecycle for PostgresBackend {
     fn tag(&self) -> BackendTag {
         BackendTag::Postgres

@@ -5,10 +5,10 @@ use crate::lease::{self, now_ms};
 use crate::read::Column;
 use crate::takeover::Taker;
 use crate::{PostgresBackend, errors};
-use async_trait::async_trait;
 use leasehold_backend::{Member, Membership, NodeRow, Owner, Roster, Setting, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use sqlx::postgres::PgRow;
 
 /// Stores a card. It locks the row of the lease, so like a heartbeat it does not wait for the disk.
@@ -37,7 +37,7 @@ const REPLACE_SETTING: &str =
 
 const READ_SETTING: &str = "SELECT value FROM @settings WHERE name = ?";
 
-#[async_trait]
+#[async_impl]
 impl Membership for PostgresBackend {
     async fn publish_card(&self, node: NodeId, card: &[u8]) -> StoreResult<()> {
         let published = self.own_again(PUBLISH, || {

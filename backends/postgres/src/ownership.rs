@@ -11,11 +11,11 @@ use crate::schema::{MIGRATIONS, SWITCHED, WITH_LEASES};
 use crate::takeover::Taker;
 use crate::write::number;
 use crate::{PostgresBackend, errors};
-use async_trait::async_trait;
 use leasehold_backend::{Membership, NodeRow, Ownership, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use sqlx::postgres::PgRow;
 
 /// The time.
@@ -68,7 +68,7 @@ fn time_of(rows: &[PgRow]) -> StoreResult<Option<TimestampMs>> {
     rows.first().map(|row| Column::of(row, "nodes", &"now").int(0, "now").map(TimestampMs)).transpose()
 }
 
-#[async_trait]
+#[async_impl]
 impl Ownership for PostgresBackend {
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
         let ttl = number("lease time", ttl_ms)?;

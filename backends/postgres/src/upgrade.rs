@@ -5,10 +5,10 @@ use crate::pool::Transaction;
 use crate::read::Column;
 use crate::schema::{MIGRATIONS, UNCONVERTED, WITH_LEASES, shutting_out};
 use crate::{PostgresBackend, inspect, ownership, prepare};
-use async_trait::async_trait;
 use leasehold_backend::upgrade::{Move, TURN_RECORDS, Turn, Upgrade};
 use leasehold_backend::{NodeRow, StoreError, StoreResult};
 use leasehold_core::partition::{Partition, PartitionConfig};
+use leasehold_macros::async_impl;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ const MOVE: &str = "\
     INSERT INTO @kept (partition, name, record) SELECT g.partition, v.name, v.record \
     FROM unnest(?::bytea[], ?::bytea[], ?::bytea[]) AS v(former, name, record) JOIN gone AS g ON g.name = v.former";
 
-#[async_trait]
+#[async_impl]
 impl Upgrade for PostgresBackend {
     async fn shut_out(&self, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
         // The first look locks nothing, so that waiting never disturbs a live node.

@@ -76,13 +76,13 @@ pub use server::Server;
 pub use stats::Stats;
 
 use address::Address;
-use async_trait::async_trait;
 use keys::{Keys, SYSTEM_TAG};
 use leasehold_backend::{Hints, Inbox, InboxEntry, Lifecycle, NodeRow, StoreError, StoreIdentity, StoreResult};
 use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use memory::Memory;
 use stats::Counters;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -192,7 +192,7 @@ impl RedisBackend {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Lifecycle for RedisBackend {
     fn tag(&self) -> BackendTag {
         BackendTag::Valkey
@@ -229,7 +229,7 @@ impl Lifecycle for RedisBackend {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Inbox for RedisBackend {
     async fn inbox(&self, _after: Option<i64>, _limit: usize) -> StoreResult<Vec<InboxEntry>> {
         // An application's transaction cannot span this store.

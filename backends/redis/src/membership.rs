@@ -5,13 +5,13 @@ use crate::nodes::{self, Seen, read};
 use crate::values::Place;
 use crate::wire::How;
 use crate::{RedisBackend, lease};
-use async_trait::async_trait;
 use leasehold_backend::{Member, Membership, Owner, Roster, Setting, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use redis::Value;
 
-#[async_trait]
+#[async_impl]
 impl Membership for RedisBackend {
     async fn publish_card(&self, node: NodeId, card: &[u8]) -> StoreResult<()> {
         let mut call = Function::PublishCard.about_nodes(&self.keys);

@@ -13,11 +13,11 @@ use crate::library::Function;
 use crate::values::Place;
 use crate::wire::{Call, How, Lane};
 use crate::{RedisBackend, lease};
-use async_trait::async_trait;
 use leasehold_backend::{Holdings, Membership, NodeRow, Ownership, StoreError, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use redis::{Cmd, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr as _;
@@ -59,7 +59,7 @@ pub(crate) async fn now(store: &RedisBackend) -> StoreResult<TimestampMs> {
     Ok(TimestampMs(part(0, "seconds")?.saturating_mul(1000).saturating_add(part(1, "microseconds")? / 1000)))
 }
 
-#[async_trait]
+#[async_impl]
 impl Ownership for RedisBackend {
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
         // What is read from here on is of the servers that run now, or of later

@@ -9,13 +9,13 @@ use crate::library::Function;
 use crate::values::Place;
 use crate::wire::{Call, How, Lane};
 use crate::{RedisBackend, nodes};
-use async_trait::async_trait;
 use leasehold_backend::upgrade::Row;
 use leasehold_backend::upgrade::{FORMAT, Move, TURN_RECORDS, Turn, Upgrade};
 use leasehold_backend::{NodeRow, StoreError, StoreResult};
 use leasehold_core::codec;
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::{Execution, KeptKind};
+use leasehold_macros::async_impl;
 use redis::{Cmd, Value};
 use std::ops::RangeInclusive;
 
@@ -57,7 +57,7 @@ pub(crate) async fn format(store: &RedisBackend) -> StoreResult<u32> {
     Ok(version.unwrap_or(FORMAT).min(FORMAT))
 }
 
-#[async_trait]
+#[async_impl]
 impl Upgrade for RedisBackend {
     async fn shut_out(&self, gone: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {
         let [first, second, third, ..] = self.keys.older_nodes();

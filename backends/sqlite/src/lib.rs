@@ -65,7 +65,6 @@ pub use options::{SqliteOptions, Synchronous};
 pub use place::{PlaceReport, inspect_place};
 pub use stats::{RecordedTransaction, RecordedValue, Stats};
 
-use async_trait::async_trait;
 use backup::Backups;
 use binds::Binds;
 use leasehold_backend::{Clock, Lifecycle, StoreError, StoreIdentity, StoreResult};
@@ -73,6 +72,7 @@ use leasehold_core::handle::BackendTag;
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::PartitionConfig;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use lock::FileLock;
 use quiet::Quiet;
 use served::{Changed, Served};
@@ -278,7 +278,7 @@ impl SqliteBackend {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Lifecycle for SqliteBackend {
     fn tag(&self) -> BackendTag {
         BackendTag::Sqlite

@@ -10,11 +10,11 @@ use crate::read::Column;
 use crate::texts::{ROWS_MAX, Shape, size_for};
 use crate::write::number;
 use crate::writer::{Step, Writer};
-use async_trait::async_trait;
 use leasehold_backend::{NodeRow, Ownership, StoreResult, Taken};
 use leasehold_core::ids::NodeId;
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use sqlx::sqlite::SqliteRow;
 
 /// Adds a node and forgets those long dead. An identity that was used before
@@ -63,7 +63,7 @@ static TAKE: Shape = Shape {
 /// than anybody asks for it.
 const FORGET_AFTER_MS: u64 = 7 * 86_400_000;
 
-#[async_trait]
+#[async_impl]
 impl Ownership for SqliteBackend {
     async fn register_node(&self, node: NodeId, ttl_ms: u64) -> StoreResult<()> {
         let now = self.time();

@@ -6,10 +6,10 @@ use crate::prepare::migrate_to;
 use crate::read::Column;
 use crate::schema::{MIGRATIONS, UNCONVERTED, UPGRADING};
 use crate::texts::Shape;
-use async_trait::async_trait;
 use leasehold_backend::upgrade::{Move, TURN_RECORDS, Turn, Upgrade};
 use leasehold_backend::{NodeRow, StoreResult};
 use leasehold_core::partition::{Partition, PartitionConfig};
+use leasehold_macros::async_impl;
 use std::ops::RangeInclusive;
 
 const OLD: &str = "SELECT name, record FROM kept WHERE partition = ? AND name > ? AND name < ? ORDER BY name LIMIT ?";
@@ -22,7 +22,7 @@ static PUT: Shape = Shape {
     tail: ") AS v CROSS JOIN kept AS k ON k.partition = v.column1 AND k.name = v.column2",
 };
 
-#[async_trait]
+#[async_impl]
 impl Upgrade for SqliteBackend {
     /// The lock on the file proves that all other nodes are gone.
     async fn shut_out(&self, _: &[NodeRow]) -> StoreResult<Vec<NodeRow>> {

@@ -28,7 +28,18 @@ pub fn check(path: &str, text: &str) -> Vec<Finding> {
     if path.starts_with("runtime/dashboard/src/") {
         findings.extend(unsafe_markup(text));
     }
+    if ["actors/src/", "runtime/sdk/src/"].iter().any(|folder| path.starts_with(folder)) {
+        findings.extend(slow_impls(text));
+    }
     findings
+}
+
+/// Finds `#[async_trait]` on an `impl`. Around the engine's types it doubles the time of a check.
+fn slow_impls(text: &str) -> impl Iterator<Item = Finding> {
+    numbered(text)
+        .zip(text.lines().skip(1))
+        .filter(|((_, line), next)| line.ends_with("async_trait]") && next.trim_start().starts_with("impl "))
+        .map(|((number, _), _)| Finding::line(number, "use `leasehold_macros::async_impl`, which compiles faster"))
 }
 
 fn unsafe_markup(text: &str) -> impl Iterator<Item = Finding> {
@@ -110,6 +121,13 @@ mod tests {
             assert_eq!(check("runtime/dashboard/src/a.rs", &text).len(), 1, "{line}");
             assert!(check("runtime/http/src/a.rs", &text).is_empty());
         }
+    }
+
+    #[test]
+    fn the_engine_declares_traits_with_async_trait_and_implements_them_without() {
+        let text =
+            "//! Doc.\n#[async_trait]\ntrait A {}\n#[async_trait]\nimpl A for B {}\n#[async_impl]\nimpl A for C {}\n";
+        assert_eq!(lines(&check("actors/src/a.rs", text)), [4]);
     }
 
     fn lines(findings: &[Finding]) -> Vec<usize> {

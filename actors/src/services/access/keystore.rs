@@ -11,7 +11,7 @@ use leasehold_core::record::Named;
 use leasehold_core::time::TimestampMs;
 use std::sync::Arc;
 
-#[async_trait::async_trait]
+#[leasehold_macros::async_impl]
 impl Keystore for EngineHandle {
     fn now(&self) -> TimestampMs {
         self.env.time.now()

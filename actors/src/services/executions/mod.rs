@@ -9,7 +9,6 @@ pub(crate) mod views;
 
 use crate::engine::EngineHandle;
 use crate::services::actors::order::create_in_order;
-use async_trait::async_trait;
 use leasehold_contract::{BULK_MAX, EngineResult, Executions, Handle, ReplayAnswer};
 use leasehold_core::command::{
     CancelExecution, Cancelled, ChangePriority, Changed, CommandSource, CreateExecution, CreateOutcome,
@@ -18,11 +17,12 @@ use leasehold_core::command::{
 };
 use leasehold_core::error::EngineError;
 use leasehold_core::ids::ExecutionId;
+use leasehold_macros::async_impl;
 use tracing::instrument;
 
 const CREATE_EXECUTIONS: &str = leasehold_operations::named("create_executions").name;
 
-#[async_trait]
+#[async_impl]
 impl Executions for EngineHandle {
     async fn create_execution(&self, args: CreateExecution) -> EngineResult<CreateOutcome> {
         self.submit(args.execution_id, args).await

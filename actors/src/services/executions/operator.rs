@@ -2,7 +2,6 @@
 
 use super::views::info;
 use crate::engine::EngineHandle;
-use async_trait::async_trait;
 use leasehold_contract::{
     CreateExecution, EngineResult, ExecutionInfo, ExecutionStatus, MemberStatusPage, Operator, ProgressView,
     PromoteDelayed, RecentFlowPage, ReplayFlow, ReplayedMember, RescheduleExecution, Rescheduled,
@@ -14,9 +13,10 @@ use leasehold_core::ids::{ExecutionId, FlowId, Namespace};
 use leasehold_core::policy::ExecutionPolicy;
 use leasehold_core::record::{BlobKey, BlobKind};
 use leasehold_core::state::PublicState;
+use leasehold_macros::async_impl;
 use tracing::instrument;
 
-#[async_trait]
+#[async_impl]
 impl Operator for EngineHandle {
     async fn reschedule_execution(&self, args: RescheduleExecution) -> EngineResult<Rescheduled> {
         let execution_id = args.execution_id;

@@ -3,7 +3,6 @@
 use super::fields;
 use super::views::{attempt_view, info, snapshot};
 use crate::engine::{EngineHandle, arguments, paging};
-use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_contract::{
     AttemptPage, EngineResult, ExecutionContext, ExecutionInfo, ExecutionPage, ExecutionSnapshot, LanePage, Reads,
@@ -13,11 +12,12 @@ use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, Namespace};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Attempt, BlobKey, BlobKind, Execution, ResultRef};
 use leasehold_core::state::PublicState;
+use leasehold_macros::async_impl;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tracing::instrument;
 
-#[async_trait]
+#[async_impl]
 impl Reads for EngineHandle {
     #[instrument(level = "debug", skip_all, fields(%execution_id))]
     async fn describe_execution(&self, execution_id: ExecutionId) -> EngineResult<Option<ExecutionSnapshot>> {

@@ -10,7 +10,6 @@ mod submit;
 mod views;
 
 use crate::engine::EngineHandle;
-use async_trait::async_trait;
 use leasehold_contract::{
     EdgeDirection, EdgeSnapshot, EngineResult, FlowMemberPage, FlowPage, FlowSnapshot, FlowSpec, Flows,
     SubmitFlowOutcome,
@@ -28,9 +27,10 @@ use leasehold_core::flow::Resolution;
 use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, Namespace};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::flow::{Flow, FlowKey};
+use leasehold_macros::async_impl;
 use tracing::{Instrument, instrument};
 
-#[async_trait]
+#[async_impl]
 impl Flows for EngineHandle {
     async fn create_flow(
         &self,

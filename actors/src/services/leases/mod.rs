@@ -9,7 +9,6 @@ pub(crate) mod work;
 
 use super::grants;
 use crate::engine::{EngineHandle, arguments};
-use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_contract::{
     ClaimForWorker, ClaimGrant, ClaimPolicy, Claimed, EngineResult, ExpiredLeasesPage, FailureReason, Handle, Leases,
@@ -28,9 +27,10 @@ use leasehold_core::format::Format;
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use tracing::instrument;
 
-#[async_trait]
+#[async_impl]
 impl Leases for EngineHandle {
     #[instrument(level = "debug", skip_all, fields(lane = %lane_id))]
     async fn claim(

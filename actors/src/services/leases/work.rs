@@ -9,7 +9,6 @@ use crate::write::delivery::{CLAIMS_WAIT, IMMEDIATE_CLAIMS_WAIT, PollInbox, coun
 use crate::write::dispatcher::WorkerSpec;
 use crate::write::partition;
 use crate::write::task_steps::of_task;
-use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_contract::{Assignment, EngineResult, PollTasks, Reads, Task, TaskTerms, Work};
 use leasehold_core::command::ClaimedExecution;
@@ -17,6 +16,7 @@ use leasehold_core::error::EngineError;
 use leasehold_core::ids::{ExecutionId, RequestId, WorkerInstanceId};
 use leasehold_core::record::{BlobKey, BlobKind, Execution, Holder};
 use leasehold_core::state::PublicState;
+use leasehold_macros::async_impl;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -27,7 +27,7 @@ pub(crate) fn worker_spec(poll: PollTasks, holder: Holder) -> WorkerSpec {
     WorkerSpec { lanes, worker_id, worker_instance_id, holder, capabilities, lease_ttl_ms, request_id }
 }
 
-#[async_trait]
+#[async_impl]
 impl Work for EngineHandle {
     async fn poll_tasks(&self, args: PollTasks) -> EngineResult<Vec<Task>> {
         Ok(self.poll_assignments(args).await?.into_iter().map(Task::from).collect())

@@ -4,7 +4,6 @@ mod keys;
 mod reads;
 
 use crate::engine::EngineHandle;
-use async_trait::async_trait;
 use leasehold_contract::{
     DeliverApproval, EngineResult, Handle, ListPendingWaitpoints, PartitionRotation, PendingWaitpointPage,
     ResumeSignal, RotateHmacSecret, SeedHmacSecret, SuspendArgs, SuspendOutcome, SuspendedPage, Suspension,
@@ -21,9 +20,10 @@ use leasehold_core::record;
 use leasehold_core::suspension::validate;
 use leasehold_core::token::{Kids, Seeded};
 use leasehold_core::wait_lists::SuspendedCursor;
+use leasehold_macros::async_impl;
 use tracing::instrument;
 
-#[async_trait]
+#[async_impl]
 impl Suspension for EngineHandle {
     async fn create_waitpoint(
         &self,

@@ -3,9 +3,9 @@
 use super::{Column, page};
 use crate::PostgresBackend;
 use crate::binds::Binds;
-use async_trait::async_trait;
 use leasehold_backend::{Hints, INBOX_PAGE_BYTES, Inbox, InboxEntry, StoreResult};
 use leasehold_core::ids::ExecutionId;
+use leasehold_macros::async_impl;
 use sqlx::postgres::PgRow;
 
 /// Entries by number, as many as fit into a page, but at least one.
@@ -20,7 +20,7 @@ const INBOX: &str = "\
 const INBOX_OF: &str = "SELECT number, partition, execution, create_bytes FROM @inbox \
     WHERE partition = ? AND execution = ? ORDER BY number LIMIT 1";
 
-#[async_trait]
+#[async_impl]
 impl Inbox for PostgresBackend {
     async fn inbox(&self, after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>> {
         let rows = self

@@ -5,13 +5,13 @@ use super::{Column, execution, group_text, page};
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::{packed_in, ready_in};
-use async_trait::async_trait;
 use leasehold_backend::{
     DueEntry, HeadLimits, HeadPages, JointReads, ReadyGroup, StoreResult, kept_bounds, kept_record,
 };
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use sqlx::postgres::PgRow;
 use std::sync::Arc;
 
@@ -59,7 +59,7 @@ fn index_in(length: usize, row: &PgRow, at: usize) -> StoreResult<usize> {
     index.ok_or_else(|| column.corrupt("place", "it was not asked for"))
 }
 
-#[async_trait]
+#[async_impl]
 impl JointReads for PostgresBackend {
     async fn read_heads(&self, partitions: &[Partition], limits: &HeadLimits) -> StoreResult<Vec<HeadPages>> {
         let names = limits.kept.iter().map(|(kind, _)| kept_bounds((*kind).into(), None));

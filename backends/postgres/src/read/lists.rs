@@ -6,7 +6,6 @@ use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::{pack_of, packed_in, present_record, row_of};
 use crate::write::number;
-use async_trait::async_trait;
 use leasehold_backend::{
     Ended, ExpiredLease, ExpiredLeaseCursor, Lists, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex, log,
 };
@@ -15,6 +14,7 @@ use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Attempt, Execution};
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 
 use std::sync::Arc;
 use uuid::Uuid;
@@ -92,7 +92,7 @@ const INDEX: &str = concat!(
     row_of!("executions_done", "'terminal', lane, score, NULL::int8", "$1", "$2")
 );
 
-#[async_trait]
+#[async_impl]
 impl Lists for PostgresBackend {
     async fn list_executions(
         &self,

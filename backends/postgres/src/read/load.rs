@@ -7,13 +7,13 @@ use super::Column;
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::{present_record, row_of};
-use async_trait::async_trait;
 use leasehold_backend::{Loaded, Loads, StoreError, StoreResult, Wanted, kept_name, kept_record};
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, Idempotency, IdempotencyKey, Lane, Record, RecordKey};
 use leasehold_core::state::LaneState;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use sqlx::postgres::PgRow;
 use std::sync::Arc;
 
@@ -171,7 +171,7 @@ impl<'k> Keys<'k> {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Loads for PostgresBackend {
     async fn load(&self, partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {
         Ok(self.load_many(&[Wanted::new(partition, keys.to_vec(), blobs.to_vec())]).await?.swap_remove(0))

@@ -4,13 +4,13 @@ use super::{Column, execution, page};
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::ready_in;
-use async_trait::async_trait;
 use leasehold_backend::{Queues, ReadyGroup, StoreResult};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::codec;
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
+use leasehold_macros::async_impl;
 use sqlx::postgres::PgRow;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -76,7 +76,7 @@ pub(crate) fn group_text(requirements: &CapabilitySet) -> String {
     text
 }
 
-#[async_trait]
+#[async_impl]
 impl Queues for PostgresBackend {
     async fn ready_groups(
         &self,

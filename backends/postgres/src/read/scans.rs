@@ -4,7 +4,6 @@ use super::{Column, execution, page};
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::packed_in;
-use async_trait::async_trait;
 use leasehold_backend::{
     DueEntry, JointReads, KeyPage, Scans, StoreResult, kept_bounds, kept_record, key_cursor, split_key_cursor,
 };
@@ -12,6 +11,7 @@ use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, Idempotency, IdempotencyKey, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -36,7 +36,7 @@ const KEPT: &str =
 const KEYS: &str = "SELECT namespace, key, execution_partition, execution, expires_at FROM @idempotency \
     WHERE partition = ? AND (namespace, key) > (?, ?) ORDER BY namespace, key LIMIT ?";
 
-#[async_trait]
+#[async_impl]
 impl Scans for PostgresBackend {
     fn joint_reads(&self) -> Option<&dyn JointReads> {
         Some(self)

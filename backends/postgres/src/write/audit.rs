@@ -8,11 +8,11 @@ use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::lookup::row_of;
 use crate::read::{Column, execution};
-use async_trait::async_trait;
 use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
 use leasehold_core::{codec, index};
+use leasehold_macros::async_impl;
 use sqlx::postgres::PgRow;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -30,7 +30,7 @@ const OWNED: &str = concat!(
     ", false)"
 );
 
-#[async_trait]
+#[async_impl]
 impl Audits for PostgresBackend {
     async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage> {
         let Some(&table) = TABLES.get(usize::from(from.pass)) else { return Ok(AuditPage::default()) };

@@ -40,10 +40,10 @@ pub(crate) use standing::Standings;
 use crate::PostgresBackend;
 use crate::binds::Binds;
 use crate::stats::Counters;
-use async_trait::async_trait;
 use head::{Advance, COMMITTERS};
 use leasehold_backend::{Batch, Commits, PartOutcome, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
+use leasehold_macros::async_impl;
 use rows::Rows;
 use statement::Shape;
 use std::collections::BTreeSet;
@@ -53,7 +53,7 @@ use std::sync::atomic::Ordering::Relaxed;
 /// Maximum tries of a batch that races with takeovers. Each retry requires another takeover.
 const TRIES_MAX: usize = 16;
 
-#[async_trait]
+#[async_impl]
 impl Commits for PostgresBackend {
     fn committers(&self) -> usize {
         1

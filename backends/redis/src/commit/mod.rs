@@ -31,17 +31,17 @@ use crate::keys::tag_of;
 use crate::options::Durability;
 use crate::stats::Counters;
 use crate::wire::{Answer, Call, How, Lane, slot_of};
-use async_trait::async_trait;
 use groups::Groups;
 use leasehold_backend::{Batch, Capacity, Commits, Part, PartOutcome, StoreError, StoreResult};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::partition::Partition;
+use leasehold_macros::async_impl;
 use ops::Operations;
 use redis::{ServerError, Value};
 use std::mem::discriminant;
 use std::ops::Range;
 
-#[async_trait]
+#[async_impl]
 impl Commits for RedisBackend {
     fn committers(&self) -> usize {
         // While the server executes one batch, the other is built or taken

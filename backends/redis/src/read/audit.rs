@@ -10,10 +10,10 @@ use crate::keys::{self, Kind, Window, tag_of};
 use crate::library::Function;
 use crate::values::{self, Place};
 use crate::wire::{Call, How, Lane};
-use async_trait::async_trait;
 use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::KeptKind;
+use leasehold_macros::async_impl;
 use redis::{Cmd, Value};
 use uuid::Uuid;
 
@@ -38,7 +38,7 @@ type Seen<'a> = (Kind, &'a [u8], &'a [u8]);
 /// The possible flaws of a page, its length, and the place behind it.
 type Suspects = (Vec<Flaw>, usize, Option<Vec<u8>>);
 
-#[async_trait]
+#[async_impl]
 impl Audits for RedisBackend {
     async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage> {
         let mut left = self.config()?.all().skip_while(|partition| partition.number() != from.partition);

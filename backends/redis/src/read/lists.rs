@@ -7,7 +7,6 @@ use crate::keys::{self, Entry, Kind, Window, tag_of};
 use crate::library::Function;
 use crate::values::{self, Place};
 use crate::wire::{Call, How};
-use async_trait::async_trait;
 use leasehold_backend::{
     Ended, ExpiredLease, ExpiredLeaseCursor, Lists, Loads, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex,
 };
@@ -17,6 +16,7 @@ use leasehold_core::index::{self, Queue};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Attempt, AttemptKey, Execution, RecordKey};
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use redis::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,7 +25,7 @@ use uuid::Uuid;
 /// Number of bytes in a member that identify an attempt.
 const ATTEMPT_BYTES: usize = 20;
 
-#[async_trait]
+#[async_impl]
 impl Lists for RedisBackend {
     async fn list_executions(
         &self,

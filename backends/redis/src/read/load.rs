@@ -5,10 +5,10 @@ use crate::keys::{self, Kind, tag_of};
 use crate::library::Function;
 use crate::values::{self, Place};
 use crate::wire::{Call, How};
-use async_trait::async_trait;
 use leasehold_backend::{Loaded, Loads, StoreError, StoreResult};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, Idempotency, Lane, Record, RecordKey};
+use leasehold_macros::async_impl;
 use redis::Value;
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ struct Wanted {
     fields: Vec<Vec<u8>>,
 }
 
-#[async_trait]
+#[async_impl]
 impl Loads for RedisBackend {
     /// Loads from one snapshot, in one round trip.
     async fn load(&self, partition: Partition, record_keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {

@@ -6,12 +6,12 @@ use crate::keys::{self, Entry, Kind, Window};
 use crate::library::Function;
 use crate::values::{self, Place};
 use crate::wire::How;
-use async_trait::async_trait;
 use leasehold_backend::{DueEntry, KeyPage, PAGE_MAX, Queues, ReadyGroup, Scans, StoreResult, kept_bounds};
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -43,7 +43,7 @@ pub(super) async fn executions(
         .collect()
 }
 
-#[async_trait]
+#[async_impl]
 impl Scans for RedisBackend {
     async fn scan_due(
         &self,
@@ -106,7 +106,7 @@ impl Scans for RedisBackend {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Queues for RedisBackend {
     async fn ready_groups(
         &self,

@@ -3,9 +3,9 @@
 use super::{Column, page};
 use crate::SqliteBackend;
 use crate::binds::Binds;
-use async_trait::async_trait;
 use leasehold_backend::{Hints, INBOX_PAGE_BYTES, Inbox, InboxEntry, StoreResult};
 use leasehold_core::ids::ExecutionId;
+use leasehold_macros::async_impl;
 use sqlx::sqlite::SqliteRow;
 
 /// Entries by number up to a number of rows and of bytes. The bytes are summed
@@ -20,7 +20,7 @@ pub(super) const PAGE: &str = "WITH sized AS \
 pub(super) const OF: &str = "SELECT number, partition, execution, create_bytes FROM inbox \
     WHERE partition = ? AND execution = ? ORDER BY number LIMIT 1";
 
-#[async_trait]
+#[async_impl]
 impl Inbox for SqliteBackend {
     async fn inbox(&self, after: Option<i64>, limit: usize) -> StoreResult<Vec<InboxEntry>> {
         let mut binds = Binds::with_capacity(3);

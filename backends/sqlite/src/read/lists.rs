@@ -4,7 +4,6 @@ use super::{Column, execution, page};
 use crate::SqliteBackend;
 use crate::binds::Binds;
 use crate::write::number;
-use async_trait::async_trait;
 use leasehold_backend::{
     Ended, ExpiredLease, ExpiredLeaseCursor, Lists, LoggedEvent, PAGE_MAX, StoreResult, StoredIndex, log,
 };
@@ -13,6 +12,7 @@ use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Attempt, Execution};
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -67,7 +67,7 @@ pub(super) const LAST_EVENT: &str =
 /// The index columns of one execution.
 pub(super) const INDEX: &str = "SELECT queue, lane, score, due_at FROM executions WHERE partition = ? AND id = ?";
 
-#[async_trait]
+#[async_impl]
 impl Lists for SqliteBackend {
     async fn list_executions(
         &self,

@@ -8,13 +8,13 @@ use super::Column;
 use crate::SqliteBackend;
 use crate::binds::Binds;
 use crate::texts::size_for;
-use async_trait::async_trait;
 use leasehold_backend::{Loaded, Loads, StoreResult, kept_name, kept_record};
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{BlobKey, Idempotency, Lane, Record, RecordKey};
 use leasehold_core::state::LaneState;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use sqlx::sqlite::SqliteRow;
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -93,7 +93,7 @@ const fn kind_of(key: &RecordKey) -> Kind {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Loads for SqliteBackend {
     async fn load(&self, partition: Partition, keys: &[RecordKey], blobs: &[BlobKey]) -> StoreResult<Loaded> {
         let mut loaded = Loaded { records: vec![None; keys.len()], blobs: vec![None; blobs.len()] };

@@ -3,12 +3,12 @@
 use super::{Column, execution, page};
 use crate::SqliteBackend;
 use crate::binds::Binds;
-use async_trait::async_trait;
 use leasehold_backend::{PAGE_MAX, Queues, ReadyGroup, StoreResult};
 use leasehold_core::capability::CapabilitySet;
 use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::Execution;
+use leasehold_macros::async_impl;
 use sqlx::sqlite::SqliteRow;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -52,7 +52,7 @@ pub(super) const READY: &str = "SELECT id, record FROM executions \
 pub(super) const RANKS: &str = "SELECT score, id FROM executions \
     WHERE queue = 'ready' AND partition = ? AND lane = ? AND requirements = ? ORDER BY score, id LIMIT ?";
 
-#[async_trait]
+#[async_impl]
 impl Queues for SqliteBackend {
     async fn ready_groups(
         &self,

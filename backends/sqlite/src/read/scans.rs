@@ -3,7 +3,6 @@
 use super::{Column, execution, page};
 use crate::SqliteBackend;
 use crate::binds::Binds;
-use async_trait::async_trait;
 use leasehold_backend::{
     DueEntry, KeyPage, Scans, StoreResult, kept_bounds, kept_record, key_cursor, split_key_cursor,
 };
@@ -11,6 +10,7 @@ use leasehold_core::ids::{ExecutionId, Namespace};
 use leasehold_core::partition::Partition;
 use leasehold_core::record::{Execution, Idempotency, IdempotencyKey, KeptRange, Record, RecordKey};
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -30,7 +30,7 @@ pub(super) const KEPT: &str =
 pub(super) const KEYS: &str = "SELECT namespace, key, execution_partition, execution, expires_at FROM idempotency \
     WHERE partition = ? AND (namespace, key) > (?, ?) ORDER BY namespace, key LIMIT ?";
 
-#[async_trait]
+#[async_impl]
 impl Scans for SqliteBackend {
     async fn scan_due(
         &self,

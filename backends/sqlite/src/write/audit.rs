@@ -7,10 +7,10 @@ use crate::binds::Binds;
 use crate::read::{Column, execution};
 use crate::texts::Shape;
 use crate::writer::Step;
-use async_trait::async_trait;
 use leasehold_backend::{AUDIT_PAGE, AuditPage, AuditPlace, Audits, Flaw, FlawKind, StoreResult};
 use leasehold_core::codec;
 use leasehold_core::partition::Partition;
+use leasehold_macros::async_impl;
 use sqlx::sqlite::SqliteRow;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -53,7 +53,7 @@ static MEND: Shape = Shape {
     tail: ") WHERE partition = column1 AND id = column2 AND record = column17",
 };
 
-#[async_trait]
+#[async_impl]
 impl Audits for SqliteBackend {
     async fn audit(&self, from: &AuditPlace) -> StoreResult<AuditPage> {
         let Some(&table) = TABLES.get(usize::from(from.pass)) else { return Ok(AuditPage::default()) };

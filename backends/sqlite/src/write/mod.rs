@@ -51,13 +51,13 @@ use crate::SqliteBackend;
 use crate::errors;
 use crate::stats::Counters;
 use crate::writer::{Step, Writer};
-use async_trait::async_trait;
 use leasehold_backend::{Batch, Commits, PartOutcome, StoreResult};
 use leasehold_core::partition::Partition;
+use leasehold_macros::async_impl;
 use rows::Rows;
 use std::collections::HashSet;
 
-#[async_trait]
+#[async_impl]
 impl Commits for SqliteBackend {
     fn committers(&self) -> usize {
         1

@@ -18,7 +18,7 @@ macro_rules! guard {
         $trait:path { $($name:ident $(as $row:ident)? ($($arg:ident: $type:ty),*) -> $outcome:ty = $names:expr;)* }
         $($others:tt)*
     ) => {
-        #[async_trait::async_trait]
+        #[leasehold_macros::async_impl]
         impl $trait for $crate::Guarded {
             $(async fn $name(&self $(, $arg: $type)*) -> leasehold_contract::EngineResult<$outcome> {
                 $(#[allow(unused_mut, reason = "only some names are changed")] let mut $arg = $arg;)*

@@ -31,7 +31,7 @@ macro_rules! implement {
         $($(#[doc = $doc:literal])* $kind:ident $name:ident($args:ident) -> $outcome:ident:
             $method:ident $path:literal $attributes:tt;)*
     })*) => {$(
-        #[async_trait::async_trait]
+        #[leasehold_macros::async_impl]
         impl contract::$trait for HttpEngine {$(
             async fn $name(&self, args: contract::$args) -> EngineResult<contract::$outcome> {
                 send!($kind $name self, const { named(stringify!($name)) }, args).await

@@ -1,13 +1,13 @@
 //! Implements [`Executions`] over HTTP.
 
 use super::{HttpEngine, held};
-use async_trait::async_trait;
 use leasehold_contract::{
     CancelExecution, Cancelled, ChangePriority, Changed, CreateExecution, CreateOutcome, EngineError, EngineResult,
     Executions, ExpireExecution, ExpireOutcome, Handle, ProgressUpdated, PromoteDelayed, PromoteOutcome, ReplayAnswer,
     ReplayExecution, Replayed, SetExecutionTag, TagSet,
 };
 use leasehold_core::ids::ExecutionId;
+use leasehold_macros::async_impl;
 use leasehold_wire::{
     CancelExecutionAnswer, CancelExecutionRequest, ChangePriorityAnswer, ChangePriorityRequest, CreateExecutionAnswer,
     CreateExecutionRequest, CreateExecutionsAnswer, CreateExecutionsRequest, CreatedItem, ExpireExecutionRequest,
@@ -15,7 +15,7 @@ use leasehold_wire::{
     SetExecutionTagRequest, TagAnswer,
 };
 
-#[async_trait]
+#[async_impl]
 impl Executions for HttpEngine {
     async fn create_execution(&self, args: CreateExecution) -> EngineResult<CreateOutcome> {
         let call = call!(create_execution).json(&CreateExecutionRequest::try_from(args)?);

@@ -1,7 +1,6 @@
 //! Implements [`Flows`] over HTTP.
 
 use super::{HttpEngine, number, text};
-use async_trait::async_trait;
 use leasehold_contract::{
     AddOutcome, ApplyDependencyToChild, ApplyOutcome, CancelFlow, CancelFlowHeader, CancelFlowOutcome,
     CancelHeaderOutcome, CancelWait, CascadeOutcome, CreateFlowOutcome, DrainOutcome, EdgeDirection, EdgeSnapshot,
@@ -13,6 +12,7 @@ use leasehold_core::command::flow::CANCEL_WAIT_MS_MAX;
 use leasehold_core::flow::Resolution;
 use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, Namespace};
 use leasehold_core::partition::Partition;
+use leasehold_macros::async_impl;
 use leasehold_wire::{
     AddExecutionToFlowRequest, ApplyDependencyToChildRequest, CancelFlowHeaderRequest, CancelFlowQuery,
     CancelFlowRequest, CascadeCompletionRequest, CreateFlowAnswer, CreateFlowRequest, DescribeFlowAnswer,
@@ -23,7 +23,7 @@ use leasehold_wire::{
 };
 use std::time::Duration;
 
-#[async_trait]
+#[async_impl]
 impl Flows for HttpEngine {
     async fn create_flow(
         &self,

@@ -2,7 +2,6 @@
 
 use super::batch::{Answered, Item, Sent};
 use super::{HttpEngine, held, number, text};
-use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_contract::{
     BlockExecution, BlockOutcome, ClaimExecution, ClaimForWorker, ClaimGrant, ClaimPolicy, ClaimResumedExecution,
@@ -17,6 +16,7 @@ use leasehold_core::ids::{ExecutionId, LaneId};
 use leasehold_core::partition::Partition;
 use leasehold_core::state::PublicState;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use leasehold_wire::{
     BatchCall, BlockRequest, ClaimAnswer, ClaimExecutionRequest, ClaimForWorkerAnswer, ClaimForWorkerRequest,
     ClaimFromResumeGrantRequest, ClaimRequest, ClaimResumedExecutionRequest, CompleteAnswer, CompleteRequest,
@@ -28,7 +28,7 @@ use leasehold_wire::{
 };
 use std::time::Duration;
 
-#[async_trait]
+#[async_impl]
 impl Leases for HttpEngine {
     async fn claim(
         &self,

@@ -1,13 +1,13 @@
 //! Implements [`Maintenance`] over HTTP.
 
 use super::HttpEngine;
-use async_trait::async_trait;
 use leasehold_contract::{Capabilities, EngineResult, Maintenance, Prepared};
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use leasehold_wire::{PingAnswer, ServerTimeMsAnswer, ShutdownPrepareAnswer, ShutdownPrepareRequest, intern, millis};
 use std::time::Duration;
 
-#[async_trait]
+#[async_impl]
 impl Maintenance for HttpEngine {
     async fn prepare(&self) -> EngineResult<Prepared> {
         self.call(call!(prepare)).await

@@ -1,19 +1,19 @@
 //! Implements [`Operator`] over HTTP.
 
 use super::{HttpEngine, text};
-use async_trait::async_trait;
 use leasehold_contract::{
     CreateExecution, EngineResult, ExecutionStatus, MemberStatusPage, Operator, RecentFlowPage, ReplayFlow,
     ReplayedMember, RescheduleExecution, Rescheduled,
 };
 use leasehold_core::ids::{ExecutionId, FlowId};
+use leasehold_macros::async_impl;
 use leasehold_wire::{
     CompareExecutionAnswer, CreateExecutionRequest, ListFlowMembersAnswer, ListFlowMembersQuery, ListFlowsQuery,
     ListRecentFlowsAnswer, ReadExecutionInfoAnswer, ReplayFlowAnswer, ReplayFlowRequest, RescheduleExecutionAnswer,
     RescheduleExecutionRequest, intern,
 };
 
-#[async_trait]
+#[async_impl]
 impl Operator for HttpEngine {
     async fn reschedule_execution(&self, args: RescheduleExecution) -> EngineResult<Rescheduled> {
         let call = call!(reschedule_execution, args.execution_id).json(&RescheduleExecutionRequest::from(args));

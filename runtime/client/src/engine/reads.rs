@@ -1,7 +1,6 @@
 //! Implements [`Reads`] over HTTP.
 
 use super::{HttpEngine, number, text};
-use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_contract::{
     AttemptPage, EngineResult, ExecutionContext, ExecutionInfo, ExecutionPage, ExecutionSnapshot, LanePage, Reads,
@@ -9,6 +8,7 @@ use leasehold_contract::{
 use leasehold_core::ids::{AttemptIndex, ExecutionId, LaneId, Namespace};
 use leasehold_core::partition::Partition;
 use leasehold_core::state::PublicState;
+use leasehold_macros::async_impl;
 use leasehold_wire::{
     DescribeExecutionAnswer, GetExecutionNamespaceAnswer, ListExecutionsAnswer, PageQuery, PartitionPageQuery,
     ReadCurrentAttemptIndexAnswer, ReadExecCoreFieldsAnswer, ReadExecCoreFieldsQuery, ReadExecutionContextAnswer,
@@ -16,7 +16,7 @@ use leasehold_wire::{
 };
 use std::collections::BTreeMap;
 
-#[async_trait]
+#[async_impl]
 impl Reads for HttpEngine {
     async fn describe_execution(&self, execution_id: ExecutionId) -> EngineResult<Option<ExecutionSnapshot>> {
         let call = call!(describe_execution, execution_id).optional();

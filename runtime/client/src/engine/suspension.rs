@@ -1,7 +1,6 @@
 //! Implements [`Suspension`] over HTTP.
 
 use super::{HttpEngine, held, is_key, number};
-use async_trait::async_trait;
 use leasehold_contract::{
     CloseWaitpoint, CloseWaitpointOutcome, DeliverApproval, DeliverApprovalSignal, DeliverSignal, EngineResult,
     ExpireSuspensionOutcome, FenceTriple, Handle, ListPendingWaitpoints, PartitionRotation, PendingWaitpoint,
@@ -13,6 +12,7 @@ use leasehold_core::ids::{ExecutionId, WaitpointId};
 use leasehold_core::partition::Partition;
 use leasehold_core::token::{Kids, Seeded};
 use leasehold_core::wait_lists::SuspendedCursor;
+use leasehold_macros::async_impl;
 use leasehold_wire::{
     CloseWaitpointRequest, CreateWaitpointAnswer, CreateWaitpointRequest, DeliverApprovalRequest,
     DeliverApprovalSignalRequest, DeliverSignalRequest, ExpireSuspensionAnswer, LeaseRequest,
@@ -22,7 +22,7 @@ use leasehold_wire::{
     SuspendAnswer, SuspendRequest, SuspensionAnswer, read_suspended_cursor, suspended_cursor,
 };
 
-#[async_trait]
+#[async_impl]
 impl Suspension for HttpEngine {
     async fn create_waitpoint(
         &self,

@@ -3,17 +3,17 @@
 use super::HttpEngine;
 use super::batch::{Answered, Item, Sent};
 use crate::call::Call;
-use async_trait::async_trait;
 use hyper::Method;
 use leasehold_contract::{Assignment, EngineResult, PollTasks, Task, Work};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::state::PublicState;
+use leasehold_macros::async_impl;
 use leasehold_wire::{
     AssignmentsAnswer, BatchCall, BatchPoll, PollTasksRequest, WaitTerminalAnswer, WaitTerminalQuery, millis,
 };
 use std::time::Duration;
 
-#[async_trait]
+#[async_impl]
 impl Work for HttpEngine {
     async fn poll_tasks(&self, args: PollTasks) -> EngineResult<Vec<Task>> {
         Ok(self.poll_assignments(args).await?.into_iter().map(Task::from).collect())

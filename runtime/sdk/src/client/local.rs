@@ -8,7 +8,6 @@ use super::seen_limits::SeenLimits;
 use super::target::{Outboxes, Target, in_order, sendable};
 use super::{Flow, Submission};
 use crate::codec::Codec;
-use async_trait::async_trait;
 use leasehold_actors::EngineHandle;
 use leasehold_actors::events::Subscription;
 use leasehold_backend::{Clock, Entropy};
@@ -19,6 +18,7 @@ use leasehold_contract::{
 use leasehold_core::command::Operation;
 use leasehold_core::format::Format;
 use leasehold_core::ids::ExecutionId;
+use leasehold_macros::async_impl;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
@@ -160,7 +160,7 @@ fn place(engine: &EngineHandle, submission: Draft) -> EngineResult<(CreateExecut
     Ok((args, minted))
 }
 
-#[async_trait]
+#[async_impl]
 impl Target for Local {
     fn engine(&self) -> &dyn Engine {
         &self.0

@@ -11,7 +11,6 @@ use super::seen_limits::SeenLimits;
 use super::target::{Outboxes, Target, in_order, sendable};
 use crate::codec::Codec;
 use crate::remote::{Addresses, RemoteError};
-use async_trait::async_trait;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::HttpEngine;
 use leasehold_client::wire::{
@@ -21,6 +20,7 @@ use leasehold_client::wire::{
 use leasehold_contract::{DeliverSignal, Engine, EngineResult, Maintenance, Reads, SignalOutcome, Suspension, Work};
 use leasehold_core::ids::ExecutionId;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -229,7 +229,7 @@ fn request(submission: Draft, now: TimestampMs) -> EngineResult<(CreateExecution
     Ok((request, bytes))
 }
 
-#[async_trait]
+#[async_impl]
 impl Target for Remote {
     fn engine(&self) -> &dyn Engine {
         &self.engine

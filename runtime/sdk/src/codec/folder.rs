@@ -1,9 +1,9 @@
 //! Keeps large values in a folder.
 
 use super::envelope::{BoxError, Store};
-use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_core::time::TimestampMs;
+use leasehold_macros::async_impl;
 use std::fs::{self, File};
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, ErrorKind, Write};
@@ -36,7 +36,7 @@ fn if_present<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for Folder {
     async fn put(&self, name: &str, data: Bytes) -> Result<(), BoxError> {
         // The draft has the form of a name, so `remove_unused` finds one that a crash has left.

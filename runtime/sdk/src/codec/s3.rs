@@ -1,10 +1,10 @@
 //! Keeps large values in a bucket. `rusty-s3` signs the requests, and the SDK's own HTTP client sends them.
 
 use super::envelope::{BoxError, Store};
-use async_trait::async_trait;
 use bytes::Bytes;
 use leasehold_client::{Client, Method, Request};
 use leasehold_core::time::{Rfc3339, TimestampMs};
+use leasehold_macros::async_impl;
 use rusty_s3::actions::ListObjectsV2;
 use rusty_s3::{Bucket, Credentials, S3Action, UrlStyle};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -67,7 +67,7 @@ impl S3 {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Store for S3 {
     async fn put(&self, name: &str, data: Bytes) -> Result<(), BoxError> {
         let (credentials, key) = self.locate(name);

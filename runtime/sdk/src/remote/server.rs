@@ -7,7 +7,6 @@
 //! server works on the other.
 
 use super::error::RemoteError;
-use async_trait::async_trait;
 use futures::future::BoxFuture;
 use leasehold_backend::{Clock, Entropy, SystemClock, SystemEntropy};
 use leasehold_client::{Cause, HttpEngine};
@@ -19,6 +18,7 @@ use leasehold_core::error::{BackendErrorKind, ValidationKind};
 use leasehold_core::handle::BackendTag;
 use leasehold_core::time::TimestampMs;
 use leasehold_fleet::{Fault, FleetOptions, HandlerContext, HandlerOutcome, Host, Intake, RunsHandlers, is_breakdown};
+use leasehold_macros::async_impl;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -162,7 +162,7 @@ impl RunsHandlers for Server {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Host for Server {
     fn engine(&self) -> &dyn Engine {
         &self.engine
@@ -264,7 +264,7 @@ impl Polls {
     }
 }
 
-#[async_trait]
+#[async_impl]
 impl Intake for Polls {
     fn grant(&self, credits: u32) {
         self.size.fetch_max(self.credits.fetch_add(credits, Ordering::Relaxed) + credits, Ordering::Relaxed);
