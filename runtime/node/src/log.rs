@@ -23,6 +23,13 @@ const MOVED: [(&str, &str); 11] = [
     ("trouble", "env::store_health"),
 ];
 
+/// The warning of a build with cargo's profile `dev`, which a person may mistake for the real server.
+pub const UNOPTIMISED: Option<&str> = if cfg!(debug_assertions) {
+    Some("this server is unoptimised and several times slower; `cargo build --release` builds the optimised one")
+} else {
+    None
+};
+
 /// Starts logging.
 ///
 /// # Errors

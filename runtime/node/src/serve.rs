@@ -205,6 +205,9 @@ fn log_start(config: &Config, listen: SocketAddr, cluster: Option<&str>, file_ha
     let (version, pid, token_required) =
         (env!("CARGO_PKG_VERSION"), std::process::id(), !config.http.token.0.is_empty());
     tracing::info!(version, pid, store, %listen, cluster, token_required, file_handles, "started");
+    if let Some(warning) = crate::log::UNOPTIMISED {
+        tracing::warn!("{warning}");
+    }
     if !token_required && !listen.ip().to_canonical().is_loopback() {
         tracing::warn!(%listen, "other machines can reach this server and no token is set");
     }

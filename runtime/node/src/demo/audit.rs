@@ -1,6 +1,7 @@
 //! Audits a run from the contents of the store alone, without counters kept during the run.
 
 use super::check;
+use futures::future::try_join_all;
 use leasehold::event::{Fact, LeaseFact, UNCLAIMED};
 use leasehold_actors::EngineHandle;
 use leasehold_contract::{AttemptView, EngineResult, Reads};
@@ -191,11 +192,11 @@ async fn stories(
         let page = engine.list_executions(Partition::flow(partition), cursor, PAGE).await?;
         let keys: Vec<_> = page.executions.iter().map(|id| RecordKey::Execution(id.uuid())).collect();
         let loaded = engine.env().backend.load(Partition::flow(partition), &keys, &[]).await.map_err(unreadable)?;
-        for (id, record) in page.executions.iter().zip(loaded.records) {
+        let attempts = try_join_all(page.executions.iter().map(|id| attempts(engine, *id))).await?;
+        for ((id, record), attempts) in page.executions.iter().zip(loaded.records).zip(attempts) {
             let Some(Record::Execution(execution)) = record else {
                 return Err(EngineError::corruption("execution", "record", "listed, but missing"));
             };
-            let attempts = attempts(engine, *id).await?;
             stories.insert(
                 *id,
                 Story { execution, attempts, endings: Vec::new(), reclaim_events: 0, reclaims_in_a_row: 0 },

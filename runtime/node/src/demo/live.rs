@@ -32,6 +32,7 @@ pub(super) struct Live {
     retries: u64,
     reclaims: u64,
     completed_by: HashMap<WorkerInstanceId, u64>,
+    ends: HashMap<ExecutionId, u32>,
     missed: u64,
 }
 
@@ -46,18 +47,30 @@ impl Live {
         self.completed_by.get(instance).copied().unwrap_or(0)
     }
 
+    /// Returns how often an execution has ended. A replayed one ends again.
+    pub fn ends_of(&self, id: ExecutionId) -> u32 {
+        self.ends.get(&id).copied().unwrap_or(0)
+    }
+
     fn see(&mut self, event: &Event) {
         for fact in &event.facts {
             match fact {
                 Fact::Lease { what, worker_instance_id, .. } => self.see_lease(event, what, worker_instance_id),
-                Fact::Completed { outcome: TerminalOutcome::Success, .. } => self.completed += 1,
-                Fact::Completed { outcome: TerminalOutcome::Failed, .. } => self.failed += 1,
-                Fact::Completed { .. } => self.others += 1,
+                Fact::Completed { outcome, .. } => self.see_end(event.execution_id, *outcome),
                 Fact::PriorityChanged { .. }
                 | Fact::Replayed { .. }
                 | Fact::CreateRefused { .. }
                 | Fact::SignalDelivered { .. } => {}
             }
+        }
+    }
+
+    fn see_end(&mut self, id: ExecutionId, outcome: TerminalOutcome) {
+        *self.ends.entry(id).or_default() += 1;
+        match outcome {
+            TerminalOutcome::Success => self.completed += 1,
+            TerminalOutcome::Failed => self.failed += 1,
+            _ => self.others += 1,
         }
     }
 

@@ -52,13 +52,16 @@ pub(super) async fn play(node: &Node, args: &DemoArgs) -> Result<Played, Box<dyn
         TcpListener::bind(args.listen).await.map_err(|error| format!("--listen {}: {error}", args.listen))?;
     let door = Door::new(node.client(), listener.local_addr()?, args)?;
     output::note(&format!("The API listens on http://{}", listener.local_addr()?));
+    if let Some(warning) = crate::log::UNOPTIMISED {
+        output::note(&format!("Note: {warning}"));
+    }
     let (stop, stopped) = oneshot::channel::<()>();
     let server = tokio::spawn(serve(node.clone(), listener, Secret::try_new(door.token.clone())?, stopped));
 
+    let killed = WorkerInstanceId::try_new(FIRST_WORKER)?;
     let acts = async {
         door.check().await?;
         let remote_fleets = RemoteFleets::start(node, &door)?;
-        let killed = WorkerInstanceId::try_new(FIRST_WORKER)?;
         let order = Order::submit(&door, &client, &progress).await?;
         let transfers = Transfers::submit(&client, &progress).await?;
         let submissions = submit_all(node, &door, &client, &progress, executions);
@@ -81,24 +84,21 @@ pub(super) async fn play(node: &Node, args: &DemoArgs) -> Result<Played, Box<dyn
         wait_for_all(&client, &progress, &acknowledged).await;
         remote.end().await?;
         remote_fleets.end().await?;
-        progress.close();
-        let mut audit = audit::audit(client.engine(), &acknowledged, &killed).await?;
-        audit.wallets = transfers.balances().await?;
-        audit.problems.extend(order.problem().await?);
-        Ok::<_, Box<dyn Error>>(Played {
-            audit,
-            acknowledged: acknowledged.len(),
-            elapsed: progress.elapsed(),
-            order: order.id,
-        })
+        Ok::<_, Box<dyn Error>>((acknowledged, order, transfers))
     };
-    let played = tokio::select! {
+    let (acknowledged, order, transfers) = tokio::select! {
         played = acts => played?,
         followed = progress.follow(&client) => {
             followed?;
             return Err("the node ended before the demo did".into());
         }
     };
+    progress.close();
+    progress.say("the audit reads every execution from the store");
+    let mut audit = audit::audit(client.engine(), &acknowledged, &killed).await?;
+    audit.wallets = transfers.balances().await?;
+    audit.problems.extend(order.problem().await?);
+    let played = Played { audit, acknowledged: acknowledged.len(), elapsed: progress.elapsed(), order: order.id };
     // The server may have gone by itself.
     stop.send(()).unwrap_or(());
     server.await??;
@@ -221,7 +221,12 @@ fn executions_of_remote(executions: u32) -> u64 {
 
 /// Waits until everything has ended, or patience has. The account says which.
 async fn wait_for_all(client: &Client, progress: &Progress, acknowledged: &Acknowledged) {
-    for (id, _) in acknowledged {
+    for (id, kind) in acknowledged {
+        // Each wait costs a read, so it is skipped where an event has shown the last end.
+        let replays = workload::find(kind).map_or(0, |kind| kind.replays);
+        if progress.now(|live| live.ends_of(*id)) > replays {
+            continue;
+        }
         let left = PATIENCE.saturating_sub(progress.elapsed());
         match client.engine().wait_terminal(*id, left).await {
             Ok(Some(_)) => {}

@@ -75,6 +75,9 @@ async fn start(args: &DevArgs) -> Result<ExitCode, String> {
             leasehold_cli::open_browser(&dashboard);
         }
     }
+    if let Some(warning) = crate::log::UNOPTIMISED {
+        output::note(&format!("leasehold: {warning}"));
+    }
     let work = async {
         if args.command.is_empty() {
             stop.next().await;

@@ -49,6 +49,10 @@ fn every_execution_is_accounted_for() {
         assert!(stderr.contains(said), "{said} in {stderr}");
     }
 
+    assert_eq!(stderr.contains("this server is unoptimised"), cfg!(debug_assertions), "{stderr}");
+    let (_, after_the_work) = stderr.split_once("the audit reads").unwrap();
+    assert!(!after_the_work.contains("submitted"), "{stderr}");
+
     // The file is kept, and a second demo does not touch it.
     let again = demo();
     assert_eq!(again.status.code(), Some(1));

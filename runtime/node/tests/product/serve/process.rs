@@ -33,6 +33,9 @@ async fn the_log_names_start_and_stop_as_json() {
     let started: Value = serde_json::from_str(&line).unwrap();
     assert_eq!((&started["version"], &started["token_required"]), (&json!(env!("CARGO_PKG_VERSION")), &json!(true)));
     assert!(line.contains("/leasehold.db") && !line.contains("hunter2"), "{line}");
+    if cfg!(debug_assertions) {
+        server.log.until("\"message\":\"this server is unoptimised").await;
+    }
     server.signal("-TERM").await;
     server.log.until("\"message\":\"stopped\"").await;
 }
