@@ -26,7 +26,7 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install
-      - run: cargo run --release -- demo
+      - run: cargo xtask demo
       - run: |
           eval "$(sed -n '/^cargo xtask pack$/,/^pip install/p' README.md)"
           leasehold --version

@@ -107,7 +107,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
 /// Runs a bench that starts the `leasehold` program.
 fn with_processes(workspace: &Workspace, profile: &str, args: &[String]) -> Outcome {
     Services::install(&[Kind::Postgres, Kind::Valkey]).during("services")?;
-    execute(&mut workspace.cargo(&proofs::build_with_server(profile, "bench")))?;
+    execute(&mut workspace.build(profile, "--bin bench --bin leasehold"))?;
     workspace.run_binary(profile, "bench", args)
 }
 

@@ -17,9 +17,6 @@ const USAGE: &str = "browser [--programs FOLDER] [readme | FILE]";
 /// The folder of the tests.
 pub const FOLDER: &str = "tests/browser";
 
-/// Naming a test beside the programs keeps the features of the tests' build, so nothing is compiled again.
-const BUILD: &str = "build --workspace --bin leasehold --example dashboard --test rust";
-
 /// Installs Chromium and the tools. Runs all tests or one file, or renews the picture of the README.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let words: Vec<_> = args.iter().map(String::as_str).collect();
@@ -36,7 +33,8 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let tools = Tools::locate(workspace, programs.clone().unwrap_or_else(|| workspace.target().join("debug")))?;
     let mut steps = Vec::new();
     if programs.is_none() {
-        steps.push(Step::new("build", || execute(&mut workspace.cargo(&BUILD.split(' ').collect::<Vec<_>>()))));
+        steps
+            .push(Step::new("build", || execute(&mut workspace.build("debug", "--bin leasehold --example dashboard"))));
     }
     steps.push(Step::new("install", || tools.install_typescript().and_then(|()| tools.install_node_modules(FOLDER))));
     if part.is_empty() {
@@ -44,6 +42,11 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     }
     steps.push(Step::new("Chromium", || with_chromium(workspace, &mut tools.command(FOLDER, &line))));
     steps::run("browser", steps, OnFailure::Stop)
+}
+
+/// Fetches Chromium ahead of the tests.
+pub fn install() -> Outcome {
+    Kind::Chromium.programs().map(drop).during("Chromium")
 }
 
 /// Fetches Chromium if it is missing, and runs a command that starts it.

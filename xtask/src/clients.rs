@@ -20,7 +20,7 @@ const NOT_JSON: &str = "POST /v1/admin/backup ";
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let program = match args {
         [] => {
-            execute(&mut workspace.cargo(&["build", "--bin", "leasehold"]))?;
+            execute(&mut workspace.build("debug", "--bin leasehold"))?;
             workspace.target().join("debug/leasehold")
         }
         [option, path] if option == "--program" => fs::canonicalize(path).during(path)?,

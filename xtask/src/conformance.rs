@@ -28,18 +28,8 @@ use report::Report;
 
 const DIRECTORY_VARIABLE: &str = "LEASEHOLD_CONFORMANCE_DIR";
 
-/// The targets on which `cargo xtask test` runs the cases.
-#[derive(Clone, Copy)]
-pub enum Targets {
-    /// Memory and SQLite.
-    WithoutServers,
-    /// PostgreSQL, Valkey and HTTP. Its report also needs the records of the run on memory.
-    Further,
-}
-
-const WITHOUT_SERVERS: &[&str] = &["memory", "sqlite"];
-const FURTHER: &[&str] = &["postgres", "valkey", "http"];
-
+/// The targets that `cargo xtask test --all` leaves out.
+///
 /// Redis and Valkey Cluster run the same code as Valkey, and HTTP has the key of `root` too.
 /// The simulation and the round of `cluster` forward commands too.
 const NIGHTLY: &[&str] = &["redis", "valkey_cluster", "root", "forwarded"];
@@ -77,17 +67,12 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     if write { page::write(workspace, &[]) } else { Ok(()) }
 }
 
-/// Runs the cases and checks their report. The servers of these targets have been started.
-pub fn prove(workspace: &Workspace, targets: Targets) -> Outcome {
-    let (earlier, later) = match targets {
-        Targets::WithoutServers => {
-            clear_records(workspace)?;
-            (&[][..], [FURTHER, NIGHTLY].concat())
-        }
-        Targets::Further => (WITHOUT_SERVERS, NIGHTLY.to_vec()),
-    };
-    quietly(&mut cases(workspace, &[earlier, &later].concat()))?;
-    report(workspace, &later)?.verdict()
+/// Runs the cases on memory, SQLite, PostgreSQL, Valkey and HTTP, and checks their report.
+pub fn prove(workspace: &Workspace) -> Outcome {
+    workspace.services().start()?;
+    clear_records(workspace)?;
+    quietly(&mut cases(workspace, NIGHTLY))?;
+    report(workspace, NIGHTLY)?.verdict()
 }
 
 fn report(workspace: &Workspace, skipped: &[&str]) -> Outcome<Report> {

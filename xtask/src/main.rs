@@ -8,9 +8,11 @@
 
 mod bench;
 mod browser;
+mod budgets;
 mod ci;
 mod clients;
 mod conformance;
+mod demo;
 mod differential;
 mod dist;
 mod docs;
@@ -43,8 +45,9 @@ use workspace::Workspace;
 const USAGE: &str = "\
 usage: cargo xtask <command>
 
+  demo [args...]             builds the unoptimised server, which the tests reuse, and runs `leasehold demo`
   ci fast [--no-tests]       formatting, lints, tidiness, dependencies, tests of the core
-  test [--all]               the engine, the Rust SDK and the binary, on memory and SQLite; installs nothing.
+  test [--all [STAGE...]]    the engine, the Rust SDK and the binary, on memory and SQLite; installs nothing.
                              --all adds every other test, and fetches the servers and tools that they need
   sdks [--programs FOLDER] [python | typescript | interop | scenarios [ARGS...]]
                              linters, tests and examples of both SDKs; the scenarios with all drivers
@@ -79,11 +82,12 @@ usage: cargo xtask <command>
                              Cluster, named to it by LEASEHOLD_TEST_POSTGRES, _REDIS,
                              _VALKEY and _VALKEY_CLUSTER; with --tls they require TLS
   tidy                       the rules for sources that no compiler checks
+  budgets                    compares the weight of the build with xtask/budgets.txt
   openapi                    writes docs/openapi.json
   clients [--program PATH]   generates a Python client and TypeScript types from it, and tries them
   monitoring                 writes docs/monitoring: alerts, dashboard and the table of metrics
   package                    packs the crates; runs the README's program on them and on a git address
-  pack [--binary PATH]       packs target/release/leasehold for pip and npm, with this machine's Python and Node
+  pack [--binary PATH]       packs the release server, or else the demo's, for pip and npm on this machine
   dist [--binary PATH] [--glibc 2.N] [--musl] [--prove [NAME..]]
                              builds one binary and packs it for pip, npm, dpkg and container engines
   nightly [--list] [--seed N] [STAGE...]
@@ -110,6 +114,8 @@ fn dispatch(args: &[String]) -> Outcome {
     }
     let workspace = Workspace::locate()?;
     match command.as_str() {
+        "demo" => demo::run(&workspace, rest),
+        "budgets" => budgets::run(&workspace, rest),
         "ci" => ci::run(&workspace, rest),
         "test" => test::run(&workspace, rest),
         "sdks" => sdks::run(&workspace, rest),

@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, RandomState};
 use crate::failure::{During, Failure, Outcome};
 use crate::steps::{self, OnFailure, Step};
 use crate::workspace::{Workspace, execute};
-use crate::{bench, clients, conformance, differential, dist, docs, mutants, package, proofs, sdks, services, sim};
+use crate::{bench, ci, clients, conformance, differential, dist, docs, mutants, package, proofs, sdks, services, sim};
 
 const USAGE: &str = "nightly [--list] [--seed N] [STAGE...]";
 
@@ -16,6 +16,8 @@ const SEEDS: u64 = 1_000_000_000;
 type Stage = (&'static str, fn(&Workspace, &[String]) -> Outcome, &'static str);
 
 const STAGES: &[Stage] = &[
+    ("clippy", ci::clippy, ""),
+    ("advisories", ci::advisories, ""),
     ("package", package::run, ""),
     ("dist", dist::run, "--prove"),
     ("clients", clients::run, ""),

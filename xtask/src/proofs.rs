@@ -3,12 +3,15 @@
 use leasehold_services::{Kind, Services};
 
 use crate::failure::{During, Failure, Outcome};
-use crate::workspace::{Workspace, build, execute, profile};
+use crate::workspace::{Workspace, execute, profile};
 use crate::{services, upgrade};
 
 /// The subcommands of the program `proofs`.
 pub const NAMES: [&str; 10] =
     ["kills", "faults", "cluster", "proxies", "upgrade", "orders", "wallets", "fires", "older", "footprint"];
+
+/// The program, and the server that it starts.
+pub const TARGETS: &str = "--bin proofs --bin leasehold";
 
 /// Fetches and builds what the proof named by the first argument needs, and runs it with the others.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
@@ -25,13 +28,6 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         _ => Services::install(&[Kind::Postgres, Kind::Valkey]).during("services")?,
     }
     upgrade::add_older_program(workspace, name, profile, &mut args)?;
-    execute(&mut workspace.cargo(&build_with_server(profile, "proofs")))?;
+    execute(&mut workspace.build(profile, TARGETS))?;
     workspace.run_binary(profile, "proofs", &args)
-}
-
-/// Returns the arguments of cargo that build a program and the server that it starts.
-pub fn build_with_server<'a>(profile: &'a str, name: &'a str) -> Vec<&'a str> {
-    // Naming a test keeps the features of the tests' build, so nothing is compiled again.
-    let test = (profile == "debug").then_some("--test=product");
-    build(profile, name).into_iter().chain(["--bin=leasehold"]).chain(test).collect()
 }

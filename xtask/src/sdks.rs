@@ -17,9 +17,6 @@ use crate::workspace::{Workspace, execute};
 const USAGE: &str =
     "sdks [--programs FOLDER] [python | typescript | interop | s3 | scenarios [ARGS...] | programs [ARGS...]]";
 
-/// Naming a test beside the programs keeps the features of the tests' build, so nothing is compiled again.
-const BUILD: &str = "build --workspace --bin leasehold --bin sdks --test rust";
-
 /// The folder of a language, and the commands that run in it, in order.
 type Lane<'a> = (&'a str, &'a [&'a str]);
 
@@ -88,7 +85,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let tools = Tools::locate(workspace, programs.clone().unwrap_or_else(|| workspace.target().join("debug")))?;
     let mut steps = Vec::new();
     if programs.is_none() {
-        steps.push(Step::new("build", || execute(&mut workspace.cargo(&BUILD.split(' ').collect::<Vec<_>>()))));
+        steps.push(Step::new("build", || execute(&mut workspace.build("debug", "--bin leasehold --bin sdks"))));
     }
     steps.push(Step::new("install", || both(|| tools.install_python(), || tools.install_typescript())));
     if !lanes.is_empty() {
@@ -108,6 +105,13 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         steps.push(Step::new("programs", move || execute(runner.args(args))));
     }
     steps::run("sdks", steps, OnFailure::GoOn)
+}
+
+/// Fetches the tools of both languages ahead of the checks.
+pub fn install(workspace: &Workspace) -> Outcome {
+    let tools = Tools::locate(workspace, workspace.target().join("debug"))?;
+    tools.install_python()?;
+    tools.install_node_modules(languages::TYPESCRIPT)
 }
 
 /// Runs two jobs side by side.

@@ -1,122 +1,138 @@
-//! `cargo xtask test`: the tests that need only Rust and a C compiler. With `--all`, every other test follows them.
+//! `cargo xtask test`: the tests that need only Rust and a C compiler, or with `--all` every test.
 //!
 //! Each command of cargo selects the whole workspace. All get the same features that way, so nothing is built twice.
 
-use std::env;
+mod schedule;
+
 use std::process::Command;
 
 use leasehold_services::FORBID_VARIABLE;
 
-use crate::conformance::{self, Targets};
 use crate::failure::{Failure, Outcome};
-use crate::steps::{self, OnFailure, Step};
 use crate::workspace::{Workspace, execute, quietly};
-use crate::{browser, sdks, services, tools};
+use crate::{browser, budgets, ci, conformance, sdks, services, tools};
+use schedule::{Phase, STAGE_FLAG};
 
-/// The test programs of the quick run: the name of the stage, that of the program, and the tests that it leaves to
-/// `--all` because they need a server or a tool.
-const QUICK: [(&str, &str, &[&str]); 3] = [
-    ("engine", "rules", &[]),
-    ("Rust SDK", "sdk", &["on_postgres"]),
-    ("binary", "product", &["stores::", "each_alert_fires", "the_commands_of_the_page_on_access"]),
+/// The targets of the quick run.
+pub const QUICK_TARGETS: &str = "--bin sim --bin proofs --test rules --test sdk --test product";
+
+/// The targets of `--all`. CI lints what it builds, so these are all that exist.
+pub const ALL_TARGETS: &str = "--bins --tests --examples";
+
+/// The test programs of the quick run, with the tests that it leaves to `--all` because they need a server or a tool.
+const RULES: Program = ("rules", &[]);
+const SDK: Program = ("sdk", &["on_postgres"]);
+const PRODUCT: Program = ("product", &["stores::", "each_alert_fires", "the_commands_of_the_page_on_access"]);
+
+type Program = (&'static str, &'static [&'static str]);
+
+const QUICK: [Phase; 2] = [
+    Phase { foreground: &["build"], background: &[] },
+    Phase { foreground: &["rust-sdk", "binary", "kill", "rules"], background: &["sim"] },
 ];
 
-const QUICK_RUNS: [(&str, &str); 2] = [("simulation", "sim --seeds 10"), ("kills", "proofs kills --from 0 --rounds 1")];
+const BUILD_ALL: Phase = Phase { foreground: &["build-all"], background: &["install"] };
 
-/// These start servers of their own, or need none.
-const FURTHER_RUNS: [(&str, &str); 8] = [
-    ("further seeds", "sim --from 10 --seeds 100"),
-    ("simulated handlers", "sim --handlers --seeds 20"),
-    ("simulated actors", "sim --actors --seeds 20"),
-    ("further kills", "proofs kills --from 1 --rounds 2"),
-    ("orders", "proofs orders --backend sqlite --orders 48 --kills 3"),
-    ("wallets", "proofs wallets --backend sqlite --wallets 20 --transfers 200 --faults 4 --partitions 16"),
-    ("killed PostgreSQL", "proofs faults --rounds 1 --seed 0 --only store-killed-on-postgres"),
-    (
+const TEST_ALL: Phase = Phase {
+    foreground: &[
+        "sdks",
+        "browser",
+        "rust-sdk",
+        "binary",
+        "kill",
+        "further-kills",
+        "orders",
+        "wallets",
+        "killed-postgres",
         "cluster",
-        "proofs cluster --backend postgres,redis,valkey-cluster --minutes 0 --partitions 16 --lease-ms 3000 --rate 10",
-    ),
-];
+        "further-tests",
+        "differential",
+        "conformance",
+        "rules",
+    ],
+    background: &["sources", "budgets", "sim", "further-sim", "sim-handlers", "sim-actors", "doc-tests"],
+};
 
 const LEFT_OUT: &str = "\
-Left out: PostgreSQL, Valkey, Redis and clusters of processes; each store's own tests and upgrades; the suites of HTTP,
-access and the dashboard; unit and doc tests; the Python and TypeScript SDKs; the browser; more seeds and kills.
+Left out: PostgreSQL, Valkey, Redis and clusters of processes; conformance; each store's own tests and upgrades; the suites
+of HTTP, access and the dashboard; unit and doc tests; the Python and TypeScript SDKs; the browser; more seeds and kills.
 `cargo xtask test --all` runs those too, and fetches what they need.";
 
-/// Runs the quick tests, or all.
+/// Runs the quick stages, all stages, or the named ones.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
-    // Incremental state slows a first build down. `CARGO_INCREMENTAL=1` shares the build of a plain cargo command.
-    if env::var_os("CARGO_INCREMENTAL").is_none() {
-        workspace.build_without_incremental_state();
-    }
-    match args {
-        [] => steps::run("test", quick(workspace), OnFailure::Stop).map(|()| println!("\n{LEFT_OUT}")),
-        [flag] if flag == "--all" => {
-            steps::run("test", quick(workspace).into_iter().chain(further(workspace)).collect(), OnFailure::Stop)
+    let words: Vec<_> = args.iter().map(String::as_str).collect();
+    let known = [TEST_ALL.foreground, TEST_ALL.background].concat();
+    match words[..] {
+        [] => schedule::run(&QUICK).map(|()| println!("\n{LEFT_OUT}")),
+        ["--all"] => schedule::run(&[BUILD_ALL, TEST_ALL]),
+        ["--all", ref names @ ..] if names.iter().all(|name| known.contains(name)) => {
+            schedule::run(&[BUILD_ALL, Phase { foreground: names, background: &[] }])
         }
-        _ => Err(Failure::usage("test [--all]")),
+        [STAGE_FLAG, name] => stage(workspace, name),
+        _ => Err(Failure::usage(&format!("test [--all [STAGE...]]; stages: {}", known.join(", ")))),
     }
 }
 
-fn quick(workspace: &Workspace) -> Vec<Step<'_>> {
-    let mut steps = vec![Step::new("build", || {
-        println!("The first build takes several minutes.");
-        let mut build = cargo(workspace, "build --quiet --bin sim --bin proofs --test conformance");
-        execute(build.args(QUICK.map(|(_, program, _)| format!("--test={program}"))))
-    })];
-    steps.extend(QUICK.map(|(name, program, skipped)| {
-        Step::new(name, move || {
-            let mut tests = cargo(workspace, &format!("test --quiet --test {program} --"));
-            quietly(tests.args(skipped.iter().map(|part| format!("--skip={part}"))).env(FORBID_VARIABLE, "1"))
-        })
-    }));
-    steps.push(Step::new("conformance", || conformance::prove(workspace, Targets::WithoutServers)));
-    steps.extend(
-        QUICK_RUNS
-            .map(|(name, line)| Step::new(name, move || quietly(program(workspace, line)?.env(FORBID_VARIABLE, "1")))),
-    );
-    steps
-}
+fn stage(workspace: &Workspace, name: &str) -> Outcome {
+    let run = |line: &str| quietly(&mut program(workspace, line)?);
+    let run_without_servers = |line: &str| quietly(program(workspace, line)?.env(FORBID_VARIABLE, "1"));
+    match name {
+        "build" => execute(&mut workspace.build("debug", QUICK_TARGETS)),
+        "rules" => quick_tests(workspace, RULES),
+        "rust-sdk" => quick_tests(workspace, SDK),
+        "binary" => quick_tests(workspace, PRODUCT),
+        "sim" => run_without_servers("sim --seeds 10"),
+        "kill" => run_without_servers("proofs kills --from 0 --rounds 1"),
 
-fn further(workspace: &Workspace) -> Vec<Step<'_>> {
-    let mut steps = vec![
-        Step::new("install", || tools::NEXTEST.install_if_missing(workspace).and_then(|()| services::install())),
-        Step::new("further build", || execute(&mut cargo(workspace, "test --quiet --no-run"))),
-        Step::new("further tests", || {
+        "build-all" => execute(&mut workspace.build("debug", ALL_TARGETS)),
+        "install" => install(workspace),
+        "sources" => ci::check_sources(workspace),
+        "budgets" => budgets::run(workspace, &[]),
+        "further-tests" => further_tests(workspace),
+        "conformance" => conformance::prove(workspace),
+        "differential" => {
             workspace.services().start()?;
-            let filterset = left_by_quick_run();
-            execute(&mut workspace.cargo(&["nextest", "run", "--workspace", "--status-level=slow", "-E", &filterset]))
-        }),
-        Step::new("further conformance", || conformance::prove(workspace, Targets::Further)),
-        Step::new("differential", || {
-            let compared = quietly(&mut program(
-                workspace,
-                "differential --programs 12 --targets sqlite,postgres,valkey_cluster",
-            )?);
-            workspace.services().stop();
-            compared
-        }),
-        Step::new("doc tests", || quietly(&mut cargo(workspace, "test --quiet --doc"))),
-    ];
-    steps.extend(FURTHER_RUNS.map(|(name, line)| Step::new(name, move || quietly(&mut program(workspace, line)?))));
-    steps.push(Step::new("Python and TypeScript", || sdks::run(workspace, &[])));
-    steps.push(Step::new("browser", || browser::run(workspace, &[])));
-    steps
+            run("differential --programs 12 --targets sqlite,postgres,valkey_cluster")
+        }
+        "doc-tests" => quietly(&mut workspace.cargo(&["test", "--workspace", "--quiet", "--doc"])),
+        "further-sim" => run("sim --from 10 --seeds 100"),
+        "sim-handlers" => run("sim --handlers --seeds 20"),
+        "sim-actors" => run("sim --actors --seeds 20"),
+        "further-kills" => run("proofs kills --from 1 --rounds 2"),
+        "orders" => run("proofs orders --backend sqlite --orders 48 --kills 3"),
+        "wallets" => run("proofs wallets --backend sqlite --wallets 20 --transfers 200 --faults 4 --partitions 16"),
+        "killed-postgres" => run("proofs faults --rounds 1 --seed 0 --only store-killed-on-postgres"),
+        "cluster" => run("proofs cluster --backend postgres,redis,valkey-cluster --minutes 0 --partitions 16 \
+                          --lease-ms 3000 --rate 10"),
+        "sdks" => sdks::run(workspace, &[]),
+        "browser" => browser::run(workspace, &[]),
+        _ => Err(Failure::new(format!("no stage is named `{name}`"))),
+    }
 }
 
-/// Returns nextest's filter for the tests that no other stage runs.
-fn left_by_quick_run() -> String {
-    let quick = QUICK.map(|(_, program, skipped)| {
+/// Fetches what the machine lacks. It mostly waits for the network, so it runs beside the build.
+fn install(workspace: &Workspace) -> Outcome {
+    tools::NEXTEST.install_if_missing(workspace)?;
+    tools::DENY.install_if_missing(workspace)?;
+    services::install()?;
+    sdks::install(workspace)?;
+    browser::install()
+}
+
+fn quick_tests(workspace: &Workspace, (program, skipped): Program) -> Outcome {
+    let mut tests = workspace.cargo(&["test", "--workspace", "--quiet", "--test", program, "--"]);
+    quietly(tests.args(skipped.iter().map(|part| format!("--skip={part}"))).env(FORBID_VARIABLE, "1"))
+}
+
+/// Runs the tests that no other stage runs.
+fn further_tests(workspace: &Workspace) -> Outcome {
+    let quick = [RULES, SDK, PRODUCT].map(|(program, skipped)| {
         let skipped = skipped.iter().map(|part| format!(" - test(~{part})"));
         format!("(binary(={program}){})", skipped.collect::<Vec<_>>().concat())
     });
-    format!("not (binary(=conformance) + {})", quick.join(" + "))
-}
-
-fn cargo(workspace: &Workspace, line: &str) -> Command {
-    let mut words: Vec<_> = line.split(' ').collect();
-    words.insert(1, "--workspace");
-    workspace.cargo(&words)
+    let filterset = format!("not (binary(=conformance) + {})", quick.join(" + "));
+    workspace.services().start()?;
+    execute(&mut workspace.cargo(&["nextest", "run", "--workspace", "-E", &filterset]))
 }
 
 fn program(workspace: &Workspace, line: &str) -> Outcome<Command> {

@@ -1,6 +1,5 @@
 //! Locates the workspace and starts programs in it.
 
-use std::cell::Cell;
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
@@ -15,9 +14,13 @@ use crate::services::Lent;
 /// The profiles that a command can be asked for. Each is the name of its flag and of its folder.
 const PROFILES: [&str; 3] = ["debug", "release", "dist"];
 
-/// Returns the arguments of cargo that build one binary. Selecting the workspace gives all one set of features.
-pub fn build<'a>(profile: &'a str, name: &'a str) -> [&'a str; 6] {
-    ["build", "--profile", if profile == "debug" { "dev" } else { profile }, "--workspace", "--bin", name]
+/// Returns the arguments of cargo that build targets such as `--bin sim`.
+///
+/// Cargo unites the features of what is selected, and adds those of the tests' dependencies only if a test is.
+/// So every debug build selects the workspace and its smallest test, and all of them share their libraries.
+pub fn build_arguments<'a>(profile: &'a str, targets: &'a str) -> Vec<&'a str> {
+    let of_profile = if profile == "debug" { ["--test", "wire"] } else { ["--profile", profile] };
+    ["build", "--workspace"].into_iter().chain(of_profile).chain(targets.split(' ')).collect()
 }
 
 /// Returns the profile that `--debug`, `--release` or `--dist` names, or else `default`, and the other arguments.
@@ -32,7 +35,6 @@ pub struct Workspace {
     root: PathBuf,
     target: PathBuf,
     services: Lent,
-    is_incremental: Cell<bool>,
 }
 
 impl Workspace {
@@ -47,12 +49,7 @@ impl Workspace {
                 .map(PathBuf::from)
                 .ok_or_else(|| Failure::new(format!("cargo metadata has no `{field}`")))
         };
-        Ok(Self {
-            root: path("workspace_root")?,
-            target: path("target_directory")?,
-            services: Lent::default(),
-            is_incremental: Cell::new(true),
-        })
+        Ok(Self { root: path("workspace_root")?, target: path("target_directory")?, services: Lent::default() })
     }
 
     /// The directory with the workspace's `Cargo.toml`.
@@ -75,9 +72,14 @@ impl Workspace {
         self.target.join("tools")
     }
 
-    /// Turns incremental compilation off for all later commands.
-    pub fn build_without_incremental_state(&self) {
-        self.is_incremental.set(false);
+    /// Returns the command of [`build_arguments`].
+    pub fn build(&self, profile: &str, targets: &str) -> Command {
+        let mut command = self.cargo(&build_arguments(profile, targets));
+        // The compiler's allocator then asks for huge pages. Page faults are dear in a virtual machine.
+        if cfg!(target_os = "linux") && env::var_os("MALLOC_CONF").is_none() {
+            command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
+        }
+        command
     }
 
     /// A cargo command in the workspace's root.
@@ -99,7 +101,7 @@ impl Workspace {
     /// Builds a binary of the tests with the profile that the arguments name, or else as `release`, and runs it.
     pub fn run_release(&self, name: &str, args: &[String]) -> Outcome {
         let (profile, args) = profile(args, "release");
-        execute(&mut self.cargo(&build(profile, name)))?;
+        execute(&mut self.build(profile, &format!("--bin {name}")))?;
         self.run_binary(profile, name, &args)
     }
 
@@ -129,9 +131,6 @@ impl Workspace {
         // A copy of the sources elsewhere need not fetch them again.
         if env::var_os(DIRECTORY_VARIABLE).is_none() {
             command.env(DIRECTORY_VARIABLE, self.root.join("target/services"));
-        }
-        if !self.is_incremental.get() {
-            command.env("CARGO_INCREMENTAL", "0");
         }
         self.services.tell(command);
         for (name, _) in env::vars_os() {
@@ -219,7 +218,6 @@ mod tests {
         let words = |text: &str| text.split(' ').map(str::to_owned).collect::<Vec<_>>();
         assert_eq!(profile(&words("--json --debug dist"), "dist"), ("debug", words("--json dist")));
         assert_eq!(profile(&words("--json"), "dist"), ("dist", words("--json")));
-        assert_eq!(build("debug", "sim").join(" "), "build --profile dev --workspace --bin sim");
     }
 
     #[test]

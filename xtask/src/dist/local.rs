@@ -16,27 +16,42 @@ const NO_PYTHON: &str =
     "No wheels were made: they need `python3` 3.11 or later, with its module venv (on Debian: python3-venv).";
 const NO_NODE: &str = "No npm packages were made: they need `node` 20.19, 22.12 or later, with `npm`.";
 
-/// Packs the server of `cargo run --release`, or the named one, into `target/packages`.
+const UNOPTIMISED: &str = "Note: these packages hold the unoptimised server, which is several times slower. \
+    For the optimised one, run `cargo build --release` and pack again.";
+
+/// Packs the named server into `target/packages`. Without a name it takes the release build, or else the demo's.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
-    let server = match args {
-        [] => workspace.target().join("release/leasehold"),
-        [flag, path] if flag == "--binary" => PathBuf::from(path),
+    let release = workspace.target().join("release/leasehold");
+    let debug = workspace.target().join("debug/leasehold");
+    let packages = workspace.target().join("packages");
+    let (server, remedy) = match args {
+        [] if release.exists() => (release, "`cargo build --release` builds it"),
+        [] => (debug.clone(), "`cargo xtask demo` builds it"),
+        [flag, path] if flag == "--binary" => (PathBuf::from(path), "`cargo build --release` builds one"),
         _ => return Err(Failure::usage("pack [--binary PATH]")),
     };
-    pack(workspace, &server, &workspace.target().join("packages"))
+    let server = fs::canonicalize(&server).during(format!("no server is at {} ({remedy})", server.display()))?;
+    binary::check_version(&server, remedy)?;
+    if !fs::canonicalize(debug).is_ok_and(|debug| debug == server) {
+        return pack(workspace, &server, &packages);
+    }
+    // Its symbols would nearly double the packages.
+    let folder = tempfile::tempdir_in(workspace.target()).during("a folder for the server")?;
+    let stripped = folder.path().join("leasehold");
+    execute(Command::new("strip").arg("-o").arg(&stripped).arg(&server))?;
+    pack(workspace, &stripped, &packages)?;
+    eprintln!("\n{UNOPTIMISED}");
+    Ok(())
 }
 
 /// Packs for each language that the machine has, and prints the commands that install the files.
 fn pack(workspace: &Workspace, server: &Path, packages: &Path) -> Outcome {
-    let remedy = "`cargo build --release` builds it";
-    let server = fs::canonicalize(server).during(format!("no server is at {} ({remedy})", server.display()))?;
-    binary::check_version(&server, remedy)?;
     let (python, node) = (has_python(), has_node());
     if !python && !node {
         return Err(Failure::new(format!("{NO_PYTHON}\n{NO_NODE}")));
     }
     let tools = tempfile::tempdir_in(workspace.target()).during("a folder for the tools")?;
-    let contents = Contents::gather(workspace, platform()?, &server, tools.path().to_owned())?;
+    let contents = Contents::gather(workspace, platform()?, server, tools.path().to_owned())?;
     let packers = [
         python.then(|| Step::new("wheels", || install_wheel(&contents).and_then(|()| wheels::pack(&contents)))),
         node.then(|| Step::new("npm", || npm::pack(&contents))),

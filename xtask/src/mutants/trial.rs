@@ -10,8 +10,8 @@ use std::process::ExitStatus;
 use super::words;
 use super::worktree::Worktree;
 use crate::failure::{Failure, Outcome};
-use crate::proofs::build_with_server;
-use crate::workspace::build;
+use crate::proofs;
+use crate::workspace::build_arguments;
 
 /// The exit codes of `timeout` when it had to end the command, by SIGTERM and by SIGKILL.
 const TIMED_OUT: [i32; 2] = [124, 137];
@@ -95,8 +95,8 @@ fn build_only(run: &[String]) -> Option<Vec<String>> {
             let own = rest.iter().take_while(|arg| **arg != "--").copied();
             std::iter::once("build").chain(own).collect()
         }
-        ["xtask", "sim", ..] => build("release", "sim").to_vec(),
-        ["xtask", "kills", ..] => build_with_server("release", "proofs"),
+        ["xtask", "sim", ..] => build_arguments("release", "--bin sim"),
+        ["xtask", "kills", ..] => build_arguments("release", proofs::TARGETS),
         _ => return None,
     };
     Some(built.into_iter().map(str::to_owned).collect())
@@ -120,7 +120,7 @@ mod tests {
         assert_eq!(built("nextest run -p x -E 'test(a)'"), "nextest run --no-run -p x -E test(a)");
         assert_eq!(built("test -p x -- a"), "test --no-run -p x -- a");
         assert_eq!(built("run --release --bin sim -- --seeds 5"), "build --release --bin sim");
-        assert_eq!(built("xtask sim --seeds 5"), build("release", "sim").join(" "));
+        assert_eq!(built("xtask sim --seeds 5"), "build --workspace --profile release --bin sim");
         assert!(Trial::parse("xtask test", 60).is_err());
         assert!(Trial::parse("clippy", 60).is_err());
         assert!(Trial::parse("", 60).is_err());

@@ -86,6 +86,8 @@ impl<'a> Worktree<'a> {
         };
         command
             .current_dir(self.sources())
+            // Each mutant changes a few lines of the same build.
+            .env("CARGO_INCREMENTAL", "1")
             .env("CARGO_TARGET_DIR", self.base.join("target"))
             .stdin(Stdio::null())
             .stdout(file.try_clone().during(path.display())?)
