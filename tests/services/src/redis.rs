@@ -343,6 +343,8 @@ mod tests {
     fn a_port_that_somebody_took_is_given_up() {
         let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
         let port = taken.local_addr().unwrap().port();
+        // A silent owner would hold each probe for its whole time limit.
+        std::thread::spawn(move || taken.incoming().for_each(drop));
         for flavour in [Flavour::Redis, Flavour::Valkey] {
             let config = RedisConfig { flavour, ..RedisConfig::default() };
             let redis = Redis::start_at(&config, port).unwrap();

@@ -22,10 +22,28 @@ fn violations(schema: &Value, value: &Value) -> Vec<String> {
     let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
     let validator = compiled.entry(schema.to_string()).or_insert_with(|| {
         let mut whole = schema.clone();
-        whole["components"] = DOCUMENT["components"].clone();
+        copy_referenced(schema, &mut whole["components"]["schemas"]);
         jsonschema::draft202012::new(&whole).unwrap()
     });
     validator.iter_errors(value).map(|error| format!("{}: {error}", error.instance_path())).collect()
+}
+
+/// Copies the schemas that one refers to, at any depth. Compiling all of the document's takes longer than a test.
+fn copy_referenced(schema: &Value, schemas: &mut Value) {
+    match schema {
+        Value::Object(members) => members.values().for_each(|member| copy_referenced(member, schemas)),
+        Value::Array(items) => items.iter().for_each(|item| copy_referenced(item, schemas)),
+        Value::String(text) => {
+            if let Some(name) = text.strip_prefix("#/components/schemas/")
+                && schemas.get(name).is_none()
+            {
+                let referenced = DOCUMENT["components"]["schemas"].get(name).expect(text);
+                schemas[name] = referenced.clone();
+                copy_referenced(referenced, schemas);
+            }
+        }
+        _ => {}
+    }
 }
 
 /// Removes a time in `now` from a request and its items. The server takes it, and the document does not offer it.
