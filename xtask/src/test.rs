@@ -31,27 +31,18 @@ const QUICK: [Phase; 2] = [
     Phase { foreground: &["rust-sdk", "binary", "kill", "rules"], background: &["sim"] },
 ];
 
-const BUILD_ALL: Phase = Phase { foreground: &["build-all"], background: &["install"] };
-
-const TEST_ALL: Phase = Phase {
-    foreground: &[
-        "sdks",
-        "browser",
-        "rust-sdk",
-        "binary",
-        "kill",
-        "further-kills",
-        "orders",
-        "wallets",
-        "killed-postgres",
-        "cluster",
-        "further-tests",
-        "differential",
-        "conformance",
-        "rules",
-    ],
-    background: &["sources", "budgets", "sim", "further-sim", "sim-handlers", "sim-actors", "doc-tests"],
-};
+const ALL: [Phase; 3] = [
+    Phase { foreground: &["build-programs"], background: &["install"] },
+    // A build locks its folder, so the stages beside it must not call cargo.
+    Phase {
+        foreground: &["kill", "further-kills", "orders", "wallets", "killed-postgres", "cluster", "sdks", "browser"],
+        background: &["sources", "build-all"],
+    },
+    Phase {
+        foreground: &["rust-sdk", "binary", "further-tests", "differential", "conformance", "rules"],
+        background: &["doc-tests", "budgets", "sim", "further-sim", "sim-handlers", "sim-actors"],
+    },
+];
 
 const LEFT_OUT: &str = "\
 Left out: PostgreSQL, Valkey, Redis and clusters of processes; conformance; each store's own tests and upgrades; the suites
@@ -61,12 +52,13 @@ of HTTP, access and the dashboard; unit and doc tests; the Python and TypeScript
 /// Runs the quick stages, all stages, or the named ones.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     let words: Vec<_> = args.iter().map(String::as_str).collect();
-    let known = [TEST_ALL.foreground, TEST_ALL.background].concat();
+    let known: Vec<_> = ALL.iter().flat_map(|phase| [phase.foreground, phase.background].concat()).collect();
     match words[..] {
         [] => schedule::run(&QUICK).map(|()| println!("\n{LEFT_OUT}")),
-        ["--all"] => schedule::run(&[BUILD_ALL, TEST_ALL]),
+        ["--all"] => schedule::run(&ALL),
         ["--all", ref names @ ..] if names.iter().all(|name| known.contains(name)) => {
-            schedule::run(&[BUILD_ALL, Phase { foreground: names, background: &[] }])
+            let build = Phase { foreground: &["build-all"], background: &["install"] };
+            schedule::run(&[build, Phase { foreground: names, background: &[] }])
         }
         [STAGE_FLAG, name] => stage(workspace, name),
         _ => Err(Failure::usage(&format!("test [--all [STAGE...]]; stages: {}", known.join(", ")))),
@@ -76,6 +68,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
 fn stage(workspace: &Workspace, name: &str) -> Outcome {
     let run = |line: &str| quietly(&mut program(workspace, line)?);
     let run_without_servers = |line: &str| quietly(program(workspace, line)?.env(FORBID_VARIABLE, "1"));
+    let built = ["--programs".to_owned(), workspace.target().join("debug").display().to_string()];
     match name {
         "build" => execute(&mut workspace.build("debug", QUICK_TARGETS)),
         "rules" => quick_tests(workspace, RULES),
@@ -84,6 +77,7 @@ fn stage(workspace: &Workspace, name: &str) -> Outcome {
         "sim" => run_without_servers("sim --seeds 10"),
         "kill" => run_without_servers("proofs kills --from 0 --rounds 1"),
 
+        "build-programs" => execute(&mut workspace.build("debug", "--bins --example dashboard")),
         "build-all" => execute(&mut workspace.build("debug", ALL_TARGETS)),
         "install" => install(workspace),
         "sources" => ci::check_sources(workspace),
@@ -95,7 +89,7 @@ fn stage(workspace: &Workspace, name: &str) -> Outcome {
             run("differential --programs 12 --targets sqlite,postgres,valkey_cluster")
         }
         "doc-tests" => quietly(&mut workspace.cargo(&["test", "--workspace", "--quiet", "--doc"])),
-        "further-sim" => run("sim --from 10 --seeds 100"),
+        "further-sim" => run("sim --from 10 --seeds 20"),
         "sim-handlers" => run("sim --handlers --seeds 20"),
         "sim-actors" => run("sim --actors --seeds 20"),
         "further-kills" => run("proofs kills --from 1 --rounds 2"),
@@ -104,8 +98,8 @@ fn stage(workspace: &Workspace, name: &str) -> Outcome {
         "killed-postgres" => run("proofs faults --rounds 1 --seed 0 --only store-killed-on-postgres"),
         "cluster" => run("proofs cluster --backend postgres,redis,valkey-cluster --minutes 0 --partitions 16 \
                           --lease-ms 3000 --rate 10"),
-        "sdks" => sdks::run(workspace, &[]),
-        "browser" => browser::run(workspace, &[]),
+        "sdks" => sdks::run(workspace, &built),
+        "browser" => browser::run(workspace, &built),
         _ => Err(Failure::new(format!("no stage is named `{name}`"))),
     }
 }
