@@ -17,7 +17,7 @@ const NO_PYTHON: &str =
 const NO_NODE: &str = "No npm packages were made: they need `node` 20.19, 22.12 or later, with `npm`.";
 
 const UNOPTIMISED: &str = "Note: these packages hold the unoptimised server, which is several times slower. \
-    For the optimised one, run `cargo build --release` and pack again.";
+    For the optimised one, run `cargo build --release`, pack again, and install again (pip needs --force-reinstall).";
 
 /// Packs the named server into `target/packages`. Without a name it takes the release build, or else the demo's.
 pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
@@ -35,7 +35,7 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
     if !fs::canonicalize(debug).is_ok_and(|debug| debug == server) {
         return pack(workspace, &server, &packages);
     }
-    // Its symbols would nearly double the packages.
+    // Its symbols are a large part of its size.
     let folder = tempfile::tempdir_in(workspace.target()).during("a folder for the server")?;
     let stripped = folder.path().join("leasehold");
     execute(Command::new("strip").arg("-o").arg(&stripped).arg(&server))?;
