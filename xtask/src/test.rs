@@ -27,20 +27,22 @@ const PRODUCT: Program = ("product", &["stores::", "each_alert_fires", "the_comm
 type Program = (&'static str, &'static [&'static str]);
 
 const QUICK: [Phase; 2] = [
-    Phase { foreground: &["build"], background: &[] },
-    Phase { foreground: &["rust-sdk", "binary", "kill", "rules"], background: &["sim"] },
+    Phase { foreground: &["build"], background: &[], niceness: 0 },
+    Phase { foreground: &["rust-sdk", "binary", "kill", "rules"], background: &["sim"], niceness: 15 },
 ];
 
 const ALL: [Phase; 3] = [
-    Phase { foreground: &["build-programs"], background: &["install"] },
+    Phase { foreground: &["build-programs"], background: &["install"], niceness: 0 },
     // A build locks its folder, so the stages beside it must not call cargo.
     Phase {
         foreground: &["kill", "further-kills", "orders", "wallets", "killed-postgres", "cluster", "sdks", "browser"],
         background: &["sources", "build-all"],
+        niceness: 15,
     },
     Phase {
         foreground: &["rust-sdk", "binary", "further-tests", "differential", "conformance", "rules"],
         background: &["doc-tests", "budgets", "sim", "further-sim", "sim-handlers", "sim-actors"],
+        niceness: 15,
     },
 ];
 
@@ -57,8 +59,8 @@ pub fn run(workspace: &Workspace, args: &[String]) -> Outcome {
         [] => schedule::run(&QUICK).map(|()| println!("\n{LEFT_OUT}")),
         ["--all"] => schedule::run(&ALL),
         ["--all", ref names @ ..] if names.iter().all(|name| known.contains(name)) => {
-            let build = Phase { foreground: &["build-all"], background: &["install"] };
-            schedule::run(&[build, Phase { foreground: names, background: &[] }])
+            let build = Phase { foreground: &["build-all"], background: &["install"], niceness: 0 };
+            schedule::run(&[build, Phase { foreground: names, background: &[], niceness: 0 }])
         }
         [STAGE_FLAG, name] => stage(workspace, name),
         _ => Err(Failure::usage(&format!("test [--all [STAGE...]]; stages: {}", known.join(", ")))),

@@ -24,14 +24,16 @@ const TIMED: &str = r#""$@"; status=$?; times >"$0"; exit $status"#;
 pub struct Phase<'a> {
     /// Stages with real time limits, which often wait.
     pub foreground: &'a [&'a str],
-    /// Stages that may be slowed at will. They get the processor while the others wait.
+    /// Stages that may be slowed at will.
     pub background: &'a [&'a str],
+    /// The `nice` value of those. At 15 they get the processor almost only while the others wait.
+    pub niceness: u8,
 }
 
 #[derive(Clone, Copy)]
 enum Priority {
     Foreground,
-    Background,
+    Background { niceness: u8 },
 }
 
 struct Finished {
@@ -64,7 +66,8 @@ fn run_phases(program: &Path, phases: &[Phase<'_>]) -> Outcome<Vec<Finished>> {
     let mut stages = Vec::new();
     for phase in phases {
         thread::scope(|scope| {
-            let background = scope.spawn(|| in_turn(phase.background, Priority::Background));
+            let background =
+                scope.spawn(|| in_turn(phase.background, Priority::Background { niceness: phase.niceness }));
             stages.extend(in_turn(phase.foreground, Priority::Foreground)?);
             stages.extend(background.join().unwrap_or_else(|panic| resume_unwind(panic))?);
             Ok(())
@@ -87,14 +90,14 @@ fn run_stage(program: &Path, name: &str, priority: Priority) -> Outcome<Finished
             command.stdout(Stdio::inherit()).stderr(Stdio::inherit());
             name.to_owned()
         }
-        Priority::Background => {
-            command.args(["nice", "-n", "15"]);
+        Priority::Background { niceness } => {
+            command.args(["nice", "-n", &niceness.to_string()]);
             format!("{name} (background)")
         }
     };
     let (output, elapsed) = timed(|| command.arg(program).args(["test", STAGE_FLAG, name]).output());
     let output = output.during(name)?;
-    if let Priority::Background = priority {
+    if let Priority::Background { .. } = priority {
         print!("== {shown}\n{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
     }
     let times = fs::read_to_string(times).during(name)?;
@@ -129,7 +132,10 @@ mod tests {
     #[test]
     fn a_failure_of_either_priority_ends_the_run_after_its_phase() {
         for (foreground, background) in [(&["a", "b"][..], &[][..]), (&[], &["a", "b"])] {
-            let phases = [Phase { foreground, background }, Phase { foreground: &["c"], background: &[] }];
+            let phases = [
+                Phase { foreground, background, niceness: 1 },
+                Phase { foreground: &["c"], background: &[], niceness: 0 },
+            ];
             let results = |program| -> Vec<_> {
                 run_phases(Path::new(program), &phases).unwrap().iter().map(|stage| stage.has_passed).collect()
             };
