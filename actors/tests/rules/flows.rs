@@ -1,6 +1,7 @@
 //! Tests flow steps that span many commits, and decisions that load further records.
 
 use crate::fixture::{Fixture, settle};
+use leasehold_actors::{EngineHandle, Env};
 use leasehold_backend::PAGE_MAX;
 use leasehold_backend::prelude::*;
 use leasehold_contract::{FlowEdgeSpec, FlowNodeSpec, FlowSpec, Flows, Leases, SubmitFlowOutcome, Task, Work};
@@ -11,8 +12,11 @@ use leasehold_core::ids::{EdgeId, ExecutionId, FlowId, Namespace};
 use leasehold_core::partition::{Partition, PartitionConfig};
 use leasehold_core::record::flow::CancellationPolicy;
 use leasehold_core::state::PublicState;
-use leasehold_memory::{CommitFault, CrashPoint};
+use leasehold_memory::{CommitFault, CrashPoint, HeartbeatFault};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 /// Which way the dependencies of a flow point.
 #[derive(Clone, Copy)]
@@ -178,4 +182,38 @@ async fn a_flow_whose_ids_were_minted_is_not_looked_for_and_another_one_is() {
     fixture.engine.submit_flow(known).await.unwrap();
     let again = fixture.engine.submit_flow(new).await.unwrap();
     assert!(matches!(again, SubmitFlowOutcome::AlreadySatisfied { node_count: 61, edge_count: 60 }), "{again:?}");
+}
+
+#[tokio::test]
+async fn a_former_owner_does_not_spin_on_a_flow_that_its_successor_has_finished() {
+    // With the long lease it cannot know that it was replaced.
+    for (lease, steps) in [(Duration::from_secs(15), 0), (Duration::from_hours(1), 1)] {
+        let fixture = Fixture::with(|options| options.node_lease = lease).await;
+        let spec = fan(&fixture, Fan::Out, 1);
+        let cancellation_policy = CancellationPolicy::CancelAll;
+        let cancel = CancelFlow { flow_id: spec.flow_id, reason: "over".to_owned(), cancellation_policy };
+        fixture.engine.submit_flow(spec).await.unwrap();
+        fixture.engine.cancel_flow_header(cancel).await.unwrap();
+        fixture.engine.shutdown().await;
+
+        // This node reads the pending cancels now, and the flow's summary only when they are due.
+        let decided = Arc::new(AtomicUsize::new(0));
+        let counter = decided.clone();
+        let mut env =
+            Env::new(fixture.backend.clone(), fixture.clock.clone(), fixture.entropy.clone(), fixture.options.clone());
+        env.auditor = Some(Arc::new(move |command, _, _| {
+            counter.fetch_add(usize::from(command.name() == "advance_flow"), Ordering::Relaxed);
+        }));
+        let former = EngineHandle::start(env).await.unwrap();
+        fixture.plan.next_heartbeat(HeartbeatFault::Delay(600_000));
+        settle().await;
+        fixture.backend.freeze();
+        fixture.store_view().bury_node(former.identity().unwrap(), true).await.unwrap();
+        let _successor = fixture.another().await;
+        fixture.pass(40).await;
+        assert_eq!(states(&fixture).await, [(PublicState::Cancelled, 2)].into());
+        fixture.backend.thaw();
+        settle().await;
+        assert_eq!(decided.load(Ordering::Relaxed), steps);
+    }
 }

@@ -41,10 +41,20 @@ impl State {
             return;
         }
         let Some(flow_id) = self.flows.next() else { return };
+        // Without the node's lease a load may return a successor's writes. The next heartbeat leads here again.
+        if !self.node_lease.holds() {
+            return;
+        }
         self.flows.last = Some(flow_id);
+        self.flows.has_changed = false;
         let now = self.time_of_step(flow_id);
         match self.decide_at(&AdvanceFlow { flow_id }.into_command(), now, self.env.entropy.unit()) {
-            Tried::Decided(Ok(_), _) => {}
+            Tried::Decided(Ok(_), _) if self.flows.has_changed => {}
+            Tried::Decided(Ok(_), _) => {
+                // The same step would follow for ever. A new life finds in the store whatever is really left.
+                tracing::warn!(%flow_id, "the records of a flow disagree; its partition may have another owner");
+                self.flows.give_up(flow_id);
+            }
             Tried::Decided(Err(error), _) => {
                 tracing::error!(%flow_id, %error, "what a flow has left to do could not go on");
                 self.flows.give_up(flow_id);

@@ -23,6 +23,8 @@ pub(super) struct FlowsLeft {
     unsealed: BTreeMap<FlowId, TimestampMs>,
     /// The flow of the last step; the next one in order follows.
     pub(super) last: Option<FlowId>,
+    /// True if any record has changed since the last step began.
+    pub(super) has_changed: bool,
     /// A step waits for its records.
     pub(super) loading: bool,
     /// A message to go on is under way.
@@ -32,6 +34,7 @@ pub(super) struct FlowsLeft {
 impl FlowsLeft {
     /// Notes what a change leaves, staged at `now`.
     pub(super) fn follow(&mut self, change: &Change, now: TimestampMs) {
+        self.has_changed = true;
         match (&change.key, &change.new) {
             (RecordKey::Flow(FlowKey::Continuation(id)), None) => {
                 self.unfinished.remove(id);
